@@ -1,7 +1,7 @@
 //! Checks the guarantees against a recorded history. Each property has a file, and all read one `HistoryIndex`.
 //!
 //! ```text
-//!   FILE… --> History --> HistoryIndex --> c01 … c28 --> Report --> exit 0 pass | 1 fail | 2 unknown
+//!   FILE… --> History --> HistoryIndex --> c01 … c32 --> Report --> exit 0 pass | 1 fail | 2 unknown
 //! ```
 //!
 //! A checker reports each violation with the history lines that show it. *Unknown* means that the history is
@@ -29,6 +29,7 @@ mod c14_neighbours;
 mod c19_readiness;
 mod c27_overload;
 mod marketplace;
+mod recovery;
 mod regions;
 mod timestamps;
 
@@ -94,7 +95,7 @@ pub struct Finding {
 /// The result of one checker.
 #[derive(Debug)]
 pub struct CheckResult {
-    /// `C1` to `C28`.
+    /// `C1` to `C32`.
     pub id: &'static str,
     /// The property's name in reports.
     pub name: &'static str,
@@ -261,7 +262,7 @@ pub fn check(history: &History) -> Report {
     ];
     results.extend(regions::check(index));
     results.push(c27_overload::check(&full_index));
-    results.push(marketplace::c28_copies::check(&full_index));
+    results.extend(recovery::check(&full_index));
     Report { results }
 }
 

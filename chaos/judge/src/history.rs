@@ -9,6 +9,7 @@ mod marketplace;
 mod overload;
 mod payments;
 mod readiness;
+mod recovery;
 mod regions;
 #[cfg(test)]
 mod tests;
@@ -22,8 +23,12 @@ pub use marketplace::{
     RestoredBackup, Sale, SellerBooks, ShowState,
 };
 pub use overload::{CrowdRequest, OverloadPeriod, QuietClose};
-pub use payments::{CardLedger, CardOrder, CardPlan, CardSale, ProviderCharge, ProviderFaults, ProviderTransfer};
+pub use payments::{
+    CardAudit, CardLedger, CardOrder, CardPlan, CardSale, ProviderCharge, ProviderFaults, ProviderMovement,
+    ProviderTransfer,
+};
 pub use readiness::{Isolation, ReadinessProbe};
+pub use recovery::{NodeRepair, RestoredBranch};
 pub use regions::{ClockFrame, LastBid, QuietPeriod, RegionLink, RegionLoss, RegionSetup, SlowFsync};
 
 use serde::{Deserialize, Serialize};
@@ -479,6 +484,9 @@ pub enum Record {
     /// See [`CardLedger`].
     #[serde(rename = "card_ledger")]
     CardLedger(CardLedger),
+    /// See [`CardAudit`].
+    #[serde(rename = "card_audit")]
+    CardAudit(CardAudit),
     /// See [`ProviderCharge`].
     #[serde(rename = "charge")]
     ProviderCharge(ProviderCharge),
@@ -506,6 +514,12 @@ pub enum Record {
     /// See [`RestoredCopy`].
     #[serde(rename = "copy")]
     RestoredCopy(RestoredCopy),
+    /// See [`RestoredBranch`].
+    #[serde(rename = "branch")]
+    RestoredBranch(Box<RestoredBranch>),
+    /// See [`NodeRepair`].
+    #[serde(rename = "repair")]
+    NodeRepair(NodeRepair),
     /// See [`ReadinessProbe`].
     #[serde(rename = "ready")]
     ReadinessProbe(ReadinessProbe),

@@ -4,11 +4,12 @@
 //! intervals. Each auction's reference log is the longest one that any replica dumped. C2 compares the others with it.
 
 use crate::history::{
-    AcknowledgedWrite, Backlog, CardLedger, CardOrder, CardPlan, CardSale, ClockFrame, ClockStall, CommandResult,
-    Completion, CrowdRequest, Destruction, End, ExternalEffects, FaultEvent, History, Invocation, Isolation, LastBid,
-    Located, Location, Log, Meta, Nanos, OrderAction, OrderState, OrderWebhook, OverloadPeriod, ParcelState,
-    ProviderCharge, ProviderFaults, ProxyBid, QuietClose, QuietPeriod, ReadinessProbe, Record, RegionLoss,
-    RestoredBackup, RestoredCluster, Role, Sale, SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
+    AcknowledgedWrite, Backlog, CardAudit, CardLedger, CardOrder, CardPlan, CardSale, ClockFrame, ClockStall,
+    CommandResult, Completion, CrowdRequest, Destruction, End, ExternalEffects, FaultEvent, History, Invocation,
+    Isolation, LastBid, Located, Location, Log, Meta, Nanos, NodeRepair, OrderAction, OrderState, OrderWebhook,
+    OverloadPeriod, ParcelState, ProviderCharge, ProviderFaults, ProxyBid, QuietClose, QuietPeriod, ReadinessProbe,
+    Record, RegionLoss, RestoredBackup, RestoredBranch, RestoredCluster, RestoredCopy, Role, Sale, SellerBooks,
+    ShowState, Subscription, VideoFrame, ViewerEvent,
 };
 use std::collections::{BTreeMap, HashMap};
 
@@ -91,6 +92,7 @@ pub(crate) struct PaymentRecords<'h> {
     pub(crate) orders: Vec<(&'h CardOrder, Location)>,
     pub(crate) ledgers: Vec<(&'h CardLedger, Location)>,
     pub(crate) charges: Vec<(&'h ProviderCharge, Location)>,
+    pub(crate) audit: Option<&'h CardAudit>,
     pub(crate) faults: Option<&'h ProviderFaults>,
 }
 
@@ -102,7 +104,9 @@ pub(crate) struct DisasterRecords<'h> {
     pub(crate) restores: Vec<(&'h RestoredCluster, Location)>,
     pub(crate) commands: Vec<(&'h CommandResult, Location)>,
     pub(crate) effects: Option<&'h ExternalEffects>,
-    pub(crate) copies: Vec<(&'h crate::history::RestoredCopy, Location)>,
+    pub(crate) copies: Vec<(&'h RestoredCopy, Location)>,
+    pub(crate) branches: Vec<(&'h RestoredBranch, Location)>,
+    pub(crate) repairs: Vec<(&'h NodeRepair, Location)>,
 }
 
 /// The records of a run with regions.
@@ -238,6 +242,7 @@ impl<'h> HistoryIndex<'h> {
             Record::CardSale(sale) => self.payments.sales.push((sale, at.location)),
             Record::CardOrder(order) => self.payments.orders.push((order, at.location)),
             Record::CardLedger(ledger) => self.payments.ledgers.push((ledger, at.location)),
+            Record::CardAudit(audit) => self.payments.audit = Some(audit),
             Record::ProviderCharge(charge) => self.payments.charges.push((charge, at.location)),
             Record::ProviderFaults(faults) => self.payments.faults = Some(faults),
             Record::RestoredBackup(backup) => self.backups.push((backup, at.location)),
@@ -247,6 +252,8 @@ impl<'h> HistoryIndex<'h> {
             Record::CommandResult(command) => self.disaster.commands.push((command, at.location)),
             Record::ExternalEffects(effects) => self.disaster.effects = Some(effects),
             Record::RestoredCopy(copy) => self.disaster.copies.push((copy, at.location)),
+            Record::RestoredBranch(branch) => self.disaster.branches.push((branch, at.location)),
+            Record::NodeRepair(repair) => self.disaster.repairs.push((repair, at.location)),
             Record::ReadinessProbe(probe) => self.probes.push((probe, at.location)),
             Record::Isolation(isolation) => self.isolations.push((isolation, at.location)),
             Record::QuietPeriod(quiet) => self.regions.quiet = Some((quiet, at.location)),

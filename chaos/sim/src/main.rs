@@ -7,7 +7,7 @@
 //!     clients at edges --datagrams--> Host: proposer, queues, clock, openraft, WAL, snapshots   x 3
 //!                                       |  tonic over simulated TCP
 //!     nemesis: machines, network, disks, clocks
-//!                              '--> history --> C1-C14 of `chaos check`, and invariants S1-S11 (`invariants`)
+//!                              '--> history --> C1-C14 of `chaos check`, and invariants S1-S12 (`invariants`)
 //! ```
 //!
 //! `raft-store`, openraft, tonic and h2 run unchanged. The network (turmoil), disks, I/O threads, time and randomness

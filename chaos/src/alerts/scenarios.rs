@@ -34,6 +34,7 @@ const SCENARIOS: &[(&str, &str)] = &[
     ("stalled-fsync", "stalled"), ("full-disk", "disk"), ("connection-limit", "crowd"), ("failed-media-job", "work"),
     ("clamped-timestamps", "forged"), ("expiring-certificate", "papers"), ("stuck-move", "stuck"),
     ("payments", "payments"), ("backup", "backup"), ("stale-media-backup", "stale-media-backup"),
+    ("on-hold", "on-hold"),
     ("dropped-webhooks", "dropped-webhooks"), ("overload", "overload"), ("rolling-upgrade", "roll"),
 ];
 
@@ -84,6 +85,7 @@ pub(super) async fn run_all(
                 let alert = ("RushroomMediaBackupStale", "rushroom_backup_media_age_seconds");
                 forge(test, &[alert], 86_400).await
             }
+            "on-hold" => forge(test, &[("RushroomClusterOnHold", "rushroom_cluster_paused")], 1).await,
             "dropped-webhooks" => {
                 let series = "rushroom_edge_webhook_deliveries_total{outcome=\"dropped\"}";
                 forge(test, &[("RushroomWebhooksDropped", series)], 1).await
@@ -279,6 +281,8 @@ async fn cold_corruption(test: &mut AlertTest) -> Result<()> {
     let third = test.cluster.urls().into_iter().nth(2).context("a third node")?;
     let own = Api::new(ApiOptions {
         nodes: vec![third],
+        // A retry could reach the repaired replica.
+        patience: Duration::ZERO,
         ..ApiOptions::default()
     })?;
     ensure!(own.export(&auction, true).await.is_err(), "a corrupt record was served");
@@ -495,6 +499,7 @@ async fn payments(test: &mut AlertTest) -> Result<()> {
     let alerts = [
         ("RushroomChargesStuck", "rushroom_commerce_failing_payment_jobs{queue=\"charges\"}"),
         ("RushroomTransfersStuck", "rushroom_commerce_failing_payment_jobs{queue=\"transfers\"}"),
+        ("RushroomMoneyNotConserved", "rushroom_commerce_unbalanced_commits_total"),
         ("RushroomChargebackOpened", "rushroom_commerce_chargebacks_total{state=\"open\"}"),
         ("RushroomPaymentWebhooksRejected", "rushroom_commerce_processor_webhooks_total{outcome=\"rejected\"}"),
     ];

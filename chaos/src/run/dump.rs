@@ -59,7 +59,7 @@ pub(crate) async fn dump_logs(auctions: &SharedAuctions, testbed: &Testbed, reco
     result
 }
 
-async fn replica_log(api: &Api, a: &str) -> Result<Vec<Log>> {
+pub(super) async fn replica_log(api: &Api, a: &str) -> Result<Vec<Log>> {
     let text = api.export(a, true).await?;
     let mut lines: Vec<&str> = text.lines().skip(1).collect();
     let trailer: ExportTrailer = serde_json::from_str(lines.pop().context("an empty export")?)?;

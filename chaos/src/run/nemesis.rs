@@ -4,13 +4,17 @@
 //! fault that silently did nothing would make a pass meaningless.
 
 mod copy;
+mod corruption;
 mod disk;
 mod effect;
 mod environment;
+mod histories;
 mod network;
 mod operations;
 mod process;
 mod region;
+mod repair;
+mod site;
 mod targets;
 
 pub(crate) use operations::Backup;
@@ -125,6 +129,15 @@ impl Nemesis<'_> {
         use FaultKind as Kind;
         let (testbed, upgrade_to) = (self.testbed, self.plan.upgrade_to);
         let first = || targets.first().copied().context("the step has no target");
+        let faulty = || {
+            first().map(|id| repair::FaultyNode {
+                testbed,
+                recorder: self.recorder,
+                auctions: self.auctions,
+                fault: step.kind.as_str(),
+                id,
+            })
+        };
         match step.kind {
             Kind::Kill | Kind::KillLeader | Kind::KillFollower | Kind::KillAll | Kind::KillEdge | Kind::DrainEdge => {
                 process::kill(testbed, step, targets).await
@@ -140,8 +153,16 @@ impl Nemesis<'_> {
                 network::drop_packets(testbed, self.recorder, id, step, targets).await
             }
             Kind::Delay => network::delay(testbed, step, first()?).await,
-            Kind::WipeDisk => disk::wipe(testbed, step, first()?).await,
-            Kind::CorruptWal | Kind::CorruptSnapshot => disk::corrupt(testbed, step, first()?).await,
+            Kind::WipeDisk => disk::wipe(&faulty()?, step).await,
+            Kind::RollBackDisk => disk::roll_back(&faulty()?, step).await,
+            Kind::RestartOnFullDisk => disk::restart_while_full(&faulty()?, step).await,
+            Kind::CorruptWal | Kind::CorruptWalTail | Kind::CorruptSnapshot => {
+                corruption::corrupt_stopped(&faulty()?, step).await
+            }
+            Kind::CorruptCold => Box::pin(corruption::corrupt_cold(&faulty()?, step)).await,
+            Kind::RollBackSite | Kind::CloneNode | Kind::StepAllClocks | Kind::LoseBackupObjects => {
+                Box::pin(histories::run(testbed, self.recorder, id, step)).await
+            }
             Kind::FillDisk => disk::fill(testbed, step, first()?).await,
             Kind::PowerLoss => disk::lose_power(testbed, step, targets).await,
             Kind::ClockStep => environment::step_clock(testbed, step, first()?).await,

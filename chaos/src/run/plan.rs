@@ -113,10 +113,6 @@ impl Plan {
             "`hang-backup` needs a [disaster] section"
         );
         ensure!(
-            plan.disaster.is_some() || !has(&[FaultKind::RestoreBeside]),
-            "`restore-beside` needs a [disaster] section"
-        );
-        ensure!(
             plan.disaster.is_none()
                 || (plan.workload.relist && plan.payments.as_ref().is_some_and(|it| it.sellers > 1)),
             "[disaster] needs `relist`, and [payments] with at least two sellers"
@@ -155,6 +151,11 @@ impl Plan {
     pub(crate) fn kinds(&self) -> BTreeSet<FaultKind> {
         let random = self.random.iter().flat_map(RandomSchedule::kinds);
         self.faults.iter().map(|fault| fault.f).chain(random).collect()
+    }
+
+    /// Whether the cluster has continuous backup to an S3 server.
+    pub(crate) fn has_backup(&self) -> bool {
+        self.disaster.is_some() || self.kinds().iter().any(|kind| kind.starts_another_cluster())
     }
 
     pub(crate) fn has_rolling_upgrade(&self) -> bool {

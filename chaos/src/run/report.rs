@@ -13,7 +13,7 @@ use timeline::Timeline;
 const STYLE: &str = include_str!("report/style.css");
 
 /// The checkers of each guarantee in `docs/guarantees.md`.
-const GUARANTEES: [(&str, &[&str]); 19] = [
+const GUARANTEES: [(&str, &[&str]); 24] = [
     ("G1 Durability", &["C3", "C15"]),
     ("G2 Linearizability", &["C2", "C4", "C6", "C7", "C8", "C16"]),
     ("G3 Arrival time decides", &[]),
@@ -31,8 +31,13 @@ const GUARANTEES: [(&str, &[&str]); 19] = [
     ("G15 The ledger balances", &["C20"]),
     ("G16 Webhooks are delivered", &["C20"]),
     ("G19 Card payments settle once", &["C21"]),
-    ("G20 A disaster loses at most 10 s", &["C22", "C28"]),
+    ("G20 A disaster loses at most 10 s", &["C22"]),
     ("G21 Overload is shed", &["C4", "C27"]),
+    ("G22 The cluster repairs itself", &["C32"]),
+    ("G23 The operator's money is safe", &["C21"]),
+    ("G24 Every order ends", &["C21"]),
+    ("G25 A copy never acts on the world", &["C28"]),
+    ("G26 A restore returns one history", &["C29", "C30", "C31"]),
 ];
 
 /// What the harness knows about a run beyond its history.

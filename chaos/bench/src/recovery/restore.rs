@@ -133,6 +133,8 @@ async fn measure(
     command.args(["admin", "--json", "--node", &cluster.grpc(1)?, "restore", "--all"]);
     // The end of the log has the largest size, which a smaller restore must not be charged with reading.
     command.arg("--skip-revocations");
+    // Watching the source takes a fixed time, which would hide how the rest grows.
+    command.args(["--allow-running-source", "the benchmark has killed it"]);
     command.args(["--from", &store.url(PREFIX), "--at", &at, "--identity"]);
     command.arg(&store.identity).envs(store.credentials());
     let (began, child) = (Instant::now(), command.stdout(Stdio::piped()).spawn()?);

@@ -43,6 +43,8 @@ fn every_record_type_keeps_its_tag() {
         "cmd",
         "effects",
         "copy",
+        "branch",
+        "repair",
         "ready",
         "cut",
         "end",

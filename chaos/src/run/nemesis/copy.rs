@@ -3,21 +3,22 @@
 //! The copy shares the backup location. Its payment provider, webhook receiver and media store are its own, so that
 //! whatever reaches them is known to come from the copy.
 
-use super::effect::Effect;
+use super::{
+    effect::Effect,
+    site::{self, COMMAND_TIMEOUT, refusal_code},
+};
 use crate::run::{
     Recorder,
-    plan::Topology,
     schedule::Step,
-    testbed::{BACKUP_PREFIX, Options, Testbed},
+    testbed::{BACKUP_PREFIX, Testbed},
 };
 use anyhow::{Context as _, Result};
-use client::{ApiOptions, Role, wire::NewAuction};
+use client::ApiOptions;
 use judge::history::{Record, RestoredCopy};
 use serde_json::Value;
 use std::{collections::BTreeSet, io::Read as _, net::TcpListener, path::Path, time::Duration};
 use tokio::time::sleep;
 
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const WEBHOOK_SECRET: &str = "whsec_Y29weS1vZi1hLXJ1bm5pbmctY2x1c3Rlci0wMTIzNDU=";
 
@@ -49,15 +50,13 @@ pub(super) async fn restore_beside(source: &Testbed, recorder: &Recorder, id: u6
         sell_a_lot(&copy, &format!("drill-{id}-{round}")).await?;
         seen.closes += 1;
         sleep(step.length).await;
-        let status: Value = serde_json::from_slice(&copy.admin(&["--json", "status"]).await?.stdout)?;
+        let status = site::status(&copy).await?;
         seen.modes
             .push(status["run_state"]["mode"].as_str().unwrap_or_default().into());
     }
     seen.has_banner = copy.get(1, "/", REQUEST_TIMEOUT).await?.contains("drill-banner");
     seen.promote = refusal_code(&copy, &["cluster", "promote"]).await;
-    copy.shut_down();
-    let panics = copy.panics();
-    anyhow::ensure!(panics.is_empty(), "the copy panicked: {panics:?}");
+    site::stop(&copy)?;
 
     seen.effects = requests(&world)?;
     for entry in std::fs::read_dir(&items)? {
@@ -76,18 +75,15 @@ async fn start(source: &Testbed, dir: &Path, world: &str, items: &Path) -> Resul
     environment.set_variable("RUSHROOM_PAYMENTS_STRIPE_URL", world);
     environment.set_variable("RUSHROOM_WEBHOOKS_ENDPOINTS", &format!("{world}/hook {WEBHOOK_SECRET}"));
     environment.set_variable("RUSHROOM_ITEMS_STORE", &format!("file://{}", items.display()));
-    let options = Options {
-        dir: dir.into(),
-        tls: false,
-        ..source.options.clone()
-    };
-    let topology = Topology::try_from(Topology::default().nodes()[..1].to_vec())?;
-    Testbed::start(options, &topology, environment).await
+    std::fs::create_dir_all(items)?;
+    site::start(source, dir, 1, environment).await
 }
 
 async fn backed_up_clusters(testbed: &Testbed, url: &str) -> Result<BTreeSet<String>> {
     let listing: Value = serde_json::from_slice(&testbed.admin(&["--json", "backup", "list", url]).await?.stdout)?;
-    let clusters = listing["continuous"].as_array().context("`backup list` lists nothing")?;
+    let clusters = listing["continuous"]
+        .as_array()
+        .context("`backup list` lists nothing")?;
     Ok(clusters.iter().map(|one| one["cluster"].to_string()).collect())
 }
 
@@ -100,40 +96,13 @@ async fn sign_in_code(copy: &Testbed) -> Result<String> {
     Ok(body["code"].as_str().unwrap_or_default().into())
 }
 
-/// Empty if the command succeeds, and the whole error if that has no code.
-async fn refusal_code(copy: &Testbed, args: &[&str]) -> String {
-    let Err(error) = copy.admin_within(COMMAND_TIMEOUT, args).await else {
-        return String::new();
-    };
-    let text = format!("{error:#}");
-    let code = text.split_once('[').and_then(|(_, rest)| rest.split_once(']'));
-    code.map_or(&*text, |(code, _)| code).to_owned()
-}
-
 /// Tries to add a photo to a new lot, and closes it with a sale.
 async fn sell_a_lot(copy: &Testbed, a: &str) -> Result<()> {
-    const PRICE: u64 = 2_000;
-    let api = copy.api(&[1], ApiOptions::default())?;
-    let (seller, buyer) = (api.guest("seller", Role::Seller).await?, api.guest("buyer", Role::Bidder).await?);
-    let lot = NewAuction {
-        id: Some(a.into()),
-        title: "A lot of the drill".into(),
-        currency: "KRW".into(),
-        start_price: 1_000,
-        buy_now: Some(PRICE),
-        duration_ms: 60_000,
-        guests: Some(true),
-        ..NewAuction::default()
-    };
-    let selling = api.with_token(&seller.token);
-    selling.create(&lot).await?;
+    let (api, seller) = (copy.api(&[1], ApiOptions::default())?, site::list_a_lot(copy, a).await?);
     let http = client::tls::http().timeout(REQUEST_TIMEOUT).build()?;
     // The media store shows whether this was refused.
     let _ = harness::upload(&http, &api, &seller.token, a, &"photo".into(), 100).await;
-    selling.start(a).await?;
-    let verdict = api.with_token(&buyer.token).bid(a, PRICE, a).await?;
-    anyhow::ensure!(verdict.ok, "the copy refused the bid on {a}");
-    Ok(())
+    site::sell(copy, &seller, a).await
 }
 
 /// The first line of each request in the listener's backlog.

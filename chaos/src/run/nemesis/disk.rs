@@ -1,93 +1,99 @@
 //! Faults of a shard node's disk.
 
-use super::{Effect, process};
+use super::{Effect, process, repair::FaultyNode};
 use crate::run::{
-    plan::FaultKind,
     schedule::Step,
-    testbed::{Testbed, storage},
+    testbed::{Testbed, sandbox, storage},
 };
 use anyhow::{Context as _, Result, ensure};
-use client::SeededRng;
 use local_cluster::Node;
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
+    process::Command,
 };
 
-/// Smaller files are left alone, so that a flip cannot hit the last WAL batch and pass for a torn write.
-const MIN_CORRUPTED_BYTES: usize = 256;
-
-fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
+pub(super) fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
     let listing = fs::read_dir(dir).with_context(|| format!("listing {}", dir.display()))?;
     let mut paths = listing.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     paths.sort();
     Ok(paths)
 }
 
-pub(super) async fn wipe(testbed: &Testbed, step: &Step, id: u64) -> Result<Effect> {
-    testbed.with(id, Node::kill)?;
-    let data = testbed.home(id).join("data");
-    let segments = entries(&data.join("raft/wal"))?.len();
-    // The directory itself may be a mount point.
-    for path in entries(&data)? {
+/// Keeps the directory itself, which may be a mount point.
+fn clear(dir: &Path) -> Result<()> {
+    for path in entries(dir)? {
         match path.is_dir() {
             true => fs::remove_dir_all(path)?,
             false => fs::remove_file(path)?,
         }
     }
+    Ok(())
+}
+
+/// Replaces the contents of `to` by those of `from`, as taking or restoring a disk snapshot does.
+pub(super) fn copy_disk(from: &Path, to: &Path) -> Result<()> {
+    fs::create_dir_all(to)?;
+    clear(to)?;
+    sandbox::run(Command::new("cp").arg("-aT").arg(from).arg(to), "").map(drop)
+}
+
+pub(super) async fn wipe(node: &FaultyNode<'_>, step: &Step) -> Result<Effect> {
+    node.testbed.with(node.id, Node::kill)?;
+    let data = node.testbed.home(node.id).join("data");
+    let segments = entries(&data.join("raft/wal"))?.len();
+    clear(&data)?;
     tokio::time::sleep(step.length).await;
-    testbed.restart(id).await?;
+    node.restart().await?;
     Ok(Effect::new(
         segments > 0,
         format!("deleted a data directory with {segments} WAL files"),
     ))
 }
 
-/// Flips a bit while the node is down. The node must then become ready without an operator's command.
-pub(super) async fn corrupt(testbed: &Testbed, step: &Step, id: u64) -> Result<Effect> {
+/// The node runs for the step's length between the snapshot and the rollback, and then stays down as long.
+pub(super) async fn roll_back(node: &FaultyNode<'_>, step: &Step) -> Result<Effect> {
+    let (testbed, id) = (node.testbed, node.id);
+    let (data, image) = (testbed.home(id).join("data"), testbed.home(id).join("image"));
     testbed.with(id, Node::kill)?;
-    let (dir, extension) = match step.kind {
-        FaultKind::CorruptWal => ("data/raft/wal", "seg"),
-        _ => ("data/raft/snapshots", "snap"),
-    };
-    let flipped = flip_bit(&testbed.home(id).join(dir), extension, &mut SeededRng::new(step.seed))?;
-    tokio::time::sleep(step.length).await;
-    let log_offset = testbed.read_log(id)?.len();
+    copy_disk(&data, &image)?;
     testbed.restart(id).await?;
-    let Some(place) = flipped else {
-        return Ok(Effect::Missing(format!("the node has no .{extension} file yet")));
-    };
-    let log = testbed.read_log(id)?.split_off(log_offset).to_lowercase();
-    let is_detected = ["corrupt", "checksum"].iter().any(|word| log.contains(word));
-    let outcome = match is_detected {
-        true if log.contains("rejoined the cluster") => "set its data aside and was rebuilt",
-        true => "reported it and started",
-        false => "did not report it",
-    };
-    Ok(Effect::new(is_detected, format!("flipped {place}; the node {outcome}")))
+    tokio::time::sleep(step.length).await;
+    let batches = testbed
+        .metric(id, "rushroom_wal_fsync_seconds_count")
+        .await
+        .unwrap_or(0.0);
+    testbed.with(id, Node::kill)?;
+    copy_disk(&image, &data)?;
+    fs::remove_dir_all(image)?;
+    tokio::time::sleep(step.length).await;
+    node.restart().await?;
+    Ok(Effect::new(
+        batches > 0.0,
+        format!("the node lost {batches} synced WAL batches"),
+    ))
 }
 
-/// Flips a bit in the first half of one file's contents, and says where. Zero bytes may be padding and are skipped.
-fn flip_bit(dir: &Path, extension: &str, rng: &mut SeededRng) -> Result<Option<String>> {
-    let mut candidates = Vec::new();
-    for path in entries(dir)?
-        .into_iter()
-        .filter(|path| path.extension().is_some_and(|e| e == extension))
-    {
-        let bytes = fs::read(&path)?;
-        let used: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
-        if used.len() >= MIN_CORRUPTED_BYTES {
-            candidates.push((path, used[rng.below(used.len() as u64 / 2) as usize]));
-        }
-    }
-    let Some((path, offset)) = rng.pick(&candidates) else {
-        return Ok(None);
+/// The disk fills while the node is down, and stays full until the node has followed its leaders for the step's length.
+pub(super) async fn restart_while_full(node: &FaultyNode<'_>, step: &Step) -> Result<Effect> {
+    let (testbed, id) = (node.testbed, node.id);
+    let path = testbed.home(id).join("data/filler");
+    testbed.with(id, Node::kill)?;
+    storage::fill(&File::create(&path)?)?;
+    testbed.spawn(id)?;
+    let follows = async || {
+        let shards = testbed.cluster_view(id).await?.shards;
+        let is_following = shards
+            .iter()
+            .any(|s| s.id > 0 && s.role.is_some() && s.leader.is_some());
+        ensure!(is_following, "the node follows no leader");
+        Ok("the node started without a free block".to_owned())
     };
-    let (mut bytes, bit) = (fs::read(path)?, rng.below(8));
-    bytes[*offset] ^= 1 << bit;
-    fs::write(path, bytes)?;
-    let name = path.file_name().unwrap_or_default().display();
-    Ok(Some(format!("bit {bit} of byte {offset} in {name}")))
+    let effect = Effect::watch(std::time::Duration::ZERO, follows).await;
+    tokio::time::sleep(step.length).await;
+    fs::remove_file(path)?;
+    node.wait_for_repair(None).await?;
+    Ok(effect)
 }
 
 /// Keeps the disk full until the WAL is on its reserve, or has used that up and stopped the node.
@@ -140,31 +146,4 @@ pub(super) async fn lose_power(testbed: &Testbed, step: &Step, targets: &[u64]) 
     process::restart_all(testbed, targets).await?;
     let evidence = format!("an unsynced file was lost on {lost} of {} disks", targets.len());
     Ok(Effect::new(lost == targets.len(), evidence))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_bit_flips_in_the_used_part_of_a_matching_file() {
-        let dir = tempfile::tempdir().unwrap();
-        let contents = [vec![0xff; 1000], vec![0; 9000]].concat();
-        let mut rng = SeededRng::new(1);
-        fs::write(dir.path().join("next.tmp"), &contents).unwrap();
-        fs::write(dir.path().join("empty.seg"), [0; 4096]).unwrap();
-        assert_eq!(flip_bit(dir.path(), "seg", &mut rng).unwrap(), None);
-
-        let segment = dir.path().join("wal.seg");
-        fs::write(&segment, &contents).unwrap();
-        assert!(
-            flip_bit(dir.path(), "seg", &mut rng)
-                .unwrap()
-                .unwrap()
-                .ends_with("wal.seg")
-        );
-        let after = fs::read(segment).unwrap();
-        assert_eq!(after[..500].iter().map(|byte| byte.count_zeros()).sum::<u32>(), 1);
-        assert_eq!(after[500..], contents[500..]);
-    }
 }

@@ -45,7 +45,7 @@ impl Nemesis<'_> {
         let (topology, members) = (&self.testbed.topology, self.testbed.member_ids());
         Ok(Some(match kind {
             Kind::HangRedis | Kind::HangArchive | Kind::HangBackup | Kind::Backup => return Ok(None),
-            Kind::RestoreBeside => return Ok(None),
+            _ if kind.starts_another_cluster() => return Ok(None),
             Kind::KillLeader | Kind::PauseLeader | Kind::Rebalance => Target::Leader,
             Kind::KillFollower => Target::Follower,
             Kind::KillAll | Kind::PowerLoss | Kind::RollingRestart | Kind::Roll | Kind::Upgrade => Target::All,

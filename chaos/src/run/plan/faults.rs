@@ -82,6 +82,14 @@ fault_kinds! {
     CorruptWal = "corrupt-wal",
     /// Restart the target with one flipped bit in a snapshot.
     CorruptSnapshot = "corrupt-snapshot",
+    /// Restart the target with one flipped bit in the last batches of its WAL.
+    CorruptWalTail = "corrupt-wal-tail",
+    /// Flip a bit in a finished auction on the running target.
+    CorruptCold = "corrupt-cold",
+    /// Restart the target from an earlier snapshot of its disk.
+    RollBackDisk = "roll-back-disk",
+    /// Restart the target without free space.
+    RestartOnFullDisk = "restart-on-full-disk",
     /// Use up the free space on the target's disk.
     FillDisk = "fill-disk",
     /// Kill the target, by default all shard nodes, and discard its unsynced writes.
@@ -94,6 +102,14 @@ fault_kinds! {
     HangArchive = "hang-archive",
     /// SIGSTOP the S3 server of continuous backup. The backup must catch up afterwards.
     HangBackup = "hang-backup",
+    /// Restart all nodes of a second site from earlier snapshots of their disks.
+    RollBackSite = "roll-back-site",
+    /// Start a copy of a second site's only node beside it.
+    CloneNode = "clone-node",
+    /// Step all wall clocks of a second site forward, and back after `for_ms`.
+    StepAllClocks = "step-all-clocks",
+    /// Delete the log segments of a second site's backup. It has `for_ms` to notice.
+    LoseBackupObjects = "lose-backup-objects",
     /// Add a shard node in a new zone.
     Join = "join",
     /// Drain the target and return it to service.
@@ -118,6 +134,15 @@ impl FaultKind {
     /// Whether an operator does this on purpose.
     pub(crate) fn is_operation(self) -> bool {
         self >= FaultKind::Join
+    }
+
+    /// Whether it acts on a cluster of its own, beside the plan's.
+    pub(crate) fn starts_another_cluster(self) -> bool {
+        use FaultKind::{CloneNode, LoseBackupObjects, RestoreBeside, RollBackSite, StepAllClocks};
+        matches!(
+            self,
+            RestoreBeside | RollBackSite | CloneNode | StepAllClocks | LoseBackupObjects
+        )
     }
 
     /// Whether this fault leaves every shard node running and connected, so that one of them can restart meanwhile.

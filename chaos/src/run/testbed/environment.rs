@@ -80,9 +80,19 @@ impl Environment {
         successor
     }
 
+    /// Plain processes on loopback that back up to `url`, with this environment's key and none of its other settings.
+    pub(crate) fn for_another_site(&self, url: &str, has_fake_clocks: bool) -> Result<Environment> {
+        let mut other = Environment::without_faults();
+        other.backup_store.clone_from(&self.backup_store);
+        other.variables = self.backup_store()?.node_variables(BACKUP_PREFIX);
+        other.set_variable("RUSHROOM_BACKUP_URL", url);
+        other.faketime = has_fake_clocks.then(find_faketime).transpose()?;
+        Ok(other)
+    }
+
     /// Downloads the plan's services, which is impossible inside the sandbox.
     pub(crate) fn install_services(plan: &Plan, dir: &Path) {
-        if plan.disaster.is_some()
+        if plan.has_backup()
             && let Err(error) = BackupStore::install(&dir.join("services"))
         {
             tracing::warn!("cannot install s3: {error:#}");
@@ -115,7 +125,7 @@ impl Environment {
                 environment.quotas.insert(node.id, CpuQuota::create(overload.cores)?);
             }
         }
-        if plan.disaster.is_some() {
+        if plan.has_backup() {
             environment.start_backup(dir)?;
         }
         for kind in plan.kinds() {
@@ -157,18 +167,18 @@ impl Environment {
     async fn provide(&mut self, kind: FaultKind, dir: &Path) -> Result<()> {
         use FaultKind::{
             BridgePartition, ClockStep, Delay, FillDisk, IsolateRegion, OneWayPartition, PacketLoss, Partition,
-            PowerLoss,
+            PowerLoss, RestartOnFullDisk, StepAllClocks,
         };
         let filters_packets = matches!(
             kind,
             Partition | OneWayPartition | BridgePartition | PacketLoss | IsolateRegion
         );
-        let needs_namespaces = filters_packets || matches!(kind, Delay | FillDisk | PowerLoss);
+        let needs_namespaces = filters_packets || matches!(kind, Delay | FillDisk | RestartOnFullDisk | PowerLoss);
         ensure!(self.has_namespaces || !needs_namespaces, "the run has no namespaces");
         match kind {
             _ if filters_packets => require("nft", "nftables")?,
             Delay => self.slow_link = Some(network::start_slow_link().await?),
-            FillDisk | PowerLoss => {
+            FillDisk | RestartOnFullDisk | PowerLoss => {
                 if kind == PowerLoss {
                     require("xfs_io", "xfsprogs")?;
                 }
@@ -176,6 +186,7 @@ impl Environment {
                 self.has_disks = true;
             }
             ClockStep => self.faketime = Some(find_faketime()?),
+            StepAllClocks => drop(find_faketime()?),
             _ => {}
         }
         service(kind, dir).map_or(Ok(()), |service| self.start_service(kind, service))

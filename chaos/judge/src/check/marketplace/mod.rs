@@ -7,7 +7,6 @@ pub(super) mod c18_orders;
 pub(super) mod c20_order_guarantees;
 pub(super) mod c21_payments;
 pub(super) mod c22_disaster;
-pub(super) mod c28_copies;
 pub(super) mod rollback;
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,8 @@
-//! C28: a copy of a running site never acts on the world, or on its source's backup (G20).
+//! C28: a copy of a running site never acts on the world, or on its source's backup (G25).
 
 use crate::{check::CheckResult, index::HistoryIndex};
 
-pub(in crate::check) fn check(index: &HistoryIndex<'_>) -> CheckResult {
+pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     let mut out = CheckResult::new("C28", "a copy never acts on the world");
     for (copy, at) in &index.disaster.copies {
         out.judged += 1;

@@ -1,0 +1,21 @@
+//! The checkers of copies, forked histories, wrong clocks and self-repair.
+
+mod c28_copies;
+mod c29_one_history;
+mod c30_wall_clocks;
+mod c31_backup_health;
+mod c32_repair;
+#[cfg(test)]
+mod tests;
+
+use crate::{check::CheckResult, index::HistoryIndex};
+
+pub(super) fn check(index: &HistoryIndex<'_>) -> [CheckResult; 5] {
+    [
+        c28_copies::check(index),
+        c29_one_history::check(index),
+        c30_wall_clocks::check(index),
+        c31_backup_health::check(index),
+        c32_repair::check(index),
+    ]
+}
