@@ -68,9 +68,9 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
 
   search: () => withStrings(import('./pages/search'), 'discovery'),
   purchases: () => import('./pages/purchases'),
-  sales: () => withStrings(import('./pages/sales'), 'parcels'),
+  sales: () => withStrings(import('./pages/sales'), 'parcels', 'books'),
   checkout: () => import('./pages/checkout'),
-  order: () => import('./pages/order'),
+  order: () => withStrings(import('./pages/order'), 'settlement'),
   seller: () => withStrings(import('./pages/profile'), 'discovery'),
 
   studio: () => withStrings(import('./pages/studio'), 'studio'),

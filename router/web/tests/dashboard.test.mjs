@@ -1,7 +1,8 @@
-// The staff's sales dashboard, the search and export of orders, and ending a reported show.
+// The staff's sales dashboard, the search and export of orders, recording commission, and ending a reported show.
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
+import { awaitBalance, decide } from './lib/books.mjs';
 import * as b from './lib/browser.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
@@ -15,7 +16,7 @@ const { url, member, post, look } = shopOf(stage, 'dashboard');
 const LOT = { currency: 'KRW', start_price: 10_000, buy_now: 20_000, increments: [[0, 1_000]], duration_ms: 600_000 };
 
 test(
-  'an operator reads the sales, finds and exports an order, and ends a reported show',
+  'an operator reads the sales, finds and exports an order, records commission, and ends a reported show',
   {
     timeout: 120_000,
   },
@@ -62,6 +63,14 @@ test(
     const csv = await readFile(await file.path(), 'utf8');
     assert.match(csv, /Teapot/);
     assert.doesNotMatch(csv, /Moon jar/);
+
+    await page.click('[data-list=books]');
+    await page.click(`[data-seller="${seller.id}"] a`);
+    await awaitBalance(page, 'commission_owed', 1_000);
+    await decide(page, 'commission_paid', 'Invoice 12', '600');
+    await awaitBalance(page, 'commission_owed', 400);
+    await page.waitForSelector('[data-event=commission_paid]:has-text("Invoice 12")');
+    await look(page, 'commission');
 
     await page.click('[data-list=reports]');
     await page.click(`[data-case="${show.id}"] [data-verb=end-show]`);

@@ -39,17 +39,20 @@ export function withParameter(path: string, name: string, value: string | undefi
   return url.pathname + url.search;
 }
 
-export type PaymentProgress = 'checkout' | 'unpaid' | 'charging' | 'failed' | 'reported' | 'paid' | 'canceled';
+export type PaymentProgress =
+  'checkout' | 'unpaid' | 'on_hold' | 'charging' | 'failed' | 'reported' | 'paid' | 'canceled';
 
 export function paymentProgress({
   state,
   status,
   charge,
-}: Pick<OrderPage, 'state' | 'status' | 'charge'>): PaymentProgress {
+  payment_hold: hold,
+}: Pick<OrderPage, 'state' | 'status' | 'charge' | 'payment_hold'>): PaymentProgress {
   if (status === 'canceled') return 'canceled';
   if (state === 'awaiting_checkout') return 'checkout';
   if (state === 'payment_reported') return 'reported';
   if (state !== 'awaiting_payment') return 'paid';
+  if (hold) return 'on_hold';
   if (charge?.status === 'pending') return 'charging';
   return charge?.status === 'failed' && charge.reason !== 'abandoned' ? 'failed' : 'unpaid';
 }

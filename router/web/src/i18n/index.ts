@@ -33,6 +33,10 @@ const TABLES: Loaders<MainKey> = {
 };
 /** Strings that only the screens of one area download. */
 export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
+  books: {
+    en: async () => (await import('./en/books')).books,
+    ko: async () => (await import('./ko/books')).books,
+  },
   cluster: {
     en: async () => (await import('./en/cluster')).cluster,
     ko: async () => (await import('./ko/cluster')).cluster,
@@ -64,6 +68,10 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
   onboarding: {
     en: async () => (await import('./en/onboarding')).onboarding,
     ko: async () => (await import('./ko/onboarding')).onboarding,
+  },
+  settlement: {
+    en: async () => (await import('./en/settlement')).settlement,
+    ko: async () => (await import('./ko/settlement')).settlement,
   },
   siteadmin: {
     en: async () => (await import('./en/siteadmin')).siteadmin,

@@ -26,7 +26,7 @@ export const startOnboarding = async (
 ): Promise<string> =>
   (
     await ask('post', '/api/v1/me/payout-account/onboarding', {
-      body: { country, email, return_path: returnPath },
+      body: { country, ...(email && { email }), return_path: returnPath },
       hat: 'seller',
     })
   ).url;

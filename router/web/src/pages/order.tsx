@@ -24,9 +24,11 @@ import { AddressCorrection } from '../ui/orders/correction';
 import { SellerFollowUp } from '../ui/orders/followup';
 import { OrderHistory } from '../ui/orders/history';
 import { GuestWarning, isOpenOffer, LotList, OrderNotFound, SignInFirst, Totals } from '../ui/orders/parts';
+import { DeliveryDeadline, PaymentHold } from '../ui/orders/waiting';
 import { headlineAmount, statusText } from '../ui/orders/wording';
 import { SimulatedNotice } from '../ui/payments/parts';
 import { Settlement } from '../ui/payments/settlement';
+import { Transfers } from '../ui/payments/transfers';
 import { ReportDialog } from '../ui/report';
 
 /** Checkout, payment reports and shipping are not pushed to the other party. */
@@ -168,7 +170,25 @@ function OrderBody({
               {t('order.commission', { title: order.title, amount: money(order.commission, order.currency) })}
             </p>
           )}
+          {order.processing_fee != null && (
+            <p class="hint" data-testid="processing-fee">
+              {t('payout.processingFee', { amount: money(order.processing_fee, order.currency) })}
+            </p>
+          )}
+          {order.unpaid_shipping != null && (
+            <p class="banner warn">
+              {t('payout.unpaidShipping', { amount: money(order.unpaid_shipping, order.currency) })}
+            </p>
+          )}
+          {order.role === 'operator' && (
+            <p>
+              <a class="link" href={`/staff?tab=books&seller=${order.seller.id}`}>
+                {t('payout.viewBalance')}
+              </a>
+            </p>
+          )}
         </section>
+        <Transfers order={order} />
         <AddressPanel order={order} hat={hat} onChange={change} />
         {order.role !== 'seller' && <Party role="seller" user={order.seller} />}
         {order.role !== 'buyer' && <Party role="buyer" user={order.buyer} />}
@@ -200,6 +220,7 @@ function Status({ order }: { order: OrderPage }): VNode {
       </div>
     );
   }
+  if (order.payment_hold) return <PaymentHold order={order} hold={order.payment_hold} />;
   const side = role === 'buyer' ? 'buyer' : 'seller';
   const amount = money(headlineAmount(order), order.currency);
   const isCharging = order.charge?.status === 'pending';
@@ -215,6 +236,7 @@ function Status({ order }: { order: OrderPage }): VNode {
           {t('order.due', { when: when(dueMs) })} {t('order.dueText')}
         </p>
       )}
+      <DeliveryDeadline order={order} />
       {!order.seller_active && (
         <p class="banner bad" data-testid="seller-inactive">
           {t(role === 'buyer' ? 'order.sellerInactive.buyer' : 'order.sellerInactive')}

@@ -1,4 +1,4 @@
-/** The seller's parcels and orders, their export, the earnings, and the shipping and payment settings. */
+/** The seller's parcels and orders, their export, the earnings and statements, and the shipping and payment settings. */
 import type { VNode } from 'preact';
 import { t } from '../i18n';
 import { exportSales, getSellerSettings } from '../net/orders';
@@ -7,6 +7,8 @@ import { listCurrencies } from '../net/studio';
 import { useSingleAction } from '../state/action';
 import { useTitle } from '../state/chrome';
 import { useLooks } from '../state/looks';
+import { BalancePanel } from '../ui/books/balance';
+import { SellerStatement } from '../ui/books/statement';
 import { Download } from '../ui/icons';
 import { saveFile } from '../ui/kit/forms';
 import { ErrorLine, SkeletonRows } from '../ui/kit/states';
@@ -19,7 +21,7 @@ import { SellerSettingsForm } from '../ui/orders/settings';
 import { PayoutAccountPanel } from '../ui/payments/payoutaccount';
 import { Parcels } from '../ui/sales/parcels';
 
-const TABS = ['parcels', 'orders', 'earnings', 'settings'] as const;
+const TABS = ['parcels', 'orders', 'earnings', 'statement', 'settings'] as const;
 const SETTINGS_POLL_MS = 15_000;
 const CURRENCIES_POLL_MS = 60_000;
 
@@ -36,7 +38,7 @@ export default function Sales(): VNode {
     <div class="list-page sales-page">
       <div class="panel-head">
         <h1 tabIndex={-1}>{t('nav.sales')}</h1>
-        {me && (
+        {me && shown !== 'statement' && (
           <div class="row">
             <button
               type="button"
@@ -64,10 +66,12 @@ export default function Sales(): VNode {
       <ErrorLine problem={problem} />
       {me && <UnreadOrders key={`unread ${me}`} side="seller" />}
       {me && <Tabs tabs={TABS} label={t('nav.sales')} name={tabName} />}
+      {me && shown === 'earnings' && <BalancePanel key={`balance ${me}`} />}
       {me && shown === 'earnings' && <PayoutAccountPanel key={`payouts ${me}`} />}
       {me && shown === 'parcels' && <Parcels key={me} />}
       {me && shown === 'orders' && <OrderList key={me} side="sales" />}
       {me && shown === 'earnings' && <Earnings key={me} />}
+      {me && shown === 'statement' && <SellerStatement key={me} />}
       {me && shown === 'settings' && <Settings key={me} seller={me} />}
       {!me && !arriving.value && <SignInFirst hat="seller" text={t('sales.signIn')} />}
     </div>

@@ -17,11 +17,12 @@ import { Work } from '../ui/work';
 import '../styles/staff.css';
 
 const Orders = lazy(async () => (await import('../ui/staff/sales')).SalesTab);
+const Books = lazy(async () => (await withStrings(import('../ui/staff/books'), 'books')).BooksTab);
 const Sellers = lazy(async () => (await withStrings(import('../ui/site/sellers'), 'siteadmin')).SellersTab);
 const Site = lazy(async () => (await withStrings(import('../ui/site/settings'), 'siteadmin')).SiteTab);
 
-const TABS = ['reports', 'disputes', 'users', 'sellers', 'auctions', 'orders', 'media', 'audit', 'site'] as const;
-const VIEWS = { reports: Reports, disputes: Disputes, users: Users, sellers: Sellers, auctions: Auctions, orders: Orders, media: Work, audit: AuditLog, site: Site };
+const TABS = ['reports', 'disputes', 'users', 'sellers', 'auctions', 'orders', 'books', 'media', 'audit', 'site'] as const;
+const VIEWS = { reports: Reports, disputes: Disputes, users: Users, sellers: Sellers, auctions: Auctions, orders: Orders, books: Books, media: Work, audit: AuditLog, site: Site };
 
 export default function Staff(): VNode {
   useTitle(t('staff.title'));

@@ -18,6 +18,7 @@ export const dashboard = {
   'dashboard.unpaid': 'Awaiting payment',
   'dashboard.escrow': 'Held for sellers',
   'dashboard.refunds_owed': 'Refunds due',
+  'dashboard.debt': 'Owed by sellers',
   'dashboard.commission_owed': 'Commission to collect',
   'dashboard.topSellers': 'Top sellers',
   'dashboard.byDay': 'Sales by day',

@@ -1,6 +1,7 @@
 /** The English strings, bundled as one chunk. Those of each area in `AreaKeys` are a chunk of their own. */
 import { aftersale } from './aftersale';
 import { bidders } from './bidders';
+import type { books } from './books';
 import type { cluster } from './cluster';
 import type { dashboard } from './dashboard';
 import type { discovery } from './discovery';
@@ -14,6 +15,7 @@ import type { prepare } from './prepare';
 import { room } from './room';
 import { shared } from './shared';
 import { site } from './site';
+import type { settlement } from './settlement';
 import type { siteadmin } from './siteadmin';
 import type { staff } from './staff';
 import type { studio } from './studio';
@@ -21,6 +23,7 @@ import type { studio } from './studio';
 export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site };
 
 export interface AreaKeys {
+  books: keyof typeof books;
   cluster: keyof typeof cluster;
   dashboard: keyof typeof dashboard;
   parcels: keyof typeof parcels;
@@ -29,6 +32,7 @@ export interface AreaKeys {
   prepare: keyof typeof prepare;
   prebid: keyof typeof prebid;
   onboarding: keyof typeof onboarding;
+  settlement: keyof typeof settlement;
   siteadmin: keyof typeof siteadmin;
   staff: keyof typeof staff;
   studio: keyof typeof studio;

@@ -8,6 +8,7 @@ export const staff = {
   'staff.tab.users': 'Users',
   'staff.tab.auctions': 'Auctions',
   'staff.tab.orders': 'Sales',
+  'staff.tab.books': 'Books',
   'staff.tab.media': 'Media',
   'staff.tab.sellers': 'Sellers',
   'staff.tab.site': 'Site',
@@ -33,6 +34,12 @@ export const staff = {
 
   'staff.who': 'Name, email, username or account ID',
   'staff.nobody': 'No users found.',
+  'payouts.reset': 'Reset payout account',
+  'payouts.resetReason': 'Reason for the reset',
+  'payouts.resetTitle': 'Reset this payout account?',
+  'payouts.resetText':
+    'The seller must set up a new one, and their payouts wait until then. Money that was already paid out stays in the old account.',
+  'staff.balance': 'Balance',
   'staff.provider': 'Signs in with',
   'staff.joined': 'Joined',
   'staff.roles': 'Roles',

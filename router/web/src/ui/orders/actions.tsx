@@ -3,8 +3,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { suggestedCarriers } from '../../core/carriers';
 import { canSplitParcel, type OrderActionRequest, type OrderPage } from '../../core/order';
-import { availableSteps, isPaymentStep, type Step, stepRequest } from '../../core/ordersteps';
-import { refundable } from '../../core/payments';
+import { availableSteps, isPaymentStep, type Step, stepAmount, stepRequest } from '../../core/ordersteps';
 import { href } from '../../core/routes';
 import { money, t } from '../../i18n';
 import { problemOf } from '../../net/api';
@@ -73,11 +72,12 @@ export function OrderActions({
   const { isBusy, problem, run } = useSingleAction();
   const [asking, ask] = useState<Question | undefined>(undefined);
   const steps = availableSteps(order);
-  // The server checks a payment's amount. Any other step may mean something else in another state.
+  // The server checks a payment's amount. Any other step may mean something else in another state, or with another amount.
   const isAsking =
     asking !== undefined &&
     steps.includes(asking.step) &&
-    (isPaymentStep(asking.step) || asking.seen.state === order.state);
+    (isPaymentStep(asking.step) ||
+      (asking.seen.state === order.state && stepAmount(asking.step, asking.seen) === stepAmount(asking.step, order)));
   useEffect(() => (asking && !isAsking ? ask(undefined) : undefined), [asking, isAsking]);
   const take = (attempt: Attempt) =>
     run(async () => {
@@ -118,9 +118,11 @@ export function OrderActions({
       {steps.includes('report_payment') && (
         <PaymentForm amount={amount} onReport={(note) => take({ step: 'report_payment', seen: order, note })} />
       )}
-      {takesCards && order.role === 'buyer' && order.state === 'awaiting_payment' && order.seller_active && (
-        <CardPayment order={order} onChange={onChange} reload={reload} />
-      )}
+      {takesCards &&
+        order.role === 'buyer' &&
+        order.state === 'awaiting_payment' &&
+        order.seller_active &&
+        !order.payment_hold && <CardPayment order={order} onChange={onChange} reload={reload} />}
       {canShip && order.state === 'paid' && <ShipForm order={order} send={send} />}
       <div class="order-buttons">
         {order.available_actions.includes('checkout') && order.state === 'awaiting_checkout' && (
@@ -134,6 +136,10 @@ export function OrderActions({
         {button('reject_payment', 'soft')}
         {button('confirm_delivery', order.role === 'buyer' ? '' : 'soft')}
         {button('accept_delivery', '')}
+        {button('retry_transfers', 'soft')}
+        {button('advance_refund', 'soft')}
+        {button('confirm_payout', 'soft')}
+        {button('refund_by_hand', 'soft')}
         {button('confirm_refund', '')}
         {button('refund_dispute', '')}
         {button('dismiss_dispute', 'soft')}
@@ -165,7 +171,7 @@ export function OrderActions({
 function Confirmation({ attempt, onYes, onNo }: { attempt: Question; onYes: () => void; onNo: () => void }): VNode {
   const { step, seen, staleAmount } = attempt;
   const values = {
-    amount: money(isPaymentStep(step) ? seen.amount_due : refundable(seen), seen.currency),
+    amount: money(stepAmount(step, seen), seen.currency),
     title: seen.title,
   };
   return (
@@ -174,7 +180,7 @@ function Confirmation({ attempt, onYes, onNo }: { attempt: Question; onYes: () =
       text={t(stepWarning(step, seen), values)}
       yes={t(`order.action.${step}`, values)}
       no={t('order.back')}
-      danger={step === 'cancel' || step === 'refund'}
+      danger={step === 'cancel' || step === 'refund' || step === 'advance_refund'}
       onYes={onYes}
       onNo={onNo}
     >

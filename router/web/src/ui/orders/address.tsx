@@ -59,7 +59,7 @@ export function CountrySelect({
   id: string;
   /** Empty if the user has yet to choose. */
   value: string;
-  codes?: readonly string[];
+  codes?: readonly string[] | undefined;
   onChange: (country: string) => void;
 }): VNode {
   const countries = useMemo(() => {

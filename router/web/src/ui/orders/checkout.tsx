@@ -106,7 +106,7 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
         lots: quote.lots.map((lot) => lot.auction),
         total: quote.total,
       });
-      if (quote.payment_mode !== 'provider') return onDone(order);
+      if (quote.payment_mode !== 'provider' || order.payment_hold) return onDone(order);
       const paying = await actOnOrder(order, 'bidder', { action: 'pay', amount: quote.total });
       onDone(paying, paying.charge?.url);
     } catch (caught) {

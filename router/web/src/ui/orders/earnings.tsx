@@ -108,16 +108,16 @@ function Figures({
 }
 
 function Entry({
-  entry: { event, lots, currency, at_ms: atMs, postings },
+  entry: { event, kind, reason, lots, currency, at_ms: atMs, postings },
   titleOf,
 }: {
   entry: LedgerEntry;
   titleOf: (lot: string) => string;
 }): VNode {
   return (
-    <li data-event={event}>
+    <li data-event={kind ?? event}>
       <p class="event-head">
-        <strong>{eventName(event)}</strong>
+        <strong>{eventName(kind ?? event)}</strong>
         <span class="hint">{when(atMs)}</span>
       </p>
       <p class="ledger-lots">
@@ -127,6 +127,7 @@ function Entry({
           </a>
         ))}
       </p>
+      {reason && <p class="small">{reason}</p>}
       <dl class="totals money small">
         <Figures rows={[...figures(postings, 'income'), ...figures(postings, 'funds')]} currency={currency} isChange />
       </dl>

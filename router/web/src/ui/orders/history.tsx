@@ -17,6 +17,9 @@ const EVENTS_WITH_AMOUNT = new Set([
   'refunded',
   'partly_refunded',
   'payout_reversed',
+  'debt_repaid',
+  'reversal_failed',
+  'refund_failed',
 ]);
 
 /** A later release may add events. */

@@ -96,15 +96,17 @@ export function OrderList({ side }: { side: Side }): VNode {
 function OrderRow({ order, side }: { order: OrderDetails; side: Side }): VNode {
   const other = side === 'sales' ? order.buyer : order.seller;
   const isOffer = isOpenOffer(order);
-  const next = isOffer ? undefined : NEXT_STEP[side][order.state];
+  const next = isOffer || order.payment_hold ? undefined : NEXT_STEP[side][order.state];
   const target =
     next && order.state === 'awaiting_checkout'
       ? href({ page: 'checkout', id: order.auction })
       : orderHref(order, side === 'sales');
-  const dueMs = order.state === 'payment_reported' ? undefined : order.due_ms;
+  const dueMs = order.state === 'payment_reported' || order.payment_hold ? undefined : order.due_ms;
   const notes = [
     order.offer > 1 && !isOffer && t('order.secondChance'),
     order.cancel_reason && t(`order.reason.${order.cancel_reason}`),
+    order.payment_hold && t('paymentHold.title'),
+    order.ship_by_ms != null && t('order.shipBy', { when: when(order.ship_by_ms) }),
     dueMs != null && t(isOffer && side === 'purchases' ? 'order.offerEnds' : 'order.due', { when: when(dueMs) }),
   ].filter(Boolean);
   return (

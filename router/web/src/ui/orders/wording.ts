@@ -18,14 +18,16 @@ export function statusText({
   payment_mode: mode,
   available_actions: actions,
   payout,
-}: Situation & Pick<OrderPage, 'available_actions' | 'payout'>): Key {
+  held_by: heldBy,
+}: Situation & Pick<OrderPage, 'available_actions' | 'payout' | 'held_by'>): Key {
   if (role === 'buyer') {
     if (state === 'canceled' && mode === 'provider') return 'order.buyer.canceled_provider';
     return state === 'delivered' && actions.includes('confirm_delivery')
       ? 'order.buyer.delivery_claimed'
       : `order.buyer.${state}`;
   }
-  if (state === 'refund_due' && !actions.includes('confirm_refund')) return 'order.seller.refund_pending';
+  if (state === 'refund_due' && (heldBy === 'provider' || !actions.includes('confirm_refund')))
+    return 'order.seller.refund_pending';
   if (state === 'delivered' && payout?.status === 'scheduled') return 'order.seller.delivery_claimed';
   return state === 'disputed' && role === 'operator' ? 'order.operator.disputed' : `order.seller.${state}`;
 }
@@ -35,6 +37,8 @@ export function stepWarning(
   step: Exclude<Step, 'reject_payment'>,
   { state, role, payment_mode: mode }: Situation,
 ): Key {
+  if (step === 'cancel' && role === 'buyer' && state === 'paid') return 'order.warn.cancel_unshipped';
+  if (step === 'accept_delivery' && role === 'operator') return 'order.warn.release_payout';
   if (step === 'refund' || (step === 'cancel' && role !== 'buyer')) {
     if (state === 'awaiting_checkout' || state === 'awaiting_payment') return 'order.warn.end';
     return mode === 'provider' ? 'order.warn.refund_provider' : 'order.warn.refund';

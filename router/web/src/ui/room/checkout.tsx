@@ -33,7 +33,7 @@ function Payment({ order }: { order: OrderPage }): VNode {
   // The form that had the focus, and was scrolled, is gone.
   useEffect(() => element.current?.focus(), []);
   const isCharging = charge?.status === 'pending';
-  const isOwed = state === 'awaiting_payment' && !isCharging;
+  const isOwed = state === 'awaiting_payment' && !isCharging && !order.payment_hold;
   const orderPath = href({ page: 'order', id: order.auction });
   const amount = money(headlineAmount(order), order.currency);
   const isPaidByCard = isOwed && order.payment_mode === 'provider' && order.seller_active;
@@ -44,6 +44,8 @@ function Payment({ order }: { order: OrderPage }): VNode {
           <h3>{t('order.doNotPay.title')}</h3>
           <p>{t('order.doNotPay')}</p>
         </div>
+      ) : order.payment_hold ? (
+        <p role="status">{t('win.on_hold')}</p>
       ) : (
         <div class="order-headline" role="status">
           <h3>{t(isCharging ? 'charge.title' : `order.buyer.${state}.title`, { amount })}</h3>

@@ -11,7 +11,7 @@ import { SkeletonRows } from '../kit/states';
 const POLL_MS = 60_000;
 const PERIODS = [1, 7, 30, 90, 365] as const;
 const TOTALS = ['paid', 'refunds', 'commission'] as const;
-const BALANCES = ['unpaid', 'escrow', 'refunds_owed', 'commission_owed'] as const;
+const BALANCES = ['unpaid', 'escrow', 'refunds_owed', 'commission_owed', 'debt'] as const;
 
 /** Named after its noon, because a change of daylight saving time moves its start by an hour. */
 const dayName = ({ start_ms: startMs }: SalesDay): string =>
@@ -74,7 +74,7 @@ function Balances({ sales }: { sales: CurrencySales }): VNode {
         {BALANCES.map((name) => (
           <div key={name}>
             <dt>{t(`dashboard.${name}`)}</dt>
-            <dd data-figure={name}>{money(sales.balances[name], sales.currency)}</dd>
+            <dd data-figure={name}>{money(sales.balances[name] ?? 0, sales.currency)}</dd>
           </div>
         ))}
       </dl>

@@ -148,6 +148,9 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
         <a class="link" href={`/staff?tab=orders&buyer=${account.id}`}>
           {t('dashboard.purchases')}
         </a>
+        <a class="link" href={`/staff?tab=books&seller=${account.id}`}>
+          {t('staff.balance')}
+        </a>
       </div>
       <dl class="facts">
         <dt>{t('me.id')}</dt>

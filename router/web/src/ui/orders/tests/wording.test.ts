@@ -13,6 +13,12 @@ it('does not call an order complete while its buyer can still confirm the delive
   expect(statusText({ ...order, available_actions: [] })).toBe('order.buyer.delivered');
 });
 
+it('tells a buyer who cancels an unshipped order about the refund', () => {
+  expect(stepWarning('cancel', { state: 'paid', role: 'buyer', payment_mode: 'provider' })).toBe(
+    'order.warn.cancel_unshipped',
+  );
+});
+
 it.each([
   ['confirm_delivery', 'buyer', 'provider', 'order.warn.accept_delivery'],
   ['confirm_delivery', 'operator', 'provider', 'order.warn.accept_delivery'],

@@ -1,0 +1,92 @@
+/** The pure rules of balances and statements: months, the rows of a statement, and the staff's decisions. */
+import { MAX_MINOR, parseMoney } from './money';
+import type { components } from './openapi';
+
+type Schemas = components['schemas'];
+export type SellerBalance = Schemas['SellerBalance'];
+export type BalanceAction = Schemas['BalanceAction'];
+export type OrderLabel = Schemas['OrderLabel'];
+export type SellerStatement = Schemas['SellerStatement'];
+export type SiteStatement = Schemas['SiteStatement'];
+export type SiteSummary = Schemas['SiteStatementSummary'];
+export type StatementEntry = Schemas['StatementEntry'];
+export type StatementSummary = Schemas['StatementSummary'];
+export type StatementTotals = Schemas['StatementTotals'];
+
+export interface MonthQuery {
+  month: string;
+  utc_offset_minutes: number;
+}
+
+/** The browser's offset without daylight saving time. With a changing offset, two months would overlap by an hour. */
+export const standardOffset = (year: number): number =>
+  0 - Math.max(...[0, 6].map((month) => new Date(year, month, 1).getTimezoneOffset()));
+
+export function offsetName(minutes: number): string {
+  const time = new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
+  return minutes === 0 ? 'UTC' : `UTC${minutes < 0 ? '−' : '+'}${time}`;
+}
+
+/** The month, such as `2026-11`, that is `back` months before the current one at this offset. */
+export function monthBefore(nowMs: number, offsetMinutes: number, back: number): string {
+  const local = new Date(nowMs + offsetMinutes * 60_000);
+  return new Date(Date.UTC(local.getUTCFullYear(), local.getUTCMonth() - back)).toISOString().slice(0, 7);
+}
+
+export const CATEGORIES = [
+  'sales',
+  'shipping',
+  'unpaid',
+  'refunds',
+  'chargebacks',
+  'commission',
+  'fees',
+  'adjustments',
+  'payouts',
+  'direct_payments',
+  'repayments',
+] as const satisfies (keyof StatementTotals)[];
+
+/** An adjustment is two decisions, so that a missing minus sign cannot pay a seller who should be charged. */
+export type MoneyDecision = 'credit' | 'charge' | 'commission_paid' | 'debt_paid';
+export type Decision = 'hold' | 'release' | 'end_delay' | MoneyDecision;
+
+export const hasAmount = (decision: Decision): decision is MoneyDecision =>
+  decision !== 'hold' && decision !== 'release' && decision !== 'end_delay';
+
+/** The largest amount of a decision. A payment cannot exceed what is owed. */
+export function amountLimit(decision: Decision, { currencies }: SellerBalance, currency: string): number {
+  const sums = currencies.find((one) => one.currency === currency);
+  if (decision === 'commission_paid') return sums?.commission_owed ?? 0;
+  return decision === 'debt_paid' ? (sums?.owed ?? 0) : MAX_MINOR;
+}
+
+export function availableDecisions(balance: SellerBalance): Decision[] {
+  const decisions: Decision[] = balance.hold ? [] : ['hold'];
+  if (balance.hold || balance.block === 'banned') decisions.push('release');
+  if (balance.new_seller_delay_ms > 0) decisions.push('end_delay');
+  const payments = (['commission_paid', 'debt_paid'] as const).filter((decision) =>
+    balance.currencies.some(({ currency }) => amountLimit(decision, balance, currency) > 0),
+  );
+  return [...decisions, ...payments, 'credit', 'charge'];
+}
+
+export interface DecisionDraft {
+  reason: string;
+  currency: string;
+  amount: string;
+}
+
+export function decisionRequest(
+  decision: Decision,
+  { reason, currency, amount }: DecisionDraft,
+  balance: SellerBalance,
+): BalanceAction | 'invalid' | 'too_large' {
+  if (!hasAmount(decision)) return { action: decision, reason };
+  const parsed = parseMoney(amount, currency);
+  if (!parsed.ok) return parsed.why === 'too_big' ? 'too_large' : 'invalid';
+  if (parsed.minor === 0) return 'invalid';
+  if (parsed.minor > amountLimit(decision, balance, currency)) return 'too_large';
+  const action = decision === 'credit' || decision === 'charge' ? 'adjust' : decision;
+  return { action, reason, currency, amount: decision === 'charge' ? -parsed.minor : parsed.minor };
+}

@@ -1,0 +1,73 @@
+/** API calls for balances and statements. Staff name a `seller`; without one, a call is about the signed-in seller. */
+import type { BalanceAction, MonthQuery, SellerBalance, SellerStatement, SiteStatement } from '../core/books';
+import { ask, call } from './api';
+import type { Hat } from './session';
+
+export type SheetFormat = 'xlsx' | 'csv';
+
+const PAGE_TIMEOUT_MS = 30_000;
+const EXPORT_TIMEOUT_MS = 900_000;
+
+const hatFor = (seller: string | undefined): Hat => (seller ? 'bidder' : 'seller');
+
+export const getBalance = (seller: string | undefined, signal: AbortSignal): Promise<SellerBalance> =>
+  ask('get', '/api/v1/balance', {
+    query: seller ? { seller } : {},
+    hat: hatFor(seller),
+    signal,
+    once: true,
+    ms: PAGE_TIMEOUT_MS,
+  });
+
+/** Requests with the same `key` change the balance once. */
+export const changeBalance = (id: string, body: BalanceAction, key: string): Promise<SellerBalance> =>
+  ask('post', '/api/v1/admin/users/{id}/balance/actions', {
+    at: { id },
+    body,
+    headers: { 'Idempotency-Key': key },
+    hat: 'bidder',
+  });
+
+export const getStatement = (
+  seller: string | undefined,
+  month: MonthQuery,
+  cursor: string | undefined,
+  signal: AbortSignal,
+): Promise<SellerStatement> =>
+  ask('get', '/api/v1/statement', {
+    query: { ...month, ...(seller && { seller }), ...(cursor && { cursor }) },
+    hat: hatFor(seller),
+    signal,
+    ms: PAGE_TIMEOUT_MS,
+  });
+
+/** Reads every page, because only the last one has the sums. */
+export async function getSiteStatement(month: MonthQuery, signal: AbortSignal): Promise<SiteStatement> {
+  const read = (cursor?: string): Promise<SiteStatement> =>
+    ask('get', '/api/v1/admin/statement', {
+      query: { ...month, ...(cursor && { cursor }) },
+      hat: 'bidder',
+      signal,
+      ms: PAGE_TIMEOUT_MS,
+    });
+  let last = await read();
+  const pages = [last];
+  while (last.next) {
+    last = await read(last.next);
+    pages.push(last);
+  }
+  return { ...last, sellers: pages.flatMap((page) => page.sellers), activity: pages.flatMap((page) => page.activity) };
+}
+
+async function download(path: string, params: MonthQuery & { seller?: string }, hat: Hat): Promise<Blob> {
+  const query = new URLSearchParams(Object.entries(params).map(([name, value]) => [name, String(value)]));
+  return (
+    await call(`${path}?${query}`, { hat, headers: { Accept: '*/*' }, once: true, ms: EXPORT_TIMEOUT_MS })
+  ).blob();
+}
+
+export const exportStatement = (seller: string | undefined, month: MonthQuery, format: SheetFormat): Promise<Blob> =>
+  download(`/api/v1/statement.${format}`, { ...month, ...(seller && { seller }) }, hatFor(seller));
+
+export const exportSiteStatement = (month: MonthQuery, format: SheetFormat): Promise<Blob> =>
+  download(`/api/v1/admin/statement.${format}`, month, 'bidder');

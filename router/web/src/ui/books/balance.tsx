@@ -1,0 +1,90 @@
+/** A seller's balance in each currency, and why their payouts wait. */
+import type { VNode } from 'preact';
+import type { SellerBalance } from '../../core/books';
+import { money, t, tn, when } from '../../i18n';
+import { getBalance } from '../../net/books';
+import { useLooks } from '../../state/looks';
+import { usePaymentSetup } from '../../state/payments';
+import { SkeletonRows } from '../kit/states';
+import { OrderLink } from './parts';
+
+/** Each read sums the seller's open orders. */
+const POLL_MS = 15_000;
+const DAY_MS = 86_400_000;
+const FIGURES = ['pending', 'held', 'available', 'owed', 'commission_owed'] as const;
+
+interface BalancePanelProps {
+  /** For staff. The default is the signed-in seller. */
+  seller?: string;
+  renderActions?: (balance: SellerBalance, onChange: (balance: SellerBalance) => void) => VNode;
+}
+
+export function BalancePanel({ seller, renderActions }: BalancePanelProps): VNode {
+  const [balance, setBalance, failed] = useLooks(POLL_MS, (signal) => getBalance(seller, signal), [seller]);
+  return (
+    <section class="panel stack books" data-testid="balance" data-block={balance && (balance.block ?? 'none')}>
+      <h2>{t('balance.title')}</h2>
+      {failed && (
+        <p class="banner warn" role="status">
+          {t('balance.unavailable')}
+        </p>
+      )}
+      {balance ? <BalanceDetails balance={balance} isOwn={!seller} /> : !failed && <SkeletonRows count={1} />}
+      {balance && renderActions?.(balance, setBalance)}
+    </section>
+  );
+}
+
+function BalanceDetails({ balance, isOwn }: { balance: SellerBalance; isOwn: boolean }): VNode {
+  const { block, hold, currencies, new_seller_delay_ms: delayMs, stuck_orders: stuck } = balance;
+  return (
+    <>
+      {block && (
+        <div class="banner warn" role="status">
+          <p>{t(`balance.block.${block}`)}</p>
+          {hold && (
+            <p data-testid="hold-reason">
+              {t('balance.holdReason', { reason: hold.reason, when: when(hold.since_ms) })}
+            </p>
+          )}
+        </div>
+      )}
+      {currencies.length === 0 && <p class="muted">{t('balance.empty')}</p>}
+      {currencies.map((sums) => (
+        <Tiles key={sums.currency} sums={sums} />
+      ))}
+      {delayMs > 0 && (
+        <p class="hint" data-testid="new-seller">
+          {tn('balance.newSeller', Math.ceil(delayMs / DAY_MS))}
+        </p>
+      )}
+      {stuck.length > 0 && (
+        <div class="pay-box" data-testid="stuck-orders">
+          <h3>{t('balance.stuck')}</h3>
+          {stuck.map((order) => (
+            <OrderLink key={order.number} order={order} isOwn={isOwn} />
+          ))}
+        </div>
+      )}
+    </>
+  );
+}
+
+function Tiles({ sums }: { sums: SellerBalance['currencies'][number] }): VNode {
+  const isDirect = usePaymentSetup()?.provider === 'direct';
+  // With direct payments the site holds nothing, and with a provider it deducts its commission.
+  const shown = FIGURES.filter((name) => sums[name] > 0 || (name === 'commission_owed') === isDirect);
+  return (
+    <dl class="balance-tiles">
+      {shown.map((name) => (
+        <div key={name}>
+          <dt>{t(`balance.${name}`)}</dt>
+          <dd class="money" data-balance={name} data-minor={sums[name]}>
+            {money(sums[name], sums.currency)}
+          </dd>
+          {(!isDirect || name === 'commission_owed') && <dd class="muted small">{t(`balance.${name}.text`)}</dd>}
+        </div>
+      ))}
+    </dl>
+  );
+}

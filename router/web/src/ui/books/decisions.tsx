@@ -1,0 +1,159 @@
+/** An operator's decisions about a seller's balance. Each needs a reason, and one with an amount is confirmed. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import {
+  amountLimit,
+  availableDecisions,
+  type BalanceAction,
+  type Decision,
+  decisionRequest,
+  hasAmount,
+  type SellerBalance,
+} from '../../core/books';
+import { freshId } from '../../core/names';
+import { money, t } from '../../i18n';
+import { changeBalance } from '../../net/books';
+import { isOperator, users } from '../../net/session';
+import { useSingleAction } from '../../state/action';
+import { useCurrencies } from '../../state/catalog';
+import { AmountInput } from '../amount';
+import { Confirm, Dialog } from '../kit/dialog';
+import { submitted } from '../kit/forms';
+import { ErrorLine } from '../kit/states';
+import { toast } from '../kit/toast';
+
+interface DecisionsProps {
+  balance: SellerBalance;
+  onChange: (balance: SellerBalance) => void;
+}
+
+export function BalanceDecisions({ balance, onChange }: DecisionsProps): VNode | null {
+  const [open, setOpen] = useState<Decision | undefined>(undefined);
+  if (!isOperator.value) return null;
+  if (balance.seller === users.bidder.value?.id) return <p class="hint">{t('balance.own')}</p>;
+  return (
+    <>
+      <div class="order-buttons">
+        {availableDecisions(balance).map((decision) => (
+          <button
+            key={decision}
+            type="button"
+            class="button soft small"
+            data-decision={decision}
+            onClick={() => setOpen(decision)}
+          >
+            {t(`balance.action.${decision}`)}
+          </button>
+        ))}
+      </div>
+      {open && (
+        <DecisionDialog decision={open} balance={balance} onChange={onChange} onClose={() => setOpen(undefined)} />
+      )}
+    </>
+  );
+}
+
+function DecisionDialog({
+  decision,
+  balance,
+  onChange,
+  onClose,
+}: DecisionsProps & { decision: Decision; onClose: () => void }): VNode {
+  // Sending again after a timeout repeats the key, so it cannot change the balance twice.
+  const [key] = useState(() => freshId());
+  const [reviewed, review] = useState<BalanceAction | undefined>(undefined);
+  const { problem, run } = useSingleAction();
+  const send = (request: BalanceAction) =>
+    run(async () => {
+      onChange(await changeBalance(balance.seller, request, key));
+      toast(t('ui.saved'));
+      onClose();
+    });
+  const title = t(`balance.action.${decision}`);
+  if (reviewed?.amount && reviewed.currency) {
+    const amount = money(Math.abs(reviewed.amount), reviewed.currency);
+    return (
+      <Confirm
+        title={`${title}: ${amount}`}
+        text={t(`balance.warn.${decision}`)}
+        yes={title}
+        onYes={() => send(reviewed)}
+        onNo={onClose}
+      >
+        <ErrorLine problem={problem} />
+      </Confirm>
+    );
+  }
+  return (
+    <Dialog title={title} testId="decision" onClose={onClose}>
+      <DecisionForm decision={decision} balance={balance} onSubmit={hasAmount(decision) ? review : send} />
+      <ErrorLine problem={problem} />
+    </Dialog>
+  );
+}
+
+interface DecisionFormProps {
+  decision: Decision;
+  balance: SellerBalance;
+  onSubmit: (request: BalanceAction) => void;
+}
+
+function DecisionForm({ decision, balance, onSubmit }: DecisionFormProps): VNode {
+  const known = new Set([...balance.currencies.map((sums) => sums.currency), ...useCurrencies()]);
+  const currencies = [...known].filter((code) => amountLimit(decision, balance, code) > 0);
+  const [currency, setCurrency] = useState(currencies[0] ?? 'USD');
+  const [amount, setAmount] = useState('');
+  const [error, setError] = useState<'invalid' | 'too_large' | undefined>(undefined);
+  const submit = (event: Event) => {
+    const request = decisionRequest(decision, { reason: submitted(event)('reason'), currency, amount }, balance);
+    if (typeof request === 'string') setError(request);
+    else onSubmit(request);
+  };
+  const isShared = hasAmount(decision) || decision === 'hold';
+  return (
+    <form class="stack" onSubmit={submit}>
+      <p class="muted">{t(`balance.warn.${decision}`)}</p>
+      {hasAmount(decision) && (
+        <div class="field-pair">
+          <label class="field">
+            {t('search.currency')}
+            <select name="currency" value={currency} onChange={(event) => setCurrency(event.currentTarget.value)}>
+              {currencies.map((code) => (
+                <option key={code} value={code}>
+                  {code}
+                </option>
+              ))}
+            </select>
+          </label>
+          <label class="field">
+            {t('balance.amount')}
+            <AmountInput
+              name="amount"
+              currency={currency}
+              value={amount}
+              aria-invalid={error !== undefined}
+              aria-describedby={error && 'decision-error'}
+              onValue={(next) => {
+                setAmount(next);
+                setError(undefined);
+              }}
+            />
+          </label>
+        </div>
+      )}
+      {error && (
+        <p class="field-error" id="decision-error" role="alert">
+          {t(`balance.amount.${error}`, { amount: money(amountLimit(decision, balance, currency), currency) })}
+        </p>
+      )}
+      <label class="field">
+        {t('balance.reason')}
+        <input name="reason" required pattern=".*\S.*" maxLength={200} autocomplete="off" />
+        <span class="hint">{t(isShared ? 'balance.reason.shared' : 'balance.reason.private')}</span>
+      </label>
+      <button type="submit" class="button big">
+        {t(hasAmount(decision) ? 'wallet.continue' : `balance.action.${decision}`)}
+      </button>
+    </form>
+  );
+}

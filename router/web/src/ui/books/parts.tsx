@@ -1,0 +1,167 @@
+/** The pieces that the seller's and the site's statements share. */
+import { Fragment, type VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import {
+  CATEGORIES,
+  monthBefore,
+  type MonthQuery,
+  offsetName,
+  type OrderLabel,
+  standardOffset,
+  type StatementSummary,
+  type StatementTotals,
+} from '../../core/books';
+import { orderHref } from '../../core/order';
+import { locale, money, t } from '../../i18n';
+import type { SheetFormat } from '../../net/books';
+import { isOperator } from '../../net/session';
+import { useSingleAction } from '../../state/action';
+import { Download } from '../icons';
+import { saveFile } from '../kit/forms';
+import { ErrorLine } from '../kit/states';
+import '../../styles/orders.css';
+import '../../styles/books.css';
+
+/** Ten years, which covers the usual periods for keeping accounts. */
+const MONTHS_OFFERED = 120;
+
+export const signedMoney = (amount: number, currency: string): string =>
+  (amount < 0 ? '−' : '') + money(Math.abs(amount), currency);
+
+interface AmountRowProps {
+  name: string;
+  label: string;
+  amount: number;
+  currency: string;
+  isTotal?: boolean;
+}
+
+export function AmountRow({ name, label, amount, currency, isTotal = false }: AmountRowProps): VNode {
+  return (
+    <div class={isTotal ? 'total' : undefined}>
+      <dt>{label}</dt>
+      <dd data-figure={name} data-minor={amount}>
+        {signedMoney(amount, currency)}
+      </dd>
+    </div>
+  );
+}
+
+export function TotalRows({ totals, currency }: { totals: StatementTotals; currency: string }): VNode {
+  return (
+    <>
+      {CATEGORIES.filter((name) => totals[name] !== 0).map((name) => (
+        <AmountRow
+          key={name}
+          name={name}
+          label={t(`statement.total.${name}`)}
+          amount={totals[name]}
+          currency={currency}
+        />
+      ))}
+    </>
+  );
+}
+
+export function MonthSummary({ summary }: { summary: StatementSummary }): VNode {
+  const { currency, opening_balance: opening, closing_balance: closing, totals, owed } = summary;
+  return (
+    <>
+      <dl class="totals money" data-testid="month-summary">
+        <AmountRow name="opening" label={t('statement.opening')} amount={opening} currency={currency} />
+        <TotalRows totals={totals} currency={currency} />
+        <AmountRow name="closing" label={t('statement.closing')} amount={closing} currency={currency} isTotal />
+      </dl>
+      <p class="hint">{owed > 0 ? t('statement.owed', { amount: money(owed, currency) }) : t('statement.hint')}</p>
+    </>
+  );
+}
+
+/** An auditor cannot open another user's order, and so gets no link. */
+export function OrderLink({ order, isOwn }: { order: OrderLabel; isOwn: boolean }): VNode {
+  const text = `${order.number} · ${order.title}`;
+  if (!isOwn && !isOperator.value) return <span class="books-order truncate">{text}</span>;
+  return (
+    <a class="books-order link truncate" href={orderHref(order, isOwn)}>
+      {text}
+    </a>
+  );
+}
+
+interface StatementFrameProps {
+  title: string;
+  fileName: string;
+  exportSheet: (month: MonthQuery, format: SheetFormat) => Promise<Blob>;
+  /** Its result is mounted anew for each month. */
+  render: (month: MonthQuery) => VNode;
+}
+
+/** A statement's heading, its choice of the month, and its downloads. */
+export function StatementFrame({ title, fileName, exportSheet, render }: StatementFrameProps): VNode {
+  const [now] = useState(() => new Date());
+  const localOffset = standardOffset(now.getFullYear());
+  const [offset, setOffset] = useState(localOffset);
+  const months = Array.from({ length: MONTHS_OFFERED }, (_, back) => monthBefore(now.getTime(), offset, back));
+  const [chosen, choose] = useState('');
+  const month = months.includes(chosen) ? chosen : monthBefore(now.getTime(), offset, 0);
+  const query = { month, utc_offset_minutes: offset };
+  const monthNames = new Intl.DateTimeFormat(locale.value, { year: 'numeric', month: 'long', timeZone: 'UTC' });
+  const { isBusy, problem, run } = useSingleAction();
+  const download = (format: SheetFormat) =>
+    run(async () => saveFile(`${fileName}-${month}.${format}`, await exportSheet(query, format)));
+  return (
+    <section class="stack books" data-testid="statement">
+      <h2>{title}</h2>
+      <div class="books-controls">
+        <select
+          name="month"
+          aria-label={t('statement.month')}
+          value={month}
+          onChange={(event) => choose(event.currentTarget.value)}
+        >
+          {months.map((one) => (
+            <option key={one} value={one}>
+              {monthNames.format(new Date(`${one}-01`))}
+            </option>
+          ))}
+        </select>
+        <select
+          name="zone"
+          aria-label={t('statement.zone')}
+          value={offset}
+          onChange={(event) => setOffset(Number(event.currentTarget.value))}
+        >
+          {[...new Set([localOffset, 0])].map((one) => (
+            <option key={one} value={one}>
+              {offsetName(one)}
+            </option>
+          ))}
+        </select>
+        <div class="row">
+          <button
+            type="button"
+            class="button soft small"
+            data-testid="statement-xlsx"
+            aria-disabled={isBusy}
+            onClick={() => download('xlsx')}
+          >
+            <Download />
+            {t('statement.download')}
+          </button>
+          <button
+            type="button"
+            class="button ghost small"
+            aria-label={t('statement.downloadCsv')}
+            aria-disabled={isBusy}
+            onClick={() => download('csv')}
+          >
+            CSV
+          </button>
+        </div>
+      </div>
+      <ErrorLine problem={problem} />
+      {month === months[0] && <p class="hint">{t('statement.incomplete')}</p>}
+      <Fragment key={`${month} ${offset}`}>{render(query)}</Fragment>
+    </section>
+  );
+}

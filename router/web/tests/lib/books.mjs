@@ -1,0 +1,15 @@
+// Drives a seller's balance panel.
+import { at } from './browser.mjs';
+
+export const awaitBalance = (page, name, minor) =>
+  page.waitForSelector(`[data-balance=${name}][data-minor="${minor}"]`);
+
+/** Takes one of an operator's decisions. `amount` is the text to type, for a decision that has one. */
+export async function decide(page, decision, reason, amount) {
+  await page.click(`[data-decision=${decision}]`);
+  if (amount) await page.fill(`${at('decision')} [name=amount]`, amount);
+  await page.fill(`${at('decision')} [name=reason]`, reason);
+  await page.click(`${at('decision')} [type=submit]`);
+  if (amount) await page.click(at('yes'));
+  await page.waitForSelector('dialog', { state: 'detached' });
+}
