@@ -106,7 +106,7 @@ async fn nobody_is_charged_in_a_currency_that_the_account_does_not_settle() {
         fake.set_faults(fake_stripe::Faults {
             outage,
             ..Default::default()
-        })
+        });
     };
 
     set_outage(true);
