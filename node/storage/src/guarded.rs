@@ -100,8 +100,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_drill_reads_a_shared_store_but_changes_nothing() {
-        let mut map = ClusterMap::default();
-        map.shards = 1;
+        let mut map = ClusterMap {
+            shards: 1,
+            ..ClusterMap::default()
+        };
         let (maps, receiver) = tokio::sync::watch::channel(Arc::new(map.clone()));
         let store = Guarded::new(Arc::new(InMemory::new()), &Egress::following(receiver));
         let (photo, other) = (Path::from("photo"), Path::from("other"));
