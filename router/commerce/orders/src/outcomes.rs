@@ -72,7 +72,7 @@ fn strike(order: &Order, line: &Line, at_ms: u64) -> RecordOutcome {
         order: key_of(order),
         unpaid: Some(line.auction.clone()),
         at_ms,
-        won_ms: Some(line.created_ms),
+        won_ms: (!order.is_v1()).then_some(line.created_ms),
         is_chargeback: false,
     }
 }

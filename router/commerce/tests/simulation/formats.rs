@@ -319,7 +319,19 @@ const SAMPLES_OF_0_3_0: &str = include_str!("formats.golden");
 const SAMPLES_OF_VERSION_7: &str = include_str!("formats-7.golden");
 
 /// What release 0.3.0 also stores, though its samples lack it.
-const RARE_PATHS_OF_0_3_0: [&str; 0] = [];
+const RARE_PATHS_OF_0_3_0: [&str; 9] = [
+    "order/lines//is_disputed_by_bank",
+    "order/transfers//is_refused",
+    "payout_account",
+    "payout_account/id",
+    "payout_account/is_ready",
+    "job:payout_account.refresh",
+    "job:payout_account.refresh/failures",
+    "job:payout_account.refresh/data",
+    "job:payout_account.refresh/data/started_ms",
+];
+/// The jobs that shards write have a body only once they have failed.
+const SHARD_JOBS: [&str; 4] = ["auction.opened", "auction.closed", "account.changed", "show.publish"];
 /// The values that version 7 adds to the enums of orders and their events.
 const VARIANTS_OF_VERSION_7: [&str; 8] = [
     "not_shipped",
@@ -339,7 +351,14 @@ fn pinned_paths(samples: &str) -> BTreeSet<String> {
         let (label, json) = line.split_once(' ').unwrap();
         add_paths(label, &serde_json::from_str(json).unwrap(), &mut pinned);
         if let Some(rewritten) = rewrite(label, json) {
-            assert_eq!(str::from_utf8(&rewritten).unwrap(), json);
+            // No reader depends on the order of the fields, except that the format comes first.
+            let read = |json: &[u8]| {
+                (
+                    json.starts_with(br#"{"_format":"#),
+                    serde_json::from_slice::<Value>(json).unwrap(),
+                )
+            };
+            assert_eq!(read(&rewritten), read(json.as_bytes()));
         }
     }
     pinned
@@ -354,6 +373,9 @@ pub(crate) fn assert_release_0_3_0_reads(state: &State) {
         assert_eq!(VARIANTS_OF_VERSION_7.into_iter().find(is_new), None, "{label} {json}");
     }
     let mut known = BTreeSet::from(RARE_PATHS_OF_0_3_0.map(String::from));
+    for job in SHARD_JOBS {
+        known.extend(["", "/failures", "/data"].map(|field| format!("job:{job}{field}")));
+    }
     for (label, json) in SAMPLES_OF_0_3_0.lines().filter_map(|line| line.split_once(' ')) {
         add_paths(label, &serde_json::from_str(json).unwrap(), &mut known);
     }

@@ -120,6 +120,7 @@ fn each_mutant_fails_exactly_its_checker() {
             "{checker:?} has no mutant"
         );
     }
+    let mut failures = Vec::new();
     for (mutant, checker, evidence, first_seed) in MUTANTS {
         // Every fourth seed has the same payment mode and starting version.
         let is_caught = (first_seed..).step_by(4).take(MUTANT_SEEDS).any(|seed| {
@@ -131,12 +132,14 @@ fn each_mutant_fails_exactly_its_checker() {
                 Checker::Shows => (shows::run, Config::of_seed(seed)),
                 _ => (workload::run, Config::of_seed(seed)),
             };
+            println!("trying {mutant:?} with seed {seed}");
             let mutant = Some(mutant);
             let found = violations(&run(Config { mutant, ..config }));
             let other = found.iter().find(|(by, _)| *by != checker);
-            assert_eq!(other, None, "another checker caught {mutant:?} with seed {seed}");
+            failures.extend(other.map(|other| format!("{mutant:?} with seed {seed} also fails {other:?}")));
             found.iter().any(|(_, message)| message.contains(evidence))
         });
-        assert!(is_caught, "{checker:?} missed {mutant:?}");
+        failures.extend((!is_caught).then(|| format!("{checker:?} missed {mutant:?}")));
     }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

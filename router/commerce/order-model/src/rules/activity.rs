@@ -42,15 +42,26 @@ pub(crate) fn record(draft: &mut Draft<'_>, payment: PaymentIndex, revision: u32
     if charged.facts.revision != revision {
         return Ok(());
     }
-    let (before, mut outside, mut preferred) = (draft.order.clone(), Vec::new(), None);
+    let before = draft.order.clone();
+    // A pass can split or reopen a refund, whose key the processor may then have from before a restore.
+    for _ in 0..=seen.refunds.len() {
+        let transfers = draft.order.transfers.clone();
+        adopt(draft, payment, &hold, seen)?;
+        if draft.order.transfers == transfers {
+            break;
+        }
+    }
+    if draft.order != before && !draft.order.is_v1() {
+        draft.order.payments[payment].facts.revision += 1;
+    }
+    Ok(())
+}
+
+fn adopt(draft: &mut Draft<'_>, payment: PaymentIndex, hold: &str, seen: &ChargeActivity) -> Result<()> {
+    let mut outside = Vec::new();
     for refund in &seen.refunds {
-        if !match_refund(draft, &hold, refund)? && refund.status != RefundStatus::Failed {
-            let (id, amount) = (refund.id.clone(), Money::new(refund.amount));
-            let mut known = before.payments[payment].facts.outside_refunds.iter();
-            if !known.any(|other| other.id == id) {
-                preferred = preferred.or(line_named(&draft.order, payment, &refund.line));
-            }
-            outside.push(OutsideRefund { id, amount });
+        if !match_refund(draft, hold, refund)? && refund.status != RefundStatus::Failed {
+            outside.push(refund);
         }
     }
     if draft.order.is_v1() {
@@ -58,12 +69,12 @@ pub(crate) fn record(draft: &mut Draft<'_>, payment: PaymentIndex, revision: u32
         return Ok(());
     }
     for payout in &seen.payouts {
-        adopt_payout(draft, payment, &hold, payout)?;
+        adopt_payout(draft, payment, hold, payout)?;
     }
     let facts = &mut draft.order.payments[payment].facts;
     let is_warned = seen.has_fraud_warning && !facts.has_fraud_warning;
     facts.has_fraud_warning |= is_warned;
-    (facts.fee, facts.outside_refunds) = (seen.fee.map(Money::new).or(facts.fee), outside);
+    facts.fee = seen.fee.map(Money::new).or(facts.fee);
     facts.disputes.clone_from(&seen.disputes);
     record_chargeback(draft, payment, seen.chargeback());
     let warned = draft
@@ -72,11 +83,24 @@ pub(crate) fn record(draft: &mut Draft<'_>, payment: PaymentIndex, revision: u32
     for line in warned {
         dispute(draft, line, DisputeOpener::Staff);
     }
-    account_for_outside_returns(draft, payment, preferred);
-    if draft.order != before {
-        draft.order.payments[payment].facts.revision += 1;
-    }
+    adopt_outside_refunds(draft, payment, &outside);
     Ok(())
+}
+
+/// Takes the new refunds one at a time, so that each one that a restore has lost goes to its own line.
+fn adopt_outside_refunds(draft: &mut Draft<'_>, payment: PaymentIndex, seen: &[&RefundRecord]) {
+    let known = &mut draft.order.payments[payment].facts.outside_refunds;
+    known.retain(|own| seen.iter().any(|refund| refund.id == own.id));
+    for refund in seen {
+        let known = &mut draft.order.payments[payment].facts.outside_refunds;
+        if known.iter().all(|own| own.id != refund.id) {
+            let (id, amount) = (refund.id.clone(), Money::new(refund.amount));
+            known.push(OutsideRefund { id, amount });
+            let line = line_named(&draft.order, payment, &refund.line);
+            account_for_outside_returns(draft, payment, line);
+        }
+    }
+    account_for_outside_returns(draft, payment, None);
 }
 
 /// Release 0.3.0 has only whole chargebacks, and a lost one is final. A partial one stays open until the upgrade.
@@ -158,7 +182,9 @@ fn match_refund(draft: &mut Draft<'_>, hold: &str, seen: &RefundRecord) -> Resul
             let refund = &mut draft.order.transfers[at];
             refund.refusals += u32::from(is_current);
             refund.refusal_reason = "the buyer's bank did not accept the refund".into();
-            fail_refund(draft, at);
+            if refund.status != TransferStatus::Failed {
+                fail_refund(draft, at);
+            }
         }
         RefundStatus::Pending | RefundStatus::Failed => {}
     }

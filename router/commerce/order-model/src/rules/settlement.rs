@@ -137,7 +137,11 @@ pub(crate) fn account_for_outside_returns(draft: &mut Draft<'_>, payment: Paymen
             request_refund(&mut draft.order, &flow);
         }
         let order = &draft.order;
-        let unfinished = order.transfers_where(|made| is_refund(made) && made.status.is_unfinished());
+        let mut unfinished = order.transfers_where(|made| is_refund(made) && made.status.is_unfinished());
+        let has_room = |flow: &Flow| Some(flow.line) == preferred && flow.returned() < flow.amount;
+        if order.flows_of_payment(payment).iter().any(has_room) {
+            unfinished.retain(|at| Some(order.transfers[*at].line) == preferred);
+        }
         let rank = |at: &TransferIndex| order.transfers[*at].amount != returned - covered;
         match unfinished.into_iter().min_by_key(rank) {
             Some(refund) => cover(draft, refund, returned - covered),

@@ -171,3 +171,31 @@ fn an_outdated_read_is_ignored() {
     };
     assert_eq!((shop.ok(System, 0, outdated), shop.money()), (vec![], [0; 4]));
 }
+
+#[test]
+fn a_refund_that_a_restore_has_lost_and_that_then_fails_is_retried_under_a_new_key() {
+    let (mut shop, mut lost) = (Shop::shipped(), Shop::shipped());
+    lost.ok(Seller, 0, Action::RefundInFull);
+    let key = lost.order.transfer_key(TransferIndex(0));
+    shop.observe(&refunded(&key, 13_000, RefundStatus::Succeeded));
+    let failed = refunded(&key, 13_000, RefundStatus::Failed);
+    assert_eq!(shop.observe(&failed), [EventKind::RefundFailed]);
+    assert_ne!(shop.order.transfer_key(TransferIndex(0)), key);
+}
+
+#[test]
+fn refunds_that_a_restore_has_lost_return_to_their_own_lots() {
+    let (mut shop, mut activity) = (Shop::charged(3, OrderFormat::V2, TERMS), ChargeActivity::default());
+    shop.ok(Seller, 0, Action::RefundPart { amount: 700 });
+    for (line, amount) in [("lot1.1", 700), ("lot2.1", 900)] {
+        let lost = refunded("lost", amount, RefundStatus::Succeeded).refunds.remove(0);
+        let (id, line) = (line.into(), line.into());
+        activity.refunds.push(RefundRecord { id, line, ..lost });
+    }
+    shop.observe(&activity);
+    assert_eq!(
+        [0, 1, 2].map(|at: usize| shop.order.lines[at].refunded().get()),
+        [700, 700, 900]
+    );
+    assert_eq!(shop.transfer(), [(Refund, 700, 0)]);
+}

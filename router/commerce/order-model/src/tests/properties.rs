@@ -10,7 +10,7 @@ const LOTS: usize = 3;
 
 #[derive(Clone, Debug)]
 enum Step {
-    Act(Role, Action),
+    Act(Role, Box<Action>),
     /// The pending payments succeed or are declined.
     Collect(bool),
     /// The next transfer is made, made with its response lost, or refused.
@@ -73,7 +73,7 @@ fn step() -> impl Strategy<Value = Step> {
         55 => Step::Restore,
         _ => {
             let (role, action) = party_action(choice, &others, index, flag);
-            Step::Act(role, action)
+            Step::Act(role, Box::new(action))
         }
     })
 }
@@ -122,7 +122,7 @@ impl World {
             match (own.charge(), is_paid) {
                 (Some(_), true) => self.shop.finish_charge(payment.0, ChargeOutcome::Paid(hold)),
                 (Some(_), false) => {
-                    (self.shop).finish_charge(payment.0, ChargeOutcome::Failed(DeclineReason::Declined))
+                    (self.shop).finish_charge(payment.0, ChargeOutcome::Failed(DeclineReason::Declined));
                 }
                 (None, _) => {
                     let result = if is_paid {
@@ -221,7 +221,7 @@ impl World {
             }
             Step::Dispute(status, amount) => activity.disputes = disputed(status, amount.min(*total)).disputes,
             Step::FailRefund => {
-                (activity.refunds.last_mut().into_iter()).for_each(|own| own.status = RefundStatus::Failed)
+                (activity.refunds.last_mut().into_iter()).for_each(|own| own.status = RefundStatus::Failed);
             }
             _ => {}
         }

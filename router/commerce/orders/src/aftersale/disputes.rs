@@ -286,7 +286,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_delayed_job_cannot_queue_a_resolved_dispute() {
         let cluster = MemoryCluster::at_version(OUTBOX_VERSION);
-        let (node, seller, at) = (cluster.context(), fixed_id("sue"), LineRef { order: 1, line: 0 });
+        let (node, seller, at) = (cluster.context(), fixed_id("sue"), LineRef::first_of(1));
         let dispute = OpenDispute {
             lot: LotLink {
                 auction: fixed_id("jar"),

@@ -59,8 +59,8 @@ impl World {
     /// Creates a seller's payout account through the site, or has the site read it again.
     pub(crate) async fn start_onboarding(&self, seller: &'static str) {
         let start = |commerce: Arc<Commerce>| async move {
-            let (country, email) = ("US", None);
-            onboarding::start(&commerce, &id(seller), NewAccount { country, email }, "/").await
+            let (country, email) = ("US".into(), None);
+            onboarding::start(&commerce, &id(seller), &NewAccount { country, email }, "/").await
         };
         self.until_answered(start).await.unwrap();
     }

@@ -5,7 +5,7 @@
 use super::{decode, has_ended, underlying_state};
 use crate::{services::Hold, world::State};
 use auction::Id;
-use commerce::orders::model::{Line, LineState, Order, PaymentMethod, PaymentStatus};
+use commerce::orders::model::{Line, LineState, Order, PaymentMethod, PaymentStatus, PayoutState};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -118,6 +118,12 @@ pub(super) fn commission(line: &Line) -> u64 {
     share.max(line.terms.min_commission.get()).min(price)
 }
 
+/// Only a lot that never shipped may wait for a confirmation.
+fn earns_payout(order: &Order, line: &Line) -> bool {
+    let has_shipped = line.parcel.is_some_and(|at| order.parcels[at].shipped_ms.is_some());
+    line.delivered_ms.is_some() && !has_ended(line) && (has_shipped || line.payout != PayoutState::AwaitsConfirmation)
+}
+
 /// From cluster version 7, the ledger also has what is left of each hold.
 fn add_provider_balance(order: &Order, add: &mut impl FnMut(&str, i64)) {
     let mut holds = BTreeMap::new();
@@ -171,7 +177,7 @@ pub(super) fn add_order(order: &Order, has_holds: bool, add: &mut impl FnMut(&st
             }
             add(holder(method), -returned);
             add("refunds_owed", if has_ended(line) { returned - amount } else { 0 });
-            if is_held && line.delivered_ms.is_some() && !has_ended(line) {
+            if is_held && earns_payout(order, line) {
                 let withheld = if position == 0 { commission } else { 0 };
                 add("escrow", returned - amount);
                 add("seller_cash", amount - returned - withheld);
@@ -203,7 +209,7 @@ fn add_holds(order: &Order, holds: &mut BTreeMap<String, Hold>) {
             };
             let part = line.funding[position];
             hold.refunded += if has_ended(line) { part.amount } else { part.refunded }.get();
-            if line.delivered_ms.is_some() && !has_ended(line) {
+            if earns_payout(order, line) {
                 hold.paid_out += part.amount.get() - part.refunded.get();
                 hold.commission += if position == 0 { commission(line) } else { 0 };
             }

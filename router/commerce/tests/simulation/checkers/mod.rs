@@ -1,4 +1,4 @@
-//! The checkers of guarantees G13 to G19. They read stored records as data, and call none of the model's code.
+//! The checkers of guarantees G13 to G19, G23 and G24. They read stored records, and call none of the model's rules.
 
 mod actions;
 mod balance;

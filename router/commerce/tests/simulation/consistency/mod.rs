@@ -69,7 +69,7 @@ async fn try_check(world: &World, log: Option<Arc<AuditLog>>) -> commerce::Resul
     Ok(report)
 }
 
-async fn check(world: &World) -> Report {
+pub(crate) async fn check(world: &World) -> Report {
     try_check(world, None).await.unwrap()
 }
 
@@ -89,7 +89,7 @@ async fn repair(world: &World) -> Report {
     report
 }
 
-fn codes(report: &Report) -> BTreeSet<Code> {
+pub(crate) fn codes(report: &Report) -> BTreeSet<Code> {
     report.violations.iter().map(|violation| violation.code).collect()
 }
 

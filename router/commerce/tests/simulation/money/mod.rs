@@ -41,6 +41,8 @@ const SUSPECT: &str = "m-sue";
 const NEWCOMER: &str = "m-una";
 /// Has an account that refuses payouts for a while, or for good.
 const RESTRICTED: &str = "m-rex";
+/// Withdraws nothing, so the operator can reverse their payout in the dashboard.
+const BYSTANDER: &str = "m-val";
 const ACCOMPLICE: &str = "m-bob";
 /// Their saved card is declined.
 const CARDLESS_BUYER: &str = "m-cat";
@@ -92,10 +94,10 @@ fn run_with(config: Config, disrupt: impl FnOnce(&mut Plan)) -> Arc<World> {
 }
 
 async fn set_up(world: &World) {
-    for seller in [CROOK, SUSPECT, NEWCOMER, RESTRICTED] {
+    for seller in [CROOK, SUSPECT, NEWCOMER, RESTRICTED, BYSTANDER] {
         world.register_seller(&id(seller)).await;
     }
-    for seller in [CROOK, SUSPECT, RESTRICTED] {
+    for seller in [CROOK, SUSPECT, RESTRICTED, BYSTANDER] {
         world.onboard(seller);
     }
     world.start_onboarding(NEWCOMER).await;
@@ -120,11 +122,26 @@ async fn set_up(world: &World) {
 
 fn open_lots(world: &World, plan: &mut Plan) {
     let name = |number: usize| id(&format!("lot{number}"));
+    let seed = world.config.seed as usize;
     let regular = world.pick(&[ACCOMPLICE, CARDLESS_BUYER]);
     world.create_show("crook", &[0, 1, 2].map(name));
-    let sellers = [[CROOK; 7].as_slice(), &[SUSPECT; 3], &[NEWCOMER; 2], &[RESTRICTED; 2]].concat();
+    let sellers = [
+        [CROOK; 7].as_slice(),
+        &[SUSPECT; 3],
+        &[NEWCOMER; 2],
+        &[RESTRICTED; 2],
+        &[BYSTANDER],
+    ]
+    .concat();
     for (number, seller) in sellers.into_iter().enumerate() {
         let (buyer, opens_ms, steps) = match number {
+            _ if seller == BYSTANDER => (BUYERS[0], 0..=2_000, SCHEMES[SCHEMES.len() - 2 + seed % 2].to_vec()),
+            // Seven consecutive seeds include every scheme.
+            7..10 => (
+                BUYERS[0],
+                0..=10_000,
+                SCHEMES[(3 * seed + number) % SCHEMES.len()].to_vec(),
+            ),
             0..3 => (regular, 0..=5_000, world.pick(SCHEMES).to_vec()),
             3 => (ACCOMPLICE, 0..=5_000, world.pick(&SCHEMES[..4]).to_vec()),
             6 => (BUYERS[0], 35_000..=55_000, HONEST.to_vec()),

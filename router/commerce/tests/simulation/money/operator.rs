@@ -2,7 +2,7 @@
 //! alone whatever should end by itself.
 
 use crate::{
-    checkers::{Checker, orphaned_charges, violations_of},
+    checkers::{Checker, orphaned_charges, violations, violations_of},
     clients::{self, Call, Intent, OPERATOR, ship},
     world::{World, id, sleep_ms},
 };
@@ -66,6 +66,10 @@ async fn act_once(world: &Arc<World>, round: usize) {
 
 /// Checks the books of an idle cluster, closes its orders, and reconciles it.
 pub(crate) async fn wind_down(world: &Arc<World>) {
+    // A mutant that has been caught may leave orders that multiply with each request.
+    if world.config.mutant.is_some() && !violations(world).is_empty() {
+        return;
+    }
     let found = violations_of(world, &[Checker::Ledger, Checker::Balance, Checker::Erasure]);
     world.state().findings.extend(found);
     for round in 0..ROUNDS {

@@ -4,14 +4,18 @@ use super::change_balance;
 use crate::{
     checkers::decode,
     clients::{OPERATOR, ship},
+    consistency::{self, codes},
     market::KRW,
     restores::{ALL, HOUR_MS, act, assert_settled, back_up, charges, deliver, first_hold, line, restore, strikes},
     scripts::{BUYER, SELLER},
-    world::{Config, World, id, simulate, sleep_ms},
+    world::{Config, World, id, shard_of, simulate, sleep_ms},
 };
 use auction::Id;
 use commerce::{
+    Commerce,
+    check::Code,
     orders::{
+        balances::{ReadBalance, SellerBalance},
         model::{
             Action, CancelReason, LineState, PayoutState,
             ledger::{Account, Balances},
@@ -20,6 +24,8 @@ use commerce::{
     },
     ports::cards::Chargeback,
 };
+use marketplace::account::AccountOp;
+use std::sync::Arc;
 
 const DAY_MS: u64 = 24 * HOUR_MS;
 
@@ -39,6 +45,7 @@ fn with_config(config: Config, script: impl AsyncFnOnce(&World)) {
         world.save_wallet(&id(BUYER), "good");
         script(world).await;
         assert_settled(world).await;
+        assert!(!codes(&consistency::check(world).await).contains(&Code::LedgerMismatch));
     });
 }
 
@@ -57,6 +64,21 @@ async fn sell_and_withdraw(world: &World, lot: &str) -> Id {
     lot
 }
 
+async fn balance(world: &World) -> SellerBalance {
+    let read = |commerce: Arc<Commerce>| async move { commerce.call(&ReadBalance(id(SELLER))).await };
+    world.until_answered(read).await.unwrap()
+}
+
+/// The seller's balance lists the lot, and reconciliation reports it as its only difference.
+async fn assert_stuck(world: &World, lot: &Id, advice: &str) {
+    let findings = world.reconcile().await.findings;
+    assert!(
+        matches!(&findings[..], [one] if !one.is_in_flight && one.explanation.contains(advice)),
+        "{findings:?}"
+    );
+    assert_eq!(balance(world).await.stuck[0].auction, *lot);
+}
+
 fn debt(world: &World) -> i128 {
     -decode::<Balances>(world.state().of_kind("ledger_balance").next().unwrap()).of(Account::Debt)
 }
@@ -70,6 +92,7 @@ fn a_seller_cannot_refund_with_the_operators_money() {
         assert_eq!((line(world, &lot).state(), debt(world)), (LineState::RefundDue, 7_625));
         assert_eq!(charges(world), [[8_000, 0, 7_625]]);
 
+        assert_stuck(world, &lot, "`advance_refund`").await;
         // The next payout repays the debt, and so pays for the refund.
         deliver(world, &sell(world, "next").await).await;
         assert_eq!((line(world, &lot).state(), debt(world)), (LineState::Refunded, 0));
@@ -101,12 +124,18 @@ fn a_chargeback_after_a_refund_is_a_debt_and_a_won_one_is_paid_back() {
 #[test]
 fn a_lot_that_the_seller_settles_unshipped_is_paid_out_only_after_a_confirmation() {
     for confirmer in [BUYER, OPERATOR] {
-        with_config(config(), async |world| {
+        let config = Config {
+            complete_after_ms: HOUR_MS,
+            ..config()
+        };
+        with_config(config, async |world| {
             let lot = sell(world, "lot").await;
             act(world, SELLER, &lot, Action::Settle).await.unwrap();
             act(world, SELLER, &lot, Action::ConfirmDelivery).await.unwrap();
+            assert_settled(world).await;
             sleep_ms(DAY_MS).await;
             assert_eq!(line(world, &lot).payout, PayoutState::AwaitsConfirmation);
+            assert_stuck(world, &lot, "`confirm_delivery`").await;
             act(world, confirmer, &lot, Action::ConfirmDelivery).await.unwrap();
             assert_eq!(charges(world), [[8_000, 0, 7_625]]);
         });
@@ -165,7 +194,7 @@ fn a_restore_repeats_no_refund_reversal_or_credit() {
         let credit = async || {
             change_balance(world, SELLER, BalanceChange::Adjust(KRW, 500))
                 .await
-                .unwrap()
+                .unwrap();
         };
         credit().await;
         sleep_ms(10_000).await;
@@ -180,4 +209,89 @@ fn a_restore_repeats_no_refund_reversal_or_credit() {
         act(world, BUYER, &lot, Action::ConfirmDelivery).await.unwrap();
         assert_eq!(world.state().processor.accounts[&id(SELLER)].balance, 4_850 + 500);
     });
+}
+
+#[test]
+fn the_ledger_follows_the_processor_after_a_restore_of_only_the_sellers_shard() {
+    with_config(config(), async |world| {
+        sell_and_withdraw(world, "closed").await;
+        let mut open = Vec::new();
+        // More than one page of orders.
+        for number in 0..12 {
+            open.push(sell(world, &format!("open{number}")).await);
+        }
+        let (backup, hold) = (back_up(world), first_hold(world));
+        for lot in &open {
+            deliver(world, lot).await;
+        }
+        change_balance(world, SELLER, BalanceChange::Adjust(KRW, 500))
+            .await
+            .unwrap();
+        sleep_ms(10_000).await;
+        world.with_processor(|processor| processor.open_dispute(&hold, 8_000));
+        sleep_ms(3 * HOUR_MS).await;
+        let movements = world.state().processor.movements.clone();
+        assert_ne!(
+            shard_of(&id(SELLER)),
+            shard_of(&id("payments")),
+            "the sweep would be rewound too"
+        );
+        restore(world, &backup, &[shard_of(&id(SELLER))]);
+        sleep_ms(120_000).await;
+        assert!(open.iter().all(|lot| line(world, lot).is_paid_out()));
+        // The adjustment is lost, so its payout is a debt until staff repeat it.
+        assert_eq!(debt(world), 9_500 + 500);
+        assert_eq!(world.state().processor.movements, movements);
+    });
+}
+
+#[test]
+fn a_sale_moves_through_the_sellers_balance_and_a_ban_holds_it() {
+    with_config(config(), async |world| {
+        let figures = async || {
+            let own = balance(world).await.of(KRW);
+            [own.pending, own.held, own.available, own.owed].map(i128::from)
+        };
+        let lot = sell(world, "lot").await;
+        change_balance(world, SELLER, BalanceChange::Adjust(KRW, -625))
+            .await
+            .unwrap();
+        assert_eq!(figures().await, [7_625, 0, 0, 625]);
+        let reason = Some("fraud".into());
+        world.account(&id(SELLER), AccountOp::Ban { reason }).unwrap();
+        deliver(world, &lot).await;
+        sleep_ms(DAY_MS).await;
+        assert_eq!(
+            (figures().await, charges(world)),
+            ([0, 7_625, 0, 625], vec![[8_000, 0, 0]])
+        );
+        world.state().processor.is_down = true;
+        change_balance(world, SELLER, BalanceChange::Release).await.unwrap();
+        sleep_ms(10_000).await;
+        assert_eq!(figures().await, [0, 0, 7_000, 0]);
+        world.state().processor.is_down = false;
+        sleep_ms(60_000).await;
+        assert_eq!((figures().await, charges(world)), ([0; 4], vec![[8_000, 0, 7_000]]));
+    });
+}
+
+#[test]
+fn a_chargeback_is_counted_once_in_each_state() {
+    let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+    let _guard = metrics::set_default_local_recorder(&recorder);
+    with_config(config(), async |world| {
+        sell(world, "lot").await;
+        let hold = first_hold(world);
+        world.with_processor(|processor| processor.open_dispute(&hold, 8_000));
+        sleep_ms(4 * HOUR_MS).await;
+        world.with_processor(|processor| processor.decide_dispute(&hold, Chargeback::Lost));
+        sleep_ms(4 * HOUR_MS).await;
+    });
+    let text = recorder.handle().render();
+    for state in ["open", "lost"] {
+        assert!(
+            text.contains(&format!("rushroom_commerce_chargebacks_total{{state=\"{state}\"}} 1\n")),
+            "{text}"
+        );
+    }
 }
