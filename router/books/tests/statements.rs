@@ -185,6 +185,8 @@ async fn each_month_opens_where_the_last_one_closed_in_the_callers_time_zone() {
     site.sell("jar").await;
     site.pay_directly("jar").await;
     site.sell("cup").await;
+    // It expires unpaid, which takes it out of the sales again.
+    site.skip(3 * DAY_MS).await;
     // An hour before the month ends in UTC, when it has ended in Seoul.
     site.skip(period["to_ms"].as_u64().unwrap() - 3_600_000 - site.now_ms())
         .await;

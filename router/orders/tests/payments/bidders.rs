@@ -3,9 +3,10 @@
 use super::site::{CardSite, DAY_MS, with_rights};
 use auction::{Currency, Id, Rights};
 use fake_stripe::{Card, DisputeStatus};
+use marketplace::account::AccountOp;
 use reqwest::Method;
 use router_testkit::{
-    fake::Fake,
+    fake::{Fake, accounts::sign_in},
     harness::{TestUser, item, options},
     shop::address,
 };
@@ -37,10 +38,12 @@ impl CardSite {
     /// A token with the user's present standing.
     async fn sign_in(&self, user: &TestUser) -> TestUser {
         let session = Id::parse(&format!("s{}", rand::random::<u32>())).unwrap();
-        let refresh_token = self
-            .edge
-            .edge
-            .first_refresh_token(Id::parse(&user.id).unwrap(), session);
+        let (account, mut login) = (Id::parse(&user.id).unwrap(), sign_in(user.id.trim_start_matches("m-")));
+        if let AccountOp::SignIn { session: new, .. } = &mut login {
+            new.clone_from(&session);
+        }
+        self.edge.fake.accounts.apply(&account, login).unwrap();
+        let refresh_token = self.edge.edge.first_refresh_token(account, session);
         let (path, request) = ("/api/v1/auth/refresh", json!({"refresh_token": refresh_token}));
         let (_, body) = self.edge.call(Method::POST, path, None, request).await;
         TestUser {
