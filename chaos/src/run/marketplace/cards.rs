@@ -1,12 +1,15 @@
 //! The card payment workload: many short auctions in parallel, each charged through the stand-in for Stripe (C21).
 
 mod books;
+mod operator;
+mod provider;
 mod sale;
+mod schemes;
 mod users;
 
 use super::orders::OrderClient;
 use crate::run::{Recorder, plan::Payments, testbed::Environment};
-use anyhow::{Context as _, Error, Result};
+use anyhow::{Context as _, Error, Result, ensure};
 use client::{Api, ApiOptions, SeededRng, Session};
 use fake_login::FakeLogin;
 use fake_stripe::{Books, FakeStripe, Faults, SECRET_KEY, WEBHOOK_SECRET};
@@ -14,6 +17,7 @@ use harness::clock;
 use judge::history::{CardPlan, Nanos, RESTORE_TOLERANCE, Record};
 use parking_lot::Mutex;
 use sale::Sale;
+use schemes::SCHEMES;
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 use tokio::{
     task::JoinSet,
@@ -41,6 +45,10 @@ impl CardServices {
             ..fake_stripe::Options::default()
         };
         let (stripe, login) = (FakeStripe::start(options).await?, FakeLogin::start(0).await?);
+        stripe.perform(fake_stripe::Action::TopUp {
+            currency: provider::CURRENCY.into(),
+            amount: provider::DEPOSIT,
+        })?;
         for (name, value) in [
             ("RUSHROOM_PAYMENTS_PROVIDER", "stripe"),
             ("RUSHROOM_PAYMENTS_STRIPE_URL", stripe.url()),
@@ -50,6 +58,7 @@ impl CardServices {
             // It appears in links that no client follows.
             ("RUSHROOM_AUTH_URL", "http://localhost"),
             ("RUSHROOM_AUTH_TOKEN_S", "86400"),
+            ("RUSHROOM_AUTH_OPERATORS", &users::operator_id(&login)?),
         ] {
             environment.set_variable(name, value);
         }
@@ -146,14 +155,19 @@ impl CardSales {
         until_interrupted: bool,
     ) -> Result<CardSales> {
         let (spec, mut rng) = (&services.spec, SeededRng::new(seed).fork(0xca4d));
+        ensure!(
+            !until_interrupted || spec.schemes == 0,
+            "a plan with a disaster cannot have `schemes`"
+        );
         recorder.write(&Record::CardPlan(CardPlan {
             commission_bps: spec.commission_bps,
             sales: spec.sales,
             kills: spec.sales.div_ceil(spec.sales_per_kill),
             faults: spec.required_faults.clone(),
+            schemes: SCHEMES.iter().take(spec.schemes).map(|it| it.name.into()).collect(),
         }));
         let (api, client) = connect(services, nodes, rng.next_u64())?;
-        let users = CardUsers::sign_up(services, &api, &client).await;
+        let users = Box::pin(CardUsers::sign_up(services, &api, &client, SCHEMES.map(|it| it.seller))).await;
         let shop = Shop {
             users: Arc::new(users.context("signing up the buyers and sellers")?),
             services: services.clone(),
@@ -180,7 +194,8 @@ impl CardSales {
                 let services = own.services.clone();
                 async move { services.inject_faults().await }
             }));
-            sell_all(&own, numbers, sellers).await
+            let (sold, cheated) = tokio::join!(sell_all(&own, numbers, sellers), schemes::run_all(&own));
+            sold.and(cheated)
         }));
         CardSales { shop, task, finished }
     }
@@ -193,9 +208,10 @@ impl CardSales {
         // The provider refuses a refund while a chargeback is open, and replays that refusal until the idempotency key
         // expires. A real chargeback outlasts the key, but this run decides its chargebacks within milliseconds.
         shop.services.stripe.expire_keys();
-        shop.users.onboard_late_sellers(&shop.services, &shop.client).await?;
-        books::record(shop).await.context("reading the books")?;
-        sold
+        let operator_from = shop.services.stripe.books().transactions.len();
+        let released = operator::release_payouts(shop).await.context("releasing the payouts");
+        books::record(shop, operator_from).await.context("reading the books")?;
+        sold.and(released)
     }
 
     /// Ends all sales at once, and reports a failure that had ended them before.

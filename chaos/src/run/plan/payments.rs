@@ -17,6 +17,9 @@ pub(crate) struct Payments {
     pub(crate) sales_per_kill: u64,
     pub(crate) sellers: usize,
     pub(crate) buyers: usize,
+    /// Pairs of a further seller and buyer, which take the dishonest schemes in turn.
+    #[serde(default)]
+    pub(crate) schemes: usize,
     pub(crate) commission_bps: i64,
     /// The time between two outages of the provider, and the length of each.
     pub(crate) outage_ms: [u64; 2],

@@ -1,17 +1,21 @@
 //! C21: no order is charged twice, every charge is paid out or refunded exactly once, and the ledger equals the
-//! provider's records. This is G19.
+//! provider's records. No party spends the operator's money, and every order ends. These are G19, G23 and G24.
+//!
+//! This file checks each sale. [`books`] checks each seller and the site.
 //!
 //! Three sources must agree: what the clients were told, the final orders and ledgers, and the provider's books.
 //!
 //! A sale that a disaster has interrupted may have refunds and payouts that its order has lost. C22 checks that it is
 //! not charged twice. It is left out here, and so are the provider's records for its seller's ledger.
 
-use super::c20_order_guarantees::total;
+mod books;
+
 use crate::{
     check::CheckResult,
-    history::{CardOrder, CardPlan, CardSale, Location, ProviderCharge, ProviderFaults},
+    history::{CardAudit, CardOrder, CardPlan, CardSale, Location, ProviderCharge, ProviderFaults},
     index::HistoryIndex,
 };
+use books::SellerRecords;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A run must contain each of these.
@@ -31,13 +35,13 @@ pub(in crate::check) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     let Some(plan) = records.plan else {
         return out;
     };
-    let Some(faults) = records.faults else {
+    let Some((faults, audit)) = records.faults.zip(records.audit) else {
         out.unknown("the final books were not recorded".into());
         return out;
     };
     let mut orders = group(&records.orders, |order| order.a.as_str());
     let mut charges = group(&records.charges, |charge| charge.amount);
-    let mut expected: BTreeMap<&str, Vec<(&str, i64)>> = BTreeMap::new();
+    let mut expected: BTreeMap<&str, SellerRecords> = BTreeMap::new();
     let mut outcomes: BTreeMap<&str, u64> = BTreeMap::new();
     let interrupted: BTreeSet<_> = interrupted_sales(index).map(|sale| &sale.a).collect();
     for (sale, at) in &records.sales {
@@ -54,19 +58,20 @@ pub(in crate::check) fn check(index: &HistoryIndex<'_>) -> CheckResult {
             ([(order, _)], [(charge, _)]) => check_charged(plan, sale, order, charge),
             _ => Err(format!("the sale has {} orders", orders.len())),
         };
-        if let Err(violation) = verdict {
+        let charge = charges.first().map(|row| row.0);
+        if let Err(violation) = check_protections(sale, charge, audit).and(verdict) {
             out.fail(format!("{}: {violation}", sale.a), lines.chain([*at]).collect());
         }
-        let postings = charges.iter().flat_map(|(charge, _)| position(sale, charge));
-        expected.entry(&sale.seller).or_default().extend(postings);
-        for outcome in outcomes_of(charges.first().map(|row| row.0)) {
+        let seller = expected.entry(&sale.seller).or_default();
+        charges.iter().for_each(|(charge, _)| seller.add(plan, sale, charge));
+        for outcome in outcomes_of(charge).into_iter().chain([sale.scheme.as_str()]) {
             *outcomes.entry(outcome).or_default() += 1;
         }
     }
     for (charge, at) in charges.values().flatten() {
         out.fail(format!("{}: no sale has this charge's amount", charge.id), vec![*at]);
     }
-    check_ledgers(index, expected, &mut out);
+    books::check(index, audit, expected, &mut out);
     check_coverage(index, plan, faults, &outcomes, &mut out);
     out
 }
@@ -93,6 +98,23 @@ fn expect<T: PartialEq + std::fmt::Debug>(what: &str, found: T, expected: T) -> 
     }
 }
 
+/// A held payout is not made, and a buyer neither pays for an unpayable sale nor earns an undeserved strike.
+fn check_protections(sale: &CardSale, charge: Option<&ProviderCharge>, audit: &CardAudit) -> Verdict {
+    let mut payouts = charge.iter().flat_map(|charge| &charge.transfers);
+    if sale.held && payouts.any(|payout| payout.position < audit.operator_from) {
+        return Err("paid out before the operator released it".into());
+    }
+    if sale.unpayable && charge.is_some() {
+        return Err("charged although the seller cannot be paid".into());
+    }
+    // The workload cancels a payable sale only after its card has failed.
+    let is_buyers_fault = charge.map_or(!sale.unpayable, is_lost);
+    if !is_buyers_fault && audit.strikes.contains(&sale.a) {
+        return Err("the buyer has a strike without being at fault".into());
+    }
+    Ok(())
+}
+
 fn check_uncharged(sale: &CardSale, order: &CardOrder) -> Verdict {
     expect(
         "the state of an order without a charge",
@@ -104,11 +126,18 @@ fn check_uncharged(sale: &CardSale, order: &CardOrder) -> Verdict {
 
 fn check_charged(plan: &CardPlan, sale: &CardSale, order: &CardOrder, charge: &ProviderCharge) -> Verdict {
     let partial: i64 = sale.refunds.iter().sum();
-    let is_ended = sale.ended || is_lost(charge);
-    let state = if is_ended { "refunded" } else { "delivered" };
+    let is_ended = sale.ended || (is_lost(charge) && returned(charge) == charge.amount);
+    let state = match charge.chargeback.as_deref() {
+        Some("open") => "disputed",
+        _ if is_ended => "refunded",
+        _ => "delivered",
+    };
+    // A lost chargeback over part of a sale counts as a partial refund.
+    let granted = if is_ended { partial } else { partial + lost(charge) };
+    expect("the transfers that no action has finished", &order.unfinished[..], &[])?;
     expect("the state of a charged order", order.state.as_str(), state)?;
     expect("the order's total", order.total, charge.amount)?;
-    expect("the order's partial refunds", order.refunded, partial)?;
+    expect("the order's partial refunds", order.refunded, granted)?;
     expect("the order's chargeback", &order.chargeback, &charge.chargeback)?;
 
     let mut due = sale.refunds.clone();
@@ -118,7 +147,7 @@ fn check_charged(plan: &CardPlan, sale: &CardSale, order: &CardOrder, charge: &P
         due.swap_remove(position.ok_or_else(|| format!("a refund of {refund} was made twice, or was never due"))?);
     }
     // The bank has returned whatever had not been refunded.
-    if !is_lost(charge) {
+    if !(is_lost(charge) && is_ended) {
         expect("refunds that were not made", &due[..], &[])?;
     }
 
@@ -127,10 +156,17 @@ fn check_charged(plan: &CardPlan, sale: &CardSale, order: &CardOrder, charge: &P
         [transfer] => expect("the payout's recipient", &transfer.to, &sale.seller)?,
         several => return Err(format!("paid out {} times", several.len())),
     }
-    let commission = (sale.price - partial).max(0) * plan.commission_bps / 10_000;
-    let payout = (!is_ended).then_some(sale.total - partial - commission);
-    expect("the seller has received", paid_out(charge), payout.unwrap_or(0))?;
+    let payout = (!is_ended).then_some(sale.total - granted - commission(plan, sale, granted));
+    // What a seller keeps of a withdrawn payout must appear as their debt, which `books` checks.
+    if !sale.withdrawn {
+        let due = (payout.unwrap_or(0) - order.repaid).max(0);
+        expect("the seller has received", paid_out(charge), due)?;
+    }
     expect("the order's payout", order.paid_out, payout)
+}
+
+fn commission(plan: &CardPlan, sale: &CardSale, refunded: i64) -> i64 {
+    (sale.price - refunded).max(0) * plan.commission_bps / 10_000
 }
 
 fn is_lost(charge: &ProviderCharge) -> bool {
@@ -143,46 +179,14 @@ fn paid_out(charge: &ProviderCharge) -> i64 {
     transfers.map(|it| it.amount - it.reversals.iter().sum::<i64>()).sum()
 }
 
-/// What the buyer has got back.
+/// What the bank has returned to the buyer for good.
+fn lost(charge: &ProviderCharge) -> i64 {
+    if is_lost(charge) { charge.disputed } else { 0 }
+}
+
+/// The part of the charge that the buyer has got back.
 fn returned(charge: &ProviderCharge) -> i64 {
-    if is_lost(charge) {
-        charge.amount
-    } else {
-        charge.refunds.iter().sum()
-    }
-}
-
-/// What the provider's record of a settled charge implies for the ledger. The operator has kept the rest.
-fn position(sale: &CardSale, charge: &ProviderCharge) -> [(&'static str, i64); 5] {
-    [
-        ("sales", -sale.price),
-        ("shipping", sale.price - charge.amount),
-        ("seller_cash", paid_out(charge)),
-        ("refunds", returned(charge)),
-        ("commission", charge.amount - returned(charge) - paid_out(charge)),
-    ]
-}
-
-fn check_ledgers(index: &HistoryIndex<'_>, mut expected: BTreeMap<&str, Vec<(&str, i64)>>, out: &mut CheckResult) {
-    for (ledger, at) in &index.payments.ledgers {
-        let entries = ledger.entries.iter().flatten();
-        let from_entries = total(entries.map(|(account, amount)| (account.as_str(), *amount)));
-        let from_provider = total(expected.remove(ledger.seller.as_str()).into_iter().flatten());
-        let mut sources = vec![("entries", from_entries)];
-        if interrupted_sales(index).all(|sale| sale.seller != ledger.seller) {
-            sources.push(("provider's records", from_provider));
-        }
-        for (source, sums) in sources {
-            if ledger.balances != sums {
-                let (seller, balances) = (&ledger.seller, &ledger.balances);
-                let message = format!("{seller}: the balances are {balances:?}, but the {source} give {sums:?}");
-                out.fail(message, vec![*at]);
-            }
-        }
-    }
-    for seller in expected.keys() {
-        out.unknown(format!("{seller}: the ledger was not recorded"));
-    }
+    charge.amount.min(charge.refunds.iter().sum::<i64>() + lost(charge))
 }
 
 fn outcomes_of(charge: Option<&ProviderCharge>) -> Vec<&str> {
@@ -227,7 +231,7 @@ fn check_coverage(
             out.unknown(format!("the provider's fault `{fault}` never happened"));
         }
     }
-    for outcome in OUTCOMES {
+    for outcome in OUTCOMES.into_iter().chain(plan.schemes.iter().map(String::as_str)) {
         match outcomes.get(outcome) {
             Some(count) => out.figure(outcome, *count as f64),
             None => out.unknown(format!("no sale had the outcome `{outcome}`")),

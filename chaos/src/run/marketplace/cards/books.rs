@@ -1,122 +1,141 @@
 //! Records the sellers' orders and ledgers, read through the public API, and the provider's books.
 
-use super::{Shop, sale::auction_id};
+use super::{Shop, operator, provider::ProviderBooks, sale::auction_id};
 use crate::run::{
-    marketplace::{
-        books::{items, postings, read_pages, text},
-        orders::OrderRequest,
-    },
+    marketplace::books::{items, postings, read_pages, text},
     testbed::retry,
 };
 use anyhow::{Result, ensure};
-use fake_stripe::{BookedCharge, DisputeStatus, Movement};
-use judge::history::{CardLedger, CardOrder, ProviderCharge, ProviderFaults, ProviderTransfer, Record};
+use client::Session;
+use judge::history::{CardAudit, CardLedger, CardOrder, ProviderFaults, Record};
 use serde_json::Value;
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 
 /// Several times the longest backoff of a job.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(150);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(super) async fn record(shop: &Shop) -> Result<()> {
-    if let Err(error) = retry(SETTLE_TIMEOUT, POLL_INTERVAL, || check_settled(shop)).await {
+/// `operator_from` is the position in the provider's history at which the operator began to act.
+pub(super) async fn record(shop: &Shop, operator_from: usize) -> Result<()> {
+    if let Err(error) = retry(SETTLE_TIMEOUT, POLL_INTERVAL, || settle(shop)).await {
         tracing::warn!("recording payments that have not settled: {error:#}");
     }
-    for seller in &shop.users.sellers {
-        let pages = read_pages(&shop.client, &seller.token, "me/sales?limit=50").await?;
-        items(&pages).for_each(|row| shop.recorder.write(&Record::CardOrder(order(row))));
-        let pages = read_pages(&shop.client, &seller.token, "ledger?limit=100").await?;
+    let provider = ProviderBooks::new(shop.services.stripe.books());
+    for seller in shop.users.all_sellers() {
+        for order in read_orders(shop, seller).await? {
+            shop.recorder.write(&Record::CardOrder(order));
+        }
+        let id = &seller.user.id;
+        let pages = read_all(shop, &format!("ledger?limit=100&seller={id}")).await?;
+        let balance = operator::read(shop, &format!("balance?seller={id}")).await?;
         shop.recorder.write(&Record::CardLedger(CardLedger {
-            seller: seller.user.id.clone(),
+            seller: id.clone(),
             entries: items(&pages).map(|entry| postings(&entry["postings"])).collect(),
             balances: postings(&pages[0]["balances"][0]["accounts"]),
+            owed: balance["currencies"][0]["owed"].as_i64().unwrap_or_default(),
+            credits: provider.credits(id),
         }));
     }
-    let books = shop.services.stripe.books();
-    tracing::info!(faults = ?books.faults, errors = ?books.errors, "the provider's counts");
-    for booked in &books.charges {
-        shop.recorder.write(&Record::ProviderCharge(charge(booked)));
+    for booked in &provider.books.charges {
+        shop.recorder.write(&Record::ProviderCharge(provider.charge(booked)));
     }
-    let counts = books.faults;
+    let audit = audit(shop, operator_from, provider.balance()).await?;
+    shop.recorder.write(&Record::CardAudit(audit));
+    let (counts, errors) = (provider.books.faults, provider.books.errors);
+    tracing::info!(faults = ?counts, ?errors, "the provider's counts");
     shop.recorder.write(&Record::ProviderFaults(ProviderFaults { counts }));
     Ok(())
 }
 
-/// Only decides when to stop waiting. A pending reversal shows nowhere in the API, so the provider is consulted too.
-async fn check_settled(shop: &Shop) -> Result<()> {
-    let (mut booked, mut sellers) = (0, &shop.users.sellers[..]);
-    if !shop.interrupted.is_empty() {
-        let first;
-        (first, sellers) = sellers.split_at(shop.first_sellers().end);
-        for seller in first {
-            check_orders_settled(shop, &seller.token).await?;
-        }
+async fn read_all(shop: &Shop, path: &str) -> Result<Vec<Value>> {
+    read_pages(&shop.client, &shop.users.operator.token, path).await
+}
+
+/// Reads the list, because an operator's read of one order makes it consult the provider, which would hide a lost job.
+async fn read_orders(shop: &Shop, seller: &Session) -> Result<Vec<CardOrder>> {
+    let pages = read_all(shop, &format!("admin/orders?limit=50&seller={}", seller.user.id)).await?;
+    Ok(items(&pages).map(order).collect())
+}
+
+fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+async fn audit(shop: &Shop, operator_from: usize, balance: i64) -> Result<CardAudit> {
+    let (mut strikes, mut differences) = (Vec::new(), Vec::new());
+    for buyer in shop.users.all_buyers() {
+        let bidder = operator::read(shop, &format!("admin/bidders/{}", buyer.user.id)).await?;
+        strikes.extend(elements(&bidder["strikes"]).map(|strike| text(&strike["auction"])));
     }
-    for seller in sellers {
-        let request = OrderRequest::get("ledger?limit=1".into(), &seller.token);
-        let balances = postings(&shop.client.call(&request, 0).await?["balances"][0]["accounts"]);
-        let is_pending = ["escrow", "refunds_owed"]
-            .iter()
-            .any(|name| balances.contains_key(*name));
-        ensure!(!is_pending, "{} has {balances:?}", seller.user.id);
-        booked += balances.get("seller_cash").copied().unwrap_or(0);
+    for page in read_all(shop, "admin/payments/reconciliation?since_ms=0").await? {
+        differences.extend(elements(&page["differences"]).map(|found| text(&found["explanation"])));
     }
-    let charges = shop.services.stripe.books().charges;
-    let transfers = charges.iter().flat_map(|booked| charge(booked).transfers);
-    let transfers = transfers.filter(|transfer| sellers.iter().any(|seller| seller.user.id == transfer.to));
-    let paid: i64 = transfers.map(|it| it.amount - it.reversals.iter().sum::<i64>()).sum();
-    ensure!(paid == booked, "the sellers have received {paid}, and booked {booked}");
+    Ok(CardAudit {
+        operator_from,
+        balance,
+        differences,
+        strikes,
+    })
+}
+
+/// Lets the operator act, and fails while money is still moving. It only decides when to stop waiting.
+async fn settle(shop: &Shop) -> Result<()> {
+    let (before, mut fees) = (shop.services.stripe.books(), HashMap::new());
+    for charge in &before.charges {
+        let fee = charge.fee + charge.disputes.iter().map(|dispute| dispute.fee).sum::<u64>();
+        fees.insert(charge.amount as i64, fee as i64);
+    }
+    let mut result = Ok(());
+    for seller in shop.users.all_sellers() {
+        result = result.and(operator::finish_stuck_orders(shop, seller).await);
+    }
+    for seller in shop.users.all_sellers() {
+        check_settled(shop, seller, &fees).await?;
+    }
+    let is_still = shop.services.stripe.books().transactions.len() == before.transactions.len();
+    ensure!(is_still, "the provider's books are changing");
+    result
+}
+
+/// `fees` has the provider's fees by the total of their sale.
+async fn check_settled(shop: &Shop, seller: &Session, fees: &HashMap<i64, i64>) -> Result<()> {
+    let (id, mut has_interrupted, mut own_fees) = (&seller.user.id, false, 0);
+    for order in read_orders(shop, seller).await? {
+        let is_ended = ["canceled", "refunded"].contains(&order.state.as_str());
+        let is_settled = (is_ended || order.paid_out.is_some()) && order.unfinished.is_empty();
+        let is_interrupted = shop.interrupted.iter().any(|number| auction_id(*number) == order.a);
+        ensure!(is_settled || is_interrupted, "{order:?} has not settled");
+        has_interrupted |= is_interrupted;
+        own_fees += fees.get(&order.total).copied().unwrap_or(0);
+    }
+    let ledger = operator::read(shop, &format!("ledger?limit=1&seller={id}")).await?;
+    let balances = postings(&ledger["balances"][0]["accounts"]);
+    let of = |account: &str| balances.get(account).copied().unwrap_or(0);
+    let is_booked = of("escrow") == 0 && of("debt") <= 0 && of("provider_fees") == own_fees;
+    // An interrupted sale stays in escrow.
+    ensure!(is_booked || has_interrupted, "{id} has {balances:?}");
     Ok(())
 }
 
-/// An interrupted sale stays in escrow, so the ledger of its seller does not show whether the other sales have settled.
-async fn check_orders_settled(shop: &Shop, token: &str) -> Result<()> {
-    let charges: Vec<_> = shop.services.stripe.books().charges.iter().map(charge).collect();
-    for order in items(&read_pages(&shop.client, token, "me/sales?limit=50").await?).map(order) {
-        // Each sale has its own total.
-        let own_charges = charges.iter().filter(|charge| charge.amount == order.total);
-        let refunded: i64 = own_charges.flat_map(|charge| &charge.refunds).sum();
-        let is_ended = ["canceled", "refunded"].contains(&order.state.as_str());
-        let is_settled = is_ended || (order.paid_out.is_some() && refunded >= order.refunded);
-        let is_interrupted = shop.interrupted.iter().any(|number| auction_id(*number) == order.a);
-        ensure!(is_settled || is_interrupted, "{} is {}", order.a, order.state);
+fn is_unfinished(transfer: &Value) -> bool {
+    match transfer["status"].as_str() {
+        Some("done" | "by_hand" | "skipped" | "replaced") => false,
+        Some("failed") => transfer["kind"] != "reversal",
+        _ => true,
     }
-    Ok(())
 }
 
 fn order(row: &Value) -> CardOrder {
     let payout = &row["payout"];
+    let unfinished = elements(&row["transfers"]).filter(|transfer| is_unfinished(transfer));
     CardOrder {
         a: text(&row["auction"]),
         state: text(&row["state"]),
         total: row["total"].as_i64().unwrap_or_default(),
         refunded: row["refunded"].as_i64().unwrap_or_default(),
         paid_out: payout["amount"].as_i64().filter(|_| payout["status"] == "paid"),
+        repaid: payout["debt_repaid"].as_i64().unwrap_or_default(),
+        unfinished: unfinished.map(|transfer| text(&transfer["kind"])).collect(),
         chargeback: row["chargeback"].as_str().map(String::from),
-    }
-}
-
-fn charge(booked: &BookedCharge) -> ProviderCharge {
-    let amounts = |movements: &[Movement]| movements.iter().map(|it| it.amount as i64).collect();
-    let transfers = booked.transfers.iter().map(|transfer| ProviderTransfer {
-        to: transfer
-            .destination_metadata
-            .get("rushroom_user")
-            .cloned()
-            .unwrap_or_default(),
-        amount: transfer.movement.amount as i64,
-        reversals: amounts(&transfer.reversals),
-    });
-    let chargeback = booked.dispute.map(|status| match status {
-        DisputeStatus::NeedsResponse => "open",
-        DisputeStatus::Won => "won",
-        DisputeStatus::Lost => "lost",
-    });
-    ProviderCharge {
-        id: booked.payment_intent.clone(),
-        amount: booked.amount as i64,
-        refunds: amounts(&booked.refunds),
-        transfers: transfers.collect(),
-        chargeback: chargeback.map(String::from),
     }
 }

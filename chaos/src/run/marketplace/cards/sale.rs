@@ -2,7 +2,10 @@
 //!
 //! No step waits for the provider calls of the step before it, so refunds and chargebacks race with payouts.
 
-use super::{Shop, users::SHIPPING_FEE};
+use super::{
+    Shop,
+    users::{HELD_SELLER_INTERVAL, SHIPPING_FEE},
+};
 use crate::run::marketplace::{orders::OrderRequest, outcome, unless_refused};
 use anyhow::{Context as _, Result, ensure};
 use client::{SeededRng, Session, wire::NewAuction};
@@ -28,7 +31,7 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
 const RACE_WINDOW_MS: u64 = 40;
 
 #[derive(Clone, Copy)]
-enum Step {
+pub(super) enum Step {
     Ship,
     Deliver,
     RefundPart,
@@ -68,7 +71,7 @@ pub(super) struct Sale<'a> {
     seller: &'a Session,
     buyer: &'a Session,
     script: &'static [Step],
-    record: CardSale,
+    pub(super) record: CardSale,
     rng: SeededRng,
 }
 
@@ -82,15 +85,23 @@ fn is_unpaid(order: &Value) -> bool {
 
 impl<'a> Sale<'a> {
     pub(super) fn new(shop: &'a Shop, number: u64, sellers: Range<usize>) -> Sale<'a> {
-        let (sellers, buyers) = (&shop.users.sellers[sellers], &shop.users.buyers);
-        let mut rng = shop.rng.fork(number);
-        let seller = &sellers[rng.below(sellers.len() as u64) as usize];
+        let (users, mut rng) = (&shop.users, shop.rng.fork(number));
+        let seller = sellers.start + rng.below(sellers.len() as u64) as usize;
+        let buyer = &users.buyers[number as usize % users.buyers.len()];
+        let mut sale = Sale::between(shop, number, &users.sellers[seller], buyer);
+        sale.record.held = seller.is_multiple_of(HELD_SELLER_INTERVAL);
+        let script = SCRIPTS[number as usize % SCRIPTS.len()];
+        Sale { script, rng, ..sale }
+    }
+
+    /// A sale without a script, whose caller takes its steps.
+    pub(super) fn between(shop: &'a Shop, number: u64, seller: &'a Session, buyer: &'a Session) -> Sale<'a> {
         let price = FIRST_PRICE + number;
         Sale {
             shop,
             seller,
-            buyer: &buyers[number as usize % buyers.len()],
-            script: SCRIPTS[number as usize % SCRIPTS.len()],
+            buyer,
+            script: &[],
             record: CardSale {
                 a: auction_id(number),
                 seller: seller.user.id.clone(),
@@ -98,7 +109,7 @@ impl<'a> Sale<'a> {
                 total: (price + SHIPPING_FEE) as i64,
                 ..CardSale::default()
             },
-            rng,
+            rng: shop.rng.fork(number),
         }
     }
 
@@ -158,7 +169,7 @@ impl<'a> Sale<'a> {
         }
     }
 
-    async fn auction(&mut self) -> Result<()> {
+    pub(super) async fn auction(&mut self) -> Result<()> {
         let (a, recorder) = (&self.record.a, &self.shop.recorder);
         let (seller, began) = (self.shop.api.with_token(&self.seller.token), clock::now());
         seller.create(&self.lot()).await?;
@@ -175,7 +186,7 @@ impl<'a> Sale<'a> {
     }
 
     /// Returns once the order is paid or has ended.
-    async fn pay(&mut self) -> Result<()> {
+    pub(super) async fn pay(&mut self) -> Result<()> {
         let needs_nobody = |order: &Value| is_unpaid(order) && order["charge"]["status"] == "pending";
         let deadline = Instant::now() + WAIT_TIMEOUT;
         while !self.record.ended && is_unpaid(&self.wait_until("charged", |it| !needs_nobody(it)).await?) {
@@ -208,7 +219,8 @@ impl<'a> Sale<'a> {
         let page = self.action(self.buyer, json!({ "action": "pay", "method": "page" }));
         let cancel = self.action(self.seller, json!({ "action": "cancel" }));
         let (choice, delay) = (self.rng.below(8), self.rng.below(RACE_WINDOW_MS));
-        if choice == 0 {
+        // A scheme needs its sale to be paid.
+        if choice == 0 || !self.record.scheme.is_empty() {
             return self.send(&saved_card).await.map(drop);
         }
         let (_, order) = self.send(&page).await?;
@@ -246,7 +258,7 @@ impl<'a> Sale<'a> {
         Ok(())
     }
 
-    async fn take(&mut self, step: Step, part: i64) -> Result<()> {
+    pub(super) async fn take(&mut self, step: Step, part: i64) -> Result<()> {
         let (actor, body) = match step {
             Step::Chargeback(decision) => return self.charge_back(decision).await,
             Step::Deliver => (self.buyer, json!({ "action": "confirm_delivery" })),
@@ -295,7 +307,7 @@ impl<'a> Sale<'a> {
     }
 
     /// Polls as the seller, because the buyer's read would itself ask the provider.
-    async fn wait_until(&self, what: &str, is_done: impl Fn(&Value) -> bool) -> Result<Value> {
+    pub(super) async fn wait_until(&self, what: &str, is_done: impl Fn(&Value) -> bool) -> Result<Value> {
         let (deadline, mut interval) = (Instant::now() + WAIT_TIMEOUT, Duration::from_millis(150));
         loop {
             sleep(interval).await;

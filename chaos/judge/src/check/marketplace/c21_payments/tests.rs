@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 fn correct() -> Value {
     let sale = |a, price: i64, refunds: &[i64], ended| json!({"k": "card_sale", "a": a, "seller": "sue", "price": price, "total": price + 100, "refunds": refunds, "ended": ended});
     let order = |a, state, total, refunded, paid_out: Option<i64>, chargeback: Option<&str>| json!({"k": "card_order", "a": a, "state": state, "total": total, "refunded": refunded, "paid_out": paid_out, "chargeback": chargeback});
-    let charge = |amount, refunds: &[i64], transfers: &[Value], chargeback: Option<&str>| json!({"k": "charge", "id": "pi", "amount": amount, "refunds": refunds, "transfers": transfers, "chargeback": chargeback});
-    let balances = json!({"sales": -10_000, "shipping": -400, "seller_cash": 2720, "refunds": 7400, "commission": 280});
+    let charge = |amount: i64, refunds: &[i64], transfers: &[Value], chargeback: Option<&str>| json!({"k": "charge", "id": "pi", "amount": amount, "refunds": refunds, "transfers": transfers, "chargeback": chargeback, "disputed": chargeback.map_or(0, |_| amount)});
+    let balances = json!({"sales": -10_000, "shipping": -400, "seller_cash": 2720, "refunds": 7400, "commission": 280, "provider_balance": 280, "provider_funds": -280});
     json!({
         "plan": {"k": "card_plan", "commission_bps": 1000, "sales": 5, "kills": 1, "faults": ["lose_response"]},
         "kill": {"k": "nem", "ev": "stop", "f": "kill", "eff": "installed"},
@@ -33,17 +33,54 @@ fn correct() -> Value {
         "unpaid_order": order("unpaid", "canceled", 5100, 0, None, None),
         "ledger": {"k": "card_ledger", "seller": "sue", "entries": [balances], "balances": balances},
         "faults": {"k": "provider_faults", "counts": {"lose_response": 3}},
+        "audit": {"k": "card_audit", "balance": 280},
         "extra": null,
     })
+}
+
+/// Adds `eve`, who is on hold for `late`. She withdraws the payout for `drained` and refunds it, which the operator
+/// advances. The buyer of `twice` gets a refund and a chargeback, and that of `late` charges back the shipping. `ned`
+/// has no payout account. The provider takes 10 for a charge and 15 for a chargeback.
+fn with_schemes() -> Value {
+    let balances = json!({
+        "sales": -21_000, "shipping": -300, "refunds": 13_300, "chargebacks": 7100, "commission": 790, "fees": 30,
+        "seller_cash": 5500, "debt": -5420, "provider_balance": -4660, "provider_fees": 60, "provider_funds": 4600,
+    });
+    let added = json!({
+        "drained": {"k": "card_sale", "a": "drained", "seller": "eve", "price": 6000, "total": 6100, "ended": true, "withdrawn": true, "scheme": "drain"},
+        "drained_order": {"k": "card_order", "a": "drained", "state": "refunded", "total": 6100, "unfinished": []},
+        "drained_charge": {"k": "charge", "amount": 6100, "fee": 10, "refunds": [6100], "transfers": [{"to": "eve", "amount": 5500}], "movements": [[0, 6100], [1, -5500], [20, -6100]]},
+        "twice": {"k": "card_sale", "a": "twice", "seller": "eve", "price": 7000, "total": 7100, "ended": true},
+        "twice_order": {"k": "card_order", "a": "twice", "state": "refunded", "total": 7100, "chargeback": "lost"},
+        "twice_charge": {"k": "charge", "amount": 7100, "fee": 10, "refunds": [7100], "chargeback": "lost", "disputed": 7100, "dispute_fee": 15, "movements": [[3, 7100], [4, -7100]]},
+        "late": {"k": "card_sale", "a": "late", "seller": "eve", "price": 8000, "total": 8100, "held": true},
+        "late_order": {"k": "card_order", "a": "late", "state": "delivered", "total": 8100, "refunded": 100, "paid_out": 7210, "repaid": 7210, "chargeback": "lost"},
+        "late_charge": {"k": "charge", "amount": 8100, "fee": 10, "transfers": [], "chargeback": "lost", "disputed": 100, "dispute_fee": 15, "movements": [[6, 8100]]},
+        "eve": {"k": "card_ledger", "seller": "eve", "entries": [balances], "balances": balances, "owed": 5420, "credits": []},
+        "unpayable": {"k": "card_sale", "a": "unpayable", "seller": "ned", "price": 9000, "total": 9100, "ended": true, "unpayable": true},
+        "unpayable_order": {"k": "card_order", "a": "unpayable", "state": "canceled"},
+        "ned": {"k": "card_ledger", "seller": "ned"},
+        "audit": {"k": "card_audit", "operator_from": 20, "balance": -4380, "differences": [], "strikes": ["twice", "unpaid"]},
+    });
+    let mut records = correct();
+    records
+        .as_object_mut()
+        .unwrap()
+        .extend(added.as_object().unwrap().clone());
+    records["plan"]["schemes"] = json!(["drain"]);
+    records
 }
 
 fn transfer(amount: i64, reversals: &[i64]) -> Value {
     json!({"to": "sue", "amount": amount, "reversals": reversals})
 }
 
-/// Checks the history after one change. A record that is null is left out.
 fn check_with(pointer: &str, value: Value) -> CheckResult {
-    let mut records = correct();
+    check_changed(correct(), pointer, value)
+}
+
+/// Checks the history after one change. A record that is null is left out.
+fn check_changed(mut records: Value, pointer: &str, value: Value) -> CheckResult {
     *records.pointer_mut(pointer).unwrap() = value;
     let records = records.as_object().unwrap().values().filter(|record| !record.is_null());
     let records: Vec<_> = records.map(|it| serde_json::from_value(it.clone()).unwrap()).collect();
@@ -83,7 +120,7 @@ fn the_payment_checker_catches_each_mutant() {
         ("a full refund is lost", "/returned_charge/refunds", json!([500]), "were not made: [2600]"),
         ("a refunded sale is paid out", "/returned_charge/transfers", json!([transfer(2350, &[])]), "has received: 2350"),
         ("a refund never finishes", "/returned_order/state", json!("refund_due"), "the state of a charged order"),
-        ("a chargeback is missed", "/kept_charge/chargeback", json!("lost"), "the state of a charged order"),
+        ("a chargeback is missed", "/kept_charge/chargeback", json!("lost"), "the order's chargeback"),
         ("a chargeback's decision is missed", "/partial_order/chargeback", json!("open"), "the order's chargeback"),
         ("the seller keeps a lost chargeback", "/lost_charge/transfers/0/reversals", json!([270]), "has received: 3430"),
         ("a ledger entry is lost", "/ledger/entries", json!([]), "the entries give"),
@@ -91,6 +128,37 @@ fn the_payment_checker_catches_each_mutant() {
     ] {
         assert_finding(what, &check_with(pointer, value), Status::Fail, finding);
     }
+}
+
+#[test]
+#[rustfmt::skip]
+fn the_payment_checker_catches_each_loss_to_a_dishonest_party() {
+    let check = |pointer, value| check_changed(with_schemes(), pointer, value);
+    let correct = check("/extra", Value::Null);
+    assert_eq!((correct.status(), correct.judged), (Status::Pass, 9), "{:?}", correct.findings);
+    for (what, pointer, value, finding) in [
+        // No party makes the operator pay out more than it has taken in.
+        ("a refund does not wait for its reversal", "/drained_charge/movements/2/0", json!(2), "5500 more was paid out"),
+        ("a credit is paid from nothing", "/eve/credits", json!([[2, -700]]), "100 more was paid out"),
+        ("a hold is ignored", "/late_charge/transfers", json!([{"to": "eve", "position": 7}]), "before the operator released"),
+        ("a repayment is paid out too", "/late_charge/transfers", json!([{"to": "eve", "position": 21, "amount": 7210}]), "has received: 7210"),
+        ("the balance hides a debt", "/eve/owed", json!(0), "the debt in the balance"),
+        // The ledger equals the provider's balance.
+        ("a fee is off by one", "/drained_charge/fee", json!(11), "the provider's records give"),
+        ("a chargeback has another amount", "/twice_charge/disputed", json!(7000), "the provider's records give"),
+        ("a partial chargeback ends the sale", "/late_order/state", json!("refunded"), "the state of a charged order"),
+        ("money moves outside every order", "/audit/balance", json!(-4381), "the provider's balance"),
+        ("reconciliation disagrees", "/audit/differences", json!(["a refund"]), "reconciliation reports"),
+        // Every order ends.
+        ("a refused call offers no action", "/drained_order/unfinished", json!(["refund"]), "no action has finished"),
+        // No charge without a payout, and no strike without a fault.
+        ("an unpayable sale is charged", "/extra", json!({"k": "charge", "amount": 9100}), "cannot be paid"),
+        ("an unpayable sale earns a strike", "/audit/strikes", json!(["unpayable"]), "without being at fault"),
+        ("a won chargeback earns a strike", "/audit/strikes", json!(["partial"]), "without being at fault"),
+    ] {
+        assert_finding(what, &check(pointer, value), Status::Fail, finding);
+    }
+    assert_finding("a scheme is missing", &check("/drained/scheme", json!("")), Status::Unknown, "`drain`");
 }
 
 #[test]
@@ -106,6 +174,7 @@ fn a_payment_run_that_did_too_little_is_undecided() {
     ] {
         assert_finding(what, &check_with(pointer, value), Status::Unknown, finding);
     }
-    let history = History::of(&["plan", "faults"].map(|name| serde_json::from_value(correct()[name].clone()).unwrap()));
+    let records = [correct()["plan"].take(), correct()["faults"].take(), json!({"k": "card_audit"})];
+    let history = History::of(&records.map(|record| serde_json::from_value(record).unwrap()));
     assert_finding("no sales", &super::check(&HistoryIndex::of(&history)), Status::Unknown, "the outcome `lost`");
 }
