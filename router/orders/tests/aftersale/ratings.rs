@@ -5,7 +5,6 @@ use auction::{Id, Rights};
 use futures_util::future::join_all;
 use reqwest::Method;
 use router::ports::Records as _;
-use router::ports::Records as _;
 use router_testkit::{
     harness::{TestEdge, TestUser, options},
     shop::Shop,

@@ -292,6 +292,7 @@ async fn a_fast_clock_does_not_hide_later_revocations() {
 fn without_server() -> (RedisState, mpsc::Receiver<ChatWrite>) {
     let (chat_writes, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let inner = Inner {
+        egress: Egress::unrestricted(),
         connection: RedisConnection::open("redis://127.0.0.1:1").unwrap(),
         last_error: Mutex::new(None),
         recoveries: watch::Sender::new(0),
