@@ -127,7 +127,8 @@ async fn a_running_node_moves_its_backup_to_a_locked_bucket_of_another_provider(
     let old_proxy = S3Proxy::start(&old, &[]).await;
     let new_proxy = S3Proxy::start(&new, &[ConditionalPut, PutWithoutChecksum, Delete]).await;
     let settings = format!(
-        "items.store = 's3://{}/items'\ntls.reload_interval_ms = 3600000\n{}snapshot_interval_s = 2\nretention_s = 2",
+        "[items]\nstore = 's3://{}/items'\n[tls]\nreload_interval_ms = 3600000\n\
+         {}snapshot_interval_s = 2\nretention_s = 2",
         old.bucket(),
         backup_section(&old, &old_proxy)
     );
