@@ -101,13 +101,15 @@ pub async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQueue>, w
         cluster: config.open_tls().context("reading tls.*")?,
         https: http.certificate.clone(),
     };
-    let mut node = wiring::build(&config, grpc, certificates.clone(), web_app).await?;
+    let backup = config.backup_location()?;
+    let mut node = wiring::build(&config, grpc, certificates.clone(), web_app, backup.clone()).await?;
     // Only now, because `build` has locked the data directory.
     let (exit_marker, last_exit) = ExitMarker::begin(&config.node_dir);
     metrics::last_exit(last_exit);
     permissions::restrict_data_directory(&config);
     node.settings.set_secrets(&secrets::load(&config)?);
     let targets = ReloadTargets {
+        backup,
         certificates: certificates.clone(),
         edge: node.edge.clone(),
         stripe: node.stripe.clone(),

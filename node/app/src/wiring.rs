@@ -97,10 +97,7 @@ pub(super) async fn build(
         Membership::Stateless(attachment) => Some(forwarder(attachment, &shards)),
     };
     let services = OptionalServices::open(config, forwarder, media_backup.mirror(Collection::Items), &egress)?;
-    if let Some(stripe) = services.stripe.clone() {
-        let watch_account = move || stripe.clone().watch_account();
-        tasks.spawn_boxed(async move { egress.while_allowed(Effect::PaymentRead, watch_account).await });
-    }
+    watch_stripe_account(&services, egress, &mut tasks);
     let (host, peers, roster) = (membership.host().cloned(), shards.peers.clone(), membership.roster());
     let admission = start_admission(host.clone(), &mut tasks);
     let activity = ActivityMonitor::new(shards.me, host, media.clone(), peers, roster, admission.clone());
@@ -144,6 +141,13 @@ pub(super) async fn build(
         grpc_stop,
         tasks,
     })
+}
+
+fn watch_stripe_account(services: &OptionalServices, egress: Egress, tasks: &mut JoinSet<()>) {
+    if let Some(stripe) = services.stripe.clone() {
+        let watch_account = move || stripe.clone().watch_account();
+        tasks.spawn_boxed(async move { egress.while_allowed(Effect::PaymentRead, watch_account).await });
+    }
 }
 
 /// The admin backend, as the edge and as the `Cluster` gRPC service see it, and a shard node's backup monitor.

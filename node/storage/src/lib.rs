@@ -7,6 +7,7 @@ pub mod backup;
 mod guarded;
 pub mod location;
 pub mod media_backup;
+mod probe;
 pub mod recordings;
 pub mod s3;
 pub mod spool;

@@ -22,7 +22,6 @@ pub mod continuous;
 mod encryption;
 mod location;
 mod manifest;
-mod probe;
 mod status;
 mod store;
 #[cfg(test)]

@@ -61,7 +61,8 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     if changes_mode {
         mode::begin(client, request, &args.who).await?;
     }
-    let media = media::run(client, request, &restore.prepared.identities, restore.prepared.at_ms).await?;
+    let source = restore.prepared.history.zip(restore.prepared.at_ms);
+    let media = media::run(client, request, &restore.prepared.identities, source).await?;
     if changes_mode {
         mode::pause(client, request, &args.who).await?;
     }

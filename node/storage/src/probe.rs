@@ -1,7 +1,7 @@
 //! Sends a bucket each kind of request that backup and restore send, for `rushroom doctor`.
 
-use super::BackupStore;
-use super::continuous::CONTINUOUS;
+use crate::backup::BackupStore;
+use crate::backup::continuous::CONTINUOUS;
 use crate::media_backup::Collection;
 use anyhow::{Context as _, Result, ensure};
 use futures_util::TryStreamExt as _;
