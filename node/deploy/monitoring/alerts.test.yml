@@ -528,6 +528,30 @@ tests:
       - alertname: RushroomBackupFailing
         eval_time: 14m
         exp_alerts: []
+  - name: RushroomClusterOnHold
+    interval: 1m
+    input_series:
+      - {series: 'rushroom_cluster_mode{instance="n1",mode="waiting"}', values: '1x9 0x20'}
+      - {series: 'rushroom_cluster_mode{instance="n1",mode="drill"}', values: '0x9 1x9 0x10'}
+      - {series: 'rushroom_cluster_paused{instance="n1"}', values: '0x9 1x20'}
+    alert_rule_test:
+      - alertname: RushroomClusterOnHold
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "page"}
+            exp_annotations:
+              summary: "The cluster waits for an operator to restore or resume it"
+              runbook: docs/operations/runbooks.md#rushroomclusteronhold
+      - alertname: RushroomClusterOnHold
+        eval_time: 18m
+        exp_alerts: []
+      - alertname: RushroomClusterOnHold
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {severity: "page"}
+            exp_annotations:
+              summary: "The cluster waits for an operator to restore or resume it"
+              runbook: docs/operations/runbooks.md#rushroomclusteronhold
   - name: RushroomBackupOff
     interval: 15s
     input_series:
@@ -596,6 +620,21 @@ tests:
               runbook: docs/operations/runbooks.md#rushroomtransfersstuck
       - alertname: RushroomTransfersStuck
         eval_time: 29m
+        exp_alerts: []
+  - name: RushroomMoneyNotConserved
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_commerce_unbalanced_commits_total{instance="n1"}', values: '0x20 1x40'}
+    alert_rule_test:
+      - alertname: RushroomMoneyNotConserved
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket"}
+            exp_annotations:
+              summary: "A change of an order was refused because its money does not add up"
+              runbook: docs/operations/runbooks.md#rushroommoneynotconserved
+      - alertname: RushroomMoneyNotConserved
+        eval_time: 4m
         exp_alerts: []
   - name: RushroomChargebackOpened
     interval: 15s

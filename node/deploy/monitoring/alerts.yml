@@ -249,6 +249,16 @@ groups:
         annotations:
           summary: "Continuous backup is off on {{ $value }} shard nodes of a multi-node cluster"
           runbook: docs/operations/runbooks.md#rushroombackupoff
+      # Such a cluster is ready and has no failing job, so no other alert fires. A drill is on hold by design.
+      - alert: RushroomClusterOnHold
+        expr: >-
+          max(rushroom_cluster_mode{mode=~"checking|waiting|restoring"}) > 0
+          or max(rushroom_cluster_paused unless on (instance) rushroom_cluster_mode{mode="drill"} == 1) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "The cluster waits for an operator to restore or resume it"
+          runbook: docs/operations/runbooks.md#rushroomclusteronhold
       - alert: RushroomMediaBackupStale
         expr: rushroom_backup_media_age_seconds > 600
         for: 15m
@@ -273,6 +283,12 @@ groups:
         annotations:
           summary: "The payouts or refunds of {{ $value }} orders keep failing"
           runbook: docs/operations/runbooks.md#rushroomtransfersstuck
+      - alert: RushroomMoneyNotConserved
+        expr: sum(increase(rushroom_commerce_unbalanced_commits_total[30m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "A change of an order was refused because its money does not add up"
+          runbook: docs/operations/runbooks.md#rushroommoneynotconserved
       - alert: RushroomChargebackOpened
         expr: sum(increase(rushroom_commerce_chargebacks_total{state="open"}[30m])) > 0
         labels: {severity: ticket}

@@ -394,8 +394,8 @@ pub(crate) struct RestoreArgs {
     /// The moment to restore to, in RFC 3339, such as 2026-01-31T09:00:00Z. By default, the latest one.
     #[arg(long, value_name = "TIME", conflicts_with = "name", value_parser = super::restore::parse_time)]
     pub(crate) at: Option<u64>,
-    /// The cluster whose continuous backup to use, from `backup list`. Required only if that is ambiguous.
-    #[arg(long, value_name = "ID", conflicts_with = "name")]
+    /// The history of the continuous backup to restore, from `backup list`. Required only if that is ambiguous.
+    #[arg(long, visible_alias = "history", value_name = "ID", conflicts_with = "name")]
     pub(crate) cluster: Option<rushroom_storage::backup::ClusterId>,
     /// A file with the age secret key of encrypted backups.
     #[arg(long, value_name = "FILE")]
@@ -416,6 +416,7 @@ pub(crate) struct RestoreArgs {
     pub(crate) own_stores: bool,
     /// Do not check that the backup's cluster has stopped. The reason is recorded in the audit log.
     #[arg(long, value_name = "REASON", conflicts_with_all = ["drill", "media"])]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) allow_running_source: Option<String>,
     /// The backup's name, from `backup list`. By default, the shard's newest backup.
     #[arg(long)]
