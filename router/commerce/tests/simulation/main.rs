@@ -132,7 +132,6 @@ fn each_mutant_fails_exactly_its_checker() {
                 Checker::Shows => (shows::run, Config::of_seed(seed)),
                 _ => (workload::run, Config::of_seed(seed)),
             };
-            println!("trying {mutant:?} with seed {seed}");
             let mutant = Some(mutant);
             let found = violations(&run(Config { mutant, ..config }));
             let other = found.iter().find(|(by, _)| *by != checker);

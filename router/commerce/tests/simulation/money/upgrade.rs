@@ -131,7 +131,11 @@ fn card_orders_in_every_state_migrate_and_still_balance() {
         );
         assert_eq!(line(world, &id("dashboard-refund")).refunded(), 2_000);
         let orders = world.state().orders();
-        assert_eq!(orders.iter().filter(|order| !order.is_v1()).count(), LOTS.len() - 2);
+        for order in &orders {
+            // The accounts of an order that was never paid do not change.
+            let first = &order.lines[0];
+            assert_eq!(order.is_v1(), first.buyer == id(CARDLESS_BUYER), "{}", first.auction);
+        }
         assert!(orders.iter().all(|order| order.lines[0].terms.deadlines.is_none()));
         crate::restores::assert_books_agree(world);
 
