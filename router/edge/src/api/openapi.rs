@@ -111,6 +111,7 @@ fn postprocess(api: &mut Value) {
         "MapChange",
         "Checkout",
         "ExternalPayment",
+        "ExternalRefund",
         "AuctionEdit",
         "NewOffer",
         "NewPreBid",

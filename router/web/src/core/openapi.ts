@@ -5575,7 +5575,7 @@ export interface components {
              */
             amount: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The offer that was refunded. Required once the item has been offered to another bidder.
              */
             offer?: number | null;
