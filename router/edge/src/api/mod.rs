@@ -65,7 +65,10 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
         .layer(middleware::from_fn_with_state(state.clone(), request_timeout))
         .layer(middleware::from_fn(rate_limit_headers))
         .merge(untimed)
-        .layer(middleware::from_fn_with_state(state.clone(), maintenance::keep_users_out))
+        .layer(middleware::from_fn_with_state(
+            state.clone(),
+            maintenance::keep_users_out,
+        ))
         .layer(middleware::from_fn_with_state(state.clone(), common_headers))
         .layer(middleware::from_fn_with_state(state, admit::admit))
 }
