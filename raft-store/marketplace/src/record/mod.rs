@@ -141,7 +141,7 @@ pub enum RecordRequest {
 pub struct RecordReply {
     /// A query's records.
     pub records: Vec<Record>,
-    /// The number of records of a query's kind and partition.
+    /// The number of records of a range's kind and partition. Zero for a lookup by name, which does not count them.
     pub total: u64,
     /// A range ended early at `MAX_LIST_BYTES`.
     pub truncated: bool,
@@ -270,7 +270,7 @@ impl RecordTable {
             return RecordReply::default();
         };
         let mut reply = match &query.select {
-            Selection::Name(name) => page(all.get(name).into_iter(), 1),
+            Selection::Name(name) => return page(all.get(name).into_iter(), 1),
             Selection::Range {
                 after,
                 limit,

@@ -15,7 +15,7 @@ use marketplace::{
 };
 use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 
-/// A query that has been answered from memory, and still needs the file.
+/// A query that has been answered from memory, and may still need the file.
 pub(crate) struct PendingQuery {
     query: RecordQuery,
     from_memory: RecordReply,
@@ -35,7 +35,14 @@ impl PendingQuery {
 
     /// Whether `finish` blocks.
     pub(crate) fn reads_file(&self) -> bool {
-        self.stored.has_kind(&self.query.kind)
+        let name = match &self.query.select {
+            Selection::Name(name) if !self.from_memory.records.is_empty() || self.superseded.contains(name) => {
+                return false;
+            }
+            Selection::Name(name) => Some(name.as_str()),
+            Selection::Range { .. } => None,
+        };
+        self.stored.may_contain(&self.query.kind, &self.query.partition, name)
     }
 
     pub(crate) fn finish(self) -> io::Result<RecordReply> {
@@ -47,36 +54,32 @@ impl PendingQuery {
             partition,
             select,
         } = &self.query;
-        let mut reader = self.stored.reader();
+        let mut reader = self.stored.cached_reader();
+        let key = |name| (kind.as_str(), partition.as_str(), name);
+        let (after, limit, descending) = match select {
+            Selection::Name(name) => return Ok(RecordReply::page(reader.find(key(name.as_str()))?.into_iter(), 1)),
+            Selection::Range {
+                after,
+                limit,
+                descending,
+            } => (after.as_deref(), *limit, *descending),
+        };
         let all = reader.of_partition(kind, partition)?;
         let total = (all.end - all.start).saturating_sub(self.superseded.len() as u64);
-        let key = |name| (kind.as_str(), partition.as_str(), name);
-        let from_file = match select {
-            _ if total == 0 => RecordReply::default(),
-            Selection::Name(name) if self.superseded.contains(name) => RecordReply::default(),
-            Selection::Name(name) => RecordReply::page(reader.find(key(name.as_str()))?.into_iter(), 1),
-            Selection::Range {
-                after,
-                limit,
-                descending: false,
-            } => {
-                let start = match after {
-                    Some(name) => reader.partition_point(|other| other <= key(name.as_str()))?,
-                    None => all.start,
-                };
-                self.page(reader, start..all.end, *limit)?
-            }
-            Selection::Range {
-                after,
-                limit,
-                descending: true,
-            } => {
-                let end = match after {
-                    Some(name) => reader.partition_point(|other| other < key(name.as_str()))?,
-                    None => all.end,
-                };
-                self.page(reader, (all.start..end).rev(), *limit)?
-            }
+        let from_file = if total == 0 {
+            RecordReply::default()
+        } else if descending {
+            let end = match after {
+                Some(name) => reader.partition_point(|other| other < key(name))?,
+                None => all.end,
+            };
+            self.page(reader, (all.start..end).rev(), limit)?
+        } else {
+            let start = match after {
+                Some(name) => reader.partition_point(|other| other <= key(name))?,
+                None => all.start,
+            };
+            self.page(reader, start..all.end, limit)?
         };
         Ok(self.from_memory.merge(RecordReply { total, ..from_file }, select))
     }
@@ -111,7 +114,7 @@ pub(crate) struct PagedIn {
 impl CommitReads {
     /// Blocks.
     pub(crate) fn read(self) -> io::Result<PagedIn> {
-        let (mut reader, mut records) = (self.stored.reader(), Vec::new());
+        let (mut reader, mut records) = (self.stored.cached_reader(), Vec::new());
         for (kind, name) in &self.keys {
             if let Some(name) = name {
                 records.extend(reader.find((kind.as_str(), self.partition.as_str(), name.as_str()))?);
@@ -139,17 +142,16 @@ pub(crate) fn commit(
             .records
             .with_paged_in(paged_in.records, |records| outbox::apply_commit(records, commit)));
     }
-    let writes = state
-        .records
-        .writes_to_page_in(commit)
-        .filter(|write| stored.has_kind(&write.kind));
+    let writes = state.records.writes_to_page_in(commit);
     let keys: Vec<_> = writes
         .map(|write| {
             (
-                write.kind.clone(),
-                (write.change != Change::Clear).then(|| write.name.clone()),
+                &write.kind,
+                (write.change != Change::Clear).then_some(write.name.as_str()),
             )
         })
+        .filter(|(kind, name)| stored.may_contain(kind, &commit.partition, *name))
+        .map(|(kind, name)| (kind.clone(), name.map(String::from)))
         .collect();
     if keys.is_empty() {
         return Ok(outbox::apply_commit(&mut state.records, commit));

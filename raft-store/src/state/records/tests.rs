@@ -5,7 +5,7 @@ use crate::{
     state::snapshot::{self, StateSnapshot},
     storage::{
         disk::AnyDisk,
-        snapshot::{SnapshotDir, SnapshotFile},
+        snapshot::{SnapshotDir, SnapshotFile, records::CACHE_BYTES},
     },
     types::SnapshotMeta,
 };
@@ -311,6 +311,76 @@ fn order_commits(n: usize) -> [RecordCommit; 3] {
         partition: id(&partition),
         writes,
     })
+}
+
+fn replica_with_stored_orders(orders: usize) -> Replica {
+    let mut replica = Replica::new();
+    for commit in (0..orders).flat_map(order_commits) {
+        assert!(replica.commit(&commit, false).unwrap());
+    }
+    replica.snapshot().unwrap();
+    replica
+}
+
+/// A lookup of each record of an order.
+fn lookups(order: usize) -> impl Iterator<Item = RecordQuery> {
+    order_commits(order)
+        .into_iter()
+        .flat_map(|RecordCommit { partition, writes }| {
+            writes.into_iter().map(move |write| RecordQuery {
+                kind: write.kind,
+                partition: partition.clone(),
+                select: Selection::Name(write.name),
+            })
+        })
+}
+
+#[test]
+fn new_and_rewritten_records_are_looked_up_without_the_file() {
+    let mut replica = replica_with_stored_orders(300);
+    let file_reads = |replica: &Replica| {
+        let pending = (300..600)
+            .flat_map(lookups)
+            .map(|query| PendingQuery::begin(&replica.state.read(), query));
+        pending.filter(PendingQuery::reads_file).count()
+    };
+    // Of an order's 16 records, only its seller's head is in the file. The filter may pass 2% of the others.
+    let before = file_reads(&replica);
+    assert!((300..=390).contains(&before), "{before} of 4,800 lookups read the file");
+    for commit in (300..600).flat_map(order_commits) {
+        assert!(replica.commit(&commit, false).unwrap());
+    }
+    assert_eq!(file_reads(&replica), 0);
+}
+
+#[test]
+fn a_verified_block_is_not_read_again() {
+    let replica = replica_with_stored_orders(100);
+    let read = || {
+        lookups(7)
+            .map(|query| replica.query(&query).unwrap())
+            .collect::<Vec<_>>()
+    };
+    let first = read();
+    assert!(first.iter().all(|reply| reply.records.len() == 1));
+    std::fs::write(replica.dir.path().join("shard-0001.snap"), "").unwrap();
+    assert!(read() == first);
+}
+
+#[test]
+fn the_block_cache_is_bounded() {
+    let replica = replica_with_stored_orders(600);
+    assert!(replica.file.bytes() > 4 * CACHE_BYTES as u64);
+    let heap = allocation_counter::measure(|| {
+        for query in (0..600).flat_map(lookups) {
+            assert_eq!(replica.query(&query).unwrap().records.len(), 1);
+        }
+    });
+    assert!(
+        heap.bytes_current < CACHE_BYTES as i64 * 11 / 10,
+        "{} bytes",
+        heap.bytes_current
+    );
 }
 
 #[test]

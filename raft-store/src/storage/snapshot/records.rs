@@ -1,21 +1,25 @@
 //! The records of a snapshot file, read in place like an `SSTable`.
 //!
 //! A body holds its records as one run of protobuf fields, sorted by kind, partition and name. One pass over the file
-//! divides that run into blocks, and builds a sparse index in memory: each block's first key, its position in the run
-//! and its checksum. The file format knows nothing about blocks.
+//! divides that run into blocks, and builds a sparse index in memory: each block's first key, its position in the run,
+//! its checksum and a Bloom filter. The file format knows nothing about blocks.
 //!
-//! A lookup reads one block, and a count is the difference of two positions. The operating system's page cache is the
-//! only cache. The file stays open, so a reader is unaffected when a newer snapshot takes its name.
+//! A lookup reads at most one block, and a count is the difference of two positions. The file stays open, so a reader is
+//! unaffected when a newer snapshot takes its name.
 
 use super::VerifiedSnapshot;
 use crate::codec::ProtoCodec;
 use auction::Id;
 use bytes::Bytes;
+use fastbloom::BloomFilter;
 use marketplace::record::{Record, is_resident};
+use parking_lot::Mutex;
 use prost::encoding::{WireType, decode_key, decode_varint, message};
+use quick_cache::{Weighter, unsync::Cache};
 use std::{
     collections::BTreeSet,
     fmt,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     io::{self, BufRead, Read, Write},
     ops::Range,
     sync::Arc,
@@ -23,8 +27,17 @@ use std::{
 
 /// The field number of `records` in `log.v1.State`.
 const RECORDS_FIELD: u32 = 11;
-/// A block ends with the record that takes it to this size. Its index entry takes about 100 bytes.
+/// A block ends with the record that takes it to this size.
 const BLOCK_BYTES: usize = 32 * 1024;
+/// The size of a replica's cache of verified blocks.
+pub(crate) const CACHE_BYTES: usize = 1024 * 1024;
+/// Gives about 1% of false positives.
+const FILTER_BITS_PER_KEY: usize = 10;
+
+/// Has no random seed, so that the simulator repeats its reads.
+type KeyHasher = BuildHasherDefault<DefaultHasher>;
+/// The encoded records of a block whose checksum was verified.
+type BlockValues = Arc<[Bytes]>;
 
 /// A record's kind, partition and name.
 type Key<'a> = (&'a str, &'a str, &'a str);
@@ -57,6 +70,33 @@ struct Block {
     crc32c: u32,
 }
 
+/// The hash that a filter holds for a record, or without a name for all records of a kind and partition.
+fn filter_hash(kind: &str, partition: &str, name: Option<&str>) -> u64 {
+    KeyHasher::new().hash_one((kind, partition, name))
+}
+
+#[derive(Clone)]
+struct BlockSize;
+
+impl Weighter<usize, BlockValues> for BlockSize {
+    fn weight(&self, _: &usize, values: &BlockValues) -> u64 {
+        values
+            .iter()
+            .map(|value| (value.len() + size_of::<Bytes>()) as u64)
+            .sum()
+    }
+}
+
+/// Blocks by number. It is dropped with its snapshot, so it never holds a record that a scrub has erased.
+struct BlockCache(Mutex<Cache<usize, BlockValues, BlockSize>>);
+
+impl Default for BlockCache {
+    fn default() -> BlockCache {
+        let blocks = CACHE_BYTES / BLOCK_BYTES;
+        BlockCache(Mutex::new(Cache::with_weighter(blocks, CACHE_BYTES as u64, BlockSize)))
+    }
+}
+
 impl Block {
     fn key(&self) -> Key<'_> {
         let (kind, rest) = self.key.split_at(self.kind_len as usize);
@@ -71,6 +111,9 @@ pub(crate) struct StoredRecords {
     /// `None` if there are no blocks.
     file: Option<Arc<VerifiedSnapshot>>,
     blocks: Vec<Block>,
+    /// One for each block.
+    filters: Vec<BloomFilter<KeyHasher>>,
+    cache: BlockCache,
     kinds: BTreeSet<String>,
     count: u64,
     bytes: u64,
@@ -91,6 +134,7 @@ impl StoredRecords {
         let (mut index, mut other_fields) = (StoredRecords::default(), Vec::new());
         let (mut body, mut offset) = (file.body_reader(), file.body_offset);
         let mut previous = (String::new(), String::new(), String::new());
+        let mut hashes = Vec::new();
         while !body.fill_buf()?.is_empty() {
             let (number, field, value_start) = read_field(&mut body)?;
             if number == RECORDS_FIELD {
@@ -103,7 +147,7 @@ impl StoredRecords {
                 partition.clone_into(&mut previous.1);
                 name.clone_into(&mut previous.2);
                 if !is_resident(kind) {
-                    index.push(record.key(), offset, &field);
+                    index.push(record.key(), offset, &field, &mut hashes);
                 }
                 visit(record);
             } else {
@@ -112,32 +156,65 @@ impl StoredRecords {
             offset += field.len() as u64;
         }
         drop(body);
+        index.finish_filter(&mut hashes);
         index.blocks.shrink_to_fit();
+        index.filters.shrink_to_fit();
         index.file = (index.count > 0).then_some(file);
         Ok((index, other_fields.into()))
     }
 
-    fn push(&mut self, (kind, partition, name): Key<'_>, offset: u64, field: &[u8]) {
+    /// `hashes` collects the contents of the last block's filter.
+    fn push(&mut self, (kind, partition, name): Key<'_>, offset: u64, field: &[u8], hashes: &mut Vec<u64>) {
         match self.blocks.last_mut() {
             Some(block) if (block.len as usize) < BLOCK_BYTES && block.offset + u64::from(block.len) == offset => {
                 block.len += field.len() as u32;
                 block.crc32c = crc32c::crc32c_append(block.crc32c, field);
             }
-            _ => self.blocks.push(Block {
-                key: [kind, partition, name].concat().into(),
-                kind_len: kind.len() as u32,
-                partition_len: partition.len() as u32,
-                position: self.count,
-                offset,
-                len: field.len() as u32,
-                crc32c: crc32c::crc32c(field),
-            }),
+            _ => {
+                self.finish_filter(hashes);
+                self.blocks.push(Block {
+                    key: [kind, partition, name].concat().into(),
+                    kind_len: kind.len() as u32,
+                    partition_len: partition.len() as u32,
+                    position: self.count,
+                    offset,
+                    len: field.len() as u32,
+                    crc32c: crc32c::crc32c(field),
+                });
+            }
         }
+        hashes.extend([None, Some(name)].map(|name| filter_hash(kind, partition, name)));
         if !self.kinds.contains(kind) {
             self.kinds.insert(kind.into());
         }
         self.count += 1;
         self.bytes += field.len() as u64;
+    }
+
+    fn finish_filter(&mut self, hashes: &mut Vec<u64>) {
+        if hashes.is_empty() {
+            return;
+        }
+        hashes.sort_unstable();
+        hashes.dedup();
+        let builder = BloomFilter::with_num_bits(hashes.len() * FILTER_BITS_PER_KEY);
+        let mut filter = builder.hasher(KeyHasher::new()).expected_items(hashes.len());
+        for hash in hashes.drain(..) {
+            filter.insert_hash(hash);
+        }
+        self.filters.push(filter);
+    }
+
+    /// Whether the file may have this record, or without a name any record of the kind and partition. Reads nothing.
+    pub(crate) fn may_contain(&self, kind: &str, partition: &Id, name: Option<&str>) -> bool {
+        let partition = partition.as_str();
+        // The last block that starts at or before a match has the last match, if there is any.
+        let after = self.blocks.partition_point(|block| {
+            let first = block.key();
+            first <= (kind, partition, name.unwrap_or(first.2))
+        });
+        let filter = self.filters[..after].last();
+        self.has_kind(kind) && filter.is_some_and(|filter| filter.contains_hash(filter_hash(kind, partition, name)))
     }
 
     /// Whether there is any record of `kind`.
@@ -155,16 +232,35 @@ impl StoredRecords {
         0..self.count
     }
 
+    /// A reader for scans. It bypasses the cache, so it evicts nothing and finds corruption in the file.
     pub(crate) fn reader(&self) -> RecordReader<'_> {
         RecordReader {
             stored: self,
             block: None,
-            values: Vec::new(),
+            values: BlockValues::default(),
+            uses_cache: false,
         }
     }
 
+    /// A reader for lookups and pages.
+    pub(crate) fn cached_reader(&self) -> RecordReader<'_> {
+        RecordReader {
+            uses_cache: true,
+            ..self.reader()
+        }
+    }
+
+    fn cached_block(&self, number: usize, block: &Block) -> io::Result<BlockValues> {
+        if let Some(values) = self.cache.0.lock().get(&number) {
+            return Ok(values.clone());
+        }
+        let values = self.read_block(block)?;
+        self.cache.0.lock().insert(number, values.clone());
+        Ok(values)
+    }
+
     /// Reads and verifies a block, and splits it into encoded records.
-    fn read_block(&self, block: &Block) -> io::Result<Vec<Bytes>> {
+    fn read_block(&self, block: &Block) -> io::Result<BlockValues> {
         let file = self.file.as_ref().ok_or_else(|| corrupt("the file is missing"))?;
         let read = file.read_chunk(block.offset, block.len as usize);
         let mut bytes = read.map_err(|error| match error.kind() {
@@ -183,7 +279,7 @@ impl StoredRecords {
             let len = decode_varint(&mut bytes).map_err(corrupt)?;
             values.push(bytes.split_to(bytes.len().min(len as usize)));
         }
-        Ok(values)
+        Ok(values.into())
     }
 }
 
@@ -225,7 +321,8 @@ pub(crate) struct RecordReader<'a> {
     stored: &'a StoredRecords,
     /// The number of the block in `values`.
     block: Option<usize>,
-    values: Vec<Bytes>,
+    values: BlockValues,
+    uses_cache: bool,
 }
 
 impl RecordReader<'_> {
@@ -286,7 +383,11 @@ impl RecordReader<'_> {
             .get(number)
             .ok_or_else(|| corrupt("a block is missing"))?;
         if self.block != Some(number) {
-            (self.values, self.block) = (self.stored.read_block(block)?, Some(number));
+            self.values = match self.uses_cache {
+                true => self.stored.cached_block(number, block)?,
+                false => self.stored.read_block(block)?,
+            };
+            self.block = Some(number);
         }
         Ok(block.position)
     }
