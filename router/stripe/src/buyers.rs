@@ -5,7 +5,6 @@ use crate::{
         Endpoint, Error, Result,
         objects::{Object, PaymentMethod, Session, SetupIntent},
     },
-    charges,
     client::Client,
 };
 use auction::Id;
@@ -31,7 +30,8 @@ pub(crate) async fn start_card_setup(
     customer: &str,
     return_path: &str,
 ) -> Result<HostedPage> {
-    let request = charges::new_session(client)
+    let request = client
+        .new_session()
         .param("mode", "setup")
         .param("customer", customer)
         .param("success_url", client.site_url(return_path))

@@ -21,14 +21,6 @@ use serde::de::DeserializeOwned;
 /// A statement descriptor has 22 characters, of which the account's prefix and a separator take up to 12.
 const MAX_SUFFIX_LEN: usize = 10;
 
-/// Starts the request for a Checkout Session that takes cards. Some accounts enable Managed Payments by default, which
-/// would make Stripe the merchant of record, and can neither save a card nor fund a transfer.
-pub(crate) fn new_session(client: &Client) -> Request<'_> {
-    let request = client.api.request(Endpoint::CreateSession);
-    let request = request.param("managed_payments[enabled]", false);
-    request.param("payment_method_types[0]", "card")
-}
-
 /// `None` if the saved card can no longer be used.
 pub(crate) async fn prepare(client: &Client, charge: &ChargeRequest<'_>) -> Result<Option<PreparedCharge>> {
     let profile = profile::get(client).await?;
@@ -110,7 +102,8 @@ async fn create_charge(
             Ok(PreparedCharge { id, url: None })
         }
         ChargeSource::PaymentPage => {
-            let mut request = new_session(client)
+            let mut request = client
+                .new_session()
                 .param("mode", "payment")
                 .param("line_items[0][quantity]", 1)
                 .param("line_items[0][price_data][unit_amount]", amount)

@@ -1,8 +1,7 @@
 //! What every call needs: the API, the site's identity, and the metadata that leads from an object back to its order.
 
 use crate::{
-    api::{Api, objects::Metadata},
-    profile::Profile,
+    api::{Api, Endpoint, Request, objects::Metadata},
     settings::{Mode, Settings},
 };
 use arc_swap::ArcSwapOption;
@@ -20,6 +19,19 @@ pub(crate) const LINE: &str = "rushroom_line";
 
 /// The metadata of a new object.
 pub(crate) type Tags = Vec<(&'static str, String)>;
+
+/// Upper-case codes, from the settings or else from Stripe. A list is empty while it is unknown, and then allows all.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Profile {
+    pub(crate) currencies: Vec<String>,
+    pub(crate) payout_countries: Vec<String>,
+}
+
+impl Profile {
+    pub(crate) fn can_pay(&self, country: &str) -> bool {
+        self.payout_countries.is_empty() || self.payout_countries.iter().any(|payable| payable == country)
+    }
+}
 
 pub(crate) struct Client {
     pub(crate) api: Api,
@@ -46,6 +58,14 @@ impl Client {
             profile: ArcSwapOption::empty(),
             public_url: settings.public_url,
         })
+    }
+
+    /// Starts the request for a Checkout Session that takes cards. Some accounts enable Managed Payments by default,
+    /// which would make Stripe the merchant of record, and can neither save a card nor fund a transfer.
+    pub(crate) fn new_session(&self) -> Request<'_> {
+        let request = self.api.request(Endpoint::CreateSession);
+        let request = request.param("managed_payments[enabled]", false);
+        request.param("payment_method_types[0]", "card")
     }
 
     /// The URL of a path on the site. No path can change its host.

@@ -8,7 +8,7 @@ use crate::{
         Endpoint, Result,
         objects::{Account, Balance},
     },
-    client::Client,
+    client::{Client, Profile},
     currency,
 };
 use std::sync::Arc;
@@ -19,19 +19,6 @@ const CROSS_BORDER: [&str; 34] = [
     "AT", "BE", "BG", "CA", "CH", "CY", "CZ", "DE", "DK", "EE", "ES", "FI", "FR", "GB", "GR", "HR", "HU", "IE", "IS",
     "IT", "LI", "LT", "LU", "LV", "MT", "NL", "NO", "PL", "PT", "RO", "SE", "SI", "SK", "US",
 ];
-
-/// Upper-case codes, from the settings or else from Stripe. A list is empty while it is unknown, and then allows all.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Profile {
-    pub(crate) currencies: Vec<String>,
-    pub(crate) payout_countries: Vec<String>,
-}
-
-impl Profile {
-    pub(crate) fn can_pay(&self, country: &str) -> bool {
-        self.payout_countries.is_empty() || self.payout_countries.iter().any(|payable| payable == country)
-    }
-}
 
 /// The profile without a request. It has only the settings until Stripe has been read.
 pub(crate) fn cached(client: &Client) -> Arc<Profile> {

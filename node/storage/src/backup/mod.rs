@@ -84,7 +84,10 @@ impl BackupError {
     /// Whether the store refused the request for lack of a permission.
     pub fn is_denied(&self) -> bool {
         use object_store::Error::{PermissionDenied, Unauthenticated};
-        matches!(self, BackupError::Store(PermissionDenied { .. } | Unauthenticated { .. }))
+        matches!(
+            self,
+            BackupError::Store(PermissionDenied { .. } | Unauthenticated { .. })
+        )
     }
 
     /// The message without its code.

@@ -10,13 +10,10 @@
 //! The state is part of the cluster map, which no restore replaces. A node opens a restored replica only under a map
 //! that is newer than the restore's first step, so it knows the state before any restored job can run.
 
-use crate::{ChangeRejection, ClusterMap};
 use std::fmt;
 
 /// The first cluster version with a [`RunState`].
 pub const RUN_STATE_VERSION: u32 = 7;
-/// Maximum length of [`RunState::source_url`], in characters.
-const URL_MAX: usize = 1_024;
 
 /// A cluster's relation to the site in its backup.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -116,126 +113,5 @@ impl fmt::Display for ModeChange {
             ModeChange::Pause => "jobs and scheduled starts are paused",
             ModeChange::Resume => "jobs and scheduled starts resume",
         })
-    }
-}
-
-impl ModeChange {
-    /// The state after this change.
-    pub(crate) fn apply(&self, map: &ClusterMap) -> Result<RunState, ChangeRejection> {
-        use ClusterMode::{Checking, Drill, Live, Restoring, Waiting};
-        let (current, required) = (map.cluster_version(), RUN_STATE_VERSION);
-        if current < required {
-            return Err(ChangeRejection::VersionTooLow { current, required });
-        }
-        let state = &map.run_state;
-        let to = |mode, source_url: &str, owns_stores| RunState {
-            mode,
-            is_paused: state.is_paused,
-            owns_stores,
-            source_url: source_url.to_owned(),
-        };
-        let next = match (self, state.mode) {
-            (ModeChange::Checked(Some(url)), Checking) => to(Waiting, url, false),
-            (ModeChange::Checked(None), Checking)
-            | (ModeChange::StartFresh, Checking | Waiting)
-            | (ModeChange::FinishRestore, Restoring)
-            | (ModeChange::Promote, Waiting | Restoring | Drill) => to(Live, "", false),
-            (ModeChange::BeginRestore(url), Checking | Waiting | Restoring) => to(Restoring, url, false),
-            (ModeChange::BeginRestore(_), Live | Drill) => state.clone(),
-            (
-                ModeChange::BeginDrill {
-                    source_url,
-                    owns_stores,
-                },
-                _,
-            ) => to(Drill, source_url, *owns_stores),
-            (ModeChange::Pause | ModeChange::Resume, _) => RunState {
-                is_paused: *self == ModeChange::Pause,
-                ..state.clone()
-            },
-            (_, mode) => return Err(ChangeRejection::WrongMode(mode)),
-        };
-        if next.source_url.chars().nth(URL_MAX).is_some() {
-            let (field, max) = ("backup URL", URL_MAX);
-            return Err(ChangeRejection::TooLong { field, max });
-        }
-        // Jobs must not start on a part of the site.
-        let opens = next.mode == Live && (state.mode != Live || *self == ModeChange::Resume);
-        match map.rebalance.fenced.keys().next() {
-            Some(shard) if opens => Err(ChangeRejection::Recovering(*shard)),
-            _ => Ok(next),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::ClusterMode::{Checking, Drill, Live, Restoring, Waiting};
-    use super::*;
-    use crate::{NodeId, RecoveryFence, RecoverySource, ReplicaId, ShardId};
-
-    fn map_in(mode: ClusterMode) -> ClusterMap {
-        let mut map = ClusterMap::default();
-        (map.rebalance.cluster_version, map.run_state.mode) = (RUN_STATE_VERSION, mode);
-        map
-    }
-
-    fn drill() -> ModeChange {
-        ModeChange::BeginDrill {
-            source_url: "s3://b".into(),
-            owns_stores: false,
-        }
-    }
-
-    #[test]
-    fn only_a_promotion_ends_a_drill() {
-        // The mode after each change, from live, checking, waiting, restoring and drill.
-        let (live, restoring) = (Some(Live), Some(Restoring));
-        for (change, expected) in [
-            (ModeChange::Checked(None), [None, live, None, None, None]),
-            (
-                ModeChange::Checked(Some("s3://b".into())),
-                [None, Some(Waiting), None, None, None],
-            ),
-            (ModeChange::StartFresh, [None, live, live, None, None]),
-            (
-                ModeChange::BeginRestore("s3://b".into()),
-                [live, restoring, restoring, restoring, Some(Drill)],
-            ),
-            (ModeChange::FinishRestore, [None, None, None, live, None]),
-            (drill(), [Some(Drill); 5]),
-            (ModeChange::Promote, [None, None, live, live, live]),
-            (
-                ModeChange::Resume,
-                [Live, Checking, Waiting, Restoring, Drill].map(Some),
-            ),
-        ] {
-            let after = ClusterMode::ALL.map(|mode| change.apply(&map_in(mode)).ok().map(|state| state.mode));
-            assert_eq!(after, expected, "{change}");
-        }
-    }
-
-    #[test]
-    fn a_promotion_keeps_the_pause_and_needs_every_shard() {
-        let mut map = map_in(Drill);
-        map.run_state = ModeChange::Pause.apply(&map).unwrap();
-        assert!(ModeChange::Promote.apply(&map).unwrap().is_paused);
-        let fence = RecoveryFence {
-            node: NodeId(1),
-            replica: ReplicaId(9),
-            source: RecoverySource::Backup,
-            reason: String::new(),
-            since_ms: 0,
-        };
-        map.rebalance.fenced.insert(ShardId(2), fence);
-        let refused = Err(ChangeRejection::Recovering(ShardId(2)));
-        assert_eq!(ModeChange::Promote.apply(&map), refused);
-    }
-
-    #[test]
-    fn a_cluster_with_older_nodes_cannot_be_a_drill() {
-        let mut map = map_in(Live);
-        map.rebalance.cluster_version = RUN_STATE_VERSION - 1;
-        assert_eq!(drill().apply(&map).unwrap_err().code(), "version_too_low");
     }
 }

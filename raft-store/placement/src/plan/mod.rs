@@ -11,6 +11,7 @@
 //! A shard changes one replica at a time. Planning ignores node liveness and auctions: `reconciler` decides when each
 //! step is safe.
 
+mod mode;
 mod recovery;
 mod regions;
 

@@ -141,7 +141,10 @@ async fn follow_up(client: &NodeClient, restored_to_ms: u64, args: &AdminArgs) -
     };
     let payments = reconciled.unwrap_or_else(|error| failed("admin payments reconcile", error));
     let run_state = client.overview().await.ok().map(|overview| mode::report(&overview.map));
-    (code, json!({"check": check, "payments": payments, "run_state": run_state}))
+    (
+        code,
+        json!({"check": check, "payments": payments, "run_state": run_state}),
+    )
 }
 
 /// Picks the target node: `named` if given, else a live node with a replica, else any live node that accepts shards.
