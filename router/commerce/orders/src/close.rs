@@ -29,6 +29,9 @@ pub(super) struct Close {
     /// The job that the close wrote has not finished. Otherwise the sale has been handed over, or it predates the
     /// outbox, or a restore has lost its order.
     pub(super) has_job: bool,
+    /// The lot required a saved card and address, and its winner has removed one since bidding.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) lacks_card: bool,
 }
 
 /// The winner of an auction, or the bidder to whom an older release last offered it.
@@ -89,6 +92,7 @@ pub(super) async fn read(cx: &Context, view: &AuctionView) -> Result<Close> {
         closed_ms,
         win,
         has_job: job.is_some(),
+        lacks_card: false,
     })
 }
 

@@ -5,7 +5,7 @@ use super::{
     balances,
     close::{self, Close, Win},
     migration::import::import,
-    provider,
+    outcomes, provider,
     records::{LineRef, Offer, Sale},
     store,
 };
@@ -59,7 +59,9 @@ pub async fn hand_over(cx: &Context, auction: &AuctionId) -> Result<bool> {
         import(cx, close).await?;
     } else {
         let saved = SavedCheckout::of_winner(cx, &close).await?;
-        cx.call(&RecordClose(close, saved)).await?;
+        let needs_card = view.definition.terms.vetting.as_ref().is_some_and(|it| it.needs_card);
+        let lacks_card = needs_card && saved.as_ref().is_none_or(|saved| saved.source.is_none());
+        cx.call(&RecordClose(Close { lacks_card, ..close }, saved)).await?;
     }
     Ok(is_sold)
 }
@@ -210,6 +212,10 @@ impl Operation for RecordClose {
                 store::apply_as_system(tx, at, Action::CancelUnpaid { reason }).await?;
             } else if let Some(saved) = &self.1 {
                 saved.check_out(tx, at).await?;
+            }
+            if close.lacks_card {
+                let won = store::load(tx, at.order).await?;
+                outcomes::stop_bids(tx, &won, at.line)?;
             }
             let buyer = win.buyer.clone();
             sale.offers.push(Offer { number, buyer, at });
