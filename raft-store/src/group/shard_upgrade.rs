@@ -5,6 +5,7 @@ use crate::{
     state::{cluster_version::rules_of, replicated_log::ReplicatedLog},
     types::Payload,
 };
+use auction::Action;
 use futures_util::future::join_all;
 use marketplace::outbox::{self, OUTBOX_VERSION};
 use placement::{ClusterMap, ShardId};
@@ -34,7 +35,7 @@ pub(crate) async fn run(
 }
 
 /// Logs what the shard lacks, if this node leads it. Returns `false` if that failed or its outcome is unknown.
-async fn upgrade(group: Arc<Group>, version: u32) -> bool {
+pub(crate) async fn upgrade(group: Arc<Group>, version: u32) -> bool {
     let known = group.current_leadership();
     if group.shard == ShardId::META || !known.leading {
         return true;
@@ -55,6 +56,13 @@ async fn upgrade(group: Arc<Group>, version: u32) -> bool {
         );
     }
     done
+}
+
+/// Whether the shard's current rules would reject `action` as invalid, for good, although an upgrade may be due.
+pub(crate) fn needs_newer_rules(group: &Group, action: &Action) -> bool {
+    let needed = action.min_rules_version();
+    // A bid needs only the first version, and so takes no lock.
+    needed > 1 && needed > group.state().read().shard.rules()
 }
 
 fn missing_entries(group: &Group, version: u32) -> Vec<Payload> {

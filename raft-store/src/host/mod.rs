@@ -37,7 +37,7 @@ use crate::{
     clock::{ClockStatus, HybridClock},
     codec::EncodedCommand,
     error::{HealthProblem, OpenError, ReadError},
-    group::{Group, GroupContext, GroupRegistry, LocalReplica},
+    group::{Group, GroupContext, GroupRegistry, LocalReplica, shard_upgrade},
     health::NodeHealth,
     liveness::NodeLiveness,
     proposer::{ProposerHandle, rounds::Rounds},
@@ -282,6 +282,13 @@ impl Host {
                 }
             }
         }
+        // Just after a bootstrap or an upgrade, a command can overtake the task that raises the shard's rules.
+        if let Some(local) = &local
+            && shard_upgrade::needs_newer_rules(&local.group, &command.command().action)
+            && !Box::pin(shard_upgrade::upgrade(local.group.clone(), map.cluster_version())).await
+        {
+            return Reply::NotExecuted;
+        }
         match local.as_ref().and_then(|local| local.proposer.as_ref()) {
             Some(proposer) => proposer.submit(command).await,
             None => Reply::NotLeader {
@@ -298,6 +305,7 @@ impl Host {
             && let Some(local) = self.inner.replica(shard)
             && let Some(proposer) = &local.proposer
             && !local.group.replica.is_cold_or_lost(&command.command().auction)
+            && !shard_upgrade::needs_newer_rules(&local.group, &command.command().action)
         {
             proposer.send(command, reply_to);
             return;

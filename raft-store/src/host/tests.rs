@@ -655,3 +655,26 @@ async fn the_clock_runs_while_the_callers_runtime_is_blocked() {
     close(host).await;
     consensus.shutdown_background();
 }
+
+#[tokio::test]
+async fn a_command_that_overtakes_the_shards_upgrade_gets_the_new_rules() {
+    let dir = tempfile::tempdir().unwrap();
+    let old = Options {
+        initial_cluster_version: 3,
+        ..options(dir.path())
+    };
+    let host = Host::open(old).await.unwrap();
+    let create = |n| {
+        let mut definition = definition();
+        definition.terms.buy_now = Some(5_000);
+        command(&lot(ONE, n), "seller", "create", Action::Create(definition.into()))
+    };
+    assert_eq!(submit(&host, ONE, create(0)).await, Err(Reason::Invalid));
+    // Without a notification, so that the upgrade task stays behind.
+    host.inner.map.send_if_modified(|map| {
+        Arc::make_mut(map).rebalance.cluster_version = 4;
+        false
+    });
+    assert_eq!(submit(&host, ONE, create(1)).await, Ok(()));
+    close(host).await;
+}
