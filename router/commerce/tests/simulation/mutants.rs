@@ -93,7 +93,7 @@ pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 22] = [
     (Mutant::HoldForgotten, Checker::Solvency, "while banned or on hold", 0),
     (Mutant::DisputeFeeUnread, Checker::Balance, "the processor's balance", 0),
     (Mutant::DeadlineJobDropped, Checker::Closure, "never ended", 0),
-    (Mutant::PlatformFaultDeclines, Checker::Fairness, "has a strike", 0),
+    (Mutant::PlatformFaultDeclines, Checker::Fairness, "has a strike", 8),
     (Mutant::AccountAssumedReady, Checker::Fairness, "could not be paid", 0),
 ];
 

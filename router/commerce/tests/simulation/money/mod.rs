@@ -195,7 +195,7 @@ async fn adjust_balances(world: Arc<World>) {
 
 /// Bans a seller, or holds their payouts, for a while.
 async fn stop_payouts(world: Arc<World>) {
-    let is_ban = world.config.version < BALANCES_VERSION || world.one_in(2);
+    let is_ban = world.config.version < BALANCES_VERSION || world.config.seed & 2 == 2;
     let set = async |is_stopped: bool| {
         let (reason, change) = match is_stopped {
             true => (Some("fraud".into()), BalanceChange::Hold),
@@ -221,7 +221,7 @@ async fn stop_payouts(world: Arc<World>) {
 }
 
 fn change_accounts(world: &World, plan: &mut Plan) {
-    plan.at(LEAD_MS + 15_000..=LEAD_MS + 40_000, stop_payouts);
+    plan.at(LEAD_MS + 8_000..=LEAD_MS + 20_000, stop_payouts);
     plan.at(LEAD_MS..=LEAD_MS + 100_000, async |world| {
         world.finish_onboarding(NEWCOMER).await;
     });

@@ -2,8 +2,9 @@
 //! alone whatever should end by itself.
 
 use crate::{
-    checkers::{Checker, orphaned_charges, violations, violations_of},
+    checkers::{Checker, orphaned_charges, violations_of},
     clients::{self, Call, Intent, OPERATOR, ship},
+    mutants::Mutant,
     world::{World, id, sleep_ms},
 };
 use commerce::orders::model::{
@@ -66,8 +67,8 @@ async fn act_once(world: &Arc<World>, round: usize) {
 
 /// Checks the books of an idle cluster, closes its orders, and reconciles it.
 pub(crate) async fn wind_down(world: &Arc<World>) {
-    // A mutant that has been caught may leave orders that multiply with each request.
-    if world.config.mutant.is_some() && !violations(world).is_empty() {
+    // Each of the operator's requests would add another order.
+    if world.config.mutant == Some(Mutant::HandoverRepeats) {
         return;
     }
     let found = violations_of(world, &[Checker::Ledger, Checker::Balance, Checker::Erasure]);

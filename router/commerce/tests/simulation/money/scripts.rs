@@ -295,3 +295,19 @@ fn a_chargeback_is_counted_once_in_each_state() {
         );
     }
 }
+
+#[test]
+fn a_requested_payout_is_not_made_from_money_that_the_buyer_has_got_back() {
+    for (refunded, expected) in [(8_000, vec![]), (2_000, vec![5_775])] {
+        with_config(config(), async |world| {
+            let (lot, hold) = (sell(world, "lot").await, first_hold(world));
+            world.state().processor.is_down = true;
+            deliver(world, &lot).await;
+            world.with_processor(|processor| processor.refund_in_dashboard(&hold, refunded));
+            world.state().processor.is_down = false;
+            sleep_ms(120_000).await;
+            let payouts = world.state().processor.intents[&hold].activity.payouts.clone();
+            assert_eq!(Vec::from_iter(payouts.iter().map(|payout| payout.amount)), expected);
+        });
+    }
+}
