@@ -163,7 +163,7 @@ class Controls:
     def balance(self) -> int:
         """Returns the platform's balance in the scenario's only currency."""
         (balance,) = request(f"{self.url}/control/books").json()["balance"].values()
-        return balance
+        return int(balance)
 
     def set_chargeback(self, auction: str, status: str, node_url: str, now_s: float) -> None:
         """Changes the dispute of a lot's charge, and tells the node."""

@@ -156,7 +156,14 @@ async fn both_order_apis_follow_one_table() {
                     "{name} by {role} when {state_name}: {actual:?}, not {expected:?}"
                 ));
             }
-            if actual.1 != *letter || (actual.0 == 200 && (name.contains("offer") || name == "step pay")) {
+            let is_staff_dispute = (name, role, actual.0) == ("open_dispute", 'o', 200);
+            if is_staff_dispute {
+                assert_eq!(parties.send("withdraw_dispute", &lot, 'b').await, 403, "{state_name}");
+            }
+            if is_staff_dispute
+                || actual.1 != *letter
+                || (actual.0 == 200 && (name.contains("offer") || name == "step pay"))
+            {
                 lot = parties.order_in(state).await;
             }
         }

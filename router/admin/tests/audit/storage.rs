@@ -9,7 +9,7 @@ use reqwest::Method;
 use router::{Ports, ports::Records as _, records::audit_entry};
 use router_testkit::{
     fake::{Fake, archives::NodeArchives, map::three_nodes},
-    harness::{TestEdge, options},
+    harness::{TestEdge, options, wait_for_records},
     staff::{audit_log, call, list, staff},
 };
 use serde_json::json;
@@ -54,13 +54,21 @@ fn map_with(entries: Vec<AuditEntry>) -> Arc<ClusterMap> {
 #[tokio::test]
 async fn entries_are_striped_without_a_head_and_paged_newest_first() {
     let edge = TestEdge::new().await;
+    // The migration of the ledgers has a transaction, and so a head, in the same partitions.
+    wait_for_records(&edge, "ledger_migration", 2).await;
+    let old_heads = edge.fake.led_records("head");
     let expected = take_actions(&edge, 40).await;
     for limit in [1, 7, 40, 100] {
         assert_eq!(audit_log(&edge, &format!("limit={limit}")).await, expected, "{limit}");
     }
-    let partitions = |kind| BTreeSet::from_iter(edge.fake.led_records(kind).into_iter().map(|one| one.partition));
-    assert_eq!(partitions(KIND).len(), 2);
-    assert!(partitions(KIND).is_disjoint(&partitions("head")));
+    let stripes = BTreeSet::from_iter(edge.fake.led_records(KIND).into_iter().map(|one| one.partition));
+    assert_eq!(stripes.len(), 2);
+    for head in edge.fake.led_records("head") {
+        assert!(
+            old_heads.contains(&head) || !stripes.contains(&head.partition),
+            "{head:?}"
+        );
+    }
 
     let reads = edge.fake.record_reads();
     assert_eq!(list(&edge, "kind=read").await.1, json!({"items": [], "next": null}));

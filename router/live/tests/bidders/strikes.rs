@@ -82,6 +82,8 @@ async fn unpaid_wins_suspend_a_bidder_until_they_expire() {
     let shop = shop().await;
     let (edge, mut ann) = (&shop.edge, Member::sign_in(&shop.edge, "ann").await);
     shop.sell_in_show(&[("a", &ann.user), ("b", &ann.user)]).await;
+    // The closes have put shard time ahead of the wall clock, and both wins must precede the strike.
+    skip_days(&shop, 1).await;
     shop.act("a", &ann.user, "cancel", "canceled").await;
     skip_days(&shop, 3).await;
     assert_eq!(strike_count(&shop, &ann.user).await, 1, "one order earns one strike");
