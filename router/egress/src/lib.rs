@@ -1,7 +1,7 @@
 //! Decides whether a node may act on the outside world (`docs/design/backup.md`).
 //!
 //! A restored copy has its source's settings, and so its payment account, webhook receivers and stores. Each client of
-//! such a service holds an [`Egress`], and asks it at the one place where the client sends a request. The answer comes
+//! such a service holds an [`Egress`], and checks it at the one place where it sends a request. The result comes
 //! straight from the node's cluster map, and is no while the node has none.
 
 use placement::{ClusterMap, ClusterMode, RunState};

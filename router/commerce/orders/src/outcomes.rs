@@ -48,7 +48,7 @@ fn new_bidder_limit(cx: &Context, currency: Currency) -> Option<Money> {
     limits.find_map(|(listed, limit)| (*listed == currency).then_some(Money::new(*limit)))
 }
 
-/// Whether the buyer answers for paying a line. They never asked for a second-chance offer.
+/// Whether the buyer is obliged to pay a line. A second-chance offer is not binding.
 fn is_owed(line: &Line) -> bool {
     line.offer == 1 && !line.is_excused && line.earlier_charge.is_none()
 }
