@@ -58,10 +58,11 @@ fn lots_of(metadata: &Metadata) -> Option<Vec<ChargedLot>> {
     text.split(',').map(parse).collect()
 }
 
-/// `None` unless the object is a charge of this site.
+/// `None` unless the object is a charge of a Rushroom site.
 fn attempt(client: &Client, id: &str, metadata: &Metadata, is_paid: bool) -> Option<ChargeAttempt> {
     Some(ChargeAttempt {
-        payment: client.payment_of(metadata)?,
+        payment: Client::payment_of_any_site(metadata)?,
+        other_site: client.other_site_of(metadata),
         lots: lots_of(metadata).unwrap_or_default(),
         id: id.into(),
         is_paid,

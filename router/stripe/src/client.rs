@@ -102,7 +102,15 @@ impl Client {
 
     /// The payment of an object. `None` if it has none, or belongs to another site.
     pub(crate) fn payment_of(&self, metadata: &Metadata) -> Option<PaymentRef> {
-        let metadata = self.own(metadata)?;
+        Client::payment_of_any_site(self.own(metadata)?)
+    }
+
+    pub(crate) fn other_site_of(&self, metadata: &Metadata) -> Option<String> {
+        metadata.get(SITE).filter(|site| *site != self.site).map(String::from)
+    }
+
+    pub(crate) fn payment_of_any_site(metadata: &Metadata) -> Option<PaymentRef> {
+        metadata.get(SITE)?;
         Some(PaymentRef {
             seller: Id::parse(metadata.get(SELLER)?)?,
             order: metadata.get(ORDER)?.parse().ok()?,

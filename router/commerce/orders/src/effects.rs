@@ -117,9 +117,9 @@ impl Job for ExpireOrder {
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        if let Some(restore) = cx.last_restore(attempt.partition).await? {
-            // The restore may have lost a payment, and nobody could pay while the shard was down.
-            let grace_end_ms = restore.epoch + cx.options.payment_period_ms;
+        if let Some(resumed_ms) = cx.resumed_after_restore_ms(attempt.partition).await? {
+            // The restore may have lost a payment, and nobody could pay while the shard was down or paused.
+            let grace_end_ms = resumed_ms + cx.options.payment_period_ms;
             if cx.now_ms() < grace_end_ms {
                 return Ok(JobOutcome::RunAt(grace_end_ms));
             }

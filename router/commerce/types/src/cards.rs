@@ -248,6 +248,8 @@ pub struct ChargeAttempt {
     pub payment: PaymentRef,
     /// The lots that it covers. Empty if they cannot be read.
     pub lots: Vec<ChargedLot>,
+    /// The name of the site that made it, unless that is this site's current name.
+    pub other_site: Option<String>,
 }
 
 /// A page of [`CardProcessor::attempts`].
@@ -351,7 +353,7 @@ pub trait CardProcessor: Send + Sync + 'static {
     async fn charges(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<ChargePage>;
 
     /// Lists the attempts that were prepared at or after a Unix time. The listing must be consistent: whatever has
-    /// succeeded by its end was listed, as paid or as unfinished.
+    /// succeeded by its end was listed, as paid or as unfinished. It includes the account's other sites.
     async fn attempts(&self, since_ms: u64, cursor: Option<&str>) -> ProviderResult<AttemptPage>;
 
     /// Lists this site's payments whose refunds, reversals or disputes have changed at or after a Unix time. It finds

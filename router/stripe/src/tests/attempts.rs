@@ -68,6 +68,7 @@ async fn every_attempt_that_can_still_succeed_is_listed_across_pages() {
         }
     }
     let listed = all_attempts(&site.stripe, 0).await;
+    assert!(listed.iter().all(|attempt| attempt.other_site.is_none()));
     assert_eq!(
         Vec::from_iter(listed.into_iter().rev().map(|attempt| attempt.id)),
         expected
@@ -77,5 +78,7 @@ async fn every_attempt_that_can_still_succeed_is_listed_across_pages() {
         site: "other".into(),
         ..settings(site.fake.url())
     };
-    assert_eq!(all_attempts(&Stripe::new(other_site).unwrap(), 0).await, []);
+    let listed = all_attempts(&Stripe::new(other_site).unwrap(), 0).await;
+    let sites = Vec::from_iter(listed.iter().map(|attempt| attempt.other_site.as_deref()));
+    assert_eq!(sites, vec![Some("site"); expected.len()]);
 }

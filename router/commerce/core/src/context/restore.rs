@@ -10,6 +10,9 @@ use commerce_types::error::Result;
 use marketplace::outbox::shard_partition;
 use serde::{Deserialize, Serialize};
 
+/// The first cluster version in which a restore can pause jobs.
+const PAUSE_VERSION: u32 = 7;
+
 /// A restore or an unsafe recovery of one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restore {
@@ -20,6 +23,9 @@ pub struct Restore {
     /// The card processor's charges since then have been compared with the shard's orders.
     #[serde(default)]
     pub is_scanned: bool,
+    /// When the shard's jobs first ran again, which a pause delays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resumed_ms: Option<u64>,
 }
 
 impl RecordKind for Restore {
@@ -48,5 +54,27 @@ impl Context {
         let records = self.records.with_consistency(Consistency::Leader);
         let last = records.list::<Restore>(&shard, Page::last(1)).await?.pop();
         Ok(last.map(|stored| stored.value))
+    }
+
+    /// When a partition's shard resumed after its latest restore. The first call records the time, so only a job that
+    /// waits during a pause may call this.
+    #[erased::boxed]
+    pub async fn resumed_after_restore_ms(&self, partition: &Id) -> Result<Option<u64>> {
+        let Some(shard) = shard_partition(self.ports.cluster.shard_number(partition)) else {
+            return Ok(None);
+        };
+        let records = self.records.with_consistency(Consistency::Leader);
+        let Some(mut stored) = records.list::<Restore>(&shard, Page::last(1)).await?.pop() else {
+            return Ok(None);
+        };
+        let restore = &mut stored.value;
+        if restore.resumed_ms.is_none() && self.ports.cluster.version() >= PAUSE_VERSION {
+            restore.resumed_ms = Some(self.now_ms());
+            // After a conflict, a later call records a later time, which only gives buyers longer.
+            self.records
+                .put_if(&shard, &stored.name, &*restore, stored.version)
+                .await?;
+        }
+        Ok(Some(restore.resumed_ms.unwrap_or(0).max(restore.epoch)))
     }
 }

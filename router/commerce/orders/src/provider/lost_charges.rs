@@ -228,7 +228,8 @@ impl Job for ReviewLostCharge {
         };
         let hold = lost.value.hold;
         let record = with_timeout(processor(cx)?.charge(&hold)).await?;
-        let record = record.ok_or_else(|| Error::Unavailable(format!("the processor no longer has {hold}")))?;
+        let missing = || format!("the processor has no charge {hold} for this site; check payments.stripe_site");
+        let record = record.ok_or_else(|| Error::Unavailable(missing()))?;
         let settle = SettleLostCharge {
             payment: self.0.clone(),
             currency: record.currency,

@@ -91,6 +91,7 @@ impl Job for ShardRestored {
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        cx.resumed_after_restore_ms(attempt.partition).await?;
         let shard = shard_of_partition(attempt.partition).filter(|_| cx.ports.payments.cards().is_some());
         Ok(match shard {
             Some(shard) if request_scan(cx, shard).await? => JobOutcome::RunAt(cx.now_ms() + REQUEST_INTERVAL_MS),
@@ -216,6 +217,16 @@ async fn scan_page(cx: &Context, scan: &ChargeScan) -> Result<Option<String>> {
 }
 
 async fn examine(cx: &Context, attempt: ChargeAttempt) -> Result<()> {
+    if let Some(site) = &attempt.other_site {
+        if !covers_an_own_lot(cx, &attempt).await? {
+            return Ok(());
+        }
+        tracing::error!(
+            site,
+            charge = attempt.id,
+            "a restored lot was charged under another site name; set payments.stripe_site to that name"
+        );
+    }
     let hold = match attempt.is_paid {
         true => attempt.id,
         false if is_committed(cx, &attempt).await? => return Ok(()),
@@ -235,6 +246,16 @@ async fn examine(cx: &Context, attempt: ChargeAttempt) -> Result<()> {
     };
     let (payment, lots) = (attempt.payment, attempt.lots);
     cx.call(&RecordLostCharge { payment, hold, lots }).await
+}
+
+/// Recognizes the source's charges in a cluster that was restored under another name, such as a promoted drill.
+async fn covers_an_own_lot(cx: &Context, attempt: &ChargeAttempt) -> Result<bool> {
+    for lot in &attempt.lots {
+        if cx.ports.cluster.seller_of(&lot.auction).await?.as_ref() == Some(&attempt.payment.seller) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Whether the attempt's order has it as a pending payment, and so collects it itself.

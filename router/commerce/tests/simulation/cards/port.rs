@@ -125,8 +125,11 @@ impl CardProcessor for Node {
     }
 
     async fn charge(&self, hold: &str) -> ProviderResult<Option<ChargeRecord>> {
-        self.call_processor(|processor| self.charge_record(hold, &processor.intents[hold]))
-            .await
+        self.call_processor(|processor| {
+            let record = self.charge_record(hold, &processor.intents[hold]);
+            record.filter(|_| !processor.is_site_renamed)
+        })
+        .await
     }
 
     async fn delete_customer(&self, _: &str) -> ProviderResult<()> {
@@ -181,6 +184,7 @@ impl CardProcessor for Node {
         let (page, next) = self
             .call_processor(|processor| list_intents(processor, since_ms, cursor))
             .await?;
+        let is_renamed = self.world.state().processor.is_site_renamed;
         let attempt = |(id, intent): (String, Intent)| {
             let is_paid = matches!(intent.outcome, ChargeOutcome::Paid(_));
             (is_paid || intent.outcome == ChargeOutcome::Pending).then_some(ChargeAttempt {
@@ -188,6 +192,7 @@ impl CardProcessor for Node {
                 is_paid,
                 payment: intent.payment,
                 lots: intent.lots,
+                other_site: is_renamed.then(|| "source".into()),
             })
         };
         let attempts = page.into_iter().filter_map(attempt).collect();

@@ -66,6 +66,8 @@ pub(crate) struct Account {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Processor {
+    /// The site has another name than that in its charges.
+    pub(crate) is_site_renamed: bool,
     pub(crate) now_ms: u64,
     /// One that has succeeded is a charge, whose hold has the same name.
     pub(crate) intents: BTreeMap<String, Intent>,

@@ -179,6 +179,47 @@ fn lots_that_close_again_for_the_same_buyer_and_price_keep_their_charges() {
 }
 
 #[test]
+fn a_restore_under_another_site_name_charges_nobody_twice() {
+    with_cards(0, async |world| {
+        let lots = open(world, 1, Some(BUYER), "good").await;
+        let backup = back_up(world);
+        close_differently(world, &lots).await;
+        world.state().processor.is_site_renamed = true;
+        restore(world, &backup, &ALL);
+        resume(world, &ALL).await;
+        assert_eq!(charges(world).len(), 1);
+        assert_eq!(line(world, &lots[0]).earlier_charge, Some(EarlierCharge::Unsettled));
+
+        world.state().processor.is_site_renamed = false;
+        sleep_ms(HOUR_MS).await;
+        assert_eq!(
+            (line(world, &lots[0]).state(), charges(world).len()),
+            (LineState::Paid, 1)
+        );
+        assert_settled(world).await;
+    });
+}
+
+#[test]
+fn a_pause_after_a_restore_does_not_use_up_the_time_to_pay() {
+    with_cards(0, async |world| {
+        let lots = open(world, 1, Some(BUYER), "declined").await;
+        close_differently(world, &lots).await;
+        world.state().has_stopped_jobs = true;
+        restore(world, &back_up(world), &ALL);
+        sleep_ms(3 * HOUR_MS).await;
+        world.state().has_stopped_jobs = false;
+        resume(world, &ALL).await;
+        assert_eq!(
+            (line(world, &lots[0]).state(), strikes(world)),
+            (LineState::AwaitingPayment, 0)
+        );
+        sleep_ms(2 * HOUR_MS).await;
+        assert_eq!(line(world, &lots[0]).state(), LineState::Canceled);
+    });
+}
+
+#[test]
 fn a_second_restore_finds_the_charges_of_both_discarded_histories() {
     with_cards(0, async |world| {
         let lots = open(world, 2, Some(BUYER), "good").await;
