@@ -83,8 +83,8 @@ pub(super) async fn build(
     let consensus = consensus_runtime::start(config.node_roles)?;
     let (membership, dial) = open_membership(config, &own, tls.as_ref(), &consensus).await?;
     let (shards, mut tasks) = (shard_adapter(config, &membership, dial), JoinSet::new());
-    let (map, peers) = (membership.map(), shards.peers.clone());
-    let media_backup = MediaBackup::start(config, backup_location.as_ref(), map, peers, &mut tasks)?;
+    let (map, host, peers) = (membership.map(), membership.host().cloned(), shards.peers.clone());
+    let media_backup = MediaBackup::start(config, backup_location.as_ref(), map, host, peers, &mut tasks)?;
     let mirror = media_backup.mirror(Collection::Recordings);
     let egress = Egress::following(membership.map());
     let recordings = RecordingAdapter::open(config, shards.peers.clone(), mirror, &egress)?;

@@ -5,6 +5,7 @@ use egress::{Effect, Egress};
 use erased::JoinSetExt as _;
 use futures_util::FutureExt as _;
 use placement::{ClusterMap, NodeId, NodeState};
+use raft_store::Host;
 use rushroom_config::Config;
 use rushroom_metrics as metrics;
 use rushroom_rpc::grpc::PeerPool;
@@ -18,6 +19,7 @@ use tokio::task::JoinSet;
 
 /// A store that hangs reports no failure, so a backlog of this age causes a warning too.
 const BACKLOG_WARNING_MS: u64 = 60_000;
+const HISTORY_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub struct NodeStore {
     pub collection: Collection,
@@ -34,16 +36,56 @@ pub struct MediaBackup(pub Arc<[NodeStore]>);
 struct Cluster {
     me: NodeId,
     map: watch::Receiver<Arc<ClusterMap>>,
+    host: Option<Host>,
     peers: Arc<PeerPool>,
+    /// The id under which this node may write tombstones, or 0.
+    history: watch::Sender<u64>,
 }
 
 impl Cluster {
-    /// Runs a task, and starts it again in each new history, whose first sweep records which files it has.
-    async fn rerun_in_each_history<F: Future<Output = ()>>(&self, start: impl Fn() -> F) {
+    /// Maintains `history`. A copied disk has its source's id, so an id counts only once a running node has compared
+    /// the log with the backup.
+    async fn follow_history(&self) {
         let mut maps = self.map.clone();
         loop {
+            let map = maps.borrow_and_update().clone();
+            if map.cluster_id == *self.history.borrow() {
+                let Ok(()) = maps.changed().await else { return };
+            } else if self.has_joined_history(&map).await {
+                self.history.send_replace(map.cluster_id);
+            } else {
+                self.history.send_replace(0);
+                tokio::time::sleep(HISTORY_POLL_INTERVAL).await;
+            }
+        }
+    }
+
+    async fn has_joined_history(&self, map: &ClusterMap) -> bool {
+        // Without sessions, nothing can tell a copy from its source.
+        if map.backup_session == 0 {
+            return true;
+        }
+        if let Some(host) = &self.host {
+            return host.joined_backup_history() == Some(map.cluster_id);
+        }
+        for node in map.nodes.keys().copied() {
+            if self.peers.is_alive(node)
+                && let Ok(peer) = self.peers.get(node)
+                && let Some(report) = peer.settings().await
+                && report.backup_history == map.cluster_id
+            {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Runs a task, and starts it again in each new history, whose first sweep records which files it has.
+    async fn rerun_in_each_history<F: Future<Output = ()>>(&self, start: impl Fn() -> F) {
+        let mut histories = self.history.subscribe();
+        loop {
             let id = self.cluster_id();
-            let has_changed = async { maps.wait_for(|map| map.cluster_id != id).await.is_ok() };
+            let has_changed = async { histories.wait_for(|history| *history != id).await.is_ok() };
             tokio::select! {
                 true = has_changed => {}
                 () = start() => return,
@@ -54,7 +96,7 @@ impl Cluster {
 
 impl ClusterView for Cluster {
     fn cluster_id(&self) -> u64 {
-        self.map.borrow().cluster_id
+        *self.history.borrow()
     }
 
     /// The live shard node with the lowest id does. Two nodes that disagree only repeat each other's listings.
@@ -71,13 +113,25 @@ impl MediaBackup {
         config: &Config,
         location: Option<&BackupLocation>,
         map: watch::Receiver<Arc<ClusterMap>>,
+        host: Option<Host>,
         peers: Arc<PeerPool>,
         tasks: &mut JoinSet<()>,
     ) -> Result<MediaBackup> {
         let recipients = Recipients::parse(&config.backup_recipients).map_err(anyhow::Error::msg)?;
         let retention = Duration::from_secs(config.backup_retention_s);
         let (me, egress) = (NodeId(config.node_id), Egress::following(map.clone()));
-        let (cluster, mut stores) = (Arc::new(Cluster { me, map, peers }), Vec::new());
+        let cluster = Arc::new(Cluster {
+            me,
+            map,
+            host,
+            peers,
+            history: watch::Sender::new(0),
+        });
+        if !config.backup_url.is_empty() {
+            let cluster = cluster.clone();
+            tasks.spawn_boxed(async move { cluster.follow_history().await });
+        }
+        let mut stores = Vec::new();
         for collection in Collection::ALL {
             let Some(store) = open_store(config, collection, &egress)? else {
                 continue;

@@ -543,6 +543,7 @@ impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
     fn settings(&self) -> Option<SettingsReport> {
         Some(SettingsReport {
             backup_error: self.backup.health().error,
+            backup_history: self.host.joined_backup_history().unwrap_or(0),
             ..self.settings.report()
         })
     }

@@ -29,7 +29,7 @@ pub(super) const SWEEP_DELAY: Duration = Duration::from_secs(5);
 
 /// What a mirror needs to know of its cluster.
 pub trait ClusterView: Send + Sync {
-    /// `ClusterMap::cluster_id`, which is 0 until continuous backup first runs.
+    /// `ClusterMap::cluster_id`, or 0 until continuous backup has confirmed that this history is the cluster's own.
     fn cluster_id(&self) -> u64;
     /// Whether this node runs the periodic sweeps of stores that all nodes share.
     fn sweeps_shared_stores(&self) -> bool;

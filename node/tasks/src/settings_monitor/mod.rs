@@ -173,6 +173,7 @@ impl SettingsMonitor {
             decommissioned: decommissioned.map(|node| node.0).collect(),
             shared_settings: self.shared_settings.clone(),
             backup_error: None,
+            backup_history: 0,
         }
     }
 

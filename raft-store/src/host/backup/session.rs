@@ -60,6 +60,14 @@ impl Host {
         session == self.backup_session() && (session.id != 0 || !self.has_backup_sessions())
     }
 
+    /// The cluster's id, once this node has joined a session under it. Until then, the id may be that of another
+    /// cluster whose disk was copied.
+    #[must_use]
+    pub fn joined_backup_history(&self) -> Option<u64> {
+        let session = self.backup_session();
+        (self.inner.context.backup_progress.all().session == Some(session.id)).then_some(session.cluster)
+    }
+
     fn has_backup_sessions(&self) -> bool {
         self.map().borrow().cluster_version() >= SESSIONS_VERSION
     }

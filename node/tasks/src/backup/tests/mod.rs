@@ -274,6 +274,24 @@ async fn a_clone_of_an_idle_node_is_kept_apart_before_and_after_either_notices()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copied_disk_does_not_speak_for_the_history_of_its_source() {
+    let site = Site::new();
+    site.start("disk").await.stop().await;
+    site.copy_disk("disk", "clone");
+    let source = site.start("disk").await;
+    source.write("a").await;
+    let history = source.host.joined_backup_history().unwrap();
+
+    let clone = site.open("clone").await;
+    wait_until("the copied map", async || clone.backup_session().cluster == history).await;
+    assert_eq!(clone.joined_backup_history(), None);
+    let clone = site.back_up(clone).await;
+    assert_ne!(clone.host.joined_backup_history().unwrap(), history);
+    clone.stop().await;
+    source.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deleted_objects_are_noticed_and_replaced() {
     let site = Site::new();
     let node = site.start("disk").await;
