@@ -3,12 +3,13 @@
 //! Both sides are folded (NFKC, case, accents), and spaces and punctuation are removed, so `gshock` finds "G-Shock".
 //! Words match by prefix, so `porc` finds "porcelain". Korean, Chinese, Japanese and Thai do not separate all words, so
 //! they are indexed by unigrams and bigrams and match any substring: `항아리` finds 달항아리. A Korean query word loses
-//! its particle.
+//! its particle, and an English one also matches its singular or plural.
 //!
 //! Each term costs one row per auction, so only some prefix lengths are indexed (edge n-grams). A query uses the
 //! longest that fits and filters the results: `porce` scans the list `porce`, and `porc` scans `por`. Single letters
 //! are not indexed, since they would match nearly every title.
 
+mod english;
 mod tolerant;
 
 pub use tolerant::{SearchText, Spelling};
@@ -152,6 +153,16 @@ impl Words {
             self.text.contains(token)
         }
     }
+
+    /// Whether the title has the token, or another of its forms as a whole word: `cars` must not find "card".
+    fn matches(&self, token: &QueryToken) -> bool {
+        let is_boundary = |at: usize| self.starts.contains(&at) || !self.text[at..].starts_with(is_spaced);
+        let has_word = |word: &String| {
+            let mut starts = self.starts.iter();
+            starts.any(|start| self.text[*start..].starts_with(word.as_str()) && is_boundary(start + word.len()))
+        };
+        self.contains(&token.text) || token.other_forms.iter().any(has_word)
+    }
 }
 
 /// The indexed prefixes of a text, shortest first.
@@ -195,9 +206,28 @@ fn stem(token: &str) -> &str {
     stems.find(|stem| stem.chars().count() >= 2).unwrap_or(token)
 }
 
+/// A word that a title must have.
+struct QueryToken {
+    text: String,
+    other_forms: Vec<String>,
+}
+
+impl QueryToken {
+    fn new(word: &str) -> QueryToken {
+        QueryToken {
+            text: stem(word).to_owned(),
+            other_forms: english::other_forms(word),
+        }
+    }
+
+    fn is_substring_of(&self, text: &str) -> bool {
+        text.contains(self.text.as_str()) || self.other_forms.iter().any(|form| text.contains(form.as_str()))
+    }
+}
+
 /// A tokenised search query.
 pub struct TextQuery {
-    tokens: Vec<String>,
+    tokens: Vec<QueryToken>,
     /// The query without its spaces, so that `air pods` finds "AirPods".
     joined: String,
     /// The user typed nothing, which matches every title. A query of only punctuation matches none.
@@ -218,16 +248,21 @@ impl TextQuery {
             tokens.extend(parts);
         }
         tokens.truncate(WORDS_MAX);
+        let joined = tokens.concat();
+        let is_required = |token: &String| !english::OPTIONAL_WORDS.contains(&token.as_str());
+        if tokens.iter().any(is_required) {
+            tokens.retain(is_required);
+        }
         TextQuery {
-            joined: tokens.concat(),
-            tokens: tokens.iter().map(|token| stem(token).to_owned()).collect(),
+            joined,
+            tokens: tokens.iter().map(|token| QueryToken::new(token)).collect(),
             is_blank: text.trim().is_empty(),
         }
     }
 
     /// The index terms of the tokens, most selective first.
     fn terms(&self) -> Vec<String> {
-        let mut terms: Vec<String> = self.tokens.iter().flat_map(|token| token_terms(token)).collect();
+        let mut terms: Vec<String> = self.tokens.iter().flat_map(|token| token_terms(&token.text)).collect();
         // Two Korean syllables are about as selective as six letters.
         let weight = |term: &String| term.chars().map(|c| if is_spaced(c) { 1 } else { 3 }).sum::<usize>();
         terms.sort_by_key(|term| std::cmp::Reverse(weight(term)));
@@ -245,7 +280,20 @@ impl TextQuery {
         // A later token may be in the middle of a word of the title, where no term starts.
         let may_be_inside = best.starts_with(is_spaced) && !self.joined.starts_with(best.as_str());
         let joined = token_terms(&self.joined).into_iter().next().filter(|_| may_be_inside);
-        [best].into_iter().chain(joined).collect()
+        let token = self
+            .tokens
+            .iter()
+            .find(|token| token_terms(&token.text).contains(&best));
+        let forms = token.into_iter().flat_map(|token| &token.other_forms);
+        let mut terms: Vec<String> = forms
+            .flat_map(|form| token_terms(form))
+            .chain([best])
+            .chain(joined)
+            .collect();
+        // The list of a prefix includes those of the longer ones.
+        terms.sort_unstable();
+        terms.dedup_by(|longer, prefix| longer.starts_with(prefix.as_str()));
+        terms
     }
 
     /// Whether the query is blank or has only single letters, so that the index cannot serve it.
@@ -264,12 +312,12 @@ impl TextQuery {
     /// do not match.
     #[must_use]
     pub fn may_match(&self, text: &str) -> bool {
-        if self.tokens.iter().all(|token| text.contains(token.as_str())) {
+        if self.tokens.iter().all(|token| token.is_substring_of(text)) {
             return true;
         }
         let mut text = fold(text);
         text.retain(|c| class(c).is_some());
-        self.tokens.iter().all(|token| text.contains(token.as_str()))
+        self.tokens.iter().all(|token| token.is_substring_of(&text))
     }
 
     /// Whether a title matches every token, or the query without its spaces.
@@ -279,7 +327,7 @@ impl TextQuery {
             return self.is_blank;
         }
         let title = Words::of(title);
-        self.tokens.iter().all(|token| title.contains(token)) || title.contains(&self.joined)
+        self.tokens.iter().all(|token| title.matches(token)) || title.contains(&self.joined)
     }
 }
 
@@ -292,12 +340,14 @@ mod tests {
     fn check(title: &str, search: &str, found: bool) {
         let query = TextQuery::parse(search);
         assert_eq!(query.matches(&lowercase(title)), found, "{search:?} in {title:?}");
+        let is_in_field = query.matches_fields(&[&SearchText::new(title)], None, Spelling::Exact);
+        assert_eq!(is_in_field, found, "{search:?} in the field {title:?}");
         let json = serde_json::Value::from(lowercase(title)).to_string();
         assert!(query.may_match(&json) || !found, "{search:?} in {json}");
         let indexed = index_terms(title);
         let in_index = query.lookups().iter().any(|term| indexed.contains(term)) || query.is_unindexed();
         assert!(in_index || !found, "{search:?} in {title:?}: a term is not indexed");
-        let is_split = query.tokens.iter().any(|token| !Words::of(title).contains(token));
+        let is_split = query.tokens.iter().any(|token| !Words::of(title).contains(&token.text));
         assert!(
             is_split || query.terms().iter().all(|term| indexed.contains(term)),
             "{search:?} in {title:?}"
@@ -359,6 +409,48 @@ mod tests {
             check(title, search, true);
         }
         check("가방", "가을", false);
+    }
+
+    #[test]
+    fn singulars_and_plurals_find_each_other() {
+        let pairs = "watch:watches dress:dresses battery:batteries knife:knives vase:vases toy:toys box:boxes \
+            glass:glasses lens:lenses bus:buses atlas:atlases scarf:scarves bookshelf:bookshelves woman:women \
+            child:children mouse:mice foot:feet cactus:cacti cactus:cactuses domino:dominoes shoe:shoes tie:ties \
+            hoodie:hoodies earring:earrings painting:paintings ski:skis lp:lps dvd:dvds fly:flies glove:gloves axe:axes";
+        for (one, many) in pairs.split(' ').filter_map(|pair| pair.split_once(':')) {
+            for (written, typed) in [(one, many), (many, one)] {
+                check(&format!("Old {written}, 1920"), typed, true);
+                check(&format!("Vintage {written}"), &format!("vintage {typed}"), true);
+                check(&format!("{written}세트"), typed, true);
+            }
+        }
+    }
+
+    #[test]
+    fn a_plural_finds_no_other_word() {
+        for (title, search) in [
+            ("Trading card", "cars"),
+            ("Tin can", "canes"),
+            ("New bowl", "news"),
+            ("Oil paint", "paintings"),
+            ("Oak dresser", "dresses"),
+            ("Mantel clock", "men"),
+            ("Bras", "brass"),
+            ("Plan", "planes"),
+        ] {
+            check(title, search, false);
+        }
+    }
+
+    #[test]
+    fn and_and_the_are_optional() {
+        check("Black & Decker drill", "black and decker", true);
+        check("Black and Decker drill", "black & decker", true);
+        check("Beatles record", "the beatles", true);
+        check("TheBeatles record", "the beatles", true);
+        check("The Doors record", "the beatles", false);
+        check("Theatre poster", "the", true);
+        check("Beatles record", "the", false);
     }
 
     #[test]

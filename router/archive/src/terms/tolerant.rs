@@ -1,7 +1,7 @@
 //! Matching that the index cannot serve: words spread over several fields, Korean initial consonants (choseong search),
 //! and one typo in a word (Damerau-Levenshtein distance 1). The caller scans its candidates.
 
-use super::{TextQuery, Words, is_spaced, is_unspaced};
+use super::{QueryToken, TextQuery, Words, is_spaced, is_unspaced};
 use icu_normalizer::DecomposingNormalizer;
 
 /// A shorter word is within one edit of too many others.
@@ -117,8 +117,9 @@ fn contains_with_typo(words: &Words, token: &str) -> bool {
     token.chars().count() >= TYPO_MIN_JAMO && syllables.any(|(start, _)| starts_within_one_edit(&text[start..], &token))
 }
 
-fn name_contains(name: &Words, token: &str, spelling: Spelling) -> bool {
-    name.contains(token)
+fn name_contains(name: &Words, word: &QueryToken, spelling: Spelling) -> bool {
+    let token = word.text.as_str();
+    name.matches(word)
         || (has_initials(token) && suffixes(name).any(|text| starts_with_initials(text, token)))
         || (spelling == Spelling::OneTypo && contains_with_typo(name, token))
 }
@@ -127,7 +128,7 @@ impl TextQuery {
     /// Whether a word is abbreviated to Korean initial consonants, as `ㄷㅎㅇㄹ` is for 달항아리.
     #[must_use]
     pub fn has_initials(&self) -> bool {
-        self.tokens.iter().any(|token| has_initials(token))
+        self.tokens.iter().any(|token| has_initials(&token.text))
     }
 
     /// Whether each word is in one of the `names`, such as a title and a seller's name, or in the description. Only
@@ -137,9 +138,9 @@ impl TextQuery {
         if self.tokens.is_empty() {
             return self.is_blank;
         }
-        let is_found = |token: &String| {
+        let is_found = |token: &QueryToken| {
             names.iter().any(|name| name_contains(&name.0, token, spelling))
-                || description.is_some_and(|description| description.0.contains(token))
+                || description.is_some_and(|description| description.0.matches(token))
         };
         self.tokens.iter().all(is_found) || names.iter().any(|name| name.0.contains(&self.joined))
     }
