@@ -26,6 +26,7 @@ pub mod responses;
 mod stateless;
 mod tokens;
 mod tunnel;
+mod webhooks;
 mod wildcard;
 
 pub use activity::{ActivityMonitor, ActivityService};
@@ -38,3 +39,4 @@ pub use payments::PaymentsService;
 pub use stateless::{Forwarder, StatelessAdmin};
 pub use tokens::TokenService;
 pub use tunnel::TunnelService;
+pub use webhooks::WebhooksService;

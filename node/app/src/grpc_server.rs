@@ -13,10 +13,11 @@ use proto::cluster::v1::media_files_server::MediaFilesServer;
 use proto::cluster::v1::payments_server::PaymentsServer;
 use proto::cluster::v1::roster_server::RosterServer;
 use proto::cluster::v1::tunnel_server::TunnelServer;
+use proto::cluster::v1::webhooks_server::WebhooksServer;
 use router::Edge;
 use rushroom_admin::{
     ActivityMonitor, ActivityService, AdminService, ConsistencyService, ForwardingService, MEDIA_MESSAGE_BYTES_MAX,
-    MediaFilesService, NodeAdmin, PaymentsService, TokenService, TunnelService,
+    MediaFilesService, NodeAdmin, PaymentsService, TokenService, TunnelService, WebhooksService,
 };
 use rushroom_config::Config;
 use rushroom_rpc::adapters::{ChatAdapter, ShardAdapter};
@@ -69,7 +70,7 @@ pub(super) fn add_commerce_service(routes: &mut RoutesBuilder, shards: &ShardAda
     let service = CommerceService {
         me: shards.me,
         leaders: Arc::new(shards.clone()),
-        run: Box::new(move |operation| edge.run_operation(operation)),
+        run: Arc::new(move |operation| edge.run_operation(operation)),
     };
     server::add_commerce_service(routes, service, &shards.peers);
 }
@@ -77,6 +78,7 @@ pub(super) fn add_commerce_service(routes: &mut RoutesBuilder, shards: &ShardAda
 /// Adds the operators' services that need no local replica.
 pub(super) fn add_operator_services(routes: &mut RoutesBuilder, activity: Arc<ActivityMonitor>, edge: &Edge) {
     routes.add_service(ApiTokensServer::new(TokenService(edge.api_tokens())));
+    routes.add_service(WebhooksServer::new(WebhooksService(edge.failed_webhooks())));
     routes.add_service(PaymentsServer::new(PaymentsService(edge.clone())));
     routes.add_service(ConsistencyServer::new(ConsistencyService(edge.consistency_check())));
     routes.add_service(ActivityServer::new(ActivityService(activity)));

@@ -3,6 +3,7 @@
 
 use crate::common::{
     Cluster, NO_CA_CERTIFICATES, SHARDS, TIMEOUT, admin_json, auction, browser::call_api, create_users, poll_json,
+    run_admin,
 };
 use reqwest::{Client, StatusCode};
 use serde_json::{Value, json};
@@ -221,6 +222,55 @@ async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
         log.contains("client error (Connect)") && !log.contains("hunter2"),
         "{log}"
     );
+    cluster.assert_no_panic();
+}
+
+/// Waits until `admin webhooks failed` lists this many events, and returns them.
+async fn wait_for_failed_webhooks(cluster: &Cluster, count: usize) -> Value {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let failed = admin_json(&cluster.nodes[0], &["webhooks", "failed"]);
+        if failed["items"].as_array().unwrap().len() == count {
+            return failed["items"].clone();
+        }
+        assert!(Instant::now() < deadline, "{failed:#}");
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_webhooks_are_replayed_to_the_corrected_url() {
+    let (wrong, _) = start_receiver(Arc::new(AtomicBool::new(false))).await;
+    let (right, mut events) = start_receiver(Arc::new(AtomicBool::new(true))).await;
+    let settings = format!("[webhooks]\nendpoints = '{wrong}hunter2 whsec_{}'", "A".repeat(32));
+    let mut cluster = Cluster::start(&settings).await;
+    sell_and_check_out(&cluster).await;
+    let failed = wait_for_failed_webhooks(&cluster, 4).await;
+    let (_, table, _) = run_admin(&cluster.nodes[1], &["webhooks", "failed"]);
+    assert!(
+        table.contains("502 Bad Gateway") && !table.contains("hunter2"),
+        "{table}"
+    );
+
+    cluster.kill(&[0, 1, 2]);
+    for node in 0..3 {
+        cluster.edit_config(node, &wrong, &right);
+    }
+    cluster.start_all().await;
+    let create = ["token", "create", "ops", "--scope", "cluster:write"];
+    let (node, token) = (&cluster.nodes[2], &admin_json(&cluster.nodes[0], &create)["token"]);
+    let (_, page) = call_api(&node.http, "GET", "/api/v1/admin/webhooks/failed", token, json!({})).await;
+    let one = json!({"event": page["items"][0]["event"].as_str().unwrap()});
+    let (_, replayed) = call_api(&node.http, "POST", "/api/v1/admin/webhooks/replay", token, one).await;
+    assert_eq!(replayed["queued"], 1, "{replayed}");
+    wait_for_failed_webhooks(&cluster, 3).await;
+    assert_eq!(run_admin(node, &["webhooks", "replay", "--event", "msg_none"]).0, 1);
+    assert_eq!(admin_json(node, &["webhooks", "replay"])["queued"], 3);
+    wait_for_failed_webhooks(&cluster, 0).await;
+    let received: Vec<String> = std::iter::from_fn(|| Some(events.try_recv().ok()?.0)).collect();
+    for event in failed.as_array().unwrap() {
+        assert!(received.iter().any(|kind| event["event_type"] == *kind), "{received:?}");
+    }
     cluster.assert_no_panic();
 }
 

@@ -1,5 +1,5 @@
-//! The operator API: cluster status, shard placement, backup and restore, the consistency check, API tokens, and
-//! dependency probes.
+//! The operator API: cluster status, shard placement, backup and restore, the consistency check, API tokens, failed
+//! webhooks, and dependency probes.
 
 #![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
 
@@ -10,6 +10,7 @@ pub mod dependency_probe;
 pub(crate) mod handlers;
 mod routes;
 pub mod tokens;
+pub mod webhooks;
 
 pub use routes::AdminRoutes;
 

@@ -1,6 +1,6 @@
 //! The routes of the admin API.
 
-use crate::{AdminState, consistency::ConsistencyCheck};
+use crate::{AdminState, consistency::ConsistencyCheck, webhooks::FailedWebhooks};
 use router_core::http::route_table::{RouteTable, mount};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -9,6 +9,7 @@ router_auth::feature_routes! {
     pub struct AdminRoutes {
         admin: AdminState,
         consistency: ConsistencyCheck,
+        webhooks: FailedWebhooks,
     }
     routes = table;
 }
@@ -26,7 +27,7 @@ fn table() -> RouteTable<RouteState> {
 
 /// Routes that inspect and change the cluster.
 fn cluster_routes() -> Routes {
-    use crate::{cluster, consistency, handlers, tokens};
+    use crate::{cluster, consistency, handlers, tokens, webhooks};
     mount(vec![
         routes!(cluster::status),
         routes!(cluster::activity),
@@ -42,6 +43,8 @@ fn cluster_routes() -> Routes {
         routes!(consistency::check_consistency),
         routes!(consistency::repair_consistency),
         routes!(tokens::access),
+        routes!(webhooks::list),
+        routes!(webhooks::replay),
     ])
 }
 

@@ -22,3 +22,6 @@ pub use event::{Event, Verdict};
 pub use moderation::{ModerationAction, MutedUser};
 pub use order::{Order, OrderAction};
 pub use show::{Lot, LotStatus, Show, ShowCard, ShowPhase};
+
+/// The `User-Agent` of outgoing requests. Web application firewalls commonly refuse a request without one.
+pub const USER_AGENT: &str = concat!("Rushroom/", env!("CARGO_PKG_VERSION"));

@@ -183,8 +183,8 @@ pub(super) fn accepted_scopes(method: &Method, route: &str) -> &'static [&'stati
             "GET",
             "cluster" | "cluster/activity" | "admin/overview" | "admin/events" | "admin/versions" | "admin/shards/{id}",
         )
-        | ("GET", "admin/media-jobs" | "admin/work") => &[CLUSTER_READ, CLUSTER_WRITE],
-        ("POST", "admin/changes" | "admin/shards/{id}/leader" | "admin/nodes/{id}/stop")
+        | ("GET", "admin/media-jobs" | "admin/work" | "admin/webhooks/failed") => &[CLUSTER_READ, CLUSTER_WRITE],
+        ("POST", "admin/changes" | "admin/shards/{id}/leader" | "admin/nodes/{id}/stop" | "admin/webhooks/replay")
         | ("POST", "admin/media-jobs/{id}/{media}/retry" | "admin/work/{id}/{good}/retry") => &[CLUSTER_WRITE],
         ("GET", "admin/shards/{id}/backup" | "admin/shards/{id}/image") => &[BACKUPS_CREATE],
         ("POST", "admin/shards/{id}/restore" | "admin/shards/{id}/unsafe-recover") => &[BACKUPS_RESTORE],

@@ -1,9 +1,9 @@
 //! TLS setup for HTTP clients, with `ring` as the rustls crypto provider.
 
-/// Returns a [`reqwest`] client builder, after calling [`ready`].
+/// Returns a [`reqwest`] client builder with a `User-Agent`, after calling [`ready`].
 pub fn http() -> reqwest::ClientBuilder {
     ready();
-    reqwest::Client::builder()
+    reqwest::Client::builder().user_agent(::api::USER_AGENT)
 }
 
 /// Installs `ring` as the process-wide rustls provider, unless one is installed. [`reqwest`] panics without one.

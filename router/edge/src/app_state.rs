@@ -13,6 +13,7 @@ use router_admin::{
     consistency::ConsistencyCheck,
     dependency_probe::{self, DependencyProbe},
     tokens::ApiTokens,
+    webhooks::FailedWebhooks,
 };
 use router_auth::{
     Authorizer, Tokens,
@@ -34,6 +35,10 @@ use router_core::{
     record_store::RecordStore,
     routing::ShardRouter,
     util::{cache_capacity::CacheCapacity, rate_limit::RateLimiter, shared_cache::SharedCache, time::Uptime},
+};
+use router_inbox::{
+    InboxState,
+    mail::{Channels, SiteMailer},
 };
 use router_live::{
     auctions::{
@@ -168,11 +173,18 @@ pub(crate) struct Services {
     pub(crate) auction_lists: Arc<AuctionLists>,
     pub(crate) chat: Arc<ChatService>,
     pub(crate) push: Arc<PushService>,
+    pub(crate) mailer: Option<Arc<SiteMailer>>,
     pub(crate) commerce: Arc<Commerce>,
     pub(crate) legacy_orders: Arc<OrderService>,
 }
 
-fn commerce(options: &Options, ports: &Ports, push: &Arc<PushService>, webhooks: &Arc<Webhooks>) -> Commerce {
+fn commerce(
+    options: &Options,
+    ports: &Ports,
+    push: &Arc<PushService>,
+    mailer: Option<Arc<SiteMailer>>,
+    webhooks: &Arc<Webhooks>,
+) -> Commerce {
     let settings = commerce::Options {
         webhook_retry_ms: ports.webhooks.retry_ms,
         new_bidder_limits: options.bidders.new_bidder_limits.clone(),
@@ -183,7 +195,10 @@ fn commerce(options: &Options, ports: &Ports, push: &Arc<PushService>, webhooks:
         cluster: webhooks.cluster.clone(),
         payments: ports.payments.clone(),
         webhooks: webhooks.clone(),
-        notifier: Arc::new(PushNotifier(push.clone())),
+        notifier: Arc::new(Channels {
+            push: PushNotifier(push.clone()),
+            mailer,
+        }),
     };
     Commerce::new(settings, ports, |registry| {
         registry.kind::<TokenRecord>();
@@ -215,6 +230,7 @@ impl Services {
             index_queue: IndexQueue::new(capacity.index_updates));
         let egress = Egress::following(ports.map.map());
         let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options, egress.clone()));
+        let mailer = SiteMailer::new(&options, egress.clone());
         let sender = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone(), egress));
         let cluster = wire!(RoutedCluster from ports(records, orders, accounts):
             routes; marked_shards: Mutex::default());
@@ -224,7 +240,7 @@ impl Services {
         let audit = AuditLog::new(cluster.clone(), ports.journal.clone(), deadline);
         let webhooks = wire!(Webhooks:
             routes, records, sender; cluster: cluster, config: ports.webhooks.clone(), orders: ports.orders.clone());
-        let commerce = Arc::new(commerce(&options, ports, &push, &webhooks));
+        let commerce = Arc::new(commerce(&options, ports, &push, mailer.clone(), &webhooks));
         let rooms = wire!(Rooms from ports(chats, redis):
             options, routes, accounts, commerce, uptime; rooms: Default::default());
         let attempts = limits.clone();
@@ -257,6 +273,7 @@ impl Services {
             records,
             rooms,
             push,
+            mailer,
             commerce,
         }
     }
@@ -272,6 +289,7 @@ pub(crate) struct Features {
     pub(crate) accounts: Arc<AccountsState>,
     pub(crate) admin: Arc<AdminState>,
     pub(crate) consistency: Arc<ConsistencyCheck>,
+    pub(crate) failed_webhooks: Arc<FailedWebhooks>,
     pub(crate) after_sale: Arc<AfterSaleState>,
     pub(crate) auctions: Arc<AuctionsState>,
     pub(crate) bidders: Arc<BiddersState>,
@@ -280,6 +298,7 @@ pub(crate) struct Features {
     pub(crate) extractors: ExtractorState,
     pub(crate) history: Arc<HistoryState>,
     pub(crate) hls: Arc<HlsState>,
+    pub(crate) inbox: Arc<InboxState>,
     pub(crate) link_previews: Arc<LinkPreviews>,
     pub(crate) my_auctions: Arc<MyAuctionsState>,
     pub(crate) orders: Arc<OrdersState>,
@@ -354,7 +373,7 @@ fn socket_state(
         topics: Mutex::default(), alert_task: Mutex::default(), next_watch: Default::default());
     let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
     wire!(SocketState
-        from services(options, routes, limits, tokens, authorizer, uptime, rooms, submitter, chat, draining)
+        from services(options, routes, limits, tokens, authorizer, uptime, rooms, submitter, chat, commerce, draining)
         from ports(streams, admission): live_updates, show_feeds;
         sockets: AtomicUsize::new(0), address_sockets: Mutex::default(), read_pacing: Default::default(),
         refusal_log: RateLimiter::new(6, 6, 1, false),
@@ -392,10 +411,12 @@ impl AppState {
             bidders: wire!(BiddersState from services(tokens): auctions),
             books: wire!(BooksState from services(limits, audit, accounts, commerce)),
             consistency: wire!(ConsistencyCheck from services(limits, commerce, audit)),
+            failed_webhooks: wire!(FailedWebhooks from services(limits, commerce, audit)),
             export: wire!(ExportState from services(options, routes, accounts, auction_lists):
                 orders, search, history, social),
             extractors: extractor_state(&services),
             hls: hls_state(&services, &ports),
+            inbox: wire!(InboxState from services(limits, commerce)),
             link_previews: wire!(LinkPreviews:
                 social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState from services(routes, accounts, rooms): orders),

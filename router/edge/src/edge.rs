@@ -6,9 +6,9 @@ use crate::{
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use router_admin::{consistency::ConsistencyCheck, tokens::ApiTokens};
+use router_admin::{consistency::ConsistencyCheck, tokens::ApiTokens, webhooks::FailedWebhooks};
 use router_auth::Tokens;
-use router_core::options::{IceServers, Options, ProviderOptions, Secret};
+use router_core::options::{IceServers, Options, ProviderOptions, Secret, SmtpLogin};
 use router_live::room::RoomStats;
 use router_orders::{
     orders::legacy::settlement,
@@ -36,6 +36,8 @@ pub struct ServiceSecrets<'a> {
     pub webhook_endpoints: &'a [WebhookEndpoint],
     /// The URLs of the Redis servers in use, with their credentials.
     pub redis_url: &'a str,
+    /// The credentials for the SMTP server.
+    pub smtp_login: &'a SmtpLogin,
 }
 
 /// One node's edge server. Cheap to clone.
@@ -149,6 +151,9 @@ impl Edge {
         for endpoint in &services.legacy_orders.webhooks.config.endpoints {
             endpoint.replace_secrets(secrets.webhook_endpoints);
         }
+        if let Some(mailer) = &services.mailer {
+            mailer.replace_login(secrets.smtp_login);
+        }
         self.state.video.ice_servers.store(Arc::new(IceServers {
             secret: secrets.turn_secret.to_owned(),
             ..services.options.ice_servers.clone()
@@ -217,6 +222,12 @@ impl Edge {
     #[must_use]
     pub fn consistency_check(&self) -> Arc<ConsistencyCheck> {
         self.state.consistency.clone()
+    }
+
+    /// The webhook events that an endpoint has not accepted.
+    #[must_use]
+    pub fn failed_webhooks(&self) -> Arc<FailedWebhooks> {
+        self.state.failed_webhooks.clone()
     }
 
     /// Statistics of the open rooms.

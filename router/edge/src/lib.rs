@@ -21,20 +21,21 @@ mod app_state;
 mod edge;
 
 pub use self::api::{asyncapi, openapi};
-pub use ::api::BidderLevel;
+pub use ::api::{BidderLevel, USER_AGENT};
 pub use admission;
 pub use app_state::Ports;
 pub use commerce::{Options as OrderOptions, ids::RoomId, ports::payments};
 pub use edge::{Edge, ServiceSecrets};
 pub use router_admin::consistency::{ConsistencyCheck, ConsistencyError, ConsistencyPage, ConsistencyViolation};
 pub use router_admin::tokens::{ApiTokenError, ApiTokenInfo, ApiTokens, NewApiToken};
+pub use router_admin::webhooks::{FailedWebhooks, FailedWebhooksError};
 pub use router_auth as auth;
 pub use router_auth::api_token::api_scopes;
 pub use router_core::bid_stats::BidStats;
 pub use router_core::http::trusted_proxies::{InvalidNetwork, Proxies};
 pub use router_core::options::{
-    BidderPolicy, ExternalUrls, IceServers, LoginProtocol, Options, ProviderOptions, PushOptions, Secret, SecretString,
-    TaskIntervals,
+    BidderPolicy, ExternalUrls, IceServers, LoginProtocol, MailOptions, Options, ProviderOptions, PushOptions, Secret,
+    SecretString, SmtpLogin, SmtpTls, TaskIntervals,
 };
 pub use router_core::{
     http::static_files::{WebApp, WebFile},

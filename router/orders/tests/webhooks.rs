@@ -96,6 +96,7 @@ async fn check_deliveries(version: u32) {
         let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &KEY), signed.as_bytes());
         assert_eq!(header("webhook-signature"), format!("v1,{}", BASE64.encode(signature)));
         assert_eq!(uri.path(), "/hook");
+        assert_eq!(header("user-agent"), router::USER_AGENT);
         assert!(!body.contains(STREET) && !body.contains("김민지"), "{body}");
         let event: Value = serde_json::from_str(&body).unwrap();
         assert_eq!(event["data"]["auction"], "jar");

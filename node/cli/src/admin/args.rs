@@ -3,6 +3,7 @@
 use super::payments::PaymentsCommand;
 use super::regions::RegionsCommand;
 use super::token::TokenCommand;
+use super::webhooks::WebhooksCommand;
 use clap::{Args, Subcommand};
 use rushroom_tls::{Tls, TlsError};
 use std::path::PathBuf;
@@ -134,6 +135,9 @@ pub(crate) enum AdminCommand {
     /// Create, list and revoke tokens for the HTTP admin API and the console.
     #[command(subcommand)]
     Token(TokenCommand),
+    /// List and replay the webhook events that an endpoint has not accepted.
+    #[command(subcommand)]
+    Webhooks(WebhooksCommand),
     /// Check that auctions, orders, shows and accounts agree across shards. Exits with 5 if a violation remains.
     Check {
         /// Repair what can be repaired without moving money. Each repair is recorded in the audit log.

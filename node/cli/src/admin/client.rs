@@ -5,11 +5,14 @@
 
 use super::args::TlsArgs;
 use super::relay::Relay;
+use futures_util::{StreamExt as _, stream};
 use proto::cluster::v1::media_files_client::MediaFilesClient;
 use proto::cluster::v1::{
     self as pb, admin_client::AdminClient, api_tokens_client::ApiTokensClient, cluster_client::ClusterClient,
     consistency_client::ConsistencyClient, payments_client::PaymentsClient, tunnel_request::Part,
+    webhooks_client::WebhooksClient,
 };
+use raft_store::{BackupFile, IncomingBackup, ScratchDir};
 use rushroom_admin::convert::{ClusterOverview, decode_overview};
 use rushroom_admin::rejection::{self, Rejection, RejectionCode};
 use rushroom_tls as tls;
@@ -22,8 +25,9 @@ use tonic::transport::{Channel, Endpoint};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Request timeout. It exceeds the 10 s for which a change may wait for a leader of the meta shard.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// Timeout of a restore or unsafe recovery, which includes uploading, verifying and writing the backup.
-const RESTORE_TIMEOUT: Duration = Duration::from_secs(900);
+/// A backup or a restore has no timeout, because it grows with the shard. HTTP/2 pings detect a dead node instead.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+const PING_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for one file of item media or of a recording, which shares the connection with several others.
 const MEDIA_FILE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Bytes of backup data per message.
@@ -45,6 +49,12 @@ pub(crate) enum RequestError {
 }
 
 impl RequestError {
+    /// A failure of a temporary file on this machine, which no retry fixes.
+    fn local_disk(error: std::io::Error) -> RequestError {
+        let error = rushroom_storage::backup::BackupError::Disk(error);
+        RequestError::Rejected(Rejection::new(error.code(), error.reason()))
+    }
+
     fn refused(status: &tonic::Status) -> RequestError {
         match rejection::decode_text(status.message()) {
             Some(rejection) => RequestError::Rejected(rejection),
@@ -67,12 +77,12 @@ impl NodeClient {
         let mut client = NodeClient {
             node: node.to_owned(),
             tls_args: tls_args.clone(),
-            channel: dial(node, tls_args, REQUEST_TIMEOUT, None)
-                .await
-                .map_err(|why| RequestError::Unreachable {
+            channel: dial(node, tls_args, Some(REQUEST_TIMEOUT), None).await.map_err(|why| {
+                RequestError::Unreachable {
                     node: node.to_owned(),
                     why,
-                })?,
+                }
+            })?,
             relay: None,
         };
         let status = client.request_status(pb::StatusRequest { settings_only: true }).await?;
@@ -86,7 +96,7 @@ impl NodeClient {
         if status.stateless {
             client.node = format!("a shard node through {node}");
             let tunnel = Some((&relay, Part::AnyShardNode(true)));
-            let channel = dial(node, tls_args, REQUEST_TIMEOUT, tunnel).await;
+            let channel = dial(node, tls_args, Some(REQUEST_TIMEOUT), tunnel).await;
             client.channel = channel.map_err(|why| client.unreachable(why))?;
         }
         client.relay = Some(relay);
@@ -95,10 +105,10 @@ impl NodeClient {
 
     /// Connects to the member with this gRPC address, with the same client certificate.
     pub(crate) async fn connect_to(&self, node: &str) -> Result<NodeClient, RequestError> {
-        self.connect_with_timeout(node, REQUEST_TIMEOUT).await
+        self.connect_with_timeout(node, Some(REQUEST_TIMEOUT)).await
     }
 
-    async fn connect_with_timeout(&self, node: &str, timeout: Duration) -> Result<NodeClient, RequestError> {
+    async fn connect_with_timeout(&self, node: &str, timeout: Option<Duration>) -> Result<NodeClient, RequestError> {
         let direct = || dial(node, &self.tls_args, timeout, None);
         let channel = match self.relay.as_ref().filter(|relay| relay.address != node) {
             None => direct().await,
@@ -130,7 +140,7 @@ impl NodeClient {
 
     /// Connects to the `MediaFiles` service of the member with this gRPC address.
     pub(crate) async fn media_files(&self, node: &str) -> Result<MediaFilesClient<Channel>, RequestError> {
-        let channel = self.connect_with_timeout(node, MEDIA_FILE_TIMEOUT).await?.channel;
+        let channel = self.connect_with_timeout(node, Some(MEDIA_FILE_TIMEOUT)).await?.channel;
         Ok(MediaFilesClient::new(channel).max_decoding_message_size(rushroom_admin::MEDIA_MESSAGE_BYTES_MAX))
     }
 
@@ -155,6 +165,19 @@ impl NodeClient {
     pub(crate) fn consistency_error(&self, status: &tonic::Status) -> RequestError {
         match status.code() {
             tonic::Code::Unimplemented => self.too_old("`admin check`"),
+            tonic::Code::FailedPrecondition => RequestError::refused(status),
+            _ => self.error_from_status(status),
+        }
+    }
+
+    pub(crate) fn webhooks(&self) -> WebhooksClient<Channel> {
+        WebhooksClient::new(self.channel.clone())
+    }
+
+    /// Converts the failure of a call through [`NodeClient::webhooks`].
+    pub(crate) fn webhooks_error(&self, status: &tonic::Status) -> RequestError {
+        match status.code() {
+            tonic::Code::Unimplemented => self.too_old("`admin webhooks`"),
             tonic::Code::FailedPrecondition => RequestError::refused(status),
             _ => self.error_from_status(status),
         }
@@ -240,31 +263,42 @@ impl NodeClient {
         reply.map(drop).map_err(|status| self.error_from_status(&status))
     }
 
-    /// Downloads a backup of a shard that this node leads or has captured. A dry run returns only the header.
+    /// Downloads a backup of a shard that `node` leads or has captured, to a temporary file. A dry run leaves it empty.
     pub(crate) async fn download_backup(
         &self,
+        node: &str,
         request: pb::BackupRequest,
-    ) -> Result<(pb::BackupHeader, Vec<u8>), RequestError> {
+    ) -> Result<(pb::BackupHeader, BackupFile), RequestError> {
+        self.connect_with_timeout(node, None)
+            .await?
+            .receive_backup(request)
+            .await
+    }
+
+    async fn receive_backup(&self, request: pb::BackupRequest) -> Result<(pb::BackupHeader, BackupFile), RequestError> {
         let failed = |status: tonic::Status| self.error_from_status(&status);
         let mut chunks = self.admin().image(request).await.map_err(failed)?.into_inner();
         let first = chunks.message().await.map_err(failed)?.and_then(|chunk| chunk.part);
         let Some(pb::backup_chunk::Part::Head(head)) = first else {
             return Err(self.unreachable("the backup stream has no header"));
         };
-        let mut body = Vec::new();
+        let mut body = IncomingBackup::new(ScratchDir::system(), head.size).map_err(RequestError::local_disk)?;
         while let Some(chunk) = chunks.message().await.map_err(failed)? {
             let Some(pb::backup_chunk::Part::Data(data)) = chunk.part else {
                 return Err(self.unreachable("the backup stream has a second header"));
             };
-            body.extend_from_slice(&data);
-            if body.len() as u64 > head.size {
+            body.append(data).await.map_err(RequestError::local_disk)?;
+            if body.size() > head.size {
                 return Err(self.unreachable("the backup is longer than its header declares"));
             }
         }
-        if body.len() as u64 != head.size && !request.dry_run {
+        if body.size() != head.size && !request.dry_run {
             return Err(self.unreachable("the backup stream ended early"));
         }
-        Ok((head, body))
+        Ok((
+            head,
+            BackupFile::from_file(body.into_file()).map_err(RequestError::local_disk)?,
+        ))
     }
 
     /// Restores a shard on `node` from the backup `image`. Without one, runs an unsafe recovery from the node's own
@@ -273,21 +307,28 @@ impl NodeClient {
         &self,
         node: &str,
         head: pb::RestoreHeader,
-        image: Option<bytes::Bytes>,
+        image: Option<BackupFile>,
         sent: &Arc<AtomicU64>,
     ) -> Result<pb::RestoreReply, RequestError> {
-        let target = self.connect_with_timeout(node, RESTORE_TIMEOUT).await?;
-        let body = image.unwrap_or_default();
-        let sent = sent.clone();
-        let data = (0..body.len()).step_by(BACKUP_CHUNK_BYTES).map(move |from| {
-            let upto = (from + BACKUP_CHUNK_BYTES).min(body.len());
-            sent.store(upto as u64, Ordering::Relaxed);
-            pb::restore_chunk::Part::Data(body.slice(from..upto))
+        let target = self.connect_with_timeout(node, None).await?;
+        let (sent, read_error) = (sent.clone(), Arc::new(parking_lot::Mutex::new(None)));
+        let data = stream::iter(image).flat_map(|image| image.chunks(BACKUP_CHUNK_BYTES));
+        // A failed read ends the stream early, and the node refuses the short backup.
+        let data = data.scan(read_error.clone(), move |read_error, data| {
+            let data = data.map_err(|error| *read_error.lock() = Some(error)).ok();
+            sent.fetch_add(data.as_ref().map_or(0, |data| data.len() as u64), Ordering::Relaxed);
+            std::future::ready(data.map(pb::restore_chunk::Part::Data))
         });
-        let parts = std::iter::once(pb::restore_chunk::Part::Head(head)).chain(data);
-        let chunks = parts.map(|part| pb::RestoreChunk { part: Some(part) });
-        let reply = target.admin().refound(futures_util::stream::iter(chunks)).await;
-        Ok(reply.map_err(|status| target.error_from_status(&status))?.into_inner())
+        let parts = stream::iter([pb::restore_chunk::Part::Head(head)]).chain(data);
+        let chunks = parts.map(|part| pb::RestoreChunk { part: Some(part) }).boxed();
+        let reply = target.admin().refound(chunks).await;
+        reply
+            .map(tonic::Response::into_inner)
+            .map_err(|status| match read_error.lock().take() {
+                Some(error) => RequestError::local_disk(error),
+                None if status.code() == tonic::Code::ResourceExhausted => RequestError::refused(&status),
+                None => target.error_from_status(&status),
+            })
     }
 
     /// Fetches the status of this node's replicas.
@@ -305,11 +346,17 @@ impl NodeClient {
 async fn dial(
     node: &str,
     tls_args: &TlsArgs,
-    timeout: Duration,
+    timeout: Option<Duration>,
     tunnel: Option<(&Relay, Part)>,
 ) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{node}")).map_err(|error| error.to_string())?;
-    let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT).timeout(timeout);
+    let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
+    let endpoint = match timeout {
+        Some(timeout) => endpoint.timeout(timeout),
+        None => endpoint
+            .http2_keep_alive_interval(PING_INTERVAL)
+            .keep_alive_timeout(PING_TIMEOUT),
+    };
     let tls = tls_args.load().map_err(|error| error.to_string())?;
     let channel = match tunnel {
         Some((relay, target)) => Box::pin(relay.connect(target, tls.as_ref(), endpoint)).await,

@@ -19,6 +19,7 @@ mod rolling_restart;
 mod run;
 mod tables;
 mod token;
+mod webhooks;
 
 pub(crate) use args::AdminArgs;
 pub(crate) use run::run;

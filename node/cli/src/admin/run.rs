@@ -6,7 +6,7 @@ use super::args::{
 };
 use super::client::{NodeClient, RequestError};
 use super::regions::{self, RegionsCommand};
-use super::{backup, check, payments, restore, rolling_restart, tables, token};
+use super::{backup, check, payments, restore, rolling_restart, tables, token, webhooks};
 use crate::{print_stderr, print_stdout};
 use anyhow::Result;
 use placement::{Constraint, MapChange, NodeId, Override, PlacementRules, ShardId, explain};
@@ -115,6 +115,7 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
             command: OpsCommand::List,
         } => session.show(|o| tables::ops(o, wall_ms())).await,
         AdminCommand::Token(command) => token::run(&session.client, command, &args.who, args.json).await,
+        AdminCommand::Webhooks(command) => webhooks::run(&session.client, command, &args.who, args.json).await,
         AdminCommand::Check { repair } => check::run(&session.client, *repair, &args.who, args.json).await,
         AdminCommand::Payments(command) => payments::run(&session.client, command, args.json).await,
         AdminCommand::RollingRestart(flags) => rolling_restart::run(&session.client, flags, args).await,

@@ -160,6 +160,7 @@ async fn collector(url: &str) -> Result<()> {
 
 async fn identity_provider(protocol: LoginProtocol) -> Result<()> {
     let client = reqwest::Client::builder()
+        .user_agent(router::USER_AGENT)
         .redirect(reqwest::redirect::Policy::none())
         .build()?;
     match protocol {

@@ -13,6 +13,7 @@ mod requests;
 pub mod scopes;
 mod status;
 mod tokens;
+mod webhooks;
 
 pub use activity::{ActivitySample, ClusterActivity, NodeActivity, ShardActivity, StreamActivity, StreamRelay};
 pub use consistency::{ConsistencyPage, ConsistencyViolation, ViolationOutcome};
@@ -34,3 +35,4 @@ pub use status::{
     ClockStatus, ClusterStatus, ClusterVersions, EpochBacklog, NodeSummary, NodeVersion, ShardStatus, StreamStatus,
 };
 pub use tokens::{AdminAccess, ApiTokenInfo, ApiTokenList, CreatedApiToken, NewApiToken};
+pub use webhooks::{FailedWebhook, FailedWebhookPage, WebhookReplay, WebhookReplayPage};

@@ -22,7 +22,12 @@ impl HttpClient {
         // `reqwest` panics without a default provider. Installing one twice is harmless.
         let _ = rustls::crypto::ring::default_provider().install_default();
         // Following a redirect would let the provider choose who receives the client secret.
-        let builder = || Client::builder().redirect(Policy::none()).timeout(timeout);
+        let builder = || {
+            Client::builder()
+                .user_agent(api::USER_AGENT)
+                .redirect(Policy::none())
+                .timeout(timeout)
+        };
         let with_system_roots = builder().build();
         let has_ca_certificates = with_system_roots.is_ok();
         let client = with_system_roots.or_else(|error| {

@@ -6,8 +6,9 @@
 
 use super::admin::{
     AdminAccess, ApiTokenInfo, ApiTokenList, ChangePlan, ClusterActivity, ClusterOverview, ClusterStatus,
-    ClusterVersions, ConsistencyPage, CreatedApiToken, LeaderTransfer, LeaderTransferResult, MapChangeRequest,
-    NewApiToken, PlacementExplanation, RecoveryResult, RejectedRequest, Rejection, ShardRecovery,
+    ClusterVersions, ConsistencyPage, CreatedApiToken, FailedWebhookPage, LeaderTransfer, LeaderTransferResult,
+    MapChangeRequest, NewApiToken, PlacementExplanation, RecoveryResult, RejectedRequest, Rejection, ShardRecovery,
+    WebhookReplay, WebhookReplayPage,
 };
 use super::{Api, ApiError, Call, escape, parse_body, to_value, with_query};
 use reqwest::Method;
@@ -158,6 +159,23 @@ impl Api {
     pub async fn repair_consistency(&self, cursor: Option<&str>) -> Result<ConsistencyPage, AdminError> {
         let path = with_query("/api/v1/admin/consistency/repair", &json!({ "cursor": cursor }));
         self.post_once(&path, json!({})).await
+    }
+
+    /// Lists one page of the webhook events that an endpoint has not accepted. `cursor` is the previous page's `next`.
+    ///
+    /// # Errors
+    /// See [`ApiError`].
+    pub async fn failed_webhooks(&self, cursor: Option<&str>) -> Result<FailedWebhookPage, ApiError> {
+        let path = with_query("/api/v1/admin/webhooks/failed", &json!({ "cursor": cursor }));
+        self.get(&path).await
+    }
+
+    /// Sends one page of failed webhook events again.
+    ///
+    /// # Errors
+    /// See [`AdminError`].
+    pub async fn replay_webhooks(&self, request: &WebhookReplay) -> Result<WebhookReplayPage, AdminError> {
+        self.post_once("/api/v1/admin/webhooks/replay", json!(request)).await
     }
 
     async fn post_once<T: DeserializeOwned>(&self, path: &str, body: Value) -> Result<T, AdminError> {

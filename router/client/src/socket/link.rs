@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_tungstenite::{
     MaybeTlsStream, WebSocketStream,
-    tungstenite::{Error, Message, protocol::WebSocketConfig},
+    tungstenite::{Error, Message, client::IntoClientRequest, http::HeaderValue, protocol::WebSocketConfig},
 };
 
 /// Maximum size of an incoming message in bytes. The largest is a snapshot with its recent events.
@@ -101,7 +101,12 @@ impl Link {
             .write_buffer_size(4 << 10)
             .max_message_size(Some(MESSAGE_MAX))
             .max_frame_size(Some(MESSAGE_MAX));
-        let connecting = tokio_tungstenite::connect_async_with_config(url, Some(config), true);
+        let connecting = async {
+            let mut request = url.into_client_request()?;
+            let agent = HeaderValue::from_static(::api::USER_AGENT);
+            request.headers_mut().insert("user-agent", agent);
+            tokio_tungstenite::connect_async_with_config(request, Some(config), true).await
+        };
         match tokio::time::timeout(timeout, connecting).await {
             Ok(Ok((socket, _))) => Ok(Link(socket)),
             Ok(Err(Error::Http(response))) => {

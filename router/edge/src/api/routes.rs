@@ -8,6 +8,7 @@ use router_admin::AdminRoutes;
 use router_auth::route_state::ExtractorState;
 use router_books::BookRoutes;
 use router_core::http::route_table::{RouteGroups, RouteTable, mount};
+use router_inbox::InboxRoutes;
 use router_live::LiveRoutes;
 use router_media::MediaRoutes;
 use router_orders::OrderRoutes;
@@ -51,7 +52,8 @@ feature_crates! {
     }
     OrderRoutes { after_sale: after_sale, orders: orders, payments: payments }
     BookRoutes { books: books }
+    InboxRoutes { inbox: inbox }
     SocketRoutes { ws: ws }
     AccountRoutes { accounts: accounts, export: export, my_auctions: my_auctions }
-    AdminRoutes { admin: admin, consistency: consistency }
+    AdminRoutes { admin: admin, consistency: consistency, webhooks: failed_webhooks }
 }

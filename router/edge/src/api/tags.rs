@@ -26,6 +26,7 @@ const TAGS: &[(&str, &str)] = &[
     ("hls", "Live video over HLS."),
     ("home", "The contents of the home page."),
     ("identities", "The sign-in identities that are linked to an account."),
+    ("inbox", "The caller's activities and e-mail settings, and the lengths of the staff's queues."),
     ("item_media", "The images and videos of an auction's item."),
     ("me", "The caller's account, users' display names, and account administration."),
     ("media", "Live video over WebRTC: WHIP, WHEP and their sessions."),
@@ -49,6 +50,7 @@ const TAGS: &[(&str, &str)] = &[
     ("uploads", "Resumable uploads of item images and videos (tus)."),
     ("user_directory", "Search of accounts, for staff."),
     ("watchlist", "The auctions that the caller watches, bid on or sells."),
+    ("webhook_deliveries", "List and replay the webhook events that an endpoint has not accepted."),
 ];
 
 /// The earlier tag, method and path of each operation whose tag differs from release 0.2.0.

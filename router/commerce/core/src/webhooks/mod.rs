@@ -3,6 +3,10 @@
 //! Publishing an event schedules one job per endpoint, in that endpoint's queue. Payloads list their fields one by one
 //! and carry no address, name or note.
 
+pub mod failed;
+#[cfg(test)]
+mod tests;
+
 use crate::{
     context::{Context, Transaction},
     jobs::{Job, JobAttempt, JobOutcome},
@@ -18,18 +22,22 @@ use commerce_types::{
     error::Result,
     ids::{fixed_id, short_hash},
 };
+use failed::FailedDelivery;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Retry delays as multiples of the first. From 5 seconds, this is the specification's schedule of about three days.
 pub const BACKOFF: [u64; 9] = [1, 60, 360, 1_440, 3_600, 7_200, 10_080, 14_400, 17_280];
+/// The cluster version from which a delivery follows its endpoint to a new URL, and failed ones are kept.
+const REPLAY_VERSION: u32 = 7;
 /// The partition of the disabled endpoints.
 const PARTITION: &str = "webhooks";
 
 /// Registers this feature's record kinds, operations and jobs.
 pub fn register(registry: &mut Registry) {
     registry.job::<DeliverWebhook>().kind::<DisabledEndpoint>();
+    failed::register(registry);
 }
 
 /// An event and its request body.
@@ -83,9 +91,14 @@ pub fn auction_closed_data(view: &AuctionView, outcome: Outcome) -> AuctionClose
 
 /// Delivers an event to every endpoint once the transaction has committed.
 pub fn publish(tx: &mut Transaction<'_>, event: &WebhookEvent) -> Result<()> {
+    let has_revision = tx.context().ports.cluster.version() >= REPLAY_VERSION;
     for endpoint in tx.context().ports.webhooks.endpoints() {
-        let (endpoint, event) = (endpoint.id, event.clone());
-        tx.schedule(&DeliverWebhook { endpoint, event })?;
+        tx.schedule(&DeliverWebhook {
+            endpoint: endpoint.id,
+            event: event.clone(),
+            revision: if has_revision { endpoint.revision } else { String::new() },
+            replay_to: None,
+        })?;
     }
     Ok(())
 }
@@ -105,13 +118,49 @@ impl RecordKind for DisabledEndpoint {
 }
 
 /// Sends one event to one endpoint.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct DeliverWebhook {
     pub(crate) endpoint: String,
     pub(crate) event: WebhookEvent,
+    /// Identifies the endpoint by its secrets if its URL changes. Empty below [`REPLAY_VERSION`].
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    revision: String,
+    /// The endpoint to which an operator has replayed the event.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    replay_to: Option<String>,
 }
 
 impl DeliverWebhook {
+    /// The endpoint with the same URL, or else those with the same secrets. If several share them, a duplicate for one is
+    /// better than a loss for another.
+    fn receivers<'a>(&self, endpoints: &'a [Endpoint]) -> Vec<&'a Endpoint> {
+        let id = self.replay_to.as_ref().unwrap_or(&self.endpoint);
+        match endpoints.iter().find(|known| known.id == *id) {
+            Some(endpoint) => vec![endpoint],
+            None => endpoints
+                .iter()
+                .filter(|known| known.revision == self.revision)
+                .collect(),
+        }
+    }
+
+    async fn attempt_all(&self, cx: &Context) -> DeliveryResult {
+        let (endpoints, mut results) = (cx.ports.webhooks.endpoints(), Vec::new());
+        for endpoint in self.receivers(&endpoints) {
+            results.push(self.attempt(cx, endpoint).await);
+        }
+        let worst = results.into_iter().max_by_key(|result| match result {
+            DeliveryResult::Accepted => 0,
+            DeliveryResult::Gone => 1,
+            DeliveryResult::Failed { .. } => 2,
+        });
+        // Retried too, because this node's configuration may be about to change.
+        worst.unwrap_or_else(|| DeliveryResult::Failed {
+            why: "the endpoint is not in webhooks.endpoints".into(),
+            retry_after_ms: 0,
+        })
+    }
+
     async fn attempt(&self, cx: &Context, endpoint: &Endpoint) -> DeliveryResult {
         let (partition, revision) = (fixed_id(PARTITION), &endpoint.revision);
         let records = cx.records.with_consistency(Consistency::Leader);
@@ -156,30 +205,45 @@ impl Job for DeliverWebhook {
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        let endpoints = cx.ports.webhooks.endpoints();
-        let result = match endpoints.iter().find(|known| known.id == self.endpoint) {
-            Some(endpoint) => self.attempt(cx, endpoint).await,
-            // Retried too, because this node's configuration may be about to change.
-            None => DeliveryResult::Failed {
-                why: "the endpoint is not in webhooks.endpoints".into(),
-                retry_after_ms: 0,
-            },
+        // A single failure is common, and is retried within seconds, so it is not worth a write.
+        let is_listed = attempt.failures > 0 || self.replay_to.is_some();
+        let (error, retry_ms) = match self.attempt_all(cx).await {
+            DeliveryResult::Accepted => {
+                metrics::webhook("delivered");
+                if is_listed {
+                    failed::remove(cx, attempt.partition, self).await?;
+                }
+                return Ok(JobOutcome::Done);
+            }
+            DeliveryResult::Gone => (
+                "the endpoint returned 410; change its secret to enable it".to_owned(),
+                None,
+            ),
+            DeliveryResult::Failed { why, retry_after_ms } => {
+                let retry_ms = BACKOFF.get(attempt.failures as usize).map(|multiple| {
+                    let delay_ms = (cx.options.webhook_retry_ms * multiple).max(retry_after_ms);
+                    cx.now_ms() + delay_ms + cx.ports.cluster.random_up_to(delay_ms / 10)
+                });
+                let (endpoint, id, will_retry) = (&self.endpoint, &self.event.id, retry_ms.is_some());
+                tracing::warn!(endpoint, id, why, will_retry, "a webhook delivery failed");
+                (why, retry_ms)
+            }
         };
-        let DeliveryResult::Failed { why, retry_after_ms } = &result else {
-            metrics::webhook(if result == DeliveryResult::Gone {
-                "dropped"
-            } else {
-                "delivered"
-            });
-            return Ok(JobOutcome::Done);
-        };
-        let multiple = BACKOFF.get(attempt.failures as usize);
-        let (endpoint, id, will_retry) = (&self.endpoint, &self.event.id, multiple.is_some());
-        tracing::warn!(endpoint, id, why, will_retry, "a webhook delivery failed");
-        metrics::webhook(if will_retry { "failed" } else { "dropped" });
-        Ok(multiple.map_or(JobOutcome::Done, |multiple| {
-            let delay_ms = (cx.options.webhook_retry_ms * multiple).max(*retry_after_ms);
-            JobOutcome::RetryAt(cx.now_ms() + delay_ms + cx.ports.cluster.random_up_to(delay_ms / 10))
-        }))
+        metrics::webhook(if retry_ms.is_some() { "failed" } else { "dropped" });
+        if is_listed || retry_ms.is_none() {
+            let failure = FailedDelivery {
+                partition: attempt.partition.clone(),
+                job: self.clone(),
+                error,
+                failed_ms: cx.now_ms(),
+                retry_ms,
+            };
+            let recorded = failed::record(cx, failure).await;
+            // The job must not end before its event is in the list. An earlier attempt keeps its schedule instead.
+            if retry_ms.is_none() {
+                recorded?;
+            }
+        }
+        Ok(retry_ms.map_or(JobOutcome::Done, JobOutcome::RetryAt))
     }
 }

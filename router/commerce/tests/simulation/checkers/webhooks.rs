@@ -65,6 +65,7 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
     let is_timer = |job: &Record| {
         let has_succeeded = due_and_body(&job.value).1.starts_with(br#"{"failures":0"#);
         job.name.contains("expire_personal_data")
+            || job.name.contains("webhook.expire_failures")
             || (["show.step", "dispute.sync", "expire_strikes", "processor.sweep"]
                 .iter()
                 .any(|name| job.name.contains(name))
