@@ -1,6 +1,7 @@
-// The life of a marketplace, from one empty node. The operator brands the site and approves a seller, who imports 100
-// lots, sells three of them (one to a pre-bid), and ships two parcels from the packing slips. Every screen on the way
-// is photographed and checked in both languages, sizes and themes.
+// The life of a marketplace, from one empty node. The operator brands the site and approves a seller, who undoes a wrong
+// import, imports 100 lots, sells three of them (one to a pre-bid), runs lot 57 from a phone, and ships two parcels from
+// the packing slips. On a site with cards, a buyer follows the e-mail about a declined card. Every screen on the way is
+// photographed and checked in both languages, sizes and themes.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -10,6 +11,8 @@ import { gzipSync } from 'node:zlib';
 import * as b from './lib/browser.mjs';
 import { ARTIFACTS, binary, startEmptyNode } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
+import { runLot57OnPhone } from './lib/longqueue.mjs';
+import { followDeclinedCardMail } from './lib/mail.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
 import * as orders from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
@@ -154,6 +157,39 @@ async function createShow({ page }) {
 async function chooseFiles(page, testId, files) {
   const [chooser] = await Promise.all([page.waitForEvent('filechooser'), page.click(b.at(testId))]);
   await chooser.setFiles(files);
+}
+
+/**
+ * The workbook has a hidden sheet, a band over three prices in ten thousands of won, a filtered row, a struck row and a
+ * total. The seller picks the wrong price, and takes the import back.
+ */
+async function importAndUndo(seller, show) {
+  const { page } = seller;
+  await chooseFiles(page, 'import-file', join(import.meta.dirname, 'fixtures/lots/misleading.xlsx'));
+  await capture(page, 'import-question', '[data-question=column-start]');
+  assert.equal(await page.locator(b.at('import-submit')).count(), 0);
+  await page.getByRole('button', { name: '소매가' }).click();
+  await page.click('[data-question=unit-start] [data-option="4"]');
+  await capture(page, 'import-doubt', '[data-question=rows-struck]');
+  await page.click('[data-option=skip]');
+  await capture(page, 'import-reading', '#import-rows-hidden');
+  const lastRow = page.locator('[data-doubt=total]');
+  await capture(page, 'import-rows', '[data-doubt=total]', () => lastRow.scrollIntoViewIfNeeded());
+  assert.equal(await page.textContent(b.at('import-status')), 'Starting bids: ₩25,000 – ₩300,000');
+  await page.click(b.at('import-submit'));
+  await page.waitForSelector(b.at('import-undo'));
+  const { lots } = await get(seller, `/shows/${show}`);
+  assert.deepEqual(
+    lots.map(({ title, start_price: price }) => `${title} ${price}`),
+    ['청자 찻잔 25000', '백자 달항아리 300000', '분청 접시 #1 70000', '분청 접시 #2 70000'],
+  );
+
+  await page.reload();
+  await capture(page, 'import-undo', b.at('import-undo'));
+  await page.click(b.at('import-undo'));
+  await page.waitForSelector(`${b.at('toast')}:has-text("4 lots removed")`);
+  assert.deepEqual((await get(seller, `/shows/${show}`)).lots, []);
+  for (const { auction } of lots) await assert.rejects(get(seller, `/auctions/${auction}`), /404/);
 }
 
 /** Returns the number of taps on the page between choosing the file and having all its lots in the show. */
@@ -327,9 +363,8 @@ async function endShow({ page }) {
 async function confirmPayments({ page }, buyers) {
   await page.getByRole('link', { name: 'View parcels' }).click();
   for (const { id } of buyers) {
-    await page.click(`[data-buyer="${id}"] .parcel-actions a`);
-    await orders.step(page, 'confirm_payment');
-    await page.goBack();
+    await page.click(`[data-buyer="${id}"] [data-action=open-transfers]`);
+    await page.click(b.at('yes'));
     await page.waitForSelector(`[data-buyer="${id}"] [data-ready=true]`);
   }
   await capture(page, 'parcels', `${figure('paid')}:has-text("130,500")`);
@@ -402,6 +437,7 @@ test(
     await approve(operator, seller);
 
     const show = await createShow(seller);
+    await importAndUndo(seller, show);
     const taps = await importLots(seller);
     t.diagnostic(`importing 100 lots with their photos took ${taps} taps after choosing the file`);
     assert.ok(taps > 0 && taps < 10, `${taps} taps`);
@@ -434,6 +470,7 @@ test(
     await verifyPreBid(vase);
     await startLot(seller, bowl, 'bowl');
     await sellBowl(mina);
+    await runLot57OnPhone(seller, tom);
     await endShow(seller);
 
     const parcels = [
@@ -446,7 +483,12 @@ test(
     for (const parcel of parcels) await followParcel(parcel);
     await readSales(operator);
 
-    assert.deepEqual(faults, []);
+    assert.deepEqual(faults.splice(0), []);
     await leave(operator, seller, mina, tom);
   },
 );
+
+test('a buyer follows the e-mail about a declined card to payment', { timeout: 600_000 }, async () => {
+  await followDeclinedCardMail(stage, capture);
+  assert.deepEqual(faults.splice(0), []);
+});

@@ -1,5 +1,6 @@
 // Preparing a show: importing a spreadsheet, lots from photos, quantities, duplicates and moderators.
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import * as b from './lib/browser.mjs';
 import { startCluster } from './lib/cluster.mjs';
@@ -38,6 +39,16 @@ test('a hundred lots are imported after a row is corrected in the preview', OPTI
   const show = await studio.prepareShow(cluster, seller, 'Friday teaware');
   await page.setInputFiles(b.at('import-file'), csv('%PDF-1.7'));
   assert.match(await page.textContent('.prepare-lots [role=alert]'), /isn’t CSV or XLSX/);
+
+  // Node cannot decode this file, which has a syllable that CP949 adds to EUC-KR.
+  await page.setInputFiles(b.at('import-file'), join(import.meta.dirname, 'fixtures/lots/unit-price.csv'));
+  await page.click('[data-question=currency] [data-option=KRW]');
+  assert.equal(await page.inputValue('[data-line="4"] [name=title]'), '똠방각하 접시');
+  assert.equal(await page.inputValue('[data-line="4"] [name=start]'), '35,000');
+  await page.uncheck('[data-line="3"] [type=checkbox]');
+  assert.equal(await page.textContent(b.at('import-status')), 'Starting bids: ₩12,000 – ₩35,000');
+  await page.keyboard.press('Escape');
+  await page.waitForSelector('dialog', { state: 'detached' });
 
   const rows = Array.from({ length: 100 }, (_, index) => `찻잔 ${index + 1};${index === 6 ? '문의' : '1.2만'}`);
   await page.setInputFiles(b.at('import-file'), csv(['금요 경매', '', '상품명;시작가', ...rows].join('\r\n')));

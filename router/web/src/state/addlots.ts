@@ -13,7 +13,7 @@ import { enqueueUploads } from './uploads';
 const RATE_LIMIT_WAIT_MS = 1_000;
 const RATE_LIMIT_WAITS_MAX = 10;
 
-async function withinRateLimit<T>(request: () => Promise<T>): Promise<T> {
+export async function withinRateLimit<T>(request: () => Promise<T>): Promise<T> {
   for (let waits = 0; ; waits += 1) {
     try {
       return await request();
@@ -50,8 +50,11 @@ export interface LotAdder {
   add: (items: readonly Item<File>[]) => Promise<number>;
 }
 
-/** Unmounting stops a submission after its current batch, and deletes the drafts that a failed one left. */
-export function useLotAdder(room: ShowRoom): LotAdder {
+/**
+ * Unmounting stops a submission after its current batch, and deletes the drafts that a failed one left. `onQueue` gets
+ * each batch before its request, whose response may be lost.
+ */
+export function useLotAdder(room: ShowRoom, onQueue?: (lots: string[]) => void): LotAdder {
   const [added, setAdded] = useState(0);
   const [unmounted] = useState(() => new AbortController());
   const failed = useRef<{ terms: string; submission: LotSubmission<File> } | undefined>(undefined);
@@ -69,8 +72,13 @@ export function useLotAdder(room: ShowRoom): LotAdder {
     failed.current = undefined;
     const submission = resumed ?? new LotSubmission(planLots(items));
     setAdded(submission.added);
+    const ports = portsOf(room);
+    const queue: typeof ports.queue = (lots) => {
+      onQueue?.(lots.map(({ auction }) => auction));
+      return ports.queue(lots);
+    };
     try {
-      await submission.run(portsOf(room), setAdded, unmounted.signal);
+      await submission.run({ ...ports, queue }, setAdded, unmounted.signal);
     } catch (caught) {
       if (unmounted.signal.aborted) discard(submission);
       failed.current = { terms, submission };

@@ -5,6 +5,8 @@ import * as b from './browser.mjs';
 export const PHONE = { width: 390, height: 844 };
 export const DESKTOP = { width: 1440, height: 900 };
 const NARROWEST = { width: 320, height: 568 };
+/** Photographing takes most of a run, so `SCREENS` can select screens by a pattern of their names. */
+const SELECTED = new RegExp(process.env.SCREENS ?? '');
 const THEMES = ['light', 'dark'];
 /** A longer animation, such as a spinner or a fading chat message, is not waited for. */
 const TRANSITION_MAX_MS = 1_000;
@@ -74,6 +76,10 @@ export function screenRecorder(prefix) {
    */
   async function capture(page, name, ready, restore) {
     await page.waitForSelector(ready);
+    if (!SELECTED.test(name)) {
+      await restore?.();
+      return;
+    }
     await page.waitForSelector(b.at('toast'), { state: 'detached' });
     const [ownSize, ownLang] = [page.viewportSize(), await page.getAttribute('html', 'lang')];
     for (const lang of [ownLang === 'ko' ? 'en' : 'ko', ownLang]) {

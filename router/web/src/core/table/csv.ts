@@ -1,6 +1,6 @@
 /** Parses delimited text (RFC 4180 and its dialects), and detects its encoding and separator. */
 import Papa from 'papaparse';
-import { isBlank, TableError } from './sheet';
+import { isBlank, plainSheet, type Sheet, TableError } from './sheet';
 
 /** In order of preference. */
 const SEPARATORS = ['\t', ';', ',', '|'];
@@ -8,6 +8,15 @@ const SAMPLE_ROWS = 200;
 const SAMPLE_CHARS = 1_024;
 /** Database exports can leave a few NULs in text. More than this in the sample means a binary file. */
 const SAMPLE_NULS_MAX = 4;
+/** Labels of the Encoding Standard, with their usual names. */
+const LEGACY_ENCODINGS = {
+  'euc-kr': 'CP949',
+  'windows-1252': 'Windows-1252',
+  macintosh: 'Mac Roman',
+  shift_jis: 'Shift JIS',
+  gb18030: 'GB 18030',
+  'windows-1251': 'Windows-1251',
+};
 
 function decodeStrictly(bytes: Uint8Array, encoding: string): string | undefined {
   try {
@@ -24,15 +33,10 @@ function decodeStrictly(bytes: Uint8Array, encoding: string): string | undefined
 const hasCommonHangul = (bytes: Uint8Array): boolean =>
   bytes.some((byte, index) => byte >= 0xb0 && byte <= 0xc8 && (bytes[index + 1] ?? 0) >= 0xa1);
 
-function decode(bytes: Uint8Array): string {
+function decodeUnicode(bytes: Uint8Array): string | undefined {
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return new TextDecoder('utf-16le').decode(bytes);
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return new TextDecoder('utf-16be').decode(bytes);
-  // The Encoding Standard's "euc-kr" is CP949.
-  return (
-    decodeStrictly(bytes, 'utf-8') ??
-    (hasCommonHangul(bytes) ? decodeStrictly(bytes, 'euc-kr') : undefined) ??
-    new TextDecoder('windows-1252').decode(bytes)
-  );
+  return decodeStrictly(bytes, 'utf-8');
 }
 
 /** The real separator splits the header as well as the rows below it, which a comma within prices does not. */
@@ -54,8 +58,8 @@ function detectSeparator(text: string): string {
 /** `="0123"` is how exports keep Excel from reading text as a number. */
 const unwrapFormula = (cell: string): string => cell.replace(/^="([^"]*)"$/, '$1');
 
-export function parseCsv(bytes: Uint8Array): string[][] {
-  const decoded = decode(bytes).replace(/\r+\n|\r/g, '\n');
+function parseText(content: string): string[][] {
+  const decoded = content.replace(/\r+\n|\r/g, '\n');
   const isBinary = decoded.slice(0, SAMPLE_CHARS).split('\0').length - 1 > SAMPLE_NULS_MAX;
   if (isBinary || /^\s*(?:%PDF|<(?:\?xml|!doctype|html|table))/i.test(decoded)) throw new TableError('not_a_table');
   // Excel hides this line, so it does not count as a row.
@@ -66,4 +70,16 @@ export function parseCsv(bytes: Uint8Array): string[][] {
   const stray = errors.find(({ type }) => type === 'Quotes');
   if (stray) throw new TableError('open_quote', (stray.row ?? 0) + 1);
   return data.map((row) => row.map(unwrapFormula));
+}
+
+/** One sheet for Unicode text, and otherwise one for each distinct decoding. */
+export function parseCsv(bytes: Uint8Array): Sheet[] {
+  const unicode = decodeUnicode(bytes);
+  if (unicode !== undefined) return [plainSheet(parseText(unicode))];
+  const sheets = new Map<string, Sheet>();
+  for (const [encoding, name] of Object.entries(LEGACY_ENCODINGS)) {
+    const text = encoding === 'euc-kr' && !hasCommonHangul(bytes) ? undefined : decodeStrictly(bytes, encoding);
+    if (text !== undefined && !sheets.has(text)) sheets.set(text, { ...plainSheet(parseText(text)), name, encoding });
+  }
+  return [...sheets.values()];
 }

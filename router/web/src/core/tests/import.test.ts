@@ -2,45 +2,20 @@ import { describe, expect, it } from 'vitest';
 import { prepare as en } from '../../i18n/en/prepare';
 import { prepare as ko } from '../../i18n/ko/prepare';
 import { blankForm, type Body } from '../draft';
-import { type CheckedRow, checkRow, detectCurrency, parseDuration } from '../import/check';
+import { type CheckedRow, checkRow, parseDuration } from '../import/check';
+import { type Cells, columnNamed } from '../import/names';
 import { planLots } from '../import/plan';
-import { type Cells, headerOf, photoMatcher, remarksOf, rowsOf } from '../import/rows';
+import { photoMatcher } from '../import/rows';
 import { LotSubmission, type QueuedLot, type SubmissionPorts } from '../import/submit';
-import type { Sheet } from '../table/sheet';
 
 const CURRENCIES = ['KRW', 'USD', 'EUR'];
 
-const sheetOf = (...lines: string[]): Sheet => ({ name: '', rows: lines.map((line) => line.split('|')) });
-const check = (cells: Cells, remarks: Cells = {}): CheckedRow =>
-  checkRow({ title: 'Mug', ...cells }, { defaults: blankForm('KRW', 30_000), remarks, currencies: CURRENCIES });
+const check = (cells: Cells): CheckedRow =>
+  checkRow({ title: 'Mug', ...cells }, { defaults: blankForm('KRW', 30_000), currencies: CURRENCIES });
 
 describe('a sheet', () => {
-  it('loses its title rows, blank rows, repeated headers and total, and keeps its row numbers', () => {
-    const sheet = sheetOf(
-      '금요 경매',
-      '',
-      '번호|상품명|시작가(만원)',
-      '1|찻잔|1.2',
-      '||',
-      '번호|상품명|시작가(만원)',
-      '2|다관|3',
-      '합계||4.2',
-    );
-    const header = headerOf(sheet);
-    expect(rowsOf(sheet, header).map(({ line, cells }) => [line, cells.title])).toEqual([
-      [4, '찻잔'],
-      [7, '다관'],
-    ]);
-    expect(check({ start: '1.2' }, remarksOf(sheet, header))).toMatchObject({ body: { start_price: 12_000 } });
-  });
-
-  it('flags a row that an unquoted comma has split', () => {
-    const sheet = sheetOf('Title|Price|Description', 'Mug|12|000|', 'Cup|12|Blue|', 'Pot|12|Red|chipped');
-    expect(rowsOf(sheet, headerOf(sheet)).map(({ isShifted }) => isShifted)).toEqual([true, false, true]);
-  });
-
   it('gives a row in yen that has no prices amounts that suit the yen', () => {
-    const rules = { defaults: blankForm('USD', 30_000), remarks: {}, currencies: ['USD', 'JPY'] };
+    const rules = { defaults: blankForm('USD', 30_000), currencies: ['USD', 'JPY'] };
     expect(checkRow({ title: 'Mug', currency: 'JPY' }, rules)).toMatchObject({
       body: { currency: 'JPY', start_price: 1_000, increments: [[0, 100]] },
     });
@@ -48,17 +23,8 @@ describe('a sheet', () => {
 
   it.each([en, ko])('recognizes every column of the template', (strings) => {
     const names = strings['import.template'].split(',');
-    expect(Object.keys(headerOf({ name: '', rows: [names] }).columns)).toHaveLength(names.length);
+    expect(new Set(names.flatMap((name) => columnNamed(name) ?? [])).size).toBe(names.length);
   });
-
-  it.each([
-    [{ start: 'EUR' }, '12', 'EUR'],
-    [{}, '$12', 'USD'],
-    [{}, '1.2만', 'KRW'],
-    [{}, '12', undefined],
-  ])('has the currency that %o and %s name', (remarks, start, currency) =>
-    expect(detectCurrency(remarks, [{ start }], CURRENCIES)).toBe(currency),
-  );
 });
 
 describe('a row', () => {
@@ -99,14 +65,13 @@ describe('a row', () => {
   ])('reports each wrong cell of case %#', (cells, errors) => expect(check(cells)).toEqual({ ok: false, errors }));
 
   it.each([
-    ['45', '', 45_000],
-    ['2', '분', 120_000],
-    ['1분 30초', '', 90_000],
-    ['1:30', '', 90_000],
-    ['2 Min', '', 120_000],
-    ['2 days', '', undefined],
-    ['1분 30', '', undefined],
-  ])('reads the duration %s (%s)', (text, remark, ms) => expect(parseDuration(text, remark)).toBe(ms));
+    ['45', undefined],
+    ['1분 30초', 90_000],
+    ['1:30', 90_000],
+    ['2 Min', 120_000],
+    ['2 days', undefined],
+    ['1분 30', undefined],
+  ])('reads the duration %s', (text, ms) => expect(parseDuration(text)).toBe(ms));
 
   it('gets the photos that it names, or else the one that is called like its title', () => {
     const [front, back, bowl] = [{ name: 'IMG_1.JPG' }, { name: 'img_2.png' }, { name: '찻_잔.jpg'.normalize('NFD') }];

@@ -4,23 +4,12 @@ import { parseCsv } from '../table/csv';
 import { findHeader } from '../table/header';
 import { readTable } from '../table/read';
 import { parseXlsx } from '../table/xlsx';
+import { workbook } from './workbook';
 
 const file = (content: string | ArrayLike<number>): Blob =>
   new Blob([typeof content === 'string' ? content : Uint8Array.from(content)]);
 const read = async (content: string | ArrayLike<number>): Promise<string[][] | undefined> =>
   (await readTable(file(content)))[0]?.rows;
-
-/** A workbook with one sheet, whose `sheetData` element has this content. */
-function workbook(rows: string): Uint8Array {
-  const type = 'http://schemas.openxmlformats.org/officeDocument/2006/relationships/worksheet';
-  return zipSync({
-    'xl/workbook.xml': strToU8('<workbook><sheets><sheet name="Lots" sheetId="1" r:id="r1"/></sheets></workbook>'),
-    'xl/_rels/workbook.xml.rels': strToU8(
-      `<Relationships><Relationship Id="r1" Type="${type}" Target="worksheets/sheet1.xml"/></Relationships>`,
-    ),
-    'xl/worksheets/sheet1.xml': strToU8(`<worksheet><sheetData>${rows}</sheetData></worksheet>`),
-  });
-}
 
 describe('delimited text', () => {
   it.each([
@@ -37,8 +26,8 @@ describe('delimited text', () => {
   );
 
   it('finds the separator below title rows that contain another', () => {
-    const rows = parseCsv(strToU8('Lots, Friday\nTea, mostly\n\nTitle;Price\nMug;1,50\nCup;2,50'));
-    expect(rows.slice(3)).toEqual([
+    const rows = parseCsv(strToU8('Lots, Friday\nTea, mostly\n\nTitle;Price\nMug;1,50\nCup;2,50'))[0]?.rows;
+    expect(rows?.slice(3)).toEqual([
       ['Title', 'Price'],
       ['Mug', '1,50'],
       ['Cup', '2,50'],
@@ -58,12 +47,18 @@ describe('delimited text', () => {
 });
 
 describe('a workbook', () => {
-  it('keeps row numbers, errors and significant digits', async () => {
+  it('keeps row numbers, errors and significant digits', () => {
     const cells =
       '<c r="A3" t="inlineStr"><is><t>찻잔</t></is></c><c r="B3"><v>19.989999999999998</v></c>' +
       '<c r="C3"></c><c r="D3" t="e"><v>#REF!</v></c><c r="E3"><v>9.4001E+21</v></c>';
-    const [sheet] = await parseXlsx(workbook(`<row r="3">${cells}</row>`));
+    const [sheet] = parseXlsx(workbook(`<row r="3">${cells}</row>`), 'stored');
     expect(sheet?.rows[2]).toEqual(['찻잔', '19.99', '', '#REF!', '9.4001E+21']);
+  });
+
+  it('reads rich text, escapes and cells without references, but no phonetic guide', () => {
+    const text = '<r><t>A&amp;B</t></r><r><t> </t></r><r><t>&#127861;_x000A_茶</t></r><rPh><t>チャ</t></rPh>';
+    const rows = `<row/><x:row><x:c t="inlineStr"><is>${text}</is></x:c><c/><c><f>A1*2</f><v/></c></x:row>`;
+    expect(parseXlsx(workbook(rows), 'displayed')[0]?.rows[1]).toEqual(['A&B 🍵\n茶', '', '=A1*2']);
   });
 });
 

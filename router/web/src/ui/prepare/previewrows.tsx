@@ -3,7 +3,8 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Body } from '../../core/draft';
 import type { CheckedRow } from '../../core/import/check';
-import { type Cells, type Column, COLUMNS } from '../../core/import/rows';
+import type { RowDoubt } from '../../core/import/decisions';
+import { type Cells, type Column, COLUMNS } from '../../core/import/names';
 import { type Key, money, t, tn } from '../../i18n';
 import { termsLine } from '../studio/desk';
 import { FilePreview } from '../studio/media';
@@ -28,7 +29,9 @@ export interface PreviewEntry {
   /** With the seller's corrections, which are also in `edited`. */
   cells: Cells;
   edited: Cells | undefined;
-  checked: CheckedRow;
+  doubt: RowDoubt | undefined;
+  /** Undefined if the row is left out. */
+  checked: CheckedRow | undefined;
   /** Whether the file's row was shifted, and whether it still counts as such because nothing was corrected. */
   wasShifted: boolean;
   isShifted: boolean;
@@ -39,33 +42,38 @@ interface RowOptions {
   /** The placeholder of a row that has no starting bid of its own. */
   defaultStart: string;
   onEdit: (line: number, column: Column, text: string) => void;
+  onInclude: (line: number, isIncluded: boolean) => void;
 }
 
-type RowsProps = RowOptions & { entries: readonly PreviewEntry[]; invalid: number };
+export const hasErrors = ({ checked, isShifted }: PreviewEntry): boolean => !!checked && (!checked.ok || isShifted);
 
-export function PreviewRows({ entries, invalid, ...options }: RowsProps): VNode {
+export function PreviewRows({ entries, ...options }: RowOptions & { entries: readonly PreviewEntry[] }): VNode {
   // The rows are fixed when the filter is chosen, so that one does not vanish while it is being corrected.
-  const [filtered, setFiltered] = useState<ReadonlySet<number> | undefined>(undefined);
+  const [filter, setFilter] = useState<{ name: string; lines: ReadonlySet<number> } | undefined>(undefined);
   const [limit, setLimit] = useState(PAGE_ROWS);
-  const shown = entries.filter(({ line }) => filtered?.has(line) ?? true);
-  const showInvalid = (): void =>
-    setFiltered(new Set(entries.filter(({ checked, isShifted }) => !checked.ok || isShifted).map(({ line }) => line)));
+  const shown = entries.filter(({ line }) => filter?.lines.has(line) ?? true);
+  const chip = (name: 'errors' | 'doubts', matching: readonly PreviewEntry[]): VNode | false =>
+    (matching.length > 0 || filter?.name === name) && (
+      <button
+        type="button"
+        class="chip"
+        aria-pressed={filter?.name === name}
+        data-testid={`import-${name}`}
+        onClick={() => setFilter({ name, lines: new Set(matching.map(({ line }) => line)) })}
+      >
+        {tn(name === 'errors' ? 'import.invalid' : 'import.doubtful', matching.length)}
+      </button>
+    );
   return (
     <>
       <div class="chips">
-        <button type="button" class="chip" aria-pressed={!filtered} onClick={() => setFiltered(undefined)}>
+        <button type="button" class="chip" aria-pressed={!filter} onClick={() => setFilter(undefined)}>
           {tn('import.rows', entries.length)}
         </button>
-        {(invalid > 0 || filtered) && (
-          <button
-            type="button"
-            class="chip"
-            aria-pressed={!!filtered}
-            data-testid="import-errors"
-            onClick={showInvalid}
-          >
-            {tn('import.invalid', invalid)}
-          </button>
+        {chip('errors', entries.filter(hasErrors))}
+        {chip(
+          'doubts',
+          entries.filter(({ doubt }) => doubt),
         )}
       </div>
       <ol class="import-rows">
@@ -97,16 +105,17 @@ function summary(body: Body, quantity: number): string {
     .join(' · ');
 }
 
-function PreviewRow({ entry, defaultStart, onEdit }: RowOptions & { entry: PreviewEntry }): VNode {
+function PreviewRow({ entry, defaultStart, onEdit, onInclude }: RowOptions & { entry: PreviewEntry }): VNode {
   const {
     line,
+    doubt,
     cells,
     edited,
     checked,
     isShifted,
     files: [photo],
   } = entry;
-  const errors = checked.ok ? {} : checked.errors;
+  const errors = !checked || checked.ok ? {} : checked.errors;
   const isShown = (column: Column): boolean =>
     column === 'title' ||
     column === 'start' ||
@@ -117,12 +126,18 @@ function PreviewRow({ entry, defaultStart, onEdit }: RowOptions & { entry: Previ
     const error = errors[column];
     return error ? [`${t(COLUMN_LABELS[column])}: ${t(`import.error.${error}`)}`] : [];
   });
-  if (isShifted) messages.unshift(t('import.error.shifted'));
+  if (checked && isShifted) messages.unshift(t('import.error.shifted'));
   return (
-    <li data-line={line} data-valid={messages.length === 0}>
-      <span class="import-line digits" aria-hidden="true">
+    <li data-line={line} data-valid={messages.length === 0} data-doubt={doubt}>
+      <label class="import-line digits">
+        <input
+          type="checkbox"
+          checked={!!checked}
+          aria-label={t('import.include', { line })}
+          onChange={(event) => onInclude(line, event.currentTarget.checked)}
+        />
         {line}
-      </span>
+      </label>
       {photo && (
         <span class="tile">
           <FilePreview file={photo} />
@@ -134,6 +149,7 @@ function PreviewRow({ entry, defaultStart, onEdit }: RowOptions & { entry: Previ
             key={column}
             name={column}
             autocomplete="off"
+            disabled={!checked}
             value={cells[column] ?? ''}
             placeholder={column === 'start' && cells.start === undefined ? defaultStart : t(COLUMN_LABELS[column])}
             aria-label={t('import.cell', { line, column: t(COLUMN_LABELS[column]) })}
@@ -143,12 +159,13 @@ function PreviewRow({ entry, defaultStart, onEdit }: RowOptions & { entry: Previ
           />
         ))}
         <div id={`import-note-${line}`} class="import-note">
+          {doubt && <span class="badge warn">{t(`import.doubt.${doubt}`)}</span>}
           {messages.map((message) => (
             <p key={message} class="field-error">
               {message}
             </p>
           ))}
-          {checked.ok && !isShifted && <p class="hint money clamp">{summary(checked.body, checked.quantity)}</p>}
+          {checked?.ok && !isShifted && <p class="hint money clamp">{summary(checked.body, checked.quantity)}</p>}
         </div>
       </div>
     </li>

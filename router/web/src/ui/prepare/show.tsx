@@ -28,6 +28,7 @@ import { MediaEditor } from '../studio/media';
 import { LotQueue } from '../studio/queue';
 import { FileButton, PHOTO_ACCEPT } from '../kit/filebutton';
 import { Moderators } from './moderators';
+import { UndoImport } from './undo';
 
 const PhotoImport = lazy(async () => (await import('./import')).PhotoImport);
 const SheetImport = lazy(async () => (await import('./import')).SheetImport);
@@ -129,7 +130,7 @@ function Lots({ room, show }: ShowProps): VNode {
   const read = ([file]: File[]): void => {
     setError(undefined);
     if (file)
-      readTable(file).then(
+      readTable(file, 'displayed').then(
         (sheets) => setOpen({ sheets }),
         (caught) => setError(tableErrorText(caught)),
       );
@@ -162,6 +163,7 @@ function Lots({ room, show }: ShowProps): VNode {
         </FileButton>
       </div>
       <ErrorBanner text={error} />
+      {typeof open !== 'object' && <UndoImport room={room} show={show} />}
       {uploading > 0 && <p class="banner">{tn('prepare.uploading', uploading)}</p>}
       <LotQueue room={room} show={show} />
       {open === 'form' && <AddLotDialog {...dialog} />}

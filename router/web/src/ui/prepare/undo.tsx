@@ -1,0 +1,35 @@
+/** Offers to undo the latest import, until the seller dismisses the offer. */
+import type { VNode } from 'preact';
+import type { Show } from '../../core/show';
+import { t, tn } from '../../i18n';
+import { useSingleAction } from '../../state/action';
+import { rememberImport, undoableLots, undoImport } from '../../state/lastimport';
+import type { ShowRoom } from '../../state/show';
+import { GuardedButton } from '../kit/guarded';
+import { toast } from '../kit/toast';
+import { ErrorBanner } from '../studio/fields';
+
+export function UndoImport({ room, show }: { room: ShowRoom; show: Show }): VNode | null {
+  const { run, isBusy, error } = useSingleAction();
+  const lots = undoableLots(show);
+  if (lots.length === 0) return null;
+  const undo = (): void =>
+    run(async () => {
+      await undoImport(room, lots);
+      toast(tn('import.undone', lots.length));
+    });
+  return (
+    <>
+      <div class="banner import-undo">
+        <b>{tn('import.done', lots.length)}</b>
+        <GuardedButton class="link" aria-disabled={isBusy} data-testid="import-undo" onClick={undo}>
+          {t('import.undo')}
+        </GuardedButton>
+        <button type="button" class="link" onClick={() => rememberImport(show.id, [])}>
+          {t('ui.close')}
+        </button>
+      </div>
+      <ErrorBanner text={error} />
+    </>
+  );
+}
