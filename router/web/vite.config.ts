@@ -8,14 +8,31 @@ const proxied = { target: backend, changeOrigin: true };
 /** The oldest supported browsers. dev/compat.test.ts checks the source against them. */
 export const BROWSERS = ['chrome111', 'edge111', 'firefox128', 'safari16', 'ios16'];
 
+/**
+ * Small modules that the room shares with other pages. Left alone, nearly each becomes a file of its own, and their
+ * imports and separate compression cost the room's first load several kilobytes. None of them may import CSS.
+ */
+const COMMON = {
+  core: 'bidders|lotsearch|order|payments|refetch|show',
+  net: 'bidders|orders|payments|prebids|push|replay|watch',
+  state: 'action|bidding|looks|mine|names|payments|prebids|returning',
+  ui: 'amount|cover|follow|platform|kit/(lotsearch|names|states)|orders/aftersale/reputation',
+  pages: 'missing',
+};
+const commonPaths = Object.entries(COMMON).map(([directory, names]) => `${directory}/(${names})`);
+const groups = [
+  // Every page loads the entry point's static imports, and they compress better as one file.
+  { name: 'app', tags: ['$initial' as const] },
+  { name: 'common', test: new RegExp(`/src/(${commonPaths.join('|')})\\.tsx?$`) },
+];
+
 export default defineConfig({
   build: {
     target: BROWSERS,
     assetsInlineLimit: 0,
     modulePreload: { polyfill: false },
     reportCompressedSize: false,
-    // Every page loads the entry point's static imports, and they compress better as one file.
-    rolldownOptions: { output: { codeSplitting: { groups: [{ name: 'app', tags: ['$initial'] }] } } },
+    rolldownOptions: { output: { codeSplitting: { groups } } },
   },
   test: { include: ['src/**/*.test.ts', 'dev/*.test.ts'] },
   server: {
