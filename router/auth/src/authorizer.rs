@@ -24,7 +24,7 @@ use router_core::{
 };
 use std::{net::IpAddr, sync::Arc};
 
-const STAFF: Rights = Rights::MODERATOR.and(Rights::OPERATOR).and(Rights::AUDITOR);
+pub(crate) const STAFF: Rights = Rights::MODERATOR.and(Rights::OPERATOR).and(Rights::AUDITOR);
 
 /// An authenticated caller, for the duration of one request.
 #[derive(Clone, Debug)]
@@ -85,6 +85,11 @@ impl User {
     /// Whether the user is an operator or an auditor, who may read other users' data.
     pub fn can_audit(&self) -> bool {
         self.rights.has(Rights::OPERATOR) || self.rights.has(Rights::AUDITOR)
+    }
+
+    /// Whether the user is a moderator, an operator or an auditor.
+    pub fn is_staff(&self) -> bool {
+        intersection(self.rights, STAFF) != Rights::default()
     }
 }
 

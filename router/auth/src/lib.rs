@@ -21,6 +21,7 @@ mod authorizer;
 pub mod extract;
 mod jwt_crypto;
 pub mod login;
+pub mod lookalike;
 pub mod rate_limits;
 mod revocation;
 pub mod route_state;
@@ -80,6 +81,11 @@ impl VerifiedToken {
             id: self.id.clone(),
             rights: self.bidding_rights().and(Rights(self.standing)),
         }
+    }
+
+    /// Whether the holder was staff when the token was issued. It must not authorize access to any data.
+    pub fn claims_staff(&self) -> bool {
+        self.claimed.0 & authorizer::STAFF.0 != 0
     }
 
     /// The names of the claimed roles.

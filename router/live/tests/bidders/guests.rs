@@ -1,4 +1,4 @@
-//! Bans of guests, and guests who pose as the seller.
+//! Bans of guests, and users who pose as the seller or as staff.
 
 use super::{bid, shop};
 use auction::{Id, Rights};
@@ -61,6 +61,50 @@ async fn a_guest_cannot_post_under_the_sellers_name() {
         assert_eq!(chat(&edge, room, &guest).await, expected, "{name}");
     }
     assert_eq!(chat(&edge, "cup", &minji).await, "ok");
+}
+
+#[tokio::test]
+async fn no_account_can_post_as_the_seller_or_as_staff() {
+    let edge = TestEdge::new().await;
+    let named = |id: String, name: &str, rights: Rights| {
+        let token = edge
+            .edge
+            .tokens()
+            .mint(&Id::parse(&id).unwrap(), name, rights)
+            .unwrap()
+            .0;
+        TestUser { token, id }
+    };
+    // Her token still has the name from before she changed it to Sue.
+    let sue = named(edge.member("Sue").id, "Kiln Club", marketplace::account::DEFAULT_RIGHTS);
+    edge.live(&sue, "jar").await;
+    let mut viewer = edge.authed_socket(&sue).await;
+    viewer.join("jar").await;
+    assert_eq!(chat(&edge, "jar", &sue).await, "ok");
+    let table = [
+        ("Sue", "seller_name"),
+        ("\u{405}u\u{435}", "seller_name"),
+        ("KiIn Club official", "seller_name"),
+        ("Rushr00m Team", "staff_name"),
+        ("운영자", "staff_name"),
+        ("Moderator", "staff_name"),
+        ("\u{202e}euS", "ok"),
+    ];
+    for (n, (name, expected)) in table.into_iter().enumerate() {
+        // The account does not have the role that its token claims.
+        let eve = named(
+            edge.member(&format!("eve{n}")).id,
+            name,
+            Rights::BIDDER.and(Rights::MODERATOR),
+        );
+        assert_eq!(chat(&edge, "jar", &eve).await, expected, "{name}");
+    }
+    let history = edge.get("/api/v1/auctions/jar/chat").await.1.to_string();
+    assert!(history.contains(r#""euS""#), "{history}");
+    for (id, name, expected) in [("olga", "Rushroom Support", "ok"), ("omar", "Sue", "seller_name")] {
+        let staff = named(id.into(), name, Rights::BIDDER.and(Rights::MODERATOR));
+        assert_eq!(chat(&edge, "jar", &staff).await, expected, "{name}");
+    }
 }
 
 /// Waits until an edge's poll makes it answer a guest's renewal with `status`.

@@ -5,7 +5,10 @@ use auction::Id;
 use futures_util::{StreamExt, stream};
 use marketplace::account::AccountOp;
 use quick_cache::sync::Cache;
-use router_core::{http::problem::Problem, util::ids::is_registered};
+use router_core::{
+    http::problem::{EdgeCode, Problem},
+    util::ids::is_registered,
+};
 use std::{
     collections::BTreeMap,
     future,
@@ -14,6 +17,7 @@ use std::{
 };
 
 const TTL: Duration = Duration::from_secs(300);
+const RECENT_TTL: Duration = Duration::from_secs(10);
 const MAX_CONCURRENT_LOOKUPS: usize = 8;
 
 #[derive(Clone)]
@@ -32,6 +36,28 @@ impl AccountStore {
         if let Some(cached) = self.names.get(id).filter(|cached| cached.at.elapsed() < TTL) {
             return Ok(cached.name);
         }
+        self.read_name(id).await
+    }
+
+    /// Like [`Self::name_of`], but notices a change within seconds. While the account's shard is down, it returns the
+    /// last known name, and fails if there is none.
+    pub(crate) async fn recent_name_of(&self, id: &Id, timeout: Duration) -> Result<Option<String>, Problem> {
+        let known = self.names.get(id);
+        match &known {
+            Some(cached) if cached.at.elapsed() < RECENT_TTL => return Ok(cached.name.clone()),
+            // Other callers use the known name meanwhile, so only this one waits.
+            Some(cached) => self.cache_name(id, cached.name.clone()),
+            None => {}
+        }
+        match tokio::time::timeout(timeout, self.read_name(id)).await {
+            Ok(Ok(name)) => Ok(name),
+            _ => known
+                .map(|cached| cached.name)
+                .ok_or_else(|| Problem::edge(EdgeCode::Unavailable)),
+        }
+    }
+
+    async fn read_name(&self, id: &Id) -> Result<Option<String>, Problem> {
         let name = match self.command(id, AccountOp::Read).await {
             Ok(account) => Some(account.name.clone()),
             Err(Problem { code: "no_account", .. }) => None,

@@ -2,7 +2,7 @@
 //!
 //! - `levels` turns a seller's choice and the operator's policy into a lot's terms.
 //! - `standing` summarizes a bidder's wallet and history for their access token.
-//! - `names` keeps guests from posing as the seller.
+//! - `names` keeps users from posing as the seller or as staff.
 
 pub mod gate;
 pub mod levels;

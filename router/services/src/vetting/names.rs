@@ -1,37 +1,47 @@
-//! Keeps a guest from posting under the seller's name, for example to send winners to another bank account.
+//! Keeps users from posting as the seller or as staff, for example to send winners to another bank account.
 
 use crate::account_store::AccountStore;
 use auction::Id;
-use router_auth::VerifiedToken;
+use router_auth::lookalike::{NameReadings, Title};
 use router_core::{
     http::problem::{EdgeCode, Problem},
-    options::Options,
-    util::{ids::is_registered, text::normalize_code},
+    util::ids::is_registered,
 };
 use std::time::Duration;
 
 /// The length of the random part that ends a guest's id.
 const RANDOM_CHARS: usize = 8;
 
-/// Refuses a guest whose name matches the seller's. Chat goes on while the seller's account cannot be read.
-#[erased::boxed]
-pub async fn check(
-    options: &Options,
-    accounts: &AccountStore,
-    guest: &VerifiedToken,
-    seller: &Id,
-) -> Result<(), Problem> {
-    let seller_name = if is_registered(seller) {
-        let timeout = Duration::from_millis(options.node_timeout_ms);
-        let lookup = tokio::time::timeout(timeout, accounts.name_of(seller)).await;
-        lookup.ok().and_then(Result::ok).flatten()
-    } else {
-        name_in_guest_id(seller)
-    };
-    if guest.id != *seller && seller_name.is_some_and(|name| skeleton(&name) == skeleton(&guest.name)) {
-        return Err(Problem::edge(EdgeCode::SellerName));
+/// What a sender is in one room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoomRole {
+    Seller,
+    Moderator,
+    Viewer,
+}
+
+/// Why a sender may not post under a name. The caller exempts staff from `StaffName`.
+#[must_use]
+pub fn refusal(name: &str, role: RoomRole, seller_names: &[String], site_name: &str) -> Option<EdgeCode> {
+    let name = NameReadings::of(name);
+    let is_seller = role == RoomRole::Seller;
+    if !is_seller && (name.claims(Title::Seller) || seller_names.iter().any(|seller| name.resembles(seller))) {
+        return Some(EdgeCode::SellerName);
     }
-    Ok(())
+    // A site with one seller often has that seller's name.
+    let poses_as_site = !is_seller && name.resembles(site_name);
+    let poses_as_moderator = role == RoomRole::Viewer && name.claims(Title::Moderator);
+    (poses_as_site || poses_as_moderator || name.claims(Title::Staff)).then_some(EdgeCode::StaffName)
+}
+
+/// The name under which pages show a seller.
+#[erased::boxed]
+pub async fn of_seller(accounts: &AccountStore, seller: &Id, timeout: Duration) -> Result<Option<String>, Problem> {
+    if is_registered(seller) {
+        accounts.recent_name_of(seller, timeout).await
+    } else {
+        Ok(name_in_guest_id(seller))
+    }
 }
 
 /// Decodes the name from an id that `accounts::guest` generated.
@@ -42,12 +52,4 @@ fn name_in_guest_id(id: &Id) -> Option<String> {
         .ok()
         .and_then(|bytes| String::from_utf8(bytes).ok());
     Some(full.filter(|name| !name.is_empty()).unwrap_or_else(|| plain.to_owned()))
-}
-
-/// A name without case, width, spacing, invisible characters and decoration. A name of only symbols keeps those.
-fn skeleton(name: &str) -> String {
-    let folded = normalize_code(name).to_uppercase().to_lowercase();
-    let has_letters = folded.contains(char::is_alphanumeric);
-    let is_kept = |c: &char| if has_letters { c.is_alphanumeric() } else { *c != ' ' };
-    folded.chars().filter(is_kept).collect()
 }

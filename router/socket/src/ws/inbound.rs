@@ -12,6 +12,7 @@ use axum::extract::ws::Utf8Bytes;
 use commerce::ids::RoomId;
 use router_auth::{
     VerifiedToken,
+    lookalike::without_bidi_controls,
     visibility::{authorize_read, authorize_view},
 };
 use router_core::{
@@ -20,14 +21,13 @@ use router_core::{
     http::problem::{EdgeCode, Problem},
     ports::{ChatMessage, Freshness},
     presence,
-    util::ids::is_guest,
 };
 use router_live::{
     auctions::{dispatch::VerdictReceiver, submit::max_bid},
-    room::{Mode, RoomGuard, StartPoint, audience::Viewer},
+    room::{Mode, Room, RoomGuard, StartPoint, audience::Viewer},
 };
-use router_services::vetting::names;
-use std::sync::Arc;
+use router_services::vetting::names::{self, RoomRole};
+use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
 impl Session {
@@ -272,7 +272,7 @@ impl Session {
             chat_epoch: 0,
             cseq: 0,
             from: user.id.clone(),
-            name: user.name.clone(),
+            name: without_bidi_controls(&user.name),
             id: id.clone(),
             text,
             event: None,
@@ -357,20 +357,37 @@ async fn authorize_chat(state: &SocketState, a: &AuctionId, sender: VerifiedToke
     if !is_public && !matches!(RoomId::of(a), RoomId::Show(_)) {
         Box::pin(visible_room(state, a, Some(sender.clone()))).await?;
     }
-    if is_guest(&sender.id) {
-        Box::pin(check_guest_name(state, a, &sender)).await?;
-    }
-    Ok(())
+    Box::pin(check_name(state, a, sender)).await
 }
 
-/// Refuses a guest who has the seller's name.
-async fn check_guest_name(state: &SocketState, a: &AuctionId, guest: &VerifiedToken) -> Result<(), Problem> {
-    let seller = match state.rooms.get(a).and_then(|room| room.seller()) {
-        Some(seller) => Some(seller),
-        None => state.rooms.enter(a).await?.room().seller(),
+/// Refuses a sender who could pass for the seller or for staff.
+async fn check_name(state: &SocketState, a: &AuctionId, sender: VerifiedToken) -> Result<(), Problem> {
+    let (joined, entered);
+    let room: &Room = match state.rooms.get(a).filter(|room| room.seller().is_some()) {
+        Some(room) => {
+            joined = room;
+            &joined
+        }
+        None => {
+            entered = state.rooms.enter(a).await?;
+            entered.room()
+        }
     };
-    match seller {
-        Some(seller) => names::check(&state.options, &state.submitter.accounts, guest, &seller).await,
+    let seller = room.seller().ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    let (mut role, mut seller_names) = (RoomRole::Seller, Vec::from_iter(room.seller_chat_name()));
+    if sender.id != seller {
+        let timeout = Duration::from_millis(state.options.node_timeout_ms);
+        seller_names.extend(names::of_seller(&state.submitter.accounts, &seller, timeout).await?);
+        role = if room.is_chat_moderator(&sender.id) {
+            RoomRole::Moderator
+        } else {
+            RoomRole::Viewer
+        };
+    }
+    let site = state.commerce.site.get().unwrap_or_default();
+    match names::refusal(&sender.name, role, &seller_names, &site.settings.name) {
+        Some(EdgeCode::StaffName) if state.authorizer.confirm_staff(sender).await?.is_staff() => Ok(()),
+        Some(code) => Err(Problem::edge(code)),
         None => Ok(()),
     }
 }

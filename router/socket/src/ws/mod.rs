@@ -84,6 +84,7 @@ pub struct SocketState {
     pub submitter: Arc<CommandSubmitter>,
     pub bids: Arc<BidDispatcher<inbound::SocketBid>>,
     pub chat: Arc<ChatService>,
+    pub commerce: Arc<commerce::Commerce>,
     pub streams: Arc<dyn Streams>,
     pub draining: watch::Sender<bool>,
     /// Open WebSockets.

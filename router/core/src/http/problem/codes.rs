@@ -49,7 +49,8 @@ codes! {
     MessageNotFound = NOT_FOUND, "no_line", "That message no longer exists.", "이미 사라진 메시지입니다.", "The message was deleted, or is older than the leader's chat history.", Stop;
     Declined = PAYMENT_REQUIRED, "declined", "The payment was declined. Please try another way to pay.", "결제가 거절되었습니다. 다른 결제 수단을 이용해 주세요.", "The payment provider declined the payment. The order stays open.", FixRequest;
     BannedWord = FORBIDDEN, "word", "This message contains a banned word.", "이 채팅에서 쓸 수 없는 단어가 있습니다.", "The message contains a word that is banned in this chat or site-wide.", FixRequest;
-    SellerName = FORBIDDEN, "seller_name", "Guests can't use the seller's name. Sign in, or choose another name.", "게스트는 판매자와 같은 이름을 쓸 수 없습니다. 로그인하거나 다른 이름을 사용해 주세요.", "A guest whose name matches the seller's cannot post in that seller's chat.", FixRequest;
+    SellerName = FORBIDDEN, "seller_name", "Your name could be mistaken for the seller's. Change it to chat here.", "판매자로 오해받을 수 있는 이름입니다. 채팅하려면 이름을 바꿔 주세요.", "Only the seller can post in a room under a name that looks like the seller's.", FixRequest;
+    StaffName = FORBIDDEN, "staff_name", "Your name could be mistaken for the site's staff. Change it to chat.", "운영진으로 오해받을 수 있는 이름입니다. 채팅하려면 이름을 바꿔 주세요.", "Only staff can post under the site's name, or under a title such as Admin.", FixRequest;
     IdentityTaken = CONFLICT, "identity_taken", "That sign-in already belongs to another active account.", "이미 이용 내역이 있는 다른 계정의 로그인입니다.", "The identity is linked to another account, or its own account has auctions, bids or roles.", Stop;
     HandleTaken = CONFLICT, "handle_taken", "That handle is already taken.", "다른 분이 쓰고 있는 아이디입니다.", "Handles are unique, and this one is in use or reserved.", FixRequest;
     InShow = CONFLICT, "in_show", "This item is part of a show.", "방송에 등록된 상품입니다.", "The auction is a lot of a show, which alone can start it. Remove it from the show first.", CheckState;

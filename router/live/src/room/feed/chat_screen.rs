@@ -30,6 +30,8 @@ pub(crate) enum ChatRefusal {
 #[derive(Default)]
 pub(super) struct ChatScreen {
     settings: Option<Arc<ChatModeration>>,
+    /// The name on the seller's latest message.
+    pub(super) seller_name: Option<String>,
     /// The time, and a hash of the sender and id, of the latest `ROOM_MESSAGES_PER_S` messages.
     recent: VecDeque<(u64, u64)>,
     hasher: RandomState,
@@ -48,6 +50,13 @@ impl ChatScreen {
                 self.settings = Some(settings.clone());
             }
             return;
+        }
+        if self
+            .settings
+            .as_ref()
+            .is_some_and(|settings| settings.seller == message.from)
+        {
+            self.seller_name = Some(message.name.clone());
         }
         // A leader whose clock is ahead must not make senders wait longer.
         let at_ms = message.at_ms.min(now_ms);

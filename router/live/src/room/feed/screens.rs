@@ -6,7 +6,7 @@ use super::{
     spawn,
 };
 use crate::room::Room;
-use auction::{Command, Verdict};
+use auction::{Command, Id, Verdict};
 use parking_lot::Mutex;
 use router_core::{
     ports::{ChatMessage, Freshness},
@@ -80,6 +80,16 @@ impl Room {
         }
         let permit = self.screens.posts.try_acquire();
         permit.map(Some).map_err(|_| ChatRefusal::Rate)
+    }
+
+    /// Whether the user is the seller, or a moderator whom the seller has appointed.
+    pub fn is_chat_moderator(&self, user: &Id) -> bool {
+        self.screens.chat.lock().is_moderator(user)
+    }
+
+    /// The name on the seller's latest message. It comes from their token, so it can differ from their account's.
+    pub fn seller_chat_name(&self) -> Option<String> {
+        self.screens.chat.lock().seller_name.clone()
     }
 }
 
