@@ -3,7 +3,9 @@
 mod encoder;
 mod hls;
 mod ingest;
+pub(crate) mod ingest_reports;
 mod lease;
+mod preview;
 pub(crate) mod relay_service;
 
 use crate::error::unavailable;
@@ -117,13 +119,14 @@ pub(crate) struct Inner {
     pub(crate) tasks: TaskTracker,
     pub(crate) clock: MediaClock,
     identity: Arc<DtlsIdentity>,
-    hls: HlsOrigin,
+    hls: Arc<HlsOrigin>,
     mux: Arc<ViewerMux>,
     wakers: Arc<Vec<WorkerWaker>>,
     upstream_context: Arc<UpstreamContext>,
     hubs: Mutex<HashMap<String, Arc<StreamHub>>>,
     /// Incremented whenever a hub is created.
     hubs_created: watch::Sender<u64>,
+    ingest_reports: ingest_reports::IngestReports,
     events: mpsc::Sender<StreamEvent>,
     workers: Mutex<Vec<JoinHandle<()>>>,
     udp: SocketAddr,
@@ -177,7 +180,7 @@ impl Media {
             .map_or(1, |wall| wall.as_secs() as u32);
         let inner = Arc::new(Inner {
             identity: Arc::new(DtlsIdentity::generate()?),
-            hls: HlsOrigin::new(options.hls.clone(), clock, tasks.clone(), stop.clone()),
+            hls: HlsOrigin::new(options.node, options.hls.clone(), clock, tasks.clone(), stop.clone()),
             options,
             relay,
             publishers: Mutex::default(),
@@ -193,6 +196,7 @@ impl Media {
             upstream_context,
             hubs: Mutex::default(),
             hubs_created: watch::channel(0).0,
+            ingest_reports: ingest_reports::IngestReports::default(),
             events,
             workers: Mutex::new(workers),
             udp,

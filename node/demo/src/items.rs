@@ -16,8 +16,8 @@ pub(crate) struct Item {
     photo: &'static [u8],
 }
 
-/// The show's lots, each with the video that the seller streams for it.
-pub(crate) static LOTS: [(Item, &[u8]); 4] = [
+/// The first show's lots, each with the video that the seller streams for it.
+pub(crate) static CRAFTS: [(Item, &[u8]); 4] = [
     (
         Item {
             title: "백자 달항아리 · White porcelain moon jar",
@@ -76,6 +76,12 @@ pub(crate) const FOUNTAIN_PEN: Item = Item {
     photo: include_bytes!("../assets/fountain-pen.jpg"),
 };
 
+/// The second show's lots.
+pub(crate) static VINTAGE: [(Item, &[u8]); 2] = [
+    (FILM_CAMERA, include_bytes!("../assets/film-camera.ivf")),
+    (FOUNTAIN_PEN, include_bytes!("../assets/fountain-pen.ivf")),
+];
+
 impl Item {
     /// An auction of this item with a fixed deadline.
     pub(crate) fn auction(&self, id: &str, duration_ms: u64) -> NewAuction {
@@ -129,7 +135,7 @@ mod tests {
 
     #[test]
     fn every_loop_starts_with_a_keyframe() {
-        for (item, video) in &LOTS {
+        for (item, video) in CRAFTS.iter().chain(&VINTAGE) {
             let clip = Clip::parse(&(*video).into()).unwrap();
             assert_eq!((clip.rate, clip.frames[0][0] & 1), ((20, 1), 0), "{}", item.title);
         }

@@ -1,4 +1,4 @@
-//! The demo's seeded workload: a show with live video, and two series of stand-alone auctions with other closing rules.
+//! The demo's seeded workload: shows with live video, and two series of stand-alone auctions with other closing rules.
 //!
 //! Everything uses the public protocol, as a browser would.
 
@@ -52,18 +52,25 @@ const FIXED_DEADLINE: AuctionSeries = AuctionSeries {
     scheduled_ms: 45_000,
 };
 
-/// Runs the show and the series until `stop` is cancelled.
+/// Runs the shows and the series until `stop` is cancelled.
 pub(crate) async fn run(clients: ClientFactory, sellers: Sellers, seed: u64, bots: bool, stop: CancellationToken) {
     let (clients, sellers, stop) = (&clients, &sellers, &stop);
     let rng = |series: u64, round: u64| SeededRng::new(seed).fork(series).fork(round);
     let (soft, fixed) = (&SOFT_CLOSE, &FIXED_DEADLINE);
-    let shippers = [show::SELLER, soft.seller, fixed.seller]
-        .into_iter()
-        .filter(|_| sellers.have_accounts());
+    // Without bots, a second stream would have no audience.
+    let shows = if bots { &show::SHOWS[..] } else { &show::SHOWS[..1] };
+    let (mut shippers, mut broadcasts) = (vec![soft.seller, fixed.seller], Vec::new());
+    for (number, series) in (3..).zip(shows) {
+        shippers.push(series.seller);
+        broadcasts.push(repeat("show", move |n| {
+            Box::pin(show::run(clients, sellers, series, rng(number, n), bots, stop))
+        }));
+    }
+    let shippers = shippers.into_iter().filter(|_| sellers.have_accounts());
     let shipping = shippers.map(|name| repeat("shipping", move |_| Box::pin(sellers.ship_orders(name))));
     let all = futures_util::future::join4(
         futures_util::future::join_all(shipping),
-        repeat("show", |n| Box::pin(show::run(clients, sellers, rng(0, n), bots, stop))),
+        futures_util::future::join_all(broadcasts),
         repeat(soft.slug, |n| {
             Box::pin(sell(clients, sellers, soft, rng(1, n), bots, stop))
         }),

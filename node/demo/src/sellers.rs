@@ -94,7 +94,13 @@ impl Sellers {
         &urls[rand::random_range(0..urls.len())]
     }
 
-    async fn call(&self, seller: &Session, method: Method, path: &str, body: Option<Value>) -> Result<Value> {
+    pub(crate) async fn call(
+        &self,
+        seller: &Session,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<Value> {
         let mut request = self.http.request(method, format!("{}/api/v1/{path}", self.any_node()));
         if let Some(body) = &body {
             request = request.json(body);

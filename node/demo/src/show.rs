@@ -1,13 +1,15 @@
-//! The demo's show: a seller who streams each item while it is up for bids, and relists it for a later round.
+//! The demo's shows: a seller streams each item while it is up for bids, and relists it for a later round.
 
 use crate::crowd::Crowd;
 use crate::guests::ClientFactory;
-use crate::items::{Item, LOTS};
+use crate::items::{CRAFTS, Item, VINTAGE};
 use crate::sellers::Sellers;
 use crate::video::DemoPublisher;
 use anyhow::{Context as _, Result};
 use client::wire::{NewAuction, Rush};
-use client::{Api, LotStatus, NewShow, SeededRng, Show, ShowPhase};
+use client::{Api, LotStatus, SeededRng, Session, Show, ShowPhase};
+use reqwest::Method;
+use serde_json::json;
 use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -18,8 +20,33 @@ const INTRODUCTION: Duration = Duration::from_secs(4);
 const CELEBRATION: Duration = Duration::from_secs(5);
 /// Lots after which the show ends and another one starts. A show holds at most 100.
 const LOTS_PER_SHOW: usize = 96;
-const BOTS: usize = 6;
-pub(crate) const SELLER: &str = "Sodam";
+
+/// A show that its seller runs again and again.
+pub(crate) struct ShowSeries {
+    pub(crate) seller: &'static str,
+    title: &'static str,
+    category: &'static str,
+    lots: &'static [(Item, &'static [u8])],
+    bots: usize,
+}
+
+/// The first has the larger audience, so the home page features it.
+pub(crate) static SHOWS: [ShowSeries; 2] = [
+    ShowSeries {
+        seller: "Sodam",
+        title: "소담공방 도자기 라이브 · Korean ceramics and lacquerware",
+        category: "art",
+        lots: &CRAFTS,
+        bots: 6,
+    },
+    ShowSeries {
+        seller: "Dongmyo",
+        title: "동묘 빈티지 라이브 · Vintage cameras and pens",
+        category: "collectibles",
+        lots: &VINTAGE,
+        bots: 2,
+    },
+];
 
 fn lot(item: &Item, id: &str) -> NewAuction {
     NewAuction {
@@ -33,17 +60,22 @@ fn lot(item: &Item, id: &str) -> NewAuction {
 }
 
 /// Creates a show with one lot of each item.
-async fn prepare(api: &Api, token: &str) -> Result<Show> {
-    let details = NewShow {
-        title: "소담공방 도자기 라이브 · Korean ceramics and lacquerware".into(),
-        description: "Pieces from our studio, one after another. Every bid cuts the clock.".into(),
-        start_at_ms: None,
-    };
-    let show = api.create_show(&details).await.context("creating a show")?;
-    for (n, (item, _)) in LOTS.iter().enumerate() {
+async fn prepare(series: &ShowSeries, sellers: &Sellers, seller: &Session, api: &Api) -> Result<Show> {
+    // A visitor may have removed the category in the site's settings.
+    let site = sellers.call(seller, Method::GET, "site", None).await?;
+    let mut categories = site["categories"].as_array().into_iter().flatten();
+    let is_offered = categories.any(|category| category["id"] == series.category);
+    let details = json!({
+        "title": series.title,
+        "description": "Pieces from our shop, one after another. Every bid cuts the clock.",
+        "category": is_offered.then_some(series.category),
+    });
+    let created = sellers.call(seller, Method::POST, "shows", Some(details)).await;
+    let show: Show = serde_json::from_value(created.context("creating a show")?)?;
+    for (n, (item, _)) in series.lots.iter().enumerate() {
         let id = format!("lot{n}-{}", show.id);
         api.create(&lot(item, &id)).await.context("creating a lot")?;
-        item.upload_photo(api, token, &id).await;
+        item.upload_photo(api, &seller.token, &id).await;
         api.add_lot(&show.id, &id, None).await.context("adding a lot")?;
     }
     Ok(show)
@@ -51,6 +83,7 @@ async fn prepare(api: &Api, token: &str) -> Result<Show> {
 
 /// A show in progress.
 struct Broadcast {
+    series: &'static ShowSeries,
     clients: ClientFactory,
     api: Api,
     id: String,
@@ -62,18 +95,20 @@ struct Broadcast {
 pub(crate) async fn run(
     clients: &ClientFactory,
     sellers: &Sellers,
+    series: &'static ShowSeries,
     rng: SeededRng,
     bots: bool,
     stop: &CancellationToken,
 ) -> Result<()> {
-    let seller = sellers.sign_in(SELLER).await?;
+    let seller = sellers.sign_in(series.seller).await?;
     let api = clients.api().with_token(&seller.token);
-    let mut crowd = Crowd::sign_in(clients, if bots { BOTS } else { 0 }, rng).await?;
-    let id = prepare(&api, &seller.token).await?.id;
+    let mut crowd = Crowd::sign_in(clients, if bots { series.bots } else { 0 }, rng).await?;
+    let id = prepare(series, sellers, &seller, &api).await?.id;
     let ended = stop.child_token();
     let _stop_bots = ended.clone().drop_guard();
     crowd.chat(&id, &ended);
     let mut broadcast = Broadcast {
+        series,
         video: DemoPublisher::publish(clients, 0, &id, &seller.token)?,
         clients: clients.clone(),
         api,
@@ -102,7 +137,7 @@ impl Broadcast {
         let Some(next) = next.filter(|_| show.phase != ShowPhase::Ended) else {
             return Ok(false);
         };
-        let known = LOTS.iter().find(|(item, _)| item.title == next.title);
+        let known = self.series.lots.iter().find(|(item, _)| item.title == next.title);
         let (item, video) = known.context("the lot is not a demo item")?;
         self.video.play(video)?;
         if next.status == LotStatus::Queued {

@@ -58,7 +58,11 @@ fn media_session_routes() -> Routes {
 
 fn hls_routes() -> Routes {
     use crate::hls::handlers;
-    mount(vec![routes!(handlers::index), routes!(handlers::file)])
+    mount(vec![
+        routes!(handlers::index),
+        routes!(handlers::preview),
+        routes!(handlers::file),
+    ])
 }
 
 /// Routes for recordings and receipts.

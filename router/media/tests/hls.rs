@@ -74,14 +74,17 @@ async fn every_response_states_how_long_a_cdn_may_keep_it() {
     kit.live(&seller, "cup").await;
     let (brief, never) = ("public, max-age=1", "no-store");
     let media = "public, max-age=60, immutable";
+    let [index, update] = [1, 12].map(|age| format!("public, s-maxage={age}"));
     // path | status | body or code | Cache-Control
     #[rustfmt::skip]
     let table = [
-        ("tea/index.m3u8", 200, "tea 2 index.m3u8 None None", brief),
-        ("tea/g/v.m3u8", 200, "tea 2 g/v.m3u8 None None", "public, max-age=0"),
-        ("tea/g/v.m3u8?_HLS_msn=7&_HLS_part=1&x=y", 200, "tea 2 g/v.m3u8 Some(7) Some(1)", "public, max-age=12"),
+        ("tea/index.m3u8", 200, "tea 2 index.m3u8 None None", index.as_str()),
+        ("tea/preview", 200, "tea 2 preview None None", "public, max-age=60"),
+        ("cup/preview", 404, "not_found", brief),
+        ("tea/g/v.m3u8", 200, "tea 2 g/v.m3u8 None None", never),
+        ("tea/g/v.m3u8?_HLS_msn=7&_HLS_part=1&x=y", 200, "tea 2 g/v.m3u8 Some(7) Some(1)", &update),
         ("tea/g/7.m4s?_HLS_msn=x", 200, "tea 2 g/7.m4s None None", media),
-        ("tea/g/v.m3u8?_HLS_msn=7&_HLS_part=31", 200, "tea 2 g/v.m3u8 Some(7) Some(31)", "public, max-age=12"),
+        ("tea/g/v.m3u8?_HLS_msn=7&_HLS_part=31", 200, "tea 2 g/v.m3u8 Some(7) Some(31)", &update),
         ("tea/g/v.m3u8?_HLS_msn=7&_HLS_part=32", 400, "bad_request", never),
         ("tea/g/v.m3u8?_HLS_msn=-1", 400, "bad_request", never),
         ("tea/g/v.m3u8?_HLS_part=1", 400, "bad_request", never),
@@ -108,7 +111,8 @@ async fn every_response_states_how_long_a_cdn_may_keep_it() {
         assert_eq!(reply.header("access-control-allow-origin"), "*", "{path}");
         assert_eq!(reply.header("retry-after").is_empty(), status != 503, "{path}");
         // The web app's fallback answers unknown paths. It compresses, but no cache stores its errors.
-        let vary = if text == "no_such_path" { "accept-encoding" } else { "" };
+        let is_compressible = text == "no_such_path" || content_type.ends_with("mpegurl");
+        let vary = if is_compressible { "accept-encoding" } else { "" };
         assert_eq!(reply.header("vary"), vary, "{path}");
     }
 }
@@ -144,6 +148,51 @@ async fn requests_follow_the_stream_to_a_new_origin() {
     assert_eq!(get(&kit, "tea/index.m3u8").await.text, "tea 2 index.m3u8 None None");
     publish(&kit, "tea", 3);
     wait_for(&kit, "tea/index.m3u8", "tea 3 index.m3u8 None None").await;
+}
+
+#[tokio::test]
+async fn a_request_waits_for_a_failover_instead_of_failing() {
+    let (kit, _) = streaming(options()).await;
+    let failover = async {
+        kit.fake.sfu.wait_for_hls_requests(2).await;
+        publish(&kit, "tea", 3);
+    };
+    let (reply, ()) = tokio::join!(get(&kit, "tea/live/moving.m4s"), failover);
+    assert_eq!(reply.text, "tea 3 live/moving.m4s None None");
+}
+
+#[tokio::test]
+async fn viewers_finish_a_closed_auction_unless_it_was_never_public() {
+    let (kit, seller) = streaming(options()).await;
+    kit.draft(&seller, "cup").await;
+    publish(&kit, "cup", 2);
+    assert_eq!(get(&kit, "tea/live/last.m4s").await.status, 404);
+    for auction in ["cup", "tea"] {
+        let reason = "broken".into();
+        kit.fake.act(auction, "op", Action::Cancel { reason });
+    }
+    wait_for(&kit, "tea/live/last.m4s", "tea 2 live/last.m4s None None").await;
+    for path in ["tea/index.m3u8", "tea/live/expired.m4s", "cup/live/last.m4s"] {
+        assert_eq!(get(&kit, path).await.summary(), (409, "closed", "no-store"), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn only_playlists_are_compressed() {
+    let (kit, _) = streaming(options()).await;
+    for (file, is_compressed) in [("index.m3u8", true), ("live/7.m4s", false)] {
+        let request = kit.http.get(kit.url(&format!("/hls/tea/{file}")));
+        let response = request.header("accept-encoding", "gzip").send().await.unwrap();
+        assert_eq!(response.headers().contains_key("content-encoding"), is_compressed);
+        assert_eq!(
+            response.bytes().await.unwrap().starts_with(&[0x1f, 0x8b]),
+            is_compressed
+        );
+        assert_eq!(
+            get(&kit, &format!("tea/{file}")).await.text,
+            format!("tea 2 {file} None None")
+        );
+    }
 }
 
 #[tokio::test]

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! `Packager` and `Window` read no clock and do no I/O, except through the AAC converter. `generation` is the task that
-//! drives them, and `origin` starts that task and holds requests.
+//! drives them, and `origin` starts that task and holds requests. A window outlives the seller's streams: `slate` fills
+//! the time between them, and `origin` hands the window to the node that continues it.
 //!
 //! Times without a unit in their name are 90 kHz ticks of capture time, on a timeline that all tracks share.
 
@@ -18,12 +19,15 @@ mod generation;
 mod layers;
 pub(crate) mod origin;
 mod packager;
+mod peers;
 mod playlist;
 mod reader;
 mod resource;
+mod slate;
 mod window;
 
 pub use audio::{AacConverter, AacEncoder, AacFrame, AacPipes};
+pub use peers::HlsPeers;
 
 use crate::record::segment::VIDEO_RATE;
 use bytes::Bytes;
@@ -55,14 +59,16 @@ impl Default for HlsOptions {
 }
 
 /// A request for one file of a stream.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HlsRequest {
-    /// `index.m3u8`, or `{generation}/{name}`.
+    /// `index.m3u8`, `preview` for a still frame, or `live/{name}`.
     pub file: String,
     /// `_HLS_msn`: the media sequence number that a media playlist must contain.
     pub msn: Option<u64>,
     /// `_HLS_part`: the part of that segment that the playlist must contain.
     pub part: Option<u32>,
+    /// The show or auction has closed, so the playlists must end.
+    pub is_closed: bool,
 }
 
 /// A playlist if the name ends in `.m3u8`, and otherwise immutable fragmented MP4.
@@ -77,7 +83,7 @@ pub struct HlsFile {
 /// Why an HLS request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HlsError {
-    /// This node is not the origin of a stream with video, the generation has ended, or the file has expired.
+    /// There is neither a stream with video nor a timeline to continue, or the file has expired.
     #[error("no such HLS file")]
     NotFound,
     /// The delivery directives are invalid.
@@ -89,6 +95,9 @@ pub enum HlsError {
     /// The node has reached its limit of packaged streams, or the stream its limit of held requests.
     #[error("too many HLS streams or held requests")]
     Busy,
+    /// Another node has the timeline, or is about to. The caller should look up the origin again.
+    #[error("the HLS timeline is moving to another node")]
+    Moving,
     /// The video has the named codec instead of H.264.
     #[error("HLS needs H.264 video, but the stream is {0}")]
     UnsupportedCodec(String),

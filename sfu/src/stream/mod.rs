@@ -407,7 +407,15 @@ pub(crate) struct StreamHub {
     /// Stops the hub's upstream task.
     pub(crate) stop: CancellationToken,
     pub(crate) replay_age_ms: u64,
+    pub(crate) preview: tokio::sync::Mutex<Option<CachedPreview>>,
     clock: MediaClock,
+}
+
+/// The latest still frame of a publication. See `media::preview`.
+pub(crate) struct CachedPreview {
+    pub(crate) stream: String,
+    pub(crate) refresh_at: tokio::time::Instant,
+    pub(crate) file: Option<Bytes>,
 }
 
 /// Identifies and stops a hub's local publisher.
@@ -434,6 +442,7 @@ impl StreamHub {
             fence: Mutex::default(),
             stop: CancellationToken::new(),
             replay_age_ms: replay_age.as_millis() as u64,
+            preview: tokio::sync::Mutex::default(),
             auction: auction.into(),
             live: ArcSwapOption::empty(),
             demand: Mutex::new(Demand::default()),
