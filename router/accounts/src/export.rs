@@ -27,6 +27,7 @@ use router_core::{
     records::{OwnChatRecord, SaleRecord},
     routing::{RouteError, ShardRouter},
 };
+use router_inbox::{activity, email_settings::EmailSettings};
 use router_live::{auctions::lists::AuctionLists, bidders_api::standing::BidderRecord};
 use router_orders::{
     aftersale::dto::{OrderMessage, OrderRating},
@@ -57,6 +58,15 @@ const PAGE_SIZE: u32 = 100;
 /// Events per read.
 const EVENT_BATCH: usize = 500;
 
+/// A photo of an order's message.
+#[derive(Serialize, ToSchema)]
+struct ExportedPhoto {
+    auction: String,
+    number: usize,
+    /// A `data:` URL.
+    url: String,
+}
+
 /// State of the export endpoint.
 pub struct ExportState {
     pub options: Arc<Options>,
@@ -79,6 +89,9 @@ pub(crate) struct ExportBody {
     bio: String,
     /// The address that the identity provider reported, if any.
     email: Option<String>,
+    email_settings: EmailSettings,
+    /// The inbox, newest first.
+    activity: Vec<activity::InboxItem>,
     following: Vec<follows::FollowedSeller>,
     /// The `photo` and the `banner`, as `data:` URLs.
     images: BTreeMap<String, String>,
@@ -93,6 +106,8 @@ pub(crate) struct ExportBody {
     seller_settings: SellerSettings,
     /// The threads of the user's purchases and sales, each oldest first.
     order_messages: Vec<OrderMessage>,
+    /// The photos of those messages.
+    order_photos: Vec<ExportedPhoto>,
     /// The ratings that the user gave.
     ratings: Vec<OrderRating>,
     wallet: WalletBody,
@@ -246,6 +261,8 @@ impl ExportWriter {
         let social = &self.state.social;
         let bio = profiles::bio(social, who).await?;
         let email = user_directory::email(social, who).await?;
+        let email_settings = EmailSettings::of(&social.commerce, who).await?;
+        let activity = activity::of_user(&social.commerce, who).await?;
         let following = follows::followed_sellers(social, who).await?;
         let images = images::export(&social.records, who).await?;
         let reminders = reminders::of_user(&social.records, who).await?;
@@ -255,6 +272,7 @@ impl ExportWriter {
         let fields = serde_json::json!({
             "bio": bio, "email": email, "following": following, "images": images, "reminders": reminders,
             "consents": consents, "seller_application": application,
+            "email_settings": email_settings, "activity": activity,
         });
         for (name, value) in fields.as_object().into_iter().flatten() {
             self.text.push_str(&format!(",\"{name}\":{value}"));
@@ -389,14 +407,27 @@ impl ExportWriter {
     /// Writes the threads of the user's orders, and the user's ratings.
     async fn after_sale(&mut self, who: &Id) -> Result<(), Problem> {
         let (commerce, mut ratings) = (self.state.orders.commerce.clone(), Vec::new());
+        let (orders, mut photos) = (orders_to_export(&commerce, who).await?, Vec::new());
         self.begin("order_messages");
-        for read in orders_to_export(&commerce, who).await? {
-            let order = commerce.call(&read).await?;
+        for read in &orders {
+            let order = commerce.call(read).await?;
             for message in order.messages {
+                for number in &message.photos {
+                    photos.push((read, String::from(&message.auction), *number));
+                }
                 self.row(&OrderMessage::from(message));
             }
             ratings.extend(order.rating.map(OrderRating::from));
             self.send().await;
+        }
+        self.text.push(']');
+        self.begin("order_photos");
+        for (read, auction, number) in photos {
+            if let Some(photo) = read.photo(&commerce, number).await? {
+                let url = format!("data:image/webp;base64,{}", photo.webp);
+                self.row(&ExportedPhoto { auction, number, url });
+                self.send().await;
+            }
         }
         self.text
             .push_str(&format!("],\"ratings\":{}", serde_json::json!(ratings)));

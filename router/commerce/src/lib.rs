@@ -6,6 +6,7 @@
 //!   service                dispatches forwarded operations, and starts the job runner
 //!   check                  audits and repairs the invariants that span partitions
 //!   lifecycle, accounts    pass what happens to auctions and accounts on to the features
+//!   mail                   sends what waits in an inbox by e-mail
 //!   statements             sum a period of the ledgers
 //!   reconcile              compares the orders with the card processor
 //!   processor              card setups, seller onboarding and events of a card processor
@@ -18,6 +19,7 @@
 pub mod accounts;
 pub mod check;
 mod lifecycle;
+pub mod mail;
 pub mod processor;
 pub mod reconcile;
 mod service;
@@ -26,7 +28,7 @@ pub mod statements;
 pub use commerce_core::{
     bidders, context,
     context::{Context, Operation, Transaction},
-    follows, jobs, metrics, options,
+    follows, inbox, jobs, metrics, options,
     options::Options,
     payout_accounts, ports, records, registry, site, upload_quota, wallet, webhooks,
 };
@@ -34,7 +36,7 @@ pub use commerce_orders as orders;
 pub use commerce_shows as shows;
 pub use commerce_shows::announcements;
 pub use commerce_types::{
-    address, error,
+    BALANCES_VERSION, address, error,
     error::{Error, Result},
     ids,
 };

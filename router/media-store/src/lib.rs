@@ -32,7 +32,7 @@ mod vips;
 
 pub use decode::IMAGE_BYTES_MAX;
 pub use jpeg::ensure_jpeg;
-pub use photo::thumbnail;
+pub use photo::{shrink, thumbnail};
 pub use sandbox::streaming::{StreamingProcess, spawn_ffmpeg};
 pub use store::{Backup, MediaStore, UploadMeta, content_type};
 

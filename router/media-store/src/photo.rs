@@ -49,6 +49,21 @@ pub async fn thumbnail(bytes: Bytes, width: u32, height: u32) -> Result<Bytes, P
     .await
 }
 
+/// Like [`thumbnail`], but keeps the whole image, within `side_max` pixels a side and `bytes_max` bytes.
+///
+/// # Errors
+/// Fails unless it is a JPEG, PNG, GIF or WebP image that can be decoded in this process.
+#[erased::boxed]
+pub async fn shrink(bytes: Bytes, side_max: u32, bytes_max: usize) -> Result<Bytes, ProcessError> {
+    let permit = DECODE_SLOTS.acquire().await.ok();
+    blocking(move || {
+        let _permit = permit;
+        let image = decode::decode(&bytes)?;
+        resize::fit_and_encode(&image.pixels, image.profile.as_ref(), side_max, bytes_max)
+    })
+    .await
+}
+
 /// Like [`render`], on the caller's thread. `cicp` describes an image that has no ICC profile.
 pub(crate) fn render_blocking(bytes: &[u8], cicp: Option<Cicp>) -> Result<Renditions, ProcessError> {
     let image = decode::decode(bytes)?;

@@ -91,6 +91,26 @@ pub(crate) fn fill_and_encode(
     encode(&converted.unwrap_or(filled))
 }
 
+/// Scales an image down until no side exceeds `side_max`, and further until its file has at most `bytes_max` bytes.
+pub(crate) fn fit_and_encode(
+    source: &DynamicImage,
+    profile: Option<&ColorProfile>,
+    side_max: u32,
+    bytes_max: usize,
+) -> Result<Bytes, ProcessError> {
+    let longest = source.width().max(source.height());
+    let mut side = longest.min(side_max);
+    while side > 0 {
+        let scaled = |length: u32| (length.saturating_mul(side) / longest).max(1);
+        let file = fill_and_encode(source, profile, scaled(source.width()), scaled(source.height()))?;
+        if file.len() <= bytes_max {
+            return Ok(file);
+        }
+        side = side * 3 / 4;
+    }
+    Err(ProcessError::permanent("too_large"))
+}
+
 /// `Resizer::resize` would compile the filters for thirteen pixel types, and `decode` produces only four.
 fn resize(
     resizer: &mut Resizer,
@@ -129,4 +149,24 @@ fn encode(decoded: &DynamicImage) -> Result<Bytes, ProcessError> {
     };
     let encoded = encoded.map_err(|error| ProcessError::transient(format!("webp: {error:?}")))?;
     Ok(Bytes::copy_from_slice(&encoded))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_noisy_image_shrinks_to_its_byte_limit_and_keeps_its_shape() {
+        let noise =
+            |x: u32, y: u32| image::Luma([(x * 401 + y).wrapping_pow(3).wrapping_mul(0x9e37_79b1).to_be_bytes()[0]]);
+        let source = DynamicImage::from(image::GrayImage::from_fn(400, 200, noise));
+        let fit = |side_max, bytes_max| {
+            let file = fit_and_encode(&source, None, side_max, bytes_max).unwrap();
+            let pixels = crate::decode::decode(&file).unwrap().pixels;
+            assert!(file.len() <= bytes_max && pixels.width() / 2 == pixels.height());
+            pixels.width()
+        };
+        assert_eq!([fit(800, usize::MAX), fit(300, usize::MAX)], [400, 300]);
+        assert!(fit(300, 4_000) < 300);
+    }
 }

@@ -44,6 +44,8 @@ pub(super) struct Win {
     pub(super) price: Money,
     pub(super) runners_up: Vec<Id>,
     pub(super) show: Option<ShowId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lot_number: Option<u32>,
     pub(super) stored: StoredProgress,
 }
 
@@ -111,6 +113,10 @@ async fn read_win(cx: &Context, view: &AuctionView) -> Result<Option<Win>> {
         offer: stored.offer,
         price: stored.amount,
         runners_up: stored.runners_up.iter().map(|(bidder, _)| bidder.clone()).collect(),
+        lot_number: show
+            .as_ref()
+            .and_then(|show| show.lot(&view.id)?.number)
+            .filter(|_| super::balances::is_enabled(cx)),
         show: show.map(|show| show.id),
         stored: StoredProgress {
             stage: stored.status.as_str().into(),
@@ -139,6 +145,7 @@ impl Close {
         Line {
             closing_hash: self.closing_hash.clone(),
             title: self.title.clone(),
+            lot_number: win.lot_number,
             created_ms: self.closed_ms,
             ..Line::new(
                 self.lot.auction.clone(),

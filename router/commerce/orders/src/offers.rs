@@ -154,6 +154,7 @@ impl Operation for MakeOffer {
         let line = Line {
             closing_hash: previous.closing_hash,
             title: previous.title,
+            lot_number: previous.lot_number,
             created_ms: previous.created_ms,
             ..Line::new(
                 previous.auction,

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Currency, Id, Money, Phase};
 use commerce_core::{
     context::{Context, Operation, Transaction},
+    ports::Consistency,
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
     site,
@@ -54,17 +55,24 @@ pub struct SellerSettings {
     /// Oldest first. Since format 2.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     earlier_rates: Vec<EarlierRates>,
+    /// The sender on packing slips. Since format 3, which needs cluster version 7.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub return_address: String,
 }
 
 impl RecordKind for SellerSettings {
     const KIND: &'static str = "seller_settings";
-    const FORMAT: u32 = 2;
+    const FORMAT: u32 = 3;
     const EXPORT: Export = Export::Verbatim;
     const ERASURE: Erasure = Erasure::Delete;
     const RETENTION: Retention = Retention::UntilDeleted;
 
     fn format(&self) -> u32 {
-        if self.earlier_rates.is_empty() { 1 } else { 2 }
+        match (self.return_address.is_empty(), self.earlier_rates.is_empty()) {
+            (false, _) => 3,
+            (true, false) => 2,
+            (true, true) => 1,
+        }
     }
 }
 
@@ -124,6 +132,9 @@ pub struct ReplaceSettings {
     pub shipping: Vec<ShippingRate>,
     /// The new instructions.
     pub payment_instructions: String,
+    /// The new return address. `None` keeps the present one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub return_address: Option<String>,
 }
 
 #[async_trait]
@@ -144,6 +155,9 @@ impl Operation for ReplaceSettings {
             earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER_RATES));
         }
         settings.payment_instructions.clone_from(&self.payment_instructions);
+        if let Some(address) = &self.return_address {
+            settings.return_address.clone_from(address);
+        }
         tx.put(SETTINGS_RECORD, &settings).await
     }
 }
@@ -264,8 +278,9 @@ pub async fn of_lot(cx: &Context, view: &AuctionView) -> Result<(SaleTerms, bool
         let terms = settings.site_terms_at(cx, currency, u64::MAX).await?;
         return Ok((capped(terms, cap.map(|cap| cap.value), currency), false));
     };
-    // A plain read does not wait for the seller's lock, behind which orders queue.
-    if let Some(frozen) = cx.records.get::<SaleTerms>(&seller, view.id.as_str()).await? {
+    // A plain read does not wait for the seller's lock, behind which orders queue. Frozen terms never change.
+    let records = cx.records.with_consistency(Consistency::Leader);
+    if let Some(frozen) = records.get::<SaleTerms>(&seller, view.id.as_str()).await? {
         return Ok((frozen.value, true));
     }
     let freeze = FreezeTerms {

@@ -51,7 +51,14 @@ fn a_buyers_wallet_addresses_and_messages_are_erased_by_the_job_alone() {
                 offer: None,
             };
             let (id, is_operator, text, problem) = (id(BUYER), false, MESSAGE.into(), None);
-            let (caller, message) = (Caller { id, is_operator }, NewMessage { text, problem });
+            let (caller, message) = (
+                Caller { id, is_operator },
+                NewMessage {
+                    text,
+                    problem,
+                    photos: Vec::new(),
+                },
+            );
             messages::send(&commerce, &target, &caller, message, None)
                 .await
                 .map(drop)

@@ -15,7 +15,7 @@ use commerce::{
     ids::ShowId,
     orders::{
         Caller, OrderRef,
-        aftersale::{messages, ratings, thread::ProblemReason},
+        aftersale::{messages, photos::Photo, ratings, thread::ProblemReason},
         balances::{PayoutStanding, SellerBook},
         guests,
         migration::Fulfillment,
@@ -102,6 +102,9 @@ async fn write_every_format(world: &World) {
         send(world, user, &lots[lot], intent, &key.to_string()).await.unwrap();
         sleep_ms(10_000).await;
     }
+    let photos = Vec::from_iter((world.config.version >= BALANCES_VERSION).then(|| Photo {
+        webp: "UklGRg==".into(),
+    }));
     let after_sale = |commerce: Arc<Commerce>| async move {
         let (auction, is_operator) = (id("lot1"), false);
         let (target, buyer) = (
@@ -116,7 +119,7 @@ async fn write_every_format(world: &World) {
             &commerce,
             &target,
             &buyer,
-            messages::NewMessage { text, problem },
+            messages::NewMessage { text, problem, photos },
             Some("k"),
         )
         .await?;

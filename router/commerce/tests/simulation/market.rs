@@ -41,6 +41,7 @@ pub(crate) fn shipping_settings(seller: &Id, fee: Money) -> ReplaceSettings {
         additional_fee: ADDITIONAL_FEE,
     };
     ReplaceSettings {
+        return_address: None,
         seller: seller.clone(),
         shipping: vec![rate],
         payment_instructions: "Bank 123".into(),

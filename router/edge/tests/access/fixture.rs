@@ -155,6 +155,7 @@ impl Fixture {
             .replace("{lot}", &auction)
             .replace("{who}", "guest-ann-1")
             .replace("{image}", "photo")
+            .replace("{photo}", "1")
             .replace("{stream}", "s")
             .replace("{generation}", "g")
             .replace("{file}", "all.mp4");

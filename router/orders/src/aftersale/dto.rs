@@ -76,6 +76,9 @@ pub struct OrderMessage {
     /// Present if the text describes a reported problem.
     #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<OrderProblemReason>,
+    /// The numbers of its photos, for `GET /api/v1/orders/{id}/photos/{photo}`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    photos: Vec<usize>,
     /// Unix milliseconds.
     at_ms: u64,
 }
@@ -88,6 +91,7 @@ impl From<Message> for OrderMessage {
             auction: String::from(&message.auction),
             text: message.text,
             problem: message.problem.map(Into::into),
+            photos: message.photos,
             at_ms: message.at_ms,
         }
     }

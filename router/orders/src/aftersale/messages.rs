@@ -3,10 +3,11 @@
 use super::{
     AfterSaleState, OfferParams, OfferQuery,
     dto::{OrderActor, OrderLink, OrderMessage, OrderProblemReason},
+    photos,
 };
 use auction::Id;
 use axum::{
-    extract::{Query, State, rejection::QueryRejection},
+    extract::{Query, Request, State, rejection::QueryRejection},
     http::StatusCode,
 };
 use commerce::orders::{
@@ -20,6 +21,7 @@ use commerce::orders::{
 use router_auth::{AuthUser, User};
 use router_core::http::{
     AuctionPath, IdempotencyKey, Json,
+    extract::json_body,
     pagination::PageQuery,
     problem::{EdgeCode, Problem, Problems},
     query,
@@ -82,10 +84,16 @@ impl AfterSaleState {
         &self,
         (target, caller): (OrderRef, Caller),
         user: &User,
-        message: NewMessage,
+        mut message: NewMessage,
+        uploads: Vec<String>,
         key: &IdempotencyKey,
     ) -> Result<axum::Json<OrderMessage>, Problem> {
         self.limits.check_order_message(&user.id)?;
+        if !uploads.is_empty() {
+            // Only the order's parties can make this node decode images.
+            messages::list(&self.commerce, &target, &caller, u32::MAX, 1).await?;
+            message.photos = photos::convert(uploads).await?;
+        }
         let what = message.problem.map_or("sent a message", |_| "reported a problem");
         let key = key.0.as_ref().map(Id::as_str);
         let result = Box::pin(messages::send(&self.commerce, &target, &caller, message, key)).await;
@@ -106,27 +114,33 @@ impl AfterSaleState {
 pub(crate) struct NewOrderMessage {
     #[schema(min_length = 1, max_length = 2000)]
     text: String,
+    /// JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. They need cluster version 7.
+    #[serde(default)]
+    #[schema(max_items = 4)]
+    photos: Vec<String>,
 }
 
 /// Send a message about an order. With an `Idempotency-Key`, a repeat returns the original message. Once a lot has
 /// several offers, the seller and operators must name one.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/messages", tag = "after_sale",
     request_body = NewOrderMessage, params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = OrderMessage), Problems<400, 401, 404, 409, 422, 429, 503>))]
+    responses((status = 200, body = OrderMessage), Problems<400, 401, 404, 409, 413, 422, 429, 503>))]
 pub(crate) async fn send(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     params: OfferParams,
     key: IdempotencyKey,
-    Json(request): Json<NewOrderMessage>,
+    request: Request,
 ) -> Result<axum::Json<OrderMessage>, Problem> {
     let order = state.admit(auction, params, &user)?;
+    let request: NewOrderMessage = json_body(request, photos::MAX_BODY_BYTES).await?;
     let message = NewMessage {
         text: required_text("text", &request.text)?,
         problem: None,
+        photos: Vec::new(),
     };
-    state.send(order, &user, message, &key).await
+    state.send(order, &user, message, request.photos, &key).await
 }
 
 /// A problem with an order.
@@ -137,27 +151,33 @@ pub(crate) struct NewOrderProblem {
     /// What happened. It is added to the order's messages, so the other party reads it too.
     #[schema(min_length = 1, max_length = 2000)]
     description: String,
+    /// JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. They need cluster version 7.
+    #[serde(default)]
+    #[schema(max_items = 4)]
+    photos: Vec<String>,
 }
 
 /// Report a problem with an order. One commit opens a dispute, which holds the payout, and adds the description to the
 /// thread. With an `Idempotency-Key`, a repeat changes nothing, even after the dispute has ended.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/problems", tag = "after_sale",
     request_body = NewOrderProblem, params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = OrderMessage), Problems<400, 401, 404, 409, 422, 429, 503>))]
+    responses((status = 200, body = OrderMessage), Problems<400, 401, 404, 409, 413, 422, 429, 503>))]
 pub(crate) async fn report_problem(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     params: OfferParams,
     key: IdempotencyKey,
-    Json(request): Json<NewOrderProblem>,
+    request: Request,
 ) -> Result<axum::Json<OrderMessage>, Problem> {
     let order = state.admit(auction, params, &user)?;
+    let request: NewOrderProblem = json_body(request, photos::MAX_BODY_BYTES).await?;
     let message = NewMessage {
         text: required_text("description", &request.description)?,
         problem: Some(request.reason.into()),
+        photos: Vec::new(),
     };
-    state.send(order, &user, message, &key).await
+    state.send(order, &user, message, request.photos, &key).await
 }
 
 /// How far the caller has read.

@@ -3,12 +3,13 @@
 //! ```text
 //!   messages   an order's thread, and problem reports     disputes   the staff's queue
 //!   ratings    ratings, and sellers' public reputation    summary    what an order's page polls
-//!   dto        the bodies that several of them share
+//!   dto        the bodies that several of them share      photos     the photos of messages
 //! ```
 
 pub(crate) mod disputes;
 pub mod dto;
 pub(crate) mod messages;
+pub(crate) mod photos;
 pub mod ratings;
 pub(crate) mod summary;
 

@@ -338,6 +338,9 @@ pub struct OrderDetails {
     /// The order number to quote. A second-chance offer has a new one.
     pub number: String,
     pub(super) title: String,
+    /// The lot's number in its show.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) lot_number: Option<u32>,
     /// When the auction closed.
     pub created_ms: u64,
     pub status: OrderStatus,
@@ -400,6 +403,9 @@ impl OrderDetails {
 pub(crate) struct OrderLot {
     pub(super) auction: String,
     pub(super) title: String,
+    /// The lot's number in its show.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) lot_number: Option<u32>,
     pub(super) amount: u64,
     pub(super) shipping_fee: u64,
     pub(super) status: OrderStatus,

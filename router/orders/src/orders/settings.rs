@@ -1,10 +1,10 @@
-//! Seller settings: shipping rates and payment instructions.
+//! Seller settings: shipping rates, payment instructions and the return address.
 
 use super::OrdersState;
 use auction::{Currency, Id, Money, Reason, Rights};
 use axum::extract::{Path, State};
 use commerce::{
-    Context,
+    BALANCES_VERSION, Context,
     orders::terms::{self, ReplaceSettings},
     processor::listing::check_shipping_rate,
     site::{FeeRules, fee_rules},
@@ -14,7 +14,7 @@ use router_core::{
     http::{
         Json, Peer,
         problem::{EdgeCode, Problem, Problems},
-        text::invalid,
+        text::{invalid, text_block},
     },
     util::currency::is_iso_4217,
 };
@@ -25,6 +25,7 @@ use utoipa::ToSchema;
 const MAX_RATES: usize = 20;
 const MAX_FEE: Money = 1_000_000_000;
 const MAX_INSTRUCTION_CHARS: usize = 1_000;
+const MAX_ADDRESS_CHARS: usize = 300;
 
 /// A seller's shipping fees in one currency, in minor units.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -50,6 +51,10 @@ pub struct SellerSettings {
     /// How to pay the seller directly, such as a bank account. Buyers see it after checkout.
     #[schema(max_length = 1000)]
     pub(crate) payment_instructions: String,
+    /// The sender on packing slips. A request without it keeps it, and an empty one removes it. Needs cluster version 7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(max_length = 300)]
+    pub(crate) return_address: Option<String>,
     /// The rates that exceed the site's cap, with the fees that buyers pay instead. Absent if none does, and ignored in
     /// a request.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -80,6 +85,7 @@ impl SellerSettings {
         Ok(SellerSettings {
             shipping: stored.shipping.iter().map(rate).collect(),
             payment_instructions: stored.payment_instructions,
+            return_address: Some(stored.return_address).filter(|address| !address.is_empty()),
             capped_shipping: None,
         })
     }
@@ -103,6 +109,17 @@ impl SellerSettings {
             }
         }
         Ok(())
+    }
+
+    fn checked_return_address(&self, cx: &Context) -> Result<Option<String>, Problem> {
+        let Some(address) = &self.return_address else {
+            return Ok(None);
+        };
+        let address = text_block("return_address", address, MAX_ADDRESS_CHARS)?;
+        if !address.is_empty() && cx.ports.cluster.version() < BALANCES_VERSION {
+            return Err(commerce::Error::NeedsVersion(BALANCES_VERSION).into());
+        }
+        Ok(Some(address))
     }
 
     fn validate(&self) -> Result<(), Problem> {
@@ -166,6 +183,7 @@ pub(crate) async fn put_settings(
         seller: user.id.clone(),
         shipping: settings.shipping.iter().filter_map(rate).collect(),
         payment_instructions: settings.payment_instructions.clone(),
+        return_address: settings.checked_return_address(&state.commerce)?,
     };
     for rate in &replace.shipping {
         check_shipping_rate(&state.commerce, rate.currency, rate.fee, rate.additional_fee)?;

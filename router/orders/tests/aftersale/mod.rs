@@ -5,6 +5,7 @@ mod disputes;
 mod external_refunds;
 mod messages;
 mod parcels;
+mod photos;
 mod privacy;
 mod ratings;
 

@@ -209,3 +209,43 @@ async fn the_shipping_list_has_only_paid_parcels_and_is_audited() {
     }
     assert!(is_audited(&shop, "export parcels.xlsx: read the addresses"));
 }
+
+#[tokio::test]
+async fn a_parcel_has_its_lot_numbers_and_each_reported_transfer_once() {
+    for (version, numbers) in [(6, json!([null, null, null])), (7, json!([2, 3, 4]))] {
+        let shop = Shop::at_version(version).await;
+        let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
+        shop.sell_in_show(&[("d", bob), ("a", ann), ("b", ann), ("c", ann)])
+            .await;
+        for lot in ["a", "c"] {
+            check_out_with(&shop, lot, &["a", "b"], ann).await;
+            shop.act(lot, ann, "report_payment", "payment_reported").await;
+        }
+        let parcel = &shop.get("me/parcels", seller).await["items"][0];
+        assert_eq!(parcel["show"], only_show(&shop).await);
+        assert_eq!(column(&json!({"items": parcel["lots"]}), "lot_number"), numbers);
+        assert_eq!(shop.get("orders/b", ann).await["lot_number"], numbers[1]);
+
+        let transfers = &parcel["reported_payments"];
+        assert_eq!(column(&json!({"items": transfers}), "amount"), json!([5_500, 1_500]));
+        for transfer in transfers.as_array().unwrap() {
+            let path = format!("orders/{}/actions", transfer["auction"].as_str().unwrap());
+            let confirm = json!({"action": "confirm_payment", "amount": transfer["amount"]});
+            shop.ok(Method::POST, &path, seller, confirm).await;
+        }
+        assert_eq!(rows(&shop, "").await[0], json!([["a", "b", "c"], 7_000, 0]));
+    }
+}
+
+#[tokio::test]
+async fn a_return_address_needs_version_7_and_outlasts_a_request_without_it() {
+    for (version, status, stored) in [(6, 503, json!(null)), (7, 200, json!(STREET))] {
+        let (shop, path) = (Shop::at_version(version).await, "me/seller-settings");
+        let without = shop.get(path, &shop.seller).await;
+        let mut with = without.clone();
+        with["return_address"] = json!(STREET);
+        assert_eq!(shop.send(Method::PUT, path, &shop.seller, with).await.0, status);
+        shop.ok(Method::PUT, path, &shop.seller, without).await;
+        assert_eq!(shop.get(path, &shop.seller).await["return_address"], stored);
+    }
+}

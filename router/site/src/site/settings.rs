@@ -4,7 +4,7 @@ use super::{
     SiteState,
     fees::{self, SiteFees},
     palette::Rgb,
-    summary::{SellingMode, SiteCategory},
+    summary::{SellingMode, SiteCategory, SiteHeadline},
 };
 use auction::Currency;
 use axum::extract::State;
@@ -12,7 +12,7 @@ use commerce::{
     Context,
     ports::Consistency,
     processor::listing::check_shipping_rate,
-    site::{Category, Selling, Settings, Site, SiteEdit},
+    site::{Category, Headline, Selling, Settings, Site, SiteEdit},
 };
 use router_auth::AuthUser;
 use router_core::{
@@ -28,6 +28,7 @@ use std::sync::Arc;
 use utoipa::ToSchema;
 
 const MAX_NAME_CHARS: usize = 40;
+const MAX_HEADLINE_CHARS: usize = 80;
 const MAX_CATEGORY_ID_CHARS: usize = 32;
 const MAX_CATEGORIES: usize = 30;
 const MAX_CURRENCIES: usize = 30;
@@ -42,6 +43,9 @@ pub(crate) struct SiteSettings {
     revision: Option<u64>,
     #[schema(min_length = 1, max_length = 40)]
     name: String,
+    /// A request without it keeps the headline, and two empty texts restore the built-in one. Needs cluster version 7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    headline: Option<SiteHeadline>,
     /// The accent colour. Pages adjust its lightness until text on and in it is readable. `null` is the built-in one.
     #[schema(pattern = "^#[0-9A-Fa-f]{6}$")]
     accent: Option<String>,
@@ -65,6 +69,7 @@ impl SiteSettings {
         SiteSettings {
             revision: Some(site.revision),
             name: settings.name.clone(),
+            headline: settings.headline.clone().map(Into::into),
             accent: settings.accent.clone(),
             currencies: settings.currencies.iter().map(|code| code.as_str().into()).collect(),
             commission_bps: settings.commission_bps,
@@ -84,6 +89,7 @@ impl SiteSettings {
         }
         Ok(Settings {
             name: text_line("name", &self.name, MAX_NAME_CHARS, true)?,
+            headline: self.headline.as_ref().map_or(Ok(None), headline)?,
             accent: self.accent.as_deref().map(str::to_ascii_lowercase),
             currencies: currencies(cx, &self.currencies)?,
             commission_bps: self.commission_bps,
@@ -94,6 +100,12 @@ impl SiteSettings {
             },
         })
     }
+}
+
+fn headline(input: &SiteHeadline) -> Result<Option<Headline>, Problem> {
+    let en = text_line("headline.en", &input.en, MAX_HEADLINE_CHARS, false)?;
+    let ko = text_line("headline.ko", &input.ko, MAX_HEADLINE_CHARS, false)?;
+    Ok((!en.is_empty() || !ko.is_empty()).then_some(Headline { en, ko }))
 }
 
 fn currencies(cx: &Context, codes: &[String]) -> Result<Vec<Currency>, Problem> {
@@ -162,7 +174,11 @@ pub(crate) async fn put(
     Json(request): Json<SiteSettings>,
 ) -> Result<axum::Json<SiteSettings>, Problem> {
     state.require_operator(&user)?;
-    let settings = request.validate(&state.commerce)?;
+    let mut settings = request.validate(&state.commerce)?;
+    if request.headline.is_none() {
+        let site = commerce::site::refresh(&state.commerce, Consistency::Linearizable).await?;
+        settings.headline.clone_from(&site.settings.headline);
+    }
     let fees = request.fees.as_ref().map(|fees| fees.validate(&state.commerce));
     let fees = fees.transpose()?;
     let commission = match settings.commission_bps {

@@ -2,7 +2,7 @@
 
 use super::SiteState;
 use axum::extract::State;
-use commerce::site::{Category, Document, LogoRef, Selling, Site};
+use commerce::site::{Category, Document, Headline, LogoRef, Selling, Site};
 use router_core::http::problem::Problem;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -49,6 +49,22 @@ impl From<&Category> for SiteCategory {
     }
 }
 
+/// The home page's headline. Readers of a language whose text is empty see the other one.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SiteHeadline {
+    #[schema(max_length = 80)]
+    pub(super) en: String,
+    #[schema(max_length = 80)]
+    pub(super) ko: String,
+}
+
+impl From<Headline> for SiteHeadline {
+    fn from(Headline { en, ko }: Headline) -> SiteHeadline {
+        SiteHeadline { en, ko }
+    }
+}
+
 /// The terms of service, or the privacy policy.
 #[derive(Clone, Copy, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -87,6 +103,8 @@ impl DocumentRef {
 #[schema(as = SiteLinks)]
 pub(crate) struct SiteSummary {
     name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    headline: Option<SiteHeadline>,
     /// The path of the logo, a square PNG.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) logo_url: Option<String>,
@@ -107,6 +125,10 @@ pub(crate) struct SiteSummary {
     privacy_url: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     contact_url: Option<String>,
+    /// Whether the cluster version has the activity inbox.
+    has_inbox: bool,
+    /// Whether the site sends e-mail.
+    has_email: bool,
 }
 
 /// The path at which a logo is served.
@@ -126,6 +148,7 @@ impl SiteSummary {
         let (accent, documents) = (settings.accent.as_deref(), site.documents.iter());
         SiteSummary {
             name: settings.name.clone(),
+            headline: settings.headline.clone().map(Into::into),
             logo_url: site.logo.as_ref().map(logo_path),
             theme_url: accent.map(|accent| format!("/themes/{}.css", accent.trim_start_matches('#'))),
             currencies: settings.currencies.iter().map(|code| code.as_str().into()).collect(),
@@ -137,6 +160,8 @@ impl SiteSummary {
             terms_url: hosted(Document::Terms).or_else(|| configured(&urls.terms)),
             privacy_url: hosted(Document::Privacy).or_else(|| configured(&urls.privacy)),
             contact_url: configured(&urls.contact),
+            has_inbox: commerce::inbox::is_enabled(&state.commerce),
+            has_email: commerce::inbox::is_enabled(&state.commerce) && state.options.mail.is_some(),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The name, logo and accent in the web app's page, its manifest and link previews.
 
-use super::{operator, outcome, set};
+use super::{operator, outcome, set, try_set};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use reqwest::Method;
 use router_testkit::{harness::TestEdge, shop::Shop};
@@ -95,4 +95,19 @@ async fn a_logo_must_be_a_small_square_png() {
         );
     }
     assert_eq!(shop.edge.get("/api/v1/site").await.1.get("logo_url"), None);
+}
+
+#[tokio::test]
+async fn a_headline_needs_version_7_and_stays_until_it_is_emptied() {
+    let headline = json!({"en": "<b>Fresh from the kiln", "ko": ""});
+    let old = Shop::at_version(6).await;
+    assert_eq!(try_set(&old, json!({"headline": headline})).await.0, 503);
+
+    let shop = Shop::at_version(7).await;
+    let (none, empty) = (json!(null), json!({"en": " ", "ko": ""}));
+    for (sent, shown) in [(&headline, &headline), (&none, &headline), (&empty, &none)] {
+        set(&shop, json!({"headline": sent})).await;
+        assert_eq!(shop.edge.get("/api/v1/site").await.1["headline"], *shown);
+        assert!(!text(&shop.edge, "/").await.contains("<b>"));
+    }
 }

@@ -42,11 +42,23 @@ pub struct Category {
     pub name_ko: String,
 }
 
+/// The home page's headline in each language. One may be empty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Headline {
+    /// English.
+    pub en: String,
+    /// Korean.
+    pub ko: String,
+}
+
 /// The settings that an operator edits together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// The site's name.
     pub name: String,
+    /// Replaces the built-in headline. Since format 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub headline: Option<Headline>,
     /// The accent colour, as `#rrggbb`.
     pub accent: Option<String>,
     /// The currencies of new lots. Empty allows any.
@@ -68,6 +80,7 @@ impl Default for Settings {
         });
         Settings {
             name: "Rushroom".into(),
+            headline: None,
             accent: None,
             currencies: Vec::new(),
             commission_bps: None,
@@ -188,7 +201,11 @@ impl RecordKind for Site {
 
     /// Setting the first fee rule also starts their history.
     fn format(&self) -> u32 {
-        if self.earlier_fees.is_empty() { 1 } else { 2 }
+        if self.earlier_fees.is_empty() && self.settings.headline.is_none() {
+            1
+        } else {
+            2
+        }
     }
 }
 

@@ -196,9 +196,10 @@ async fn publish(
 #[erased::boxed]
 pub async fn edit(cx: &Context, edit: SiteEdit) -> Result<Arc<Site>> {
     require_upgrade(cx)?;
-    // This is checked here, because a leader of release 0.3.0 would drop the rules and report success.
+    // These are checked here, because a leader of release 0.3.0 would drop them and report success.
     let sets_fees = matches!(&edit, SiteEdit::Settings { fees: Some(fees), .. } if !fees.is_empty());
-    if sets_fees && cx.ports.cluster.version() < BALANCES_VERSION {
+    let sets_headline = matches!(&edit, SiteEdit::Settings { settings, .. } if settings.headline.is_some());
+    if (sets_fees || sets_headline) && cx.ports.cluster.version() < BALANCES_VERSION {
         return Err(Error::NeedsVersion(BALANCES_VERSION));
     }
     let operation = EditSite {

@@ -11,7 +11,7 @@ mod fees;
 mod tests;
 
 pub use crate::context::site::{
-    Category, CurrencyFees, Document, FeeRules, LogoRef, Publication, Selling, Settings, Site,
+    Category, CurrencyFees, Document, FeeRules, Headline, LogoRef, Publication, Selling, Settings, Site,
 };
 pub use edits::{DocumentText, DocumentVersion, Logo, SiteEdit, document, edit, logo};
 pub use fees::fee_rules;

@@ -388,6 +388,9 @@ pub struct Line {
     pub closing_hash: String,
     /// The lot's title.
     pub title: String,
+    /// The lot's number in its show. Since cluster version 7.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lot_number: Option<u32>,
     /// The bidder. The lines of one order belong to one account, or to guests that it has claimed.
     pub buyer: Id,
     /// The price.
@@ -454,6 +457,7 @@ impl Line {
             offer,
             closing_hash: String::new(),
             title: String::new(),
+            lot_number: None,
             buyer,
             price,
             terms,

@@ -1,7 +1,9 @@
 //! Sending and reading an order's messages, and reporting a problem, which is a message and a dispute in one commit.
 
 use super::{
-    call, disputes, privacy,
+    call, disputes,
+    photos::Photo,
+    privacy,
     thread::{Message, ProblemReason, Thread},
     unread::{NotifyParticipant, SyncUnread},
 };
@@ -17,6 +19,7 @@ use commerce_core::{
     registry::Registry,
 };
 use commerce_types::{
+    BALANCES_VERSION,
     error::{Error, Result},
     ids::short_hash,
 };
@@ -35,6 +38,9 @@ pub struct NewMessage {
     pub text: String,
     /// If set, the same commit opens a dispute about the lot.
     pub problem: Option<ProblemReason>,
+    /// Its photos. They need cluster version 7.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub photos: Vec<Photo>,
 }
 
 /// Adds a message to an order's thread. A repeat with the same `key` returns the original message and changes nothing,
@@ -47,6 +53,10 @@ pub async fn send(
     message: NewMessage,
     key: Option<&str>,
 ) -> Result<Message> {
+    // A leader of release 0.3.0 would drop the photos and report success.
+    if !message.photos.is_empty() && cx.ports.cluster.version() < BALANCES_VERSION {
+        return Err(Error::NeedsVersion(BALANCES_VERSION));
+    }
     let key = key.map_or_else(|| cx.ports.cluster.random_up_to(u64::MAX).to_string(), String::from);
     let request = format!("{} {} {} {key}", caller.id, target.auction, message.problem.is_some());
     let operation = SendMessage {
@@ -102,18 +112,26 @@ impl Operation for SendMessage {
         if let Some(reason) = self.message.problem {
             disputes::open(tx, &view, reason).await?;
         }
+        let mut photos = Vec::new();
+        for photo in &self.message.photos {
+            let number = thread.add_photo(by)?;
+            tx.append(&Photo::name(order, number), photo)?;
+            photos.push(number);
+        }
         let message = Message {
             number: thread.add(by, &self.request_id, tx.now_ms())?,
             by,
             auction: line.auction.clone(),
             text: self.message.text.clone(),
             problem: self.message.problem,
+            photos,
             at_ms: tx.now_ms(),
         };
         thread.lot = line.into();
         tx.append(&Message::name(order, message.number), &message)?;
         tx.put(&sortable(order), &thread).await?;
         schedule_notifications(tx, order, &thread, &message)?;
+        crate::activities::record_message(tx, &view.order, line, by).await?;
         Ok(Some(message))
     }
 }

@@ -8,12 +8,14 @@
 //!   unread     unread threads, and push notifications       privacy    erasure, retention and export
 //!   disputes   open disputes, and the staff's queue         ratings    ratings and the seller's reputation
 //!   summary    all of the above for one order               score      which ratings count
+//!   photos     the photos of messages
 //!   external_refunds   refunds by the operator's own payment system
 //! ```
 
 pub mod disputes;
 pub mod external_refunds;
 pub mod messages;
+pub mod photos;
 pub mod privacy;
 pub mod ratings;
 mod score;
@@ -21,7 +23,7 @@ pub mod summary;
 pub mod thread;
 pub mod unread;
 
-use super::{actions::Access, handover::hand_over, records::sortable};
+use super::{actions::Access, handover::await_handover, records::sortable};
 use auction::AuctionId;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -40,6 +42,7 @@ pub(super) fn register(registry: &mut Registry) {
     disputes::register(registry);
     external_refunds::register(registry);
     messages::register(registry);
+    photos::register(registry);
     privacy::register(registry);
     ratings::register(registry);
     summary::register(registry);
@@ -96,7 +99,7 @@ where
     if let Some(output) = cx.call(operation).await? {
         return Ok(output);
     }
-    if !hand_over(cx, &access.target.auction).await? {
+    if !await_handover(cx, &access.target.auction).await? {
         return Err(Error::NotSold);
     }
     cx.call(operation).await?.ok_or(Error::NotSold)

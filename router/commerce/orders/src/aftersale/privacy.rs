@@ -5,6 +5,7 @@
 
 use super::{
     disputes, messages,
+    photos::Photo,
     ratings::{self, Rating},
     thread::{Message, Thread},
     unread::SyncUnread,
@@ -65,6 +66,9 @@ pub(super) async fn start_retention(tx: &mut Transaction<'_>, order: u64) -> Res
 async fn erase_thread(tx: &mut Transaction<'_>, order: u64, thread: &Thread) -> Result<()> {
     for number in 1..=thread.count {
         tx.buffer(Message::KIND, &Message::name(order, number), None, Change::Delete);
+    }
+    for number in 1..=thread.photos.len() {
+        tx.buffer(Photo::KIND, &Photo::name(order, number), None, Change::Delete);
     }
     for (role, participant) in thread.participants() {
         if !participant.unread.is_empty() {
@@ -182,6 +186,18 @@ pub struct ExportOrder {
     seller: Id,
     order: u64,
     is_purchase: bool,
+}
+
+impl ExportOrder {
+    /// Reads a photo of one of the order's messages. All of them together would not fit in one response.
+    #[erased::boxed]
+    pub async fn photo(&self, cx: &Context, number: usize) -> Result<Option<Photo>> {
+        let stored = cx
+            .records
+            .get::<Photo>(&self.seller, &Photo::name(self.order, number))
+            .await?;
+        Ok(stored.map(|stored| stored.value))
+    }
 }
 
 /// An order's part of an account's export.

@@ -14,9 +14,11 @@ use serde::{Deserialize, Serialize};
 
 /// The limit is per role, so that one party cannot fill a thread and silence the other.
 pub const MAX_MESSAGES_PER_ROLE: u32 = 200;
+/// Photos that each role can add to a thread.
+const MAX_PHOTOS_PER_ROLE: usize = 12;
 /// Request ids that a thread remembers.
 const REMEMBERED_REQUESTS: usize = 32;
-const UNTIL_INACTIVE: Retention = Retention::Until("`orders.address_days` after the thread's last message");
+pub(super) const UNTIL_INACTIVE: Retention = Retention::Until("`orders.address_days` after the thread's last message");
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<Message>().kind::<Thread>();
@@ -54,6 +56,9 @@ pub struct Message {
     /// Set if the text describes a reported problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<ProblemReason>,
+    /// The numbers of its photos.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub photos: Vec<usize>,
     /// Unix time.
     pub at_ms: u64,
 }
@@ -100,14 +105,21 @@ pub struct Thread {
     requests: Vec<(String, u32)>,
     /// The buyer's account is erased, and the thread is kept only until the order's disputes end.
     pub is_erasure_pending: bool,
+    /// Who sent each photo, from number 1. Since format 2.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) photos: Vec<Role>,
 }
 
 impl RecordKind for Thread {
     const KIND: &'static str = "order_thread";
-    const FORMAT: u32 = 1;
+    const FORMAT: u32 = 2;
     const EXPORT: Export = Export::Omitted("only counters");
     const ERASURE: Erasure = Erasure::Delete;
     const RETENTION: Retention = UNTIL_INACTIVE;
+
+    fn format(&self) -> u32 {
+        if self.photos.is_empty() { 1 } else { 2 }
+    }
 }
 
 impl Thread {
@@ -126,6 +138,7 @@ impl Thread {
             last_ms: 0,
             requests: Vec::new(),
             is_erasure_pending: false,
+            photos: Vec::new(),
         }
     }
 
@@ -171,6 +184,17 @@ impl Thread {
         let forgotten = self.requests.len().saturating_sub(REMEMBERED_REQUESTS);
         self.requests.drain(..forgotten);
         Ok(number)
+    }
+
+    /// Counts a new photo, and returns its number.
+    pub(super) fn add_photo(&mut self, by: Role) -> Result<usize> {
+        if self.photos.iter().filter(|sender| **sender == by).count() >= MAX_PHOTOS_PER_ROLE {
+            return Err(Error::Limit(format!(
+                "each party can send at most {MAX_PHOTOS_PER_ROLE} photos about an order"
+            )));
+        }
+        self.photos.push(by);
+        Ok(self.photos.len())
     }
 
     /// Marks the messages up to a number as read. Returns whether that leaves none unread where there were some.

@@ -3,7 +3,7 @@
 use crate::order_number;
 use auction::{Id, Money};
 use commerce_types::ids::{base32, is_registered, stable_hash};
-use order_model::{Address, Line, LineState, Order, Parcel};
+use order_model::{Address, Line, LineState, Order, Parcel, Payment};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -104,6 +104,22 @@ impl<'a> LotGroup<'a> {
     pub fn lines_to_ship(&self) -> Vec<&'a Line> {
         let lines = self.lines.iter().copied();
         lines.filter(|line| line.state() == LineState::Paid).collect()
+    }
+
+    /// The payments that await the seller's confirmation, oldest first, each with the first line that it covers.
+    #[must_use]
+    pub fn reported_payments(&self) -> Vec<(&'a Line, &'a Payment)> {
+        let mut reported = BTreeMap::new();
+        for line in self
+            .lines
+            .iter()
+            .filter(|line| line.state() == LineState::PaymentReported)
+        {
+            if let Some(at) = line.payment() {
+                reported.entry(at.0).or_insert((*line, &self.order.payments[at]));
+            }
+        }
+        reported.into_values().collect()
     }
 
     /// The sums of its lines.

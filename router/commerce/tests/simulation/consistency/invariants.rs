@@ -5,7 +5,7 @@ use super::{
     register_users, repair,
 };
 use crate::{
-    checkers::{Checker, decode, violations},
+    checkers::{Checker, decode, stored_shows, violations},
     clients::{self, CLAIM, checkout, ship},
     world::{Config, World, id, simulate, sleep_ms},
 };
@@ -73,7 +73,11 @@ async fn rate_and_report(cx: Arc<Commerce>) {
     ratings::rate(&cx, &order, &buyer, 4, "Fine".into()).await.unwrap();
     let (order, buyer) = party("disputed", "m-bob");
     let (text, problem) = ("Broken".into(), Some(ProblemReason::Damaged));
-    let report = NewMessage { text, problem };
+    let report = NewMessage {
+        text,
+        problem,
+        photos: Vec::new(),
+    };
     messages::send(&cx, &order, &buyer, report, None).await.unwrap();
 }
 
@@ -109,6 +113,16 @@ fn edit(world: &World, kind: &str, text: &str, change: impl FnOnce(&mut Value)) 
     let mut value = decode(&records[0]);
     change(&mut value);
     put(world, kind, &records[0].partition, &records[0].name, value);
+}
+
+/// Like `edit` for a show. It is first stored as one record, because a checksum protects the records of its lots.
+fn edit_show(world: &World, text: &str, change: impl FnOnce(&mut Value)) {
+    let shows = stored_shows(&world.state());
+    for show in shows {
+        clear(world, "show_lot", show.id.as_id().as_str());
+        put(world, "show", show.id.as_id(), "show", json!(show));
+    }
+    edit(world, "show", text, change);
 }
 
 /// The damage is found, and exactly as `expected`. A check changes nothing, and a repair leaves the cluster clean.
@@ -213,7 +227,7 @@ fn after_sale_records_are_repaired() {
 #[test]
 fn shows_are_repaired() {
     let set_status = |world: &World, lot: usize, status: &str| {
-        edit(world, "show", "show", |show| {
+        edit_show(world, "show", |show| {
             show["lots"][lot]["status"] = json!(status);
         });
     };
@@ -222,12 +236,12 @@ fn shows_are_repaired() {
     });
     repairs(Code::LotStateMismatch, async |world, _| set_status(world, 1, "queued"));
     repairs(Code::LotStateMismatch, async |world, _| {
-        edit(world, "show", "show", |show| {
+        edit_show(world, "show", |show| {
             show["lots"][0]["sale"][0] = json!("m-bob");
         });
     });
     repairs(Code::LotStateMismatch, async |world, _| {
-        edit(world, "show", "show", |show| show["lots"][2]["auction"] = json!("lost"));
+        edit_show(world, "show", |show| show["lots"][2]["auction"] = json!("lost"));
     });
     repairs(Code::ListingMismatch, async |world, _| {
         clear(world, "show_listing", "shows");
@@ -248,14 +262,14 @@ fn shows_are_repaired() {
 fn a_lot_in_two_shows_stays_in_the_one_that_has_its_claim() {
     let world = repairs(Code::LotNotClaimed, async |world, show| {
         let other = TestShow::create(world, SELLER, 1, &[]).await;
-        let lots = world.state().of_kind("show").map(decode::<Value>).collect::<Vec<_>>();
-        let lot = lots.iter().find(|stored| stored["id"] == json!(show.id)).unwrap()["lots"][2].clone();
-        edit(world, "show", other.id.as_id().as_str(), |other| {
+        let shows = stored_shows(&world.state());
+        let lot = &shows.iter().find(|stored| stored.id == show.id).unwrap().lots[2];
+        edit_show(world, other.id.as_id().as_str(), |other| {
             other["lots"] = json!([lot]);
         });
     });
-    let shows: Vec<Value> = world.state().of_kind("show").map(decode).collect();
-    let sizes = shows.iter().map(|show| show["lots"].as_array().unwrap().len());
+    let shows = stored_shows(&world.state());
+    let sizes = shows.iter().map(|show| show.lots.len());
     assert_eq!(sizes.collect::<Vec<_>>(), [3, 0]);
 }
 

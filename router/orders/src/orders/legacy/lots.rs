@@ -26,6 +26,7 @@ impl From<&Lot> for OrderLot {
         OrderLot {
             auction: String::from(&lot.auction),
             title: lot.title.clone(),
+            lot_number: None,
             amount: lot.order.amount,
             shipping_fee: lot.fulfillment.shipping_fee,
             status: lot.status().into(),
@@ -102,6 +103,7 @@ impl OrdersState {
             auction: String::from(&lot.auction),
             number: lot.number(),
             title: lot.title.clone(),
+            lot_number: None,
             created_ms,
             status: status.into(),
             state: status.into(),

@@ -9,7 +9,7 @@ use crate::orders::{
 use auction::Id;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{
-    model::Line,
+    model::{Line, Payment},
     order_number,
     parcels::{self, ListPosition, LotGroup, ParcelScope},
 };
@@ -48,6 +48,9 @@ pub(crate) struct ParcelLot {
     /// The lot's order number.
     number: String,
     title: String,
+    /// The lot's number in its show.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lot_number: Option<u32>,
     amount: u64,
     shipping_fee: u64,
     state: OrderState,
@@ -62,10 +65,39 @@ impl ParcelLot {
             offer: line.offer,
             number: order_number(&line.auction, line.offer),
             title: line.title.clone(),
+            lot_number: line.lot_number,
             amount: line.price.get(),
             shipping_fee: line.shipping_fee.get(),
             state: line.state().into(),
             created_ms: line.created_ms,
+        }
+    }
+}
+
+/// A transfer that the buyer has reported. Send `confirm_payment` with its `amount` to the order of `auction`.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ReportedPayment {
+    /// The first lot that it covers.
+    auction: String,
+    offer: u32,
+    /// In minor units, for all lots that it covers.
+    amount: u64,
+    /// What the buyer wrote, such as the sender's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
+    /// Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reported_ms: Option<u64>,
+}
+
+impl ReportedPayment {
+    fn of((line, payment): (&Line, &Payment)) -> ReportedPayment {
+        ReportedPayment {
+            auction: String::from(&line.auction),
+            offer: line.offer,
+            amount: payment.amount.get(),
+            note: non_empty(&payment.note),
+            reported_ms: payment.reported_ms,
         }
     }
 }
@@ -78,6 +110,9 @@ pub(crate) struct ParcelDetails {
     /// that are ready to ship, and stays the same when they ship.
     reference: String,
     buyer: OrderParty,
+    /// The show in which its lots were won. Absent for a second-chance offer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    show: Option<String>,
     currency: String,
     /// At least one, oldest first. Those in the state `paid` are ready to ship.
     lots: Vec<ParcelLot>,
@@ -85,6 +120,9 @@ pub(crate) struct ParcelDetails {
     paid: u64,
     /// What the buyer owes, including a payment that is only reported. Shipping is added at checkout.
     unpaid: u64,
+    /// The transfers that await the seller's confirmation, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    reported_payments: Vec<ReportedPayment>,
     /// Absent before checkout, for ended sales, and after erasure.
     #[serde(skip_serializing_if = "Option::is_none")]
     address: Option<ShippingAddress>,
@@ -124,10 +162,12 @@ async fn details(state: &OrdersState, group: &LotGroup<'_>) -> ParcelDetails {
     ParcelDetails {
         reference: group.reference(),
         buyer,
+        show: group.order.show.as_ref().map(String::from),
         currency: group.order.currency.as_str().into(),
         lots: group.lines.iter().copied().map(ParcelLot::of).collect(),
         paid: amounts.paid,
         unpaid: amounts.unpaid,
+        reported_payments: group.reported_payments().into_iter().map(ReportedPayment::of).collect(),
         address: group.address().cloned().map(Into::into),
         carrier: parcel.and_then(|parcel| non_empty(&parcel.carrier)),
         tracking_number: parcel.and_then(|parcel| non_empty(&parcel.tracking_number)),

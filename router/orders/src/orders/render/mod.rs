@@ -31,6 +31,7 @@ pub(super) fn lot(line: &Line) -> OrderLot {
     OrderLot {
         auction: String::from(&line.auction),
         title: line.title.clone(),
+        lot_number: line.lot_number,
         amount: line.price.get(),
         shipping_fee: line.shipping_fee.get(),
         status: first_api_status(line).into(),
@@ -177,6 +178,7 @@ impl OrdersState {
             auction: String::from(&line.auction),
             number: order_number(&line.auction, line.offer),
             title: line.title.clone(),
+            lot_number: line.lot_number,
             created_ms: line.created_ms,
             status: status.into(),
             state: line.state().into(),

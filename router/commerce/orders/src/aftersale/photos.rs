@@ -1,0 +1,76 @@
+//! The photos of an order's messages. They are records beside the thread, so they commit with their message, only the
+//! order's parties and operators can read them, and they are erased with the thread.
+
+use super::{call, thread::UNTIL_INACTIVE};
+use crate::{
+    actions::{Access, Caller, OrderRef},
+    records::sortable,
+};
+use async_trait::async_trait;
+use auction::Id;
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    records::{Erasure, Export, RecordKind, Retention},
+    registry::Registry,
+};
+use commerce_types::error::Result;
+use order_model::Role;
+use serde::{Deserialize, Serialize};
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<Photo>().operation::<ReadPhoto>();
+}
+
+/// One photo, named by its order's id and its number in the thread. Since cluster version 7.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Photo {
+    /// A WebP file in Base64.
+    pub webp: String,
+}
+
+impl Photo {
+    pub(super) fn name(order: u64, number: usize) -> String {
+        format!("{}.{number}", sortable(order))
+    }
+}
+
+impl RecordKind for Photo {
+    const KIND: &'static str = "order_photo";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Section("order_photos");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = UNTIL_INACTIVE;
+}
+
+/// Returns the caller's role in an order, and the photo with this number if there is one.
+#[erased::boxed]
+pub async fn read(cx: &Context, target: &OrderRef, caller: &Caller, number: usize) -> Result<(Role, Option<Photo>)> {
+    let access = Access::new(cx, target, caller).await?;
+    let operation = ReadPhoto { access, number };
+    call(cx, &operation.access, &operation).await
+}
+
+#[derive(Serialize, Deserialize)]
+struct ReadPhoto {
+    access: Access,
+    number: usize,
+}
+
+#[async_trait]
+impl Operation for ReadPhoto {
+    const NAME: &'static str = "thread.read_photo";
+    const IS_READ_ONLY: bool = true;
+    type Output = Option<(Role, Option<Photo>)>;
+
+    fn partition(&self) -> &Id {
+        &self.access.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Self::Output> {
+        let Some(view) = self.access.view(tx).await? else {
+            return Ok(None);
+        };
+        let photo = tx.get(&Photo::name(view.order.id, self.number)).await?;
+        Ok(Some((view.actor.role, photo)))
+    }
+}
