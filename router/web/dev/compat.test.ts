@@ -23,7 +23,13 @@ const OPTIONAL: Record<string, string[]> = {
   'api.Push': ['src/net/push.ts'],
   'api.ServiceWorkerRegistration.pushManager': ['src/net/push.ts'],
   // Setting it has no effect in Firefox, which scales the image with its default filter.
-  'api.CanvasRenderingContext2D.imageSmoothingQuality': ['src/ui/account/images.tsx', 'src/ui/site/logo.tsx'],
+  'api.CanvasRenderingContext2D.imageSmoothingQuality': [
+    'src/ui/account/images.tsx',
+    'src/ui/orders/aftersale/photos.tsx',
+    'src/ui/site/logo.tsx',
+  ],
+  // Safari on a Mac fires no touch events.
+  'api.Touch': ['src/ui/room/swipe.ts'],
   // The build adds the prefixed property.
   'css.properties.backdrop-filter': ['src/styles/'],
   // The rule also sets the prefixed property.

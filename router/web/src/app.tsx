@@ -67,11 +67,11 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   show: () => import('./pages/show') as Promise<{ default: Page }>,
 
   search: () => withStrings(import('./pages/search'), 'discovery'),
-  purchases: () => import('./pages/purchases'),
-  sales: () => withStrings(import('./pages/sales'), 'parcels', 'books'),
-  checkout: () => import('./pages/checkout'),
-  order: () => withStrings(import('./pages/order'), 'settlement'),
-  seller: () => withStrings(import('./pages/profile'), 'discovery'),
+  purchases: () => withStrings(import('./pages/purchases'), 'inbox', 'orders', 'aftersale'),
+  sales: () => withStrings(import('./pages/sales'), 'inbox', 'orders', 'aftersale', 'parcels', 'books'),
+  checkout: () => withStrings(import('./pages/checkout'), 'orders'),
+  order: () => withStrings(import('./pages/order'), 'orders', 'aftersale', 'settlement'),
+  seller: () => withStrings(import('./pages/profile'), 'aftersale', 'discovery'),
 
   studio: () => withStrings(import('./pages/studio'), 'studio'),
   studioShow: () => withStrings(import('./pages/studioshow'), 'studio', 'prepare'),
@@ -79,8 +79,10 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
 
   cluster: () => withStrings(import('./pages/cluster'), 'cluster'),
 
-  me: () => withStrings(import('./pages/me'), 'discovery'),
-  staff: () => withStrings(import('./pages/staff'), 'staff', 'dashboard'),
+  me: () => withStrings(import('./pages/me'), 'orders', 'discovery', 'inbox'),
+  activity: () => withStrings(import('./pages/activity'), 'inbox'),
+  unsubscribe: () => withStrings(import('./pages/unsubscribe'), 'inbox'),
+  staff: () => withStrings(import('./pages/staff'), 'orders', 'aftersale', 'staff', 'dashboard'),
   terms: legalPage,
   privacy: legalPage,
   developers: () => import('./pages/developers'),
@@ -162,10 +164,10 @@ function Later() {
 }
 
 const CardReturn = lazy(async () => (await import('./ui/payments/cardreturn')).CardReturn);
-const WalletSheet = lazy(async () => (await import('./ui/payments/walletsheet')).WalletSheet);
+const WalletSheet = lazy(async () => (await withStrings(import('./ui/payments/walletsheet'), 'orders')).WalletSheet);
 const ConsentGate = lazy(async () => (await withStrings(import('./ui/site/consent'), 'onboarding')).ConsentGate);
-/** Without consent, a user can still read the documents, export or delete their account, and run the site. */
-const WITHOUT_CONSENT: Route['page'][] = ['terms', 'privacy', 'me', 'staff', 'cluster'];
+/** Without consent, a user can still read the documents, unsubscribe, export or delete their account, and run the site. */
+const WITHOUT_CONSENT: Route['page'][] = ['terms', 'privacy', 'me', 'unsubscribe', 'staff', 'cluster'];
 const closeWallet = (): void => void (walletRequest.value = undefined);
 const isCardReturn = new URLSearchParams(location.search).has(CARD_RETURN);
 

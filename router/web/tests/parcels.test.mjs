@@ -1,13 +1,15 @@
-// After a show: its recap, the parcels by buyer, packing slips, and tracking numbers from the shipping list and a file.
+// After a show: its recap, transfers, the parcels by buyer, packing slips, tracking numbers, and photos of a problem.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
 import { stageWithProvider } from './lib/oidc.mjs';
-import { ADDRESS } from './lib/orders.mjs';
+import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
+import { photo } from './lib/pottery.mjs';
+import { PHONE } from './lib/screens.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 
 const stage = stageWithProvider('parcels', () => ({ RUSHROOM_PAYMENTS_PROVIDER: 'direct' }));
-const { url, member, post, look } = shopOf(stage, 'parcels');
+const { url, member, post, look, openOrder } = shopOf(stage, 'parcels');
 const LOT = { currency: 'KRW', start_price: 10_000, buy_now: 20_000, increments: [[0, 1_000]], duration_ms: 600_000 };
 
 /** Sells one lot to each of `buyers` in a new show, and ends it. */
@@ -81,4 +83,79 @@ test('a seller ships from packing slips and from a file', { timeout: 120_000 }, 
   const { state, carrier } = await post(ann, `/orders/${show.lots[1]}`, {}, 'GET');
   assert.deepEqual([state, carrier], ['shipped', '한진택배']);
   await leave(seller, ann, bob);
+});
+
+const ABROAD = {
+  name: 'Dan Lee',
+  phone: '+1 415 555 0100',
+  country: 'US',
+  postal_code: '94103',
+  region: 'CA',
+  city: 'San Francisco',
+  line1: '1 Market St',
+};
+
+test('a buyer pays once, and the seller confirms in the list and picks by number', { timeout: 120_000 }, async () => {
+  const [seller, cho, dan] = await Promise.all([member('mina', { lang: 'ko' }), member('cho', PHONE), member('dan')]);
+  const { lots } = await runShow(seller, [cho, dan, cho, dan]);
+  await post(cho, `/orders/${lots[0]}/checkout`, { address: { ...ADDRESS, country: 'KR' } }, 'PUT');
+  await openOrder(cho, lots[0], 'awaiting_payment');
+  await cho.page.waitForSelector(b.at('other-wins'));
+  await look(cho.page, 'other-wins');
+  await cho.page.click(`${b.at('other-wins')} a`);
+  await cho.page.click(`${b.at('checkout')} button[type=submit]`);
+  await step(cho.page, 'report_payment');
+  assert.deepEqual(await cho.page.locator('.lot-number').allTextContents(), ['3', '1']);
+  // Dan pays after each win.
+  for (const lot of [lots[1], lots[3]]) {
+    await post(dan, `/orders/${lot}/checkout`, { address: ABROAD, lots: [lots[1]] }, 'PUT');
+    await post(dan, `/orders/${lot}/actions`, { action: 'report_payment', note: 'D LEE' });
+  }
+
+  const { page } = seller;
+  await page.goto(url('/sales?tab=settings'));
+  await page.fill('#return-address', '경기도 이천시 도자예술로 5');
+  await page.click('.seller-settings button[type=submit]');
+  await page.waitForSelector(b.at('toast'));
+  await page.goto(url('/sales'));
+  await page.click(b.at('all-transfers'));
+  await page.getByLabel('43,500').check();
+  await look(page, 'transfers');
+  await page.click(b.at('yes'));
+  await page.waitForSelector(`[data-buyer="${cho.id}"] [data-ready=true]`);
+  await page.click(`[data-buyer="${dan.id}"] [data-ready=false] [data-action=open-transfers]`);
+  await page.click(`${b.at('yes')}:has-text("43,500")`);
+  await page.waitForSelector('[data-figure=paid]:has-text("87,000")');
+
+  await page.click(b.at('open-slips'));
+  await page.waitForSelector('[data-slip]:has-text("Pottery"):has-text("도자예술로"):has-text("United States")');
+  assert.match(await page.textContent(b.at('pick-list')), /#1.*김민지.*#2.*Dan Lee.*#3.*김민지.*#4.*Dan Lee/);
+  await look(page, 'pick-list');
+  const printed = await page.pdf({ width: '4in', height: '6in' });
+  assert.equal(printed.toString('latin1').match(/\/Type \/Page\b/g).length, 3);
+  await leave(seller, cho, dan);
+});
+
+test('a problem report carries photos to the seller', { timeout: 120_000 }, async () => {
+  const [seller, eun] = await Promise.all([member('yuna', { lang: 'ko' }), member('eun', PHONE)]);
+  const { lots } = await runShow(seller, [eun]);
+  await pay(seller, eun, lots);
+  const { page } = eun;
+  await openOrder(eun, lots[0], 'paid');
+  await page.click('[data-action=open_dispute]');
+  await page.check('input[value=damaged]');
+  await page.fill(`${b.at('problem')} textarea`, 'The rim is chipped.');
+  const broken = { name: 'broken.jpg', mimeType: 'image/jpeg', buffer: Buffer.from('not a photo') };
+  await page.setInputFiles(`${b.at('problem')} input[type=file]`, [await photo(page, 'jar'), broken]);
+  await page.getByText('Couldn’t read broken.jpg').waitFor();
+  await b.shot(page, 'parcels-problem');
+  await page.click(`${b.at('problem')} button[type=submit]`);
+  await awaitStatus(page, 'disputed');
+
+  await openOrder(seller, lots[0], 'disputed');
+  await seller.page.waitForSelector(`${b.at('sent-photo')} img`);
+  await look(seller.page, 'thread');
+  await seller.page.click(b.at('sent-photo'));
+  await seller.page.waitForFunction(() => document.querySelector('.photo-viewer img')?.naturalWidth);
+  await leave(seller, eun);
 });

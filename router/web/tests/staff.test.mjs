@@ -249,6 +249,12 @@ test('a guest is limited, labelled and banned, and a stricter lot leads them to 
   await act.start(sora);
   await page.evaluate(() => localStorage.removeItem('rushroom.session.bidder'));
   await page.goto(`${base}/a/${strict.id}`);
+  await page.click(`.room-dock ${b.at('room-signin')}`);
+  await page.waitForSelector(b.at('way-oidc'));
+  assert.equal(await page.locator('#signin-bidder').count(), 0, 'a guest could not bid');
+  await page.keyboard.press('Escape');
+  await page.click(`.room-chat ${b.at('room-signin')}`);
+  await page.waitForSelector('#signin-bidder');
   await b.signIn(page, 'bidder', 'Eve');
   await act.say(eve, 'Hello again');
   await page.waitForSelector('li:has-text("Hello again") .chat-guest');

@@ -44,6 +44,20 @@ export function seenOf(cards: readonly AuctionCard[], at: number, before: readon
 
 export type ShowCard = components['schemas']['ShowCard'];
 
+/** A show's phase stays `live` after its seller has gone, so only video counts. */
+export const isOnAir = (show: Pick<ShowCard, 'phase' | 'has_video'>): boolean =>
+  show.phase === 'live' && show.has_video;
+
+/** The live show after or before `current`. They form a ring by id, because a ranking changes as the viewer moves. */
+export function neighborShow(
+  shows: readonly Pick<ShowCard, 'id' | 'phase' | 'has_video'>[],
+  current: string,
+  step: 1 | -1,
+): string | undefined {
+  const ring = [...new Set([current, ...shows.filter(isOnAir).map(({ id }) => id)])].toSorted();
+  return ring.length > 1 ? ring.at((ring.indexOf(current) + step) % ring.length) : undefined;
+}
+
 /** Time left in whole seconds, rounded up: `0:45`, `12:05` or `1:02:03`. */
 export function formatClock(ms: number): string {
   const total = Math.ceil(ms / 1_000);

@@ -31,11 +31,29 @@ export function matchesFilter(parcel: ParcelDetails, filter: ParcelFilter): bool
 /** Ignores case, and the spaces and dashes with which people group digits. */
 const fold = (text: string): string => text.normalize('NFKC').toLowerCase().replace(/[\s-]/g, '');
 
-/** Whether each word of `search` occurs in a name, a title, a phone number, or an order or tracking number. */
+/** A lot number as sellers write it. Up to three bare digits count as one too. */
+const LOT_NUMBER = /^(?:(?:#|lot)(\d+)|(\d+)번|([1-9]\d{0,2}))$/;
+
+/**
+ * Whether `search` is the number of one of the lots, or each of its words occurs in a name, a title, a phone number, or
+ * an order or tracking number.
+ */
 export function matchesSearch(parcel: ParcelDetails, buyerName: string, search: string): boolean {
   const { reference, address, tracking_number: trackingNumber, lots } = parcel;
+  const lotNumber = LOT_NUMBER.exec(fold(search))?.slice(1).find(Boolean);
+  if (lotNumber && lots.some((lot) => lot.lot_number != null)) {
+    return lots.some((lot) => lot.lot_number === Number(lotNumber));
+  }
   const ofLots = lots.flatMap(({ title, number }) => [title, number]);
-  const fields = [buyerName, reference, address?.name, address?.phone, trackingNumber, ...ofLots];
+  const fields = [
+    buyerName,
+    reference,
+    address?.name,
+    address?.phone,
+    trackingNumber,
+    ...ofLots,
+    ...(parcel.reported_payments ?? []).map(({ note }) => note),
+  ];
   const text = fields.map((field) => fold(field ?? '')).join('\n');
   return search.split(/\s+/).every((word) => text.includes(fold(word)));
 }
@@ -49,6 +67,21 @@ export function groupByBuyer(parcels: readonly ParcelDetails[]): BuyerParcels[] 
     groups.set(parcel.buyer.id, group);
   }
   return [...groups.values()];
+}
+
+export interface PickedLot {
+  lot: ParcelLot;
+  parcel: ParcelDetails;
+  /** The position of the parcel's packing slip, from 1. */
+  slip: number;
+}
+
+/** The lots that are ready to ship, by show and then by number, which is how a seller shelves them. */
+export function pickList(parcels: readonly ParcelDetails[]): Map<string | undefined, PickedLot[]> {
+  const picks = parcels.flatMap((parcel, at) => lotsIn(parcel, 'paid').map((lot) => ({ lot, parcel, slip: at + 1 })));
+  picks.sort((a, b) => (a.lot.lot_number ?? 0) - (b.lot.lot_number ?? 0) || a.lot.created_ms - b.lot.created_ms);
+  const shows = new Set(parcels.filter(isReadyToShip).map(({ show }) => show ?? undefined));
+  return new Map([...shows].map((show) => [show, picks.filter(({ parcel }) => (parcel.show ?? undefined) === show)]));
 }
 
 export function totalsByCurrency(parcels: readonly CurrencyTotal[]): CurrencyTotal[] {

@@ -57,6 +57,15 @@ export function paymentProgress({
   return charge?.status === 'failed' && charge.reason !== 'abandoned' ? 'failed' : 'unpaid';
 }
 
+/** Whether a further win can join the parcel of the last of these orders, and so pays only the additional shipping fee. */
+export const hasOpenParcel = (
+  orders: readonly (Pick<OrderPage, 'state' | 'currency'> | null)[],
+  currency: string,
+): boolean =>
+  ['awaiting_checkout', 'awaiting_payment', 'payment_reported', 'paid'].includes(
+    orders.findLast((order) => order?.currency === currency && order.state !== 'canceled')?.state ?? '',
+  );
+
 const CHARGING_POLL_MS = { least: 1_000, most: 15_000 };
 const UNPAID_POLL_MS = 30_000;
 

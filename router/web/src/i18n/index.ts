@@ -33,6 +33,10 @@ const TABLES: Loaders<MainKey> = {
 };
 /** Strings that only the screens of one area download. */
 export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
+  aftersale: {
+    en: async () => (await import('./en/aftersale')).aftersale,
+    ko: async () => (await import('./ko/aftersale')).aftersale,
+  },
   books: {
     en: async () => (await import('./en/books')).books,
     ko: async () => (await import('./ko/books')).books,
@@ -45,6 +49,10 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
     en: async () => (await import('./en/dashboard')).dashboard,
     ko: async () => (await import('./ko/dashboard')).dashboard,
   },
+  orders: {
+    en: async () => (await import('./en/orders')).orders,
+    ko: async () => (await import('./ko/orders')).orders,
+  },
   parcels: {
     en: async () => (await import('./en/parcels')).parcels,
     ko: async () => (await import('./ko/parcels')).parcels,
@@ -52,6 +60,10 @@ export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
   discovery: {
     en: async () => (await import('./en/discovery')).discovery,
     ko: async () => (await import('./ko/discovery')).discovery,
+  },
+  inbox: {
+    en: async () => (await import('./en/inbox')).inbox,
+    ko: async () => (await import('./ko/inbox')).inbox,
   },
   moderation: {
     en: async () => (await import('./en/moderation')).moderation,

@@ -2,10 +2,12 @@
 import type { AfterSale, OrderMessage, OrderRating, ProblemReason } from '../core/aftersale';
 import type { components } from '../core/openapi';
 import type { OrderRef } from '../core/order';
-import { ask } from './api';
+import { ask, call } from './api';
 import type { Hat } from './session';
 
 type Schemas = components['schemas'];
+
+const PHOTO_TIMEOUT_MS = 60_000;
 
 const target = ({ auction: id, offer }: OrderRef, hat: Hat) => ({ at: { id }, query: { offer }, hat });
 
@@ -21,19 +23,33 @@ export async function listMessages(order: OrderRef, hat: Hat, before?: number): 
   return items.toReversed();
 }
 
-export const sendMessage = (order: OrderRef, hat: Hat, text: string, key: string): Promise<OrderMessage> =>
-  ask('post', '/api/v1/orders/{id}/messages', {
-    ...target(order, hat),
-    body: { text },
-    headers: { 'Idempotency-Key': key },
-  });
+/** A node of release 0.3.0 refuses the field `photos`, so an empty list is left out. */
+const withPhotos = <B>(body: B, photos: string[], key: string) => ({
+  body: { ...body, ...(photos.length > 0 && { photos }) },
+  headers: { 'Idempotency-Key': key },
+  ...(photos.length > 0 && { ms: PHOTO_TIMEOUT_MS }),
+});
+
+export const sendMessage = (
+  order: OrderRef,
+  hat: Hat,
+  text: string,
+  photos: string[],
+  key: string,
+): Promise<OrderMessage> =>
+  ask('post', '/api/v1/orders/{id}/messages', { ...target(order, hat), ...withPhotos({ text }, photos, key) });
 export const reportProblem = (
   order: OrderRef,
   hat: Hat,
   body: { reason: ProblemReason; description: string },
+  photos: string[],
   key: string,
 ): Promise<OrderMessage> =>
-  ask('post', '/api/v1/orders/{id}/problems', { ...target(order, hat), body, headers: { 'Idempotency-Key': key } });
+  ask('post', '/api/v1/orders/{id}/problems', { ...target(order, hat), ...withPhotos(body, photos, key) });
+export async function getPhoto({ auction, offer }: OrderRef, hat: Hat, number: number): Promise<Blob> {
+  const path = `/api/v1/orders/${auction}/photos/${number}?offer=${offer}`;
+  return (await call(path, { hat, headers: { Accept: '*/*' }, ms: PHOTO_TIMEOUT_MS })).blob();
+}
 export const markMessagesRead = (order: OrderRef, hat: Hat, upTo: number): Promise<unknown> =>
   ask('put', '/api/v1/orders/{id}/messages/read', { ...target(order, hat), body: { up_to: upTo } });
 export const listUnreadOrders = async (hat: Hat, signal: AbortSignal): Promise<Schemas['UnreadOrder'][]> =>

@@ -1,14 +1,17 @@
 /** The home page: a wall of shows by category. It polls, because joining rooms would count its visitors as viewers. */
 import type { VNode } from 'preact';
-import { useLayoutEffect } from 'preact/hooks';
-import { t } from '../i18n';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { isOnAir } from '../core/home';
+import { lang, t } from '../i18n';
 import { searchShows } from '../net/discovery';
+import { site } from '../state/branding';
 import { categoryName, useCategories } from '../state/catalog';
 import { useTitle } from '../state/chrome';
-import { home, refreshHome } from '../state/home';
+import { home, type Listing, refreshHome } from '../state/home';
 import { useLooks } from '../state/looks';
 import { navigate, query } from '../state/navigation';
 import { SkeletonCards } from '../ui/cards';
+import { FeaturedShow } from '../ui/home/featured';
 import { Camera } from '../ui/icons';
 import { EmptyState } from '../ui/kit/states';
 import { isEmpty, ListingSections } from '../ui/listing';
@@ -23,11 +26,12 @@ export default function Home(): VNode {
     if (/[?&](q|state|min|max|days)=/.test(query.value)) navigate(`/search${query.value}`, { replace: true });
   }, []);
   const category = new URLSearchParams(query.value).get('category')?.slice(0, 32) ?? '';
+  const { headline } = site.value;
   return (
     <>
       <section class="pitch">
         <div>
-          <h1 tabIndex={-1}>{t('home.headline')}</h1>
+          <h1 tabIndex={-1}>{headline ? headline[lang.value] || headline.en || headline.ko : t('home.headline')}</h1>
           <p>{t('home.pitch')}</p>
         </div>
         <a class="button small" href="/studio">
@@ -56,6 +60,23 @@ function CategoryChips({ current }: { current: string }): VNode | null {
   );
 }
 
+/** Features the top live show. It keeps that place while it is on air, so that a change of rank moves no link. */
+function Sections({ listing, linked = false }: { listing: Listing; linked?: boolean }): VNode {
+  const featuredId = useRef<string | undefined>(undefined);
+  const onAir = listing.shows.filter(isOnAir);
+  const featured = onAir.find(({ id }) => id === featuredId.current) ?? onAir[0];
+  featuredId.current = featured?.id;
+  return (
+    <>
+      {featured && <FeaturedShow show={featured} />}
+      <ListingSections
+        listing={{ ...listing, shows: listing.shows.filter((show) => show !== featured) }}
+        linked={linked}
+      />
+    </>
+  );
+}
+
 function Wall(): VNode {
   const [, , failed] = useLooks(POLL_MS, refreshHome, []);
   const listing = home.value;
@@ -67,7 +88,7 @@ function Wall(): VNode {
         </p>
       )}
       {!listing && !failed && <SkeletonCards />}
-      {listing && <ListingSections listing={listing} linked />}
+      {listing && <Sections listing={listing} linked />}
       {listing && isEmpty(listing) && (
         <EmptyState icon={<Camera />} title={t('home.empty')} text={t('home.emptyText')}>
           <a class="button" href="/studio">
@@ -91,7 +112,7 @@ function CategoryWall({ category }: { category: string }): VNode {
         </p>
       )}
       {!listing && !failed && <SkeletonCards />}
-      {listing && <ListingSections listing={listing} />}
+      {listing && <Sections listing={listing} />}
       {listing && isEmpty(listing) && (
         <EmptyState icon={<Camera />} title={t('wall.empty')}>
           <a class="button soft" href="/">

@@ -11,6 +11,7 @@ import { getOrder, ignoreNotFound } from '../net/api';
 import { getOrderPage, getSellerSettings } from '../net/orders';
 import { arriving, hasAccount, type Hat, users } from '../net/session';
 import { useTitle } from '../state/chrome';
+import { useOrderActivity } from '../state/inbox';
 import { useLooks } from '../state/looks';
 import { query } from '../state/navigation';
 import { Back, Check, Close, Truck } from '../ui/icons';
@@ -23,6 +24,7 @@ import { AfterSalePanels } from '../ui/orders/aftersale/panels';
 import { AddressCorrection } from '../ui/orders/correction';
 import { SellerFollowUp } from '../ui/orders/followup';
 import { OrderHistory } from '../ui/orders/history';
+import { OtherWins } from '../ui/orders/otherwins';
 import { GuestWarning, isOpenOffer, LotList, OrderNotFound, SignInFirst, Totals } from '../ui/orders/parts';
 import { DeliveryDeadline, PaymentHold } from '../ui/orders/waiting';
 import { headlineAmount, statusText } from '../ui/orders/wording';
@@ -103,6 +105,7 @@ export default function OrderDetailsPage({ id = '' }: { id?: string }): VNode {
       {loaded === null && <OrderNotFound />}
       {loaded?.order.role === 'buyer' && <GuestWarning />}
       {loaded && <SimulatedNotice />}
+      {loaded && <OtherWins order={loaded.order} />}
       {loaded && (
         <OrderBody
           key={loaded.order.offer}
@@ -122,6 +125,8 @@ function OrderBody({
   onChange,
   reload,
 }: Loaded & { onChange: (order: OrderPage) => void; reload: () => void }): VNode {
+  const auctions = [order.auction, ...order.lots.map((lot) => lot.auction)];
+  useOrderActivity(hat, order.role === 'seller' ? 'sales' : 'purchases', auctions, reload);
   const sum = (field: 'amount' | 'shipping_fee') => order.lots.reduce((total, lot) => total + lot[field], 0);
   const change = (next: OrderPage) => {
     onChange(next);

@@ -1,8 +1,10 @@
 /** A seller's public profile, with their shows and auctions. The id is an account id, a guest id or a handle. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { isOnAir } from '../core/home';
 import { hue, isMember } from '../core/names';
 import { href } from '../core/routes';
+import { upcoming } from '../core/show';
 import { locale, t, tn } from '../i18n';
 import { ignoreNotFound } from '../net/api';
 import { isModerator, users } from '../net/session';
@@ -11,7 +13,8 @@ import { useTitle } from '../state/chrome';
 import { fetchListing, type Listing } from '../state/home';
 import { useLooks } from '../state/looks';
 import { TakeDownImages } from '../ui/account/images';
-import { FeaturedShow, SkeletonCards } from '../ui/cards';
+import { SkeletonCards } from '../ui/cards';
+import { FeaturedShow } from '../ui/home/featured';
 import { FollowButton } from '../ui/follow';
 import { Flag, Tag } from '../ui/icons';
 import { Avatar, SellerImage } from '../ui/kit/avatar';
@@ -36,7 +39,13 @@ async function loadListing(seller: string, signal: AbortSignal): Promise<Listing
     open: listing.open.filter(({ auction }) => !lots.has(auction.id)),
     shows: shows
       .filter((show) => show.lots.length > 0 || show.phase === 'live' || show.start_at_ms)
-      .map((show) => ({ ...show, has_video: show.stream != null, viewers: 0, lots: show.lots.length })),
+      .map((show) => ({
+        ...show,
+        has_video: show.stream != null,
+        viewers: 0,
+        lots: show.lots.length,
+        next_lots: upcoming(show),
+      })),
   };
 }
 
@@ -51,7 +60,7 @@ export default function Profile({ id = '' }: { id?: string }): VNode {
   );
   useTitle(seller ? userName(seller.id, seller.name) : undefined);
   if (seller === null) return <Missing />;
-  const live = listing?.shows.find((show) => show.phase === 'live');
+  const live = listing?.shows.find(isOnAir);
   return (
     <>
       <section class="profile">

@@ -18,7 +18,7 @@ import { lazy } from '../ui/kit/lazy';
 import { progressOf, WinLink, WinStatus } from '../ui/payments/win';
 import { ItemDetails, TechnicalDetails } from '../ui/room/details';
 import { LotDock, SignInButton } from '../ui/room/dock';
-import { Readiness } from '../ui/room/readiness';
+import { CardPrompt, Readiness } from '../ui/room/readiness';
 import { openLots, RoomLayout, RoomLoading } from '../ui/room/layout';
 import { LotList, UpNext } from '../ui/room/lots';
 import { Player, ReplayButtons, useRecordings, type Watched } from '../ui/room/replay';
@@ -28,7 +28,9 @@ import { Video } from '../ui/room/video';
 import Missing from './missing';
 
 const QueuedLot = lazy(async () => (await withStrings(import('../ui/room/queuedlot'), 'prebid')).QueuedLot);
-const RoomCheckout = lazy(async () => (await import('../ui/room/checkout')).RoomCheckout);
+const RoomCheckout = lazy(
+  async () => (await withStrings(import('../ui/room/checkout'), 'orders', 'aftersale')).RoomCheckout,
+);
 
 export default function ShowPage({ id = '' }: { id?: string }): VNode {
   const room = useMemo(() => new ShowRoom(id), [id]);
@@ -48,10 +50,9 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const terms = useRoomTerms(lot);
   // Loaded now, or the whole audience would request it when the first lot starts.
   usePaymentSetup();
-  const listed = listedLots(show);
-  const current = listed.find((one) => one.auction === show.current);
+  const current = listedLots(show).find((one) => one.auction === show.current);
   const wins = wonBy(show.lots, me);
-  useWinOrders(wins, me);
+  useWinOrders(wins, me, show.current);
   const hasFailedCharge = wins.some((win) => progressOf(win) === 'failed');
   const keptWins = wins.filter((win) => progressOf(win) !== 'canceled');
   const sheet = useSheet(show, me);
@@ -82,7 +83,7 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
       terms={terms}
       cover={current.cover ?? coverOf(lot.media.value ?? [])}
       studioPath={href({ page: 'studioShow', id: show.id })}
-      position={t('show.lotOf', { n: listed.indexOf(current) + 1, total: listed.length })}
+      position={t('show.lot', { n: current.number ?? '' })}
     />
   ) : (
     <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me} />
@@ -155,6 +156,9 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
           )}
         </button>
       )}
+      {keptWins.length === 0 && !isEnded && me !== show.seller && (auction ?? show).bidder_level !== 'card' && (
+        <CardPrompt />
+      )}
       <Celebration key={me} wins={wins} isShowRunning={!isEnded} />
     </RoomLayout>
   );
@@ -198,24 +202,25 @@ function Lobby({ show }: { show: Show }): VNode {
 
 function BetweenLots({ show, next, me }: { show: Show; next: Lot | undefined; me: string | undefined }): VNode {
   const last = lastClosed(show);
+  const guests = (show.bidder_level ?? 'anyone') === 'anyone';
   return (
     <div class="dock-stack">
       {last && <Outcome key={last.auction} lot={last} me={me} isForfeited={progressOf(last) === 'canceled'} />}
       {last && me !== undefined && last.winner === me && (
         <>
-          <WinStatus lot={last} />
+          <WinStatus lot={last} isShowRunning />
           {progressOf(last) !== 'paid' && progressOf(last) !== 'charging' && <WinLink lot={last} isShowRunning />}
         </>
       )}
       {next && <UpNext lot={next} isFirst={!last} />}
       {me === undefined ? (
-        <SignInButton />
+        <SignInButton guests={guests} />
       ) : me === show.seller ? (
         <a class="button big soft" href={href({ page: 'studioShow', id: show.id })}>
           {t('room.toStudio')}
         </a>
       ) : (
-        <Readiness guests={(show.bidder_level ?? 'anyone') === 'anyone'} level={show.bidder_level}>
+        <Readiness guests={guests} level={show.bidder_level}>
           <p class="dock-waiting">{t(next ? 'show.waiting' : last ? 'show.noMoreLots' : 'show.noLots')}</p>
         </Readiness>
       )}
@@ -225,7 +230,9 @@ function BetweenLots({ show, next, me }: { show: Show; next: Lot | undefined; me
 
 function Ended({ show, wins, children }: { show: Show; wins: Lot[]; children: VNode }): VNode {
   const sold = show.lots.filter((lot) => lot.outcome === 'sold').length;
-  const firstWin = wins.find((win) => ['checkout', 'unpaid', 'failed'].includes(progressOf(win) ?? '')) ?? wins[0];
+  const owed = wins.filter((win) => ['checkout', 'unpaid', 'failed'].includes(progressOf(win) ?? ''));
+  // A checkout combines all wins, so that one payment covers them.
+  const firstWin = owed.find((win) => progressOf(win) === 'checkout') ?? owed[0] ?? wins[0];
   return (
     <div class="dock-stack" data-testid="show-ended">
       <div role="status">

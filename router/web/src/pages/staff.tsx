@@ -1,8 +1,11 @@
 /** The staff page. Operators can change everything, auditors can only read, and moderators handle reports. */
 import type { VNode } from 'preact';
+import { useRef } from 'preact/hooks';
 import { t, withStrings } from '../i18n';
 import { hasAccount, isModerator, isOperator, oversees } from '../net/session';
+import { badgeText } from '../state/badges';
 import { useTitle } from '../state/chrome';
+import { staffQueues } from '../state/inbox';
 import { Server, Shield } from '../ui/icons';
 import { lazy } from '../ui/kit/lazy';
 import { EmptyState } from '../ui/kit/states';
@@ -16,18 +19,32 @@ import { Users } from '../ui/staff/users';
 import { Work } from '../ui/work';
 import '../styles/staff.css';
 
-const Orders = lazy(async () => (await import('../ui/staff/sales')).SalesTab);
-const Books = lazy(async () => (await withStrings(import('../ui/staff/books'), 'books')).BooksTab);
+const Orders = lazy(async () => (await withStrings(import('../ui/staff/sales'), 'orders')).SalesTab);
+const Books = lazy(async () => (await withStrings(import('../ui/staff/books'), 'orders', 'books')).BooksTab);
 const Sellers = lazy(async () => (await withStrings(import('../ui/site/sellers'), 'siteadmin')).SellersTab);
 const Site = lazy(async () => (await withStrings(import('../ui/site/settings'), 'siteadmin')).SiteTab);
 
 const TABS = ['reports', 'disputes', 'users', 'sellers', 'auctions', 'orders', 'books', 'media', 'audit', 'site'] as const;
 const VIEWS = { reports: Reports, disputes: Disputes, users: Users, sellers: Sellers, auctions: Auctions, orders: Orders, books: Books, media: Work, audit: AuditLog, site: Site };
 
+function queueLength(tab: string): number | undefined {
+  const queue = tab === 'sellers' ? 'applications' : tab;
+  return Object.entries(staffQueues.value ?? {}).find(([name]) => name === queue)?.[1] as number | undefined;
+}
+
+/** Counts how often work has arrived in an empty queue, whose view would otherwise contradict its badge. */
+function useArrivals(length: number | undefined): number {
+  const { current: seen } = useRef({ length, arrivals: 0 });
+  if (seen.length === 0 && length) seen.arrivals += 1;
+  seen.length = length;
+  return seen.arrivals;
+}
+
 export default function Staff(): VNode {
   useTitle(t('staff.title'));
   const isStaff = oversees.value || isModerator.value;
-  const View = VIEWS[oversees.value ? currentTab(TABS) : 'reports'];
+  const shown = oversees.value ? currentTab(TABS) : 'reports';
+  const [View, arrivals] = [VIEWS[shown], useArrivals(queueLength(shown))];
   return (
     <div class="staff" data-testid="staff">
       <div class="panel-head">
@@ -37,8 +54,8 @@ export default function Staff(): VNode {
         </div>
         {oversees.value && <a class="button soft small" href="/cluster"><Server />{t('nav.cluster')}</a>}
       </div>
-      {oversees.value && <Tabs tabs={TABS} label={t('staff.title')} name={(tab) => t(`staff.tab.${tab}`)} />}
-      {isStaff ? <View /> : <EmptyState icon={<Shield />} title={t('staff.only')}>{!hasAccount.value && <Ways required />}</EmptyState>}
+      {oversees.value && <Tabs tabs={TABS} label={t('staff.title')} name={(tab) => t(`staff.tab.${tab}`)} badge={(tab) => badgeText(queueLength(tab))} />}
+      {isStaff ? <View key={arrivals} /> : <EmptyState icon={<Shield />} title={t('staff.only')}>{!hasAccount.value && <Ways required />}</EmptyState>}
     </div>
   );
 }

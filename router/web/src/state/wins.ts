@@ -19,6 +19,10 @@ export function publishWinOrder(order: OrderPage): void {
   winOrders.value = { ...winOrders.peek(), [order.auction]: order };
 }
 
+/** Oldest win first. */
+export const ordersByAge = (): (OrderPage | null)[] =>
+  Object.values(winOrders.value).toSorted((a, b) => (a?.created_ms ?? 0) - (b?.created_ms ?? 0));
+
 export const refreshWinOrders = (): void => inRoom.forEach((fetcher) => fetcher.run());
 
 function follow(auction: string): Refetcher {
@@ -45,7 +49,7 @@ function follow(auction: string): Refetcher {
 }
 
 /** Keeps `winOrders` current for these wins of the user `me`. */
-export function useWinOrders(wins: readonly Lot[], me: string | undefined): void {
+export function useWinOrders(wins: readonly Lot[], me: string | undefined, currentLot?: string | null): void {
   const followed = useRef(new Map<string, Refetcher>()).current;
   inRoom = followed;
   useEffect(
@@ -56,6 +60,13 @@ export function useWinOrders(wins: readonly Lot[], me: string | undefined): void
     },
     [me],
   );
+  // A paid order is no longer polled, but once it has shipped, the next lot costs the full shipping fee again.
+  useEffect(() => {
+    const newest = ordersByAge().findLast((order) => order?.state === 'paid');
+    if (!currentLot || !newest) return;
+    followed.get(newest.auction)?.stop();
+    followed.set(newest.auction, follow(newest.auction));
+  }, [currentLot]);
   useEffect(() => {
     for (const { auction } of wins) if (!followed.has(auction)) followed.set(auction, follow(auction));
   }, [me, wins.length]);

@@ -1,13 +1,13 @@
 /** Portrait cards for auctions, shows and queued lots, and the titled grid that holds them. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { formatClock, type Listed, type Seen, type ShowCard } from '../core/home';
+import { formatClock, isOnAir, type Listed, type Seen, type ShowCard } from '../core/home';
 import { href } from '../core/routes';
 import type { QueuedLotCard } from '../core/search';
 import { compact, money, t, tn, when } from '../i18n';
 import { categoryName, useCategories } from '../state/catalog';
 import { Cover } from './cover';
-import { Calendar, Clock, Eye, Forward, Play } from './icons';
+import { Calendar, Clock, Eye, Forward } from './icons';
 import { Avatar } from './kit/avatar';
 import { userName } from './kit/names';
 import '../styles/list.css';
@@ -55,7 +55,7 @@ function ViewersBadge({ viewers }: { viewers: number }): VNode | null {
   return viewers > 0 ? <span class="badge dark" data-testid="card-viewers"><Eye /><span class="quiet">{t('card.viewers')} </span>{compact(viewers)}</span> : null;
 }
 
-function LiveBadge({ viewers = 0 }: { viewers?: number }): VNode {
+export function LiveBadge({ viewers = 0 }: { viewers?: number }): VNode {
   return (
     <>
       <span class="badge live"><span class="live-dot" aria-hidden="true" />LIVE</span>
@@ -86,7 +86,8 @@ function ShowTile({ show }: { show: ShowCard }): VNode {
     <>
       <Cover id={show.id} known={show.cover ?? null} />
       <div class="badges">
-        {show.phase === 'live' && <LiveBadge viewers={show.viewers} />}
+        {isOnAir(show) && <LiveBadge viewers={show.viewers} />}
+        {show.phase === 'live' && !show.has_video && <span class="badge dark">{t(show.current ? 'wall.noVideo' : 'wall.offAir')}</span>}
         {show.phase === 'upcoming' && (show.start_at_ms ? <StartBadge at={show.start_at_ms} /> : <span class="badge dark">{t('card.upcoming')}</span>)}
         {show.phase === 'ended' && <span class="badge dark">{t('card.ended')}</span>}
       </div>
@@ -116,24 +117,6 @@ function QueuedLotTile({ lot }: { lot: QueuedLotCard }): VNode {
       </p>
       <p class="card-note truncate">{t('found.inShow', { show: lot.show_title })}</p>
     </Tile>
-  );
-}
-
-/** A live show as a banner. */
-export function FeaturedShow({ show }: { show: ShowCard }): VNode {
-  const name = userName(show.seller, show.seller_name);
-  return (
-    <section class="feature" data-theme="dark" data-testid="featured">
-      <div class="feature-glow"><Cover id={show.id} known={show.cover ?? null} /></div>
-      <div class="feature-text">
-        <div class="lever-row"><LiveBadge viewers={show.viewers} /></div>
-        <h2 class="clamp"><a href={href({ page: 'show', id: show.id })}>{show.title}</a></h2>
-        <p class="feature-seller"><Avatar id={show.seller} name={name} size={26} photo /><span class="truncate">{name}</span></p>
-        <p class="feature-lot truncate">{show.current_title ? t('card.nowSelling', { title: show.current_title }) : tn('card.lots', show.lots)}</p>
-        <span class="button ink" aria-hidden="true"><Play />{t('home.watch')}</span>
-      </div>
-      <div class="feature-picture"><Cover id={show.id} known={show.cover ?? null} /></div>
-    </section>
   );
 }
 

@@ -74,13 +74,13 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
             <Fragment key={lineKey(line)}>
               {chatBreaks.includes(lineKey(line)) && <li class="chat-note">{t('room.chatBreak')}</li>}
               <li class={line.loud ? 'loud' : ''}>
-                <Message from={line.from} name={line.name} text={line.text} isSeller={line.from === room.seller.value} />
+                <Message room={room} from={line.from} name={line.name} text={line.text} />
                 {canModerate && <button type="button" class="line-menu" aria-label={t('chat.menu', { name: line.name })} onClick={() => select(line)}><More /></button>}
               </li>
             </Fragment>
           )))}
           {me && outbox.map((line) => (
-            <li key={line.id} class="unconfirmed" data-testid={line.isFailed ? 'chat-failed' : 'chat-sending'}><Message from={me.id} name={me.name} text={line.text} /> <Delivery room={room} line={line} /></li>
+            <li key={line.id} class="unconfirmed" data-testid={line.isFailed ? 'chat-failed' : 'chat-sending'}><Message room={room} from={me.id} name={me.name} text={line.text} /> <Delivery room={room} line={line} /></li>
           ))}
         </ol>
       </div>
@@ -91,13 +91,16 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
   );
 }
 
-function Message({ from, name, text, isSeller = false }: { from: string; name: string; text: string; isSeller?: boolean }): VNode {
+function Message({ room, from, name, text }: { room: Channel; from: string; name: string; text: string }): VNode {
+  const isSeller = from === room.seller.value;
+  const isHost = room.feed.value.house?.hosts.includes(from);
   // Guests may take any name, so a shared one carries the same suffix as in the bid history.
   const suffix = isSeller ? '' : tailIfAmbiguous(from, name);
   return (
     <>
       <bdi class="who" style={{ '--hue': hue(from) }}>{name}{suffix && <small>·{suffix}</small>}</bdi>
       {isSeller && <span class="chat-host">{t('room.seller')}</span>}
+      {isHost && !isSeller && <span class="chat-host">{t('room.moderator')}</span>}
       {!isSeller && isGuest(from) && <span class="chat-guest">{t('person.guest')}</span>}
       <bdi class="said">{text}</bdi>
     </>
@@ -186,7 +189,7 @@ function Archive({ room, minLines, onOpen }: { room: Channel; minLines: number; 
       {lines.length > 0 && (
         <ol data-testid="chat-past">
           {lines.map((line) => (
-            <li key={lineKey(line)} class={line.gone_by == null ? '' : 'gone'} title={when(line.at_ms)}><Message from={line.from} name={line.name || t('person.member')} text={line.text} /></li>
+            <li key={lineKey(line)} class={line.gone_by == null ? '' : 'gone'} title={when(line.at_ms)}><Message room={room} from={line.from} name={line.name || t('person.member')} text={line.text} /></li>
           ))}
         </ol>
       )}

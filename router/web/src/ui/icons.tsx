@@ -1,9 +1,10 @@
 /** Small drawings, decorative all of them: what they mean is always said in words beside them. */
 import { site } from '../state/branding';
+import { BrandLogo } from './site/brandlogo';
 
 const box = { viewBox: '0 0 24 24', fill: 'none', stroke: 'currentColor', 'stroke-width': 2, 'stroke-linecap': 'round', 'stroke-linejoin': 'round', 'aria-hidden': true, class: 'icon' } as const;
 
-export const Brand = () => site.value.logo_url ? <img src={site.value.logo_url} alt="" class="brand-mark" /> : (
+export const Brand = () => site.value.logo_url ? <BrandLogo url={site.value.logo_url} /> : (
   <svg viewBox="0 0 32 32" class="brand-mark" aria-hidden="true">
     <rect width="32" height="32" rx="10" fill="var(--brand)" />
     <path d="M18.5 5 8.5 18h6.2l-1.2 9 10-13h-6.2z" fill="#fff" stroke="#fff" stroke-width="1.2" stroke-linejoin="round" />

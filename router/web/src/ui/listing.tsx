@@ -1,5 +1,6 @@
 /** The sections of the home page and of a seller's profile: live shows, live auctions, upcoming and ended. */
 import type { VNode } from 'preact';
+import { isOnAir } from '../core/home';
 import { t } from '../i18n';
 import type { Listing } from '../state/home';
 import { auctionCards, CardSection, showCards } from './cards';
@@ -9,6 +10,7 @@ export const isEmpty = ({ shows, open, ended }: Listing): boolean => shows.lengt
 /** `linked`: the auction sections link to the search for all of their kind. */
 export function ListingSections({ listing, linked = false }: { listing: Listing; linked?: boolean }): VNode {
   const shows = (phase: string) => showCards(listing.shows.filter((show) => show.phase === phase));
+  const offAir = listing.shows.filter((show) => show.phase === 'live' && !show.has_video);
   const scheduled = listing.open.filter(({ auction }) => auction.phase === 'scheduled');
   scheduled.sort((a, b) => (a.auction.start_at_ms ?? 0) - (b.auction.start_at_ms ?? 0));
   const all = (state: string, testId: string) => linked && { href: `/search?state=${state}`, testId };
@@ -20,13 +22,19 @@ export function ListingSections({ listing, linked = false }: { listing: Listing;
         </p>
       )}
       <CardSection title={t('home.liveShows')} layout="wall">
-        {shows('live')}
+        {showCards(listing.shows.filter(isOnAir))}
       </CardSection>
       <CardSection title={t('home.liveAuctions')} all={all('live', 'all-live')}>
-        {auctionCards(listing.open.filter(({ auction }) => auction.phase !== 'scheduled'))}
+        {[
+          ...showCards(offAir.filter((show) => show.current)),
+          ...auctionCards(listing.open.filter(({ auction }) => auction.phase !== 'scheduled')),
+        ]}
       </CardSection>
       <CardSection title={t('home.upcoming')} all={scheduled.length > 0 && all('scheduled', 'all-scheduled')}>
         {[...shows('upcoming'), ...auctionCards(scheduled)]}
+      </CardSection>
+      <CardSection title={t('wall.offAir')} layout="minor">
+        {showCards(offAir.filter((show) => !show.current))}
       </CardSection>
       {listing.isArchiveDown && (
         <p class="banner warn" role="status">

@@ -1,6 +1,7 @@
 // A cluster for a test: `rushroom demo` as a process of its own.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, copyFileSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, watch, createWriteStream, mkdirSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -47,12 +48,12 @@ export function runs(pid) {
 export const panics = (text) => text.split('\n').filter((line) => line.includes('panicked'));
 
 /** `name` is the test's: logs are kept under it; `env`: settings of the nodes (`RUSHROOM_…`). `restarted(id, pid)` awaits another process of a node, and gives its pid. */
-export async function startCluster(name, env = {}, payments = 'direct') {
+export async function startCluster(name, env = {}, payments = 'direct', { bots = false } = {}) {
   const dir = mkdtempSync(join(tmpdir(), 'rushroom-web-'));
   const ports = join(dir, 'ports.json');
   mkdirSync(ARTIFACTS, { recursive: true });
   const log = createWriteStream(join(ARTIFACTS, `${name}-cluster.log`));
-  const child = spawn(binary(), ['demo', '--quiet', '--no-bots', '--payments', payments, '--dir', join(dir, 'data'), '--ports-file', ports], { stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, ...env } });
+  const child = spawn(binary(), ['demo', '--quiet', ...(bots ? [] : ['--no-bots']), '--payments', payments, '--dir', join(dir, 'data'), '--ports-file', ports], { stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, ...env } });
   child.stdout.pipe(log, { end: false });
   child.stderr.pipe(log, { end: false });
   const words = lastWords(child);
@@ -84,11 +85,11 @@ async function freeAddresses(count) {
 }
 
 /** As `startCluster`, but one `rushroom node` with no data. The demo always runs a show and auctions of its own. */
-export async function startEmptyNode(name, env = {}, payments = 'direct') {
+export async function startEmptyNode(name, env = {}, payments = 'direct', addresses = undefined) {
   const dir = mkdtempSync(join(tmpdir(), 'rushroom-web-'));
   mkdirSync(ARTIFACTS, { recursive: true });
-  const [http, grpc] = await freeAddresses(2);
-  const node = { id: 1, http, log: join(dir, 'node.log') };
+  const [http, grpc] = addresses ?? await freeAddresses(2);
+  const node = { id: Number(env.RUSHROOM_NODE_ID ?? 1), http, log: join(dir, 'node.log') };
   const settings = [
     `node.dir=${join(dir, 'data')}`, `http.listen=${http}`, `grpc.listen=${grpc}`, `payments.provider=${payments}`,
   ];
@@ -97,6 +98,7 @@ export async function startEmptyNode(name, env = {}, payments = 'direct') {
     stdio: ['ignore', output, output], env: { ...process.env, ...env },
   });
   closeSync(output);
+  node.pid = child.pid;
   const isReady = () => {
     assert.equal(child.exitCode ?? child.signalCode, null, 'the node exited before it was ready');
     return fetch(`http://${http}/readyz`).then(({ ok }) => ok, () => false);
@@ -106,6 +108,18 @@ export async function startEmptyNode(name, env = {}, payments = 'direct') {
     throw new Error(`${error.message}\n${readFileSync(node.log, 'utf8').slice(-4_000)}`);
   });
   return handle(() => [node], child, dir, name, 1);
+}
+
+/** Three empty nodes with two shards, which cost far less CPU than the demo. The fixed ports need a network namespace. */
+export async function startSmallCluster(name) {
+  const ids = [1, 2, 3];
+  const member = (id) => `id=${id} zone=z${id} region=local grpc=127.0.0.1:710${id} http=http://127.0.0.1:700${id} trunk=127.0.0.1:720${id}`;
+  const shared = { RUSHROOM_CLUSTER_SHARDS: '2', RUSHROOM_CLUSTER_SECRET: randomBytes(32).toString('hex'), RUSHROOM_CLUSTER_INITIAL_MEMBERS: ids.map(member).join(';') };
+  const started = await Promise.all(ids.map((id) => {
+    const env = { ...shared, RUSHROOM_NODE_ID: `${id}`, RUSHROOM_NODE_ZONE: `z${id}`, RUSHROOM_MEDIA_TRUNK_PORT: `720${id}` };
+    return startEmptyNode(name, env, 'direct', [`127.0.0.1:700${id}`, `127.0.0.1:710${id}`]);
+  }));
+  return { ...started[0], nodes: () => started.flatMap((one) => one.nodes()), stop: () => Promise.all(started.map((one) => one.stop())) };
 }
 
 /** The end of what `child` says, once it has said all: an error that only a file tells is lost with the machine it ran on. */
@@ -141,7 +155,7 @@ function handle(nodes, child, dir, name, initialNodes = 3) {
       const gone = new Promise((resolve) => child.once('exit', resolve));
       if (child.exitCode === null) child.kill('SIGINT');
       const hard = setTimeout(() => child.kill('SIGKILL'), 10_000);
-      if (child.exitCode === null) await gone;
+      if ((child.exitCode ?? child.signalCode) === null) await gone;
       clearTimeout(hard);
       const started = nodes();
       const logs = started.filter(({ log }) => log && existsSync(log));

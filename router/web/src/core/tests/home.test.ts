@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { formatClock, seenOf } from '../home';
+import { formatClock, neighborShow, seenOf } from '../home';
 import type { AuctionCard } from '../types';
 
 const card: AuctionCard = {
@@ -36,3 +36,10 @@ it.each([
   [59_001, '1:00'],
   [3_723_000, '1:02:03'],
 ])('shows %i ms as %s', (ms, text) => expect(formatClock(ms)).toBe(text));
+
+it('swipes through every show with video, whatever their rank', () => {
+  const shows = ['c', 'a', 'd', 'b'].map((id) => ({ id, phase: 'live' as const, has_video: id !== 'b' }));
+  expect(['a', 'b', 'c', 'd'].map((id) => neighborShow(shows, id, 1))).toEqual(['c', 'c', 'd', 'a']);
+  expect(neighborShow(shows, 'a', -1)).toBe('d');
+  expect(neighborShow(shows.slice(2), 'd', 1)).toBeUndefined();
+});

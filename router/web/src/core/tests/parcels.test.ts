@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { OrderState } from '../order';
-import { groupByBuyer, matchesFilter, matchesSearch, type ParcelDetails, totalsByCurrency } from '../parcels';
+import { groupByBuyer, matchesFilter, matchesSearch, type ParcelDetails, pickList, totalsByCurrency } from '../parcels';
 import { withCurrentSales } from '../recap';
 import type { Lot } from '../show';
 import { planTracking, trackingRows } from '../tracking';
@@ -30,6 +30,31 @@ const ann = parcel('ann', { 'AAAA-0000-01': 'paid', 'AAAA-0000-02': 'paid', 'AAA
 const annAgain = parcel('ann', { 'AAAA-0000-04': 'paid' });
 const bob = parcel('bob', { 'BBBB-0000-01': 'paid' });
 const sent = parcel('cho', { 'CCCC-0000-01': 'shipped' }, { carrier: 'CJ', tracking_number: '6889-1234-5678' });
+
+const numbered = (one: ParcelDetails, show: string, numbers: number[]): ParcelDetails => ({
+  ...one,
+  show,
+  lots: one.lots.map((lot, at) => ({ ...lot, lot_number: numbers[at] ?? null })),
+});
+
+describe('lot numbers', () => {
+  const parcels = [numbered(ann, 'tea', [57, 9, 3]), numbered(annAgain, 'pots', [1]), numbered(bob, 'tea', [10])];
+
+  it('order the paid lots of each show in the pick list', () => {
+    const rows = [...pickList(parcels)].map(([show, picks]) => [
+      show,
+      ...picks.map(({ lot, slip }) => `${lot.lot_number} in ${slip}`),
+    ]);
+    expect(rows).toEqual([
+      ['tea', '9 in 1', '10 in 3', '57 in 1'],
+      ['pots', '1 in 2'],
+    ]);
+  });
+
+  it.each(['1', '#1', 'Lot 1', '1번'])('are found exactly by %s', (search) => {
+    expect(parcels.map((one) => matchesSearch(one, '', search))).toEqual([false, true, false]);
+  });
+});
 
 describe('the parcel list', () => {
   it('groups by buyer, in the order of their first parcels', () => {

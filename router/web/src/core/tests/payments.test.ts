@@ -4,6 +4,7 @@ import type { OrderPage, SellerSettings } from '../order';
 import { availableSteps, stepRequest } from '../ordersteps';
 import {
   cardLabel,
+  hasOpenParcel,
   missingItem,
   nextPollMs,
   partialRefund,
@@ -134,4 +135,19 @@ it('offers only the currencies that the card processor can pay out', () => {
 it('never preselects a country for a seller whose own cannot be paid, unless there is only one', () => {
   const choices = [[], ['KR', 'US'], ['JP'], ['CA', 'US']];
   expect(choices.map((payable) => initialCountry('KR', payable))).toEqual(['KR', 'KR', 'JP', '']);
+});
+
+it.each([
+  [[], 'KRW', false],
+  [['awaiting_checkout'], 'KRW', true],
+  [['paid', 'canceled'], 'KRW', true],
+  [['paid'], 'USD', false],
+  [['paid', 'shipped'], 'KRW', false],
+] as const)('after the wins %o, a lot in %s ships combined: %s', (states, currency, expected) => {
+  expect(
+    hasOpenParcel(
+      states.map((state) => ({ state, currency: 'KRW' })),
+      currency,
+    ),
+  ).toBe(expected);
 });

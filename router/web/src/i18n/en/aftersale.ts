@@ -14,7 +14,6 @@ export const aftersale = {
   'thread.hint': 'Our staff can read these messages. Pay only as this page says.',
   'thread.hint.staff': 'Your reads and messages are recorded in the audit log.',
   'thread.full': 'You’ve reached the message limit for this order.',
-  'notice.message': 'New message about “{title}”',
   'problem.title': 'Problem with this order',
   'problem.intro':
     '“{title}” will be on hold until our staff decides on a refund. The other party can read your description.',
@@ -44,8 +43,6 @@ export const aftersale = {
   'rating.title': 'Rating',
   'rating.ask': 'How was your order?',
   'rating.stars': '{n} out of 5 stars',
-  'rating.average': '{average} out of 5 stars. Ratings: {n}',
-  'rating.sold': '{n} sold',
   'rating.comment': 'Comment (optional)',
   'rating.public': 'Shown on the seller’s profile, with the item.',
   'rating.counts': 'Only your latest rating of a seller counts. After a refund, only 1 or 2 stars count.',

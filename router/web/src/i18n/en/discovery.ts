@@ -4,6 +4,8 @@ export const discovery = {
   'wall.all': 'All',
   'wall.empty': 'No shows in this category right now',
   'wall.browse': 'See all shows',
+  'wall.noVideo': 'No video',
+  'wall.offAir': 'Off air',
   'found.shows': 'Shows',
   'found.lots': 'Lots coming up',
   'found.auctions': 'Auctions',

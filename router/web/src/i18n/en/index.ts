@@ -1,13 +1,15 @@
 /** The English strings, bundled as one chunk. Those of each area in `AreaKeys` are a chunk of their own. */
-import { aftersale } from './aftersale';
+import type { aftersale } from './aftersale';
 import { bidders } from './bidders';
 import type { books } from './books';
 import type { cluster } from './cluster';
 import type { dashboard } from './dashboard';
 import type { discovery } from './discovery';
+import type { inbox } from './inbox';
 import type { onboarding } from './onboarding';
 import type { moderation } from './moderation';
-import { orders } from './orders';
+import { ordercard } from './ordercard';
+import type { orders } from './orders';
 import type { parcels } from './parcels';
 import { payments } from './payments';
 import type { prebid } from './prebid';
@@ -20,14 +22,17 @@ import type { siteadmin } from './siteadmin';
 import type { staff } from './staff';
 import type { studio } from './studio';
 
-export const en = { ...aftersale, ...bidders, ...orders, ...payments, ...room, ...shared, ...site };
+export const en = { ...bidders, ...ordercard, ...payments, ...room, ...shared, ...site };
 
 export interface AreaKeys {
+  aftersale: keyof typeof aftersale;
   books: keyof typeof books;
   cluster: keyof typeof cluster;
   dashboard: keyof typeof dashboard;
+  orders: keyof typeof orders;
   parcels: keyof typeof parcels;
   discovery: keyof typeof discovery;
+  inbox: keyof typeof inbox;
   moderation: keyof typeof moderation;
   prepare: keyof typeof prepare;
   prebid: keyof typeof prebid;

@@ -6,7 +6,7 @@ export const parcels = {
   'parcels.scope.all': 'All orders',
   'parcels.scope.show': 'One show',
   'parcels.search': 'Search parcels',
-  'parcels.searchHint': 'Buyer, item, order or tracking number',
+  'parcels.searchHint': 'Buyer, item, or lot, order or tracking number',
   'parcels.paid': 'Paid',
   'parcels.unpaid': 'Unpaid',
   'parcels.buyers': 'Buyers',
@@ -24,7 +24,7 @@ export const parcels = {
   'parcels.stale': 'This parcel’s address or status has changed. Reload the page and check it before you ship.',
 
   'slip.title': 'Packing slip',
-  'slip.open': 'Packing slips',
+  'slip.open': 'Pick list and slips',
   'slip.count.one': '{n} packing slip',
   'slip.count.other': '{n} packing slips',
   'slip.print': 'Print',
@@ -35,6 +35,8 @@ export const parcels = {
   'slip.items.other': '{n} items',
   'slip.heldBack.one': '{n} other item of this order is not in this parcel.',
   'slip.heldBack.other': '{n} other items of this order are not in this parcel.',
+  'slip.from': 'From',
+  'slip.noSender': 'To print a return address, add it under Shipping and payment.',
 
   'tracking.title': 'Import tracking numbers',
   'tracking.help':
@@ -84,4 +86,13 @@ export const parcels = {
   'recap.viewShow': 'View show page',
   'recap.results': 'Results',
   'recap.notRun': 'Any lots that didn’t run are drafts again, ready for your next show.',
+  'pick.title': 'Pick list',
+  'pick.include': 'Start with a pick list',
+  'pick.other': 'Other sales',
+  'reported.title.one': '{n} transfer to confirm',
+  'reported.title.other': '{n} transfers to confirm',
+  'reported.review': 'Review',
+  'reported.help': 'Check your bank account, and select only the transfers that have arrived.',
+  'reported.choose': 'Select the transfers',
+  'reported.confirm': 'Confirm {amount} received',
 } as const;

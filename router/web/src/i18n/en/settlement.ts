@@ -94,4 +94,15 @@ export const settlement = {
   'order.warn.cancel_unshipped':
     'You’re owed {amount} back, and the seller won’t ship “{title}”. This can’t be undone.',
   'order.warn.release_payout': 'The seller is paid without any waiting period, unless their payouts are on hold.',
+  'combine.others.one': 'You won {n} more lot in this show.',
+  'combine.others.other': 'You won {n} more lots in this show.',
+  'combine.action': 'Pay for all at once',
+  'photos.add': 'Add photos',
+  'photos.numbered': 'Photo {n}',
+  'photos.remove': 'Remove photo {n}',
+  'photos.private': 'Only the buyer, the seller and the site’s staff can see them.',
+  'photos.tooMany': 'A message can have up to {n} photos.',
+  'photos.unreadable': 'Couldn’t read {name}. Try a JPEG or PNG file.',
+  'photos.full': 'You can send up to 12 photos about an order.',
+  'photos.caption': 'Photos attached',
 } as const;

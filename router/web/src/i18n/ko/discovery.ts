@@ -6,6 +6,8 @@ export const discovery: Record<keyof typeof en, string> = {
   'wall.all': '전체',
   'wall.empty': '이 카테고리에는 지금 라이브가 없어요',
   'wall.browse': '전체 라이브 보기',
+  'wall.noVideo': '영상 없음',
+  'wall.offAir': '방송 쉬는 중',
   'found.shows': '라이브',
   'found.lots': '경매 예정 상품',
   'found.auctions': '경매',

@@ -8,7 +8,7 @@ export const parcels: Record<keyof typeof en, string> = {
   'parcels.scope.all': '전체 주문',
   'parcels.scope.show': '선택한 라이브',
   'parcels.search': '택배 검색',
-  'parcels.searchHint': '구매자, 상품, 주문·운송장 번호',
+  'parcels.searchHint': '구매자, 상품명, 상품·주문·운송장 번호',
   'parcels.paid': '결제 완료',
   'parcels.unpaid': '미결제',
   'parcels.buyers': '구매자',
@@ -26,7 +26,7 @@ export const parcels: Record<keyof typeof en, string> = {
   'parcels.stale': '이 택배의 주소나 상태가 바뀌었어요. 새로고침해서 확인한 뒤 발송해 주세요.',
 
   'slip.title': '포장 명세서',
-  'slip.open': '포장 명세서',
+  'slip.open': '피킹 리스트·포장 명세서',
   'slip.count.one': '포장 명세서 {n}장',
   'slip.count.other': '포장 명세서 {n}장',
   'slip.print': '인쇄',
@@ -37,6 +37,8 @@ export const parcels: Record<keyof typeof en, string> = {
   'slip.items.other': '상품 {n}개',
   'slip.heldBack.one': '이 주문의 다른 상품 {n}개는 이번 택배에 들어 있지 않아요.',
   'slip.heldBack.other': '이 주문의 다른 상품 {n}개는 이번 택배에 들어 있지 않아요.',
+  'slip.from': '보내는 분',
+  'slip.noSender': '배송·결제 설정에 반품 주소를 입력하면 함께 인쇄돼요.',
 
   'tracking.title': '운송장 일괄 등록',
   'tracking.help':
@@ -83,4 +85,13 @@ export const parcels: Record<keyof typeof en, string> = {
   'recap.viewShow': '라이브 페이지 보기',
   'recap.results': '상품별 결과',
   'recap.notRun': '진행하지 않은 상품은 임시 저장되어 다음 라이브에 올릴 수 있어요.',
+  'pick.title': '피킹 리스트',
+  'pick.include': '첫 장에 피킹 리스트 넣기',
+  'pick.other': '그 밖의 판매',
+  'reported.title.one': '확인할 입금 {n}건',
+  'reported.title.other': '확인할 입금 {n}건',
+  'reported.review': '확인하기',
+  'reported.help': '계좌 내역을 확인하고, 실제로 입금된 건만 선택해 주세요.',
+  'reported.choose': '입금 건을 선택하세요',
+  'reported.confirm': '{amount} 입금 확인',
 };

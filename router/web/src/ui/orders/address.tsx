@@ -29,18 +29,21 @@ const INPUTS = {
   note: { autocomplete: 'off', maxLength: 200 },
 } as const;
 
-const countryName = (code: string): string => new Intl.DisplayNames(locale.value, { type: 'region' }).of(code) ?? code;
+const countryName = (code: string, language: string = locale.value): string =>
+  new Intl.DisplayNames(language, { type: 'region' }).of(code) ?? code;
 
 export const addressText = (address: ShippingAddress): string =>
   [address.name, address.phone, ...addressLines(address), countryName(address.country)].join('\n');
 
-export function AddressView({ address }: { address: ShippingAddress }): VNode {
+/** `isLabel`: carriers read it, so the name of a country other than Korea is in English. */
+export function AddressView({ address, isLabel = false }: { address: ShippingAddress; isLabel?: boolean }): VNode {
+  const country = countryName(address.country, isLabel && address.country !== 'KR' ? 'en' : undefined);
   return (
     <div class="address" data-testid="address">
       <p>
         <strong>{address.name}</strong> <span class="muted">{address.phone}</span>
       </p>
-      {[...addressLines(address), countryName(address.country)].map((line, index) => (
+      {[...addressLines(address), country].map((line, index) => (
         <p key={index} class="muted">
           {line}
         </p>

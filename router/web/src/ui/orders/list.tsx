@@ -10,7 +10,7 @@ import { Cover } from '../cover';
 import { Bag, Box, Forward } from '../icons';
 import { partyName } from '../kit/names';
 import { EmptyState, PageEnd } from '../kit/states';
-import { isOpenOffer, OrderBadge } from './parts';
+import { isOpenOffer, LotNumber, OrderBadge } from './parts';
 
 type Side = 'purchases' | 'sales';
 type Filter = 'all' | keyof typeof STATUS_GROUPS;
@@ -119,6 +119,7 @@ function OrderRow({ order, side }: { order: OrderDetails; side: Side }): VNode {
     >
       <span class="thumb">
         <Cover id={order.auction} />
+        <LotNumber lot={order} />
       </span>
       <div class="item-text">
         <p class="item-meta">

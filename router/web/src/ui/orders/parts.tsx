@@ -48,6 +48,7 @@ export function LotList({ lots, currency, hasLinks = true }: LotListProps): VNod
         <li key={lot.auction} data-lot={lot.auction}>
           <span class="thumb">
             <Cover id={lot.auction} />
+            <LotNumber lot={lot} />
           </span>
           <div>
             {hasLinks ? (
@@ -65,6 +66,15 @@ export function LotList({ lots, currency, hasLinks = true }: LotListProps): VNod
         </li>
       ))}
     </ul>
+  );
+}
+
+/** The lot's number in its show, as the room displayed it. */
+export function LotNumber({ lot: { lot_number: n } }: { lot: Pick<OrderLot, 'lot_number'> }): VNode | null {
+  return n == null ? null : (
+    <span class="lot-number" role="img" aria-label={t('show.lot', { n })}>
+      {n}
+    </span>
   );
 }
 

@@ -1,4 +1,4 @@
-/** The seller's shipping fees and payment instructions. */
+/** The seller's shipping fees, return address and payment instructions. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { parseMoney, plainMoney } from '../../core/money';
@@ -61,6 +61,7 @@ export function SellerSettingsForm({
   const unrated = unratedCurrencies(settings, currencies);
   const [rates, setRates] = useState(() => toDrafts(settings, currencies));
   const [instructions, setInstructions] = useState(settings.payment_instructions);
+  const [returnAddress, setReturnAddress] = useState(settings.return_address ?? '');
   const [wasSubmitted, setSubmitted] = useState(false);
   const { isBusy, problem, run } = useSingleAction();
   const unused = useCurrencies().filter((code) => !rates.some((rate) => rate.currency === code));
@@ -75,7 +76,9 @@ export function SellerSettingsForm({
       additional_fee: parseFee(additional_fee, currency) ?? 0,
     }));
     run(async () => {
-      const saved = await saveSellerSettings({ shipping, payment_instructions: instructions.trim() });
+      // A node of release 0.3.0 refuses the field, so it is sent only if there is an address to set or to remove.
+      const sender = (returnAddress || settings.return_address) && { return_address: returnAddress.trim() };
+      const saved = await saveSellerSettings({ shipping, payment_instructions: instructions.trim(), ...sender });
       onSaved(saved);
       // The form may be in a dialog, which closes now.
       toast(capNotices(saved)[0] ?? t('ui.saved'));
@@ -124,6 +127,16 @@ export function SellerSettingsForm({
             </button>
           </p>
         )}
+        <label class="field">
+          {t('settings.returnAddress')}
+          <textarea
+            id="return-address"
+            rows={2}
+            maxLength={300}
+            value={returnAddress}
+            onInput={(e) => setReturnAddress(e.currentTarget.value)}
+          />
+        </label>
       </section>
       <section class="panel stack" hidden={takesCards}>
         <div>

@@ -2,13 +2,13 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { SetupStep } from '../../core/payments';
-import { t } from '../../i18n';
+import { t, withStrings } from '../../i18n';
 import { type SellerSetup, useSellerSetup } from '../../state/sellersetup';
 import { Check, Forward, Warning } from '../icons';
 import { lazy } from '../kit/lazy';
 import '../../styles/payments.css';
 
-const SetupDialog = lazy(async () => (await import('./setupdialog')).SetupDialog);
+const SetupDialog = lazy(async () => (await withStrings(import('./setupdialog'), 'orders')).SetupDialog);
 
 type StepName = SetupStep['name'];
 

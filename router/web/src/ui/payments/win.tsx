@@ -15,11 +15,13 @@ export function progressOf(lot: Lot): PaymentProgress | undefined {
   return order === null ? 'checkout' : order && paymentProgress(order);
 }
 
-export function WinStatus({ lot }: { lot: Lot }): VNode {
+export function WinStatus({ lot, isShowRunning = false }: { lot: Lot; isShowRunning?: boolean }): VNode {
   const isSimulated = usePaymentSetup()?.simulated;
   const order = winOrders.value[lot.auction];
   const progress = progressOf(lot);
-  const isShown = order && progress && progress !== 'checkout';
+  const canWait =
+    isShowRunning && order?.payment_mode === 'direct' && (progress === 'checkout' || progress === 'unpaid');
+  const isShown = order && progress && progress !== 'checkout' && !canWait;
   const isOwed = progress === 'failed' || progress === 'unpaid';
   // The live region exists before its text does, so that screen readers announce it.
   return (
@@ -30,6 +32,12 @@ export function WinStatus({ lot }: { lot: Lot }): VNode {
         <Check />
       ) : (
         progress === 'failed' && <Warning />
+      )}
+      {canWait && (
+        <span>
+          {t('win.payOnce')}
+          {order.due_ms != null && ` ${t('order.due', { when: when(order.due_ms) })}`}
+        </span>
       )}
       {isShown && (
         <span>
@@ -68,7 +76,7 @@ export function WinLink({
   if (isShowRunning && (page === 'checkout' || isPaidDirectly)) {
     return (
       <button type="button" {...shared} onClick={() => openSheet('checkout', lot.auction)}>
-        {t(label)}
+        {t(isPaidDirectly ? 'order.view' : label)}
       </button>
     );
   }

@@ -54,7 +54,10 @@ function Payment({ order }: { order: OrderPage }): VNode {
         </div>
       )}
       {order.payment_mode === 'direct' && isOwed && (
-        <OrderActions order={order} hat="bidder" onChange={change} reload={refreshWinOrders} />
+        <>
+          <p class="banner">{t('win.payOnce')}</p>
+          <OrderActions order={order} hat="bidder" onChange={change} reload={refreshWinOrders} />
+        </>
       )}
       {/* The card processor's page opens in a second tab, because leaving this one would drop the show. */}
       {isPaidByCard && (

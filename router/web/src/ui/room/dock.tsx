@@ -72,7 +72,7 @@ export function LotDock({ room, auction, cover, terms, position, studioPath }: D
 
 function Controls({ room, auction, studioPath }: Pick<DockProps, 'room' | 'auction' | 'studioPath'>): VNode | null {
   const me = room.me.value;
-  if (!me) return <SignInButton />;
+  if (!me) return <SignInButton guests={auction.guests} />;
   if (me.id === auction.seller)
     return (
       <a class="button big soft" href={studioPath}>
@@ -95,8 +95,14 @@ function Controls({ room, auction, studioPath }: Pick<DockProps, 'room' | 'aucti
   );
 }
 
-export const SignInButton = (): VNode => (
-  <button type="button" class="button big" data-testid="room-signin" onClick={() => openSignIn()}>
+/** `guests`: whether a guest could bid. */
+export const SignInButton = ({ guests }: { guests: boolean }): VNode => (
+  <button
+    type="button"
+    class="button big"
+    data-testid="room-signin"
+    onClick={() => openSignIn(guests ? {} : { accountOnly: true, text: t('room.noGuests') })}
+  >
     {t('room.signinToBid')}
   </button>
 );

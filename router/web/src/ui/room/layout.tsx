@@ -13,11 +13,12 @@ import { openSignIn, useImmersive, useTitle } from '../../state/chrome';
 import { closeSheet, openSheet, sheetValue, WIDE_ROOM } from '../../state/sheets';
 import { Chat } from '../chat';
 import { FollowButton } from '../follow';
-import { Back, Bag, Brand, Eye, Flag, Forward, Info, Share } from '../icons';
+import { Back, Bag, Brand, Eye, Flag, Forward, Info, Share, Up } from '../icons';
 import { Avatar } from '../kit/avatar';
 import { dialogTheme } from '../kit/dialog';
 import { lazy } from '../kit/lazy';
 import { share } from '../kit/share';
+import { toast } from '../kit/toast';
 import { LinkState } from '../link';
 import { sellerName } from '../log';
 import { SellerReputation } from '../orders/aftersale/reputation';
@@ -25,6 +26,7 @@ import { RoomMenu } from './menu';
 import { Reactions } from './reactions';
 import { RoomSheet } from './sheet';
 import { slidesToBid, toggleSlideToBid } from './slide';
+import { useSwipe } from './swipe';
 import { useMediaQuery, useVisualViewport } from './viewport';
 import '../../styles/room.css';
 import '../../styles/dock.css';
@@ -88,6 +90,12 @@ export function RoomLayout({
     // Otherwise the tap may only be meant to dismiss the keyboard or the menu.
     else if (isClear || !frame.current?.matches('[data-short], :has(.room-menu-items)')) setClear(!isClear);
   };
+  const leaveFor = (step: 1 | -1) =>
+    void import('../home/nextshow')
+      .then(({ goToNeighbor }) => goToNeighbor(room.id, step))
+      .catch(() => toast(t('reason.unavailable')));
+  const canSwipe = isPhone && kind === 'show';
+  const swipe = useSwipe(frame, canSwipe && !hasPanelSheet && !sheet ? leaveFor : undefined);
   const menu = [
     !isWide && { icon: <Info />, label: t('room.details'), testId: 'open-details', onChoose: openDetails },
     { icon: <Share />, label: t('share.action'), testId: 'share', onChoose: () => void share(title) },
@@ -99,6 +107,7 @@ export function RoomLayout({
       isOn: isClear,
       onChoose: () => setClear(!isClear),
     },
+    canSwipe && { icon: <Up />, label: t('show.nextLive'), testId: 'next-show', onChoose: () => leaveFor(1) },
     { icon: <Flag />, label: t('report.action'), testId: 'open-report', onChoose: () => setReporting(true) },
   ];
   return (
@@ -112,7 +121,7 @@ export function RoomLayout({
         {...state}
       >
         <Header room={room} title={title} seller={seller} isPhone={isPhone} />
-        <div class="room-stage" data-theme="dark" onClick={tapStage}>
+        <div class="room-stage" data-theme="dark" onClick={tapStage} {...swipe}>
           {stage}
         </div>
         <section class="room-dock" aria-label={t('room.bidding')}>
@@ -145,7 +154,7 @@ export function RoomLayout({
         )}
         {children}
         {hasPanelSheet && (
-          <RoomSheet key={panel} title={panelTitle} testId="room-sheet">
+          <RoomSheet key={panel} title={panelTitle} testId="room-sheet" isTall={showsLots}>
             {content}
           </RoomSheet>
         )}

@@ -11,6 +11,7 @@ import { getPreBid, placePreBid, withdrawPreBid } from '../../net/prebids';
 import { hasAccount, users } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { useLooks } from '../../state/looks';
+import { preBidChanges } from '../../state/prebids';
 import { useSaleTerms } from '../../state/saleterms';
 import { Check } from '../icons';
 import { Confirm } from '../kit/dialog';
@@ -36,7 +37,7 @@ export function PreBidSection(props: PreBidProps): VNode | null {
   if (me === props.auction.seller) return null;
   return (
     <section class="pre-bid" aria-label={t('prebid.title')} data-testid="pre-bid">
-      {me === undefined ? <SignInButton /> : <PreBidForm key={me} {...props} />}
+      {me === undefined ? <SignInButton guests={props.auction.guests} /> : <PreBidForm key={me} {...props} />}
       <p class="hint">{t('prebid.how')}</p>
     </section>
   );
@@ -80,12 +81,14 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const send = (request: () => Promise<void>) =>
     run(() =>
-      request().catch((caught: unknown) => {
-        // A request that timed out may still have taken effect.
-        reload();
-        onRefused?.();
-        throw caught;
-      }),
+      request()
+        .catch((caught: unknown) => {
+          // A request that timed out may still have taken effect.
+          reload();
+          onRefused?.();
+          throw caught;
+        })
+        .finally(() => (preBidChanges.value += 1)),
     );
   const typed = checkPreBid(text, auction);
   const edit = (next: string) => {

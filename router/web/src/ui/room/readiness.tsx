@@ -3,11 +3,14 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type BidderLevel, obstacleFor } from '../../core/bidders';
 import { href } from '../../core/routes';
+import { claimsOf } from '../../core/token';
 import { t, when } from '../../i18n';
 import { getOwnRecord } from '../../net/bidders';
-import { renewStanding, session } from '../../net/session';
+import { hasAccount, renewStanding, session } from '../../net/session';
 import { openSignIn, walletRequest } from '../../state/chrome';
 import { useLooks } from '../../state/looks';
+import { usePaymentSetup } from '../../state/payments';
+import { CreditCard } from '../icons';
 
 const SUSPENSION_POLL_MS = 15_000;
 
@@ -45,6 +48,23 @@ export function Readiness({ guests, level, children }: ReadinessProps): VNode {
       onClick={() => (walletRequest.value = needs)}
     >
       {t(`ready.${needs}`)}
+    </button>
+  );
+}
+
+const askForCard = (): void => {
+  if (hasAccount.value) walletRequest.value = 'card';
+  else openSignIn({ accountOnly: true, text: t('ready.cardNeedsAccount') });
+};
+
+/** Offers to save a card where bidding does not require one, so that a win needs no checkout. */
+export function CardPrompt(): VNode | null {
+  const own = session('bidder').value;
+  if (!usePaymentSetup()?.takes_cards || !own || claimsOf(own.token)?.bidding?.includes('card')) return null;
+  return (
+    <button type="button" class="button small room-wins card-prompt" data-testid="card-prompt" onClick={askForCard}>
+      <CreditCard />
+      {t('ready.saveCard')}
     </button>
   );
 }

@@ -82,7 +82,7 @@ export function Celebration({ wins, isShowRunning }: { wins: Lot[]; isShowRunnin
         <p class="celebration-title">{t('room.won')}</p>
         <p class="clamp">{lot.title}</p>
         <p class="price money">{money(lot.price ?? 0, lot.currency)}</p>
-        <WinStatus lot={lot} />
+        <WinStatus lot={lot} isShowRunning={isShowRunning} />
         <WinLink lot={lot} isShowRunning={isShowRunning} class="button big ink" />
         <button type="button" class="button ghost" onClick={() => dismiss(lot.auction)}>
           {t(isShowRunning ? 'room.keepWatching' : 'ui.close')}

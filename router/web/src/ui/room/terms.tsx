@@ -1,8 +1,10 @@
 /** What a lot costs beyond its price: shipping for the buyer, and fees for the seller. Also how the winner pays. */
 import type { VNode } from 'preact';
 import type { SaleTerms } from '../../core/order';
+import { hasOpenParcel } from '../../core/payments';
 import { money, t } from '../../i18n';
 import { usePaymentSetup } from '../../state/payments';
+import { ordersByAge } from '../../state/wins';
 
 /** What the seller pays for a sale, as sentences. */
 export function sellerFees(terms: SaleTerms): string[] {
@@ -28,7 +30,12 @@ const shippingLabel = ({ shipping_fee: fee, currency }: SaleTerms): string =>
 export function TermsLine({ terms }: { terms: SaleTerms | undefined }): VNode {
   const site = usePaymentSetup();
   const method = site?.takes_cards ? t('room.payBy.card') : site?.provider === 'direct' && t('room.payBy.direct');
-  const parts = [terms && shippingLabel(terms), method].filter(Boolean);
+  const isCombined =
+    terms && terms.additional_shipping_fee !== terms.shipping_fee && hasOpenParcel(ordersByAge(), terms.currency);
+  const shipping = isCombined
+    ? t('room.shipping.added', { amount: money(terms.additional_shipping_fee, terms.currency) })
+    : terms && shippingLabel(terms);
+  const parts = [shipping, method].filter(Boolean);
   return (
     <p class="dock-terms truncate" data-testid="terms-line">
       {parts.join(' · ')}

@@ -39,8 +39,9 @@ import { OrderList } from '../orders/list';
 import { SalesFigures } from './figures';
 import { BuyerSection } from './rows';
 import { ParcelShipForm } from './shipform';
-import { PackingSlips } from './slips';
 
+const PackingSlips = lazy(async () => (await import('./slips')).PackingSlips);
+const ConfirmTransfers = lazy(async () => (await import('./transfers')).ConfirmTransfers);
 const TrackingImport = lazy(async () => (await import('./import')).TrackingImport);
 
 const POLL_MS = 15_000;
@@ -232,7 +233,10 @@ function FilterChips({ parcels, filter, onChange }: FilterProps): VNode {
 
 function ParcelList({ parcels, show, reload }: { parcels: ParcelDetails[]; show: string; reload: () => void }): VNode {
   const [shipping, setShipping] = useState<ParcelDetails | undefined>(undefined);
+  const [confirming, setConfirming] = useState<ParcelDetails[] | undefined>(undefined);
+  const reported = parcels.filter((parcel) => parcel.reported_payments);
   const close = () => {
+    setConfirming(undefined);
     setShipping(undefined);
     reload();
   };
@@ -243,11 +247,26 @@ function ParcelList({ parcels, show, reload }: { parcels: ParcelDetails[]; show:
           {t('parcels.noMatch')}
         </p>
       )}
+      {reported.length > 1 && (
+        <p class="banner warn banner-action">
+          <span>{tn('reported.title', reported.flatMap((parcel) => parcel.reported_payments).length)}</span>
+          <button
+            type="button"
+            class="button small"
+            data-testid="all-transfers"
+            onClick={() => setConfirming(reported)}
+          >
+            {t('reported.review')}
+          </button>
+        </p>
+      )}
+      {confirming && <ConfirmTransfers parcels={confirming} onClose={close} />}
       <ul class="buyer-list">
         {groupByBuyer(parcels).map((group) => (
           <BuyerSection
             key={group.buyer.id}
             group={group}
+            onConfirm={(parcel) => setConfirming([parcel])}
             onShip={setShipping}
             slipHref={(slips) => salesHref({ show, slips })}
           />

@@ -12,7 +12,7 @@ import {
 } from '../../core/parcels';
 import { money, t, tn, when } from '../../i18n';
 import { partyName } from '../kit/names';
-import { OrderBadge } from '../orders/parts';
+import { LotNumber, OrderBadge } from '../orders/parts';
 import { sumText } from './figures';
 import { TrackingLink } from './shipform';
 
@@ -21,6 +21,7 @@ const LOTS_SHOWN = 4;
 
 interface RowActions {
   slipHref: (reference: string) => string;
+  onConfirm: (parcel: ParcelDetails) => void;
   onShip: (parcel: ParcelDetails) => void;
 }
 
@@ -59,7 +60,7 @@ function Sums({ totals }: { totals: CurrencyTotal[] }): VNode {
   );
 }
 
-function ParcelRow({ parcel, slipHref, onShip }: { parcel: ParcelDetails } & RowActions): VNode {
+function ParcelRow({ parcel, slipHref, onConfirm, onShip }: { parcel: ParcelDetails } & RowActions): VNode {
   const { reference, lots, address, carrier } = parcel;
   const oneOfEachState = [...new Map(lots.map((lot) => [lot.state, lot])).values()];
   const lotList = (some: ParcelLot[]) => (
@@ -96,7 +97,13 @@ function ParcelRow({ parcel, slipHref, onShip }: { parcel: ParcelDetails } & Row
       </div>
       <Sums totals={[parcel]} />
       <div class="parcel-actions">
-        {reported && (
+        {parcel.reported_payments && (
+          <button type="button" class="button small" data-action="open-transfers" onClick={() => onConfirm(parcel)}>
+            {t('order.action.confirm_payment')}
+          </button>
+        )}
+        {/* A node of release 0.3.0 does not list the transfers. */}
+        {reported && !parcel.reported_payments && (
           <a class="button small" href={orderHref(reported, true)}>
             {t('order.action.confirm_payment')}
           </a>
@@ -132,6 +139,7 @@ function LotLinks({ lots, currency, hasBadges }: { lots: ParcelLot[]; currency: 
     <ul class="parcel-lot-links">
       {lots.map((lot) => (
         <li key={orderKey(lot)} data-lot={lot.auction} data-state={lot.state}>
+          <LotNumber lot={lot} />
           <a class="truncate" href={orderHref(lot, true)}>
             {lot.title}
           </a>

@@ -1,14 +1,28 @@
-/** Printable packing slips, one to a page. On screen, each has a form that marks its parcel as shipped. */
+/** A pick list and packing slips, one to a page. On screen, each slip has a form that marks its parcel as shipped. */
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { lotsIn, type ParcelDetails, type Shipment } from '../../core/parcels';
-import { money, t, tn } from '../../i18n';
+import { locale, money, t, tn } from '../../i18n';
+import { getSellerSettings } from '../../net/orders';
 import { users } from '../../net/session';
+import { listOwnShows } from '../../net/studio';
+import { site } from '../../state/branding';
+import { useLooks } from '../../state/looks';
 import { Back } from '../icons';
 import { partyName } from '../kit/names';
 import { AddressView } from '../orders/address';
 import { Totals } from '../orders/parts';
+import { LotCell, PickList } from './picklist';
 import { ParcelShipForm, TrackingLink } from './shipform';
+
+const POLL_MS = 60_000;
+
+async function printWithPhotos(): Promise<void> {
+  await Promise.allSettled(
+    [...document.querySelectorAll<HTMLImageElement>('.slip img')].map((photo) => photo.decode()),
+  );
+  print();
+}
 
 interface SlipsProps {
   parcels: ParcelDetails[];
@@ -19,6 +33,10 @@ interface SlipsProps {
 export function PackingSlips({ parcels: initial, backHref, onShipped }: SlipsProps): VNode {
   // The screen must keep matching the paper, so later changes to `parcels` are ignored.
   const [parcels] = useState(initial);
+  const [shows = []] = useLooks(POLL_MS, listOwnShows, []);
+  const [settings] = useLooks(POLL_MS, getSellerSettings, []);
+  const titles = new Map(shows.map(({ id, title }) => [id, title]));
+  const [wantsPickList, setPickList] = useState(true);
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => heading.current?.focus(), []);
   return (
@@ -34,15 +52,28 @@ export function PackingSlips({ parcels: initial, backHref, onShipped }: SlipsPro
           </h2>
         </div>
         {parcels.length > 0 && (
-          <button type="button" class="button" onClick={() => print()}>
+          <button type="button" class="button" onClick={printWithPhotos}>
             {t('slip.print')}
           </button>
         )}
       </div>
       {parcels.length === 0 && <p class="empty">{t('slip.none')}</p>}
-      {parcels.map((parcel) => (
+      {settings && !settings.return_address && <p class="hint slip-controls">{t('slip.noSender')}</p>}
+      {parcels.length > 1 && (
+        <label class="choice slip-controls">
+          <input type="checkbox" checked={wantsPickList} onChange={() => setPickList(!wantsPickList)} />
+          {t('pick.include')}
+        </label>
+      )}
+      {parcels.length > 1 && wantsPickList && <PickList parcels={parcels} titles={titles} />}
+      {parcels.map((parcel, at) => (
         <article key={parcel.reference} class="slip-sheet" data-slip={parcel.reference} aria-label={parcel.reference}>
-          <Slip parcel={parcel} />
+          <Slip
+            parcel={parcel}
+            position={parcels.length > 1 ? `${at + 1}/${parcels.length}` : ''}
+            showTitle={titles.get(parcel.show ?? '')}
+            returnAddress={settings?.return_address}
+          />
           <SlipShipping parcel={parcel} onShipped={onShipped} />
         </article>
       ))}
@@ -50,28 +81,42 @@ export function PackingSlips({ parcels: initial, backHref, onShipped }: SlipsPro
   );
 }
 
-function Slip({ parcel }: { parcel: ParcelDetails }): VNode {
+interface SlipProps {
+  parcel: ParcelDetails;
+  position: string;
+  showTitle: string | undefined;
+  returnAddress: string | null | undefined;
+}
+
+function Slip({ parcel, position, showTitle, returnAddress }: SlipProps): VNode {
   const { reference, buyer, address, currency } = parcel;
   const lots = lotsIn(parcel, 'paid');
   const sum = (field: 'amount' | 'shipping_fee') => lots.reduce((total, lot) => total + lot[field], 0);
+  const soldOn = new Date(lots[0]?.created_ms ?? 0).toLocaleDateString(locale.value, { dateStyle: 'medium' });
   const heldBack = parcel.lots.length - lots.length;
   return (
     <div class="slip" data-theme="light">
       <div class="slip-head">
         <div>
-          <h3>{t('slip.title')}</h3>
-          <p class="muted">{users.seller.value?.name}</p>
+          <h3>
+            {t('slip.title')} {position}
+          </h3>
+          <p class="muted">{[site.value.name, showTitle, soldOn].filter(Boolean).join(' · ')}</p>
         </div>
         <p class="slip-reference digits">{reference}</p>
       </div>
       <div class="slip-parties">
         <div>
           <p class="hint">{t('slip.shipTo')}</p>
-          {address ? <AddressView address={address} /> : <p>{t('slip.noAddress')}</p>}
+          {address ? <AddressView address={address} isLabel /> : <p>{t('slip.noAddress')}</p>}
+          <p class="hint">{`${t('order.party.buyer')}: ${partyName(buyer.id, buyer.name)}`}</p>
         </div>
         <div>
-          <p class="hint">{t('order.party.buyer')}</p>
-          <p>{partyName(buyer.id, buyer.name)}</p>
+          <p class="hint">{t('slip.from')}</p>
+          <p>
+            <strong>{users.seller.value?.name}</strong>
+          </p>
+          <p class="muted slip-sender">{returnAddress}</p>
         </div>
       </div>
       <table class="table">
@@ -84,9 +129,7 @@ function Slip({ parcel }: { parcel: ParcelDetails }): VNode {
         <tbody>
           {lots.map((lot) => (
             <tr key={lot.auction} data-lot={lot.auction}>
-              <td class="slip-item">
-                {lot.title} <span class="hint digits">{lot.number}</span>
-              </td>
+              <LotCell lot={lot} />
               <td class="money">{money(lot.amount, currency)}</td>
             </tr>
           ))}

@@ -20,11 +20,12 @@ import '../../styles/site.css';
 
 const DEFAULT_ACCENT = '#5b2bff';
 
-type TextField = 'name' | 'accent' | 'currencies' | 'commission';
+type TextField = 'name' | 'headlineEn' | 'headlineKo' | 'accent' | 'currencies' | 'commission';
 type Draft = Record<TextField, string> & {
   revision: number;
   fees: FeesDraft;
   hadFees: boolean;
+  hadHeadline: boolean;
   categories: CategoryRow[];
   selling: SiteSettings['selling'];
 };
@@ -32,6 +33,9 @@ type Draft = Record<TextField, string> & {
 const toDraft = (settings: SiteSettings): Draft => ({
   revision: settings.revision ?? 0,
   name: settings.name,
+  headlineEn: settings.headline?.en ?? '',
+  headlineKo: settings.headline?.ko ?? '',
+  hadHeadline: settings.headline != null,
   accent: settings.accent ?? '',
   currencies: settings.currencies.join(', '),
   commission: typeof settings.commission_bps === 'number' ? String(settings.commission_bps / 100) : '',
@@ -47,10 +51,21 @@ function toSettings(draft: Draft): SiteSettings | undefined {
   const [commission_bps, fees] = [parseCommission(draft.commission), parseFees(draft.fees)];
   if (accent === undefined || currencies === undefined || commission_bps === undefined || !fees) return undefined;
   const categories = withCategoryIds(draft.categories).map(({ id, name, name_ko }) => ({ id, name, name_ko }));
-  const { revision, name, selling } = draft;
-  // A node of release 0.3.0 refuses the field, so it is sent only if there is a rule to set or to remove.
+  const { revision, name, selling, headlineEn: en, headlineKo: ko } = draft;
+  // A node of release 0.3.0 refuses these fields, so each is sent only if there is something to set or to remove.
   const hasFees = draft.hadFees || fees.processing_bps > 0 || fees.currencies.length > 0;
-  return { revision, name, accent, currencies, commission_bps, ...(hasFees && { fees }), categories, selling };
+  const headline = (draft.hadHeadline || en + ko !== '') && { headline: { en, ko } };
+  return {
+    revision,
+    name,
+    ...headline,
+    accent,
+    currencies,
+    commission_bps,
+    ...(hasFees && { fees }),
+    categories,
+    selling,
+  };
 }
 
 export function SiteTab(): VNode {
@@ -79,9 +94,9 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
     if (!request) return;
     run(async () => {
       const saved = await saveSettings(request);
-      const { name, accent, currencies, categories, selling } = saved;
+      const { name, headline = null, accent, currencies, categories, selling } = saved;
       const theme_url = accent ? `/themes/${accent.slice(1)}.css` : null;
-      applySite({ ...site.value, name, currencies, categories, selling, theme_url });
+      applySite({ ...site.value, name, headline, currencies, categories, selling, theme_url });
       setDraft(toDraft(saved));
       setSubmitted(false);
       toast(t('ui.saved'));
@@ -108,6 +123,8 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
             onInput={(event) => setDraft({ ...draft, accent: event.currentTarget.value })}
           />
         </Field>
+        <Field {...field('headlineEn', draft.headlineEn)} maxLength={80} />
+        <Field {...field('headlineKo', draft.headlineKo)} maxLength={80} />
         <Field {...field('currencies', parseCurrencies(draft.currencies))} autocapitalize="characters" />
         <Field {...field('commission', parseCommission(draft.commission))} inputMode="decimal" />
       </div>

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../../core/routes';
-import { lastClosed, type Show, upcoming } from '../../core/show';
+import { lastClosed, lotNumber, type Show, upcoming } from '../../core/show';
 import { salesTotals } from '../../core/studio';
 import { money, t, tn, withStrings } from '../../i18n';
 import { changeLot, endShow, startNextLot } from '../../net/studio';
@@ -25,6 +25,7 @@ import { Commission, LotResult, RunningLot, UpcomingLot } from './desk';
 import { ShowEditor } from './editors';
 import { ErrorBanner } from './fields';
 import { Loading, NotYours, Stats, StudioFrame, totalViewers } from './frame';
+import { SoldLots } from './lots/sold';
 import { LotQueue } from './queue';
 import { StartButton } from './start';
 
@@ -33,7 +34,9 @@ interface ShowProps {
   show: Show;
 }
 
-const ShowRecapPage = lazy(async () => (await withStrings(import('../sales/recap'), 'parcels')).ShowRecapPage);
+const ShowRecapPage = lazy(
+  async () => (await withStrings(import('../sales/recap'), 'orders', 'parcels')).ShowRecapPage,
+);
 
 const soldCount = (show: Show): number => show.lots.filter(({ outcome }) => outcome === 'sold').length;
 const salesText = (show: Show): string =>
@@ -108,6 +111,7 @@ export function ShowStudio({ id }: { id: string }): VNode {
           key={lot.id}
           room={lot}
           auction={running}
+          number={lotNumber(show, lot.id)}
           cover={show.lots.find(({ auction }) => auction === lot.id)?.cover ?? null}
         />
       ) : (
@@ -159,7 +163,7 @@ function BetweenLots({
         {next ? (
           <UpcomingLot
             lot={next}
-            label={t('studio.upNext')}
+            label={`${t('studio.upNext')} · ${t('show.lot', { n: lotNumber(show, next.auction) ?? '' })}`}
             cover={<Cover id={next.auction} known={next.cover ?? null} />}
           />
         ) : (
@@ -211,7 +215,7 @@ function EndShow({ room, show }: ShowProps): VNode {
 }
 
 function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode {
-  const [tab, setTab] = useState<'queue' | 'bids'>('queue');
+  const [tab, setTab] = useState<'queue' | 'sold' | 'bids'>('queue');
   const [isEditing, setIsEditing] = useState(false);
   const lot = room.lot.value;
   const auction = lot?.auction.value;
@@ -228,9 +232,9 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
       {auction?.approval && auction.phase !== 'closed' && <Bidders auction={auction} />}
       <div class="panel-tabs">
         <div class="tabs">
-          {(['queue', 'bids'] as const).map((name) => (
+          {(['queue', 'sold', 'bids'] as const).map((name) => (
             <button key={name} type="button" aria-pressed={tab === name} data-tab={name} onClick={() => setTab(name)}>
-              {t(`studio.${name}`)}
+              {t(`studio.tab.${name}`)}
             </button>
           ))}
         </div>
@@ -244,14 +248,20 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
         >
           <Edit />
         </button>
-        <button type="button" class="button small" data-testid="add-lot" onClick={onAdd}>
+        <button
+          type="button"
+          class="button small"
+          aria-label={t('studio.addLot')}
+          data-testid="add-lot"
+          onClick={onAdd}
+        >
           <Plus />
-          {t('studio.addLot')}
+          {t('studio.add.one')}
         </button>
       </div>
-      {tab === 'queue' ? (
-        <LotQueue room={room} show={show} />
-      ) : (
+      {tab === 'queue' && <LotQueue room={room} show={show} canRun={show.current == null} />}
+      {tab === 'sold' && <SoldLots room={room} show={show} />}
+      {tab === 'bids' && (
         <>
           <Bidders auction={{ id: show.id, approval: false, currency: '', phase: 'live' }} />
           {lot && auction ? (

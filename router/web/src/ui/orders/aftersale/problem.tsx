@@ -1,4 +1,4 @@
-/** "Problem with this order": opens a dispute with a reason and a description. */
+/** "Problem with this order": opens a dispute with a reason, a description and photos. */
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { ProblemReason } from '../../../core/aftersale';
@@ -9,6 +9,7 @@ import { reportProblem } from '../../../net/aftersale';
 import type { Hat } from '../../../net/session';
 import { useSingleAction } from '../../../state/action';
 import { Dialog } from '../../kit/dialog';
+import { PhotoPicker, useAttachments } from './photos';
 import { MAX_MESSAGE_LENGTH, SendError } from './thread';
 
 const ITEM_REASONS: ProblemReason[] = ['not_received', 'damaged', 'not_as_described', 'counterfeit'];
@@ -36,12 +37,14 @@ function ProblemDialog({ order, hat, onReported, onClose }: ProblemProps & { onC
   const [reason, setReason] = useState<ProblemReason | undefined>(undefined);
   const [description, setDescription] = useState('');
   const { isBusy, problem, run } = useSingleAction();
-  const key = useMemo(freshId, [reason, description]);
+  const attachments = useAttachments();
+  const { photos, isReading } = attachments;
+  const key = useMemo(freshId, [reason, description, photos]);
   const submit = (event: Event) => {
     event.preventDefault();
-    if (!reason) return;
+    if (!reason || isReading) return;
     run(async () => {
-      await reportProblem(order, hat, { reason, description }, key);
+      await reportProblem(order, hat, { reason, description }, photos, key);
       onReported();
       onClose();
     });
@@ -72,8 +75,14 @@ function ProblemDialog({ order, hat, onReported, onClose }: ProblemProps & { onC
             onInput={(event) => setDescription(event.currentTarget.value)}
           />
         </label>
+        <PhotoPicker {...attachments} />
         <SendError problem={problem} />
-        <button type="submit" class="button big" disabled={!reason || !description.trim()} aria-disabled={isBusy}>
+        <button
+          type="submit"
+          class="button big"
+          disabled={!reason || !description.trim()}
+          aria-disabled={isBusy || isReading}
+        >
           {t('problem.send')}
         </button>
       </form>

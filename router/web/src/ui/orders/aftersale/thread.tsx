@@ -11,6 +11,7 @@ import type { Hat } from '../../../net/session';
 import { useSingleAction } from '../../../state/action';
 import { Send, Shield } from '../../icons';
 import { ErrorLine } from '../../kit/states';
+import { PhotoPicker, SentPhoto, useAttachments } from './photos';
 
 export const MAX_MESSAGE_LENGTH = 2_000;
 
@@ -69,7 +70,7 @@ export function Thread(props: ThreadProps): VNode {
             </li>
           )}
           {messages.map((message) => (
-            <Bubble key={message.number} message={message} isOwn={message.by === order.role} />
+            <Bubble key={message.number} message={message} order={order} hat={hat} />
           ))}
         </ol>
       </div>
@@ -79,10 +80,10 @@ export function Thread(props: ThreadProps): VNode {
   );
 }
 
-function Bubble({ message, isOwn }: { message: OrderMessage; isOwn: boolean }): VNode {
+function Bubble({ message, order, hat }: { message: OrderMessage; order: OrderPage; hat: Hat }): VNode {
   const { by, problem, text, at_ms: atMs } = message;
   return (
-    <li class={isOwn ? 'own' : undefined} data-by={by}>
+    <li class={by === order.role ? 'own' : undefined} data-by={by}>
       <p class="hint">
         {by === 'operator' && <Shield />}
         {`${t(`thread.by.${by}`)} · ${when(atMs)}`}
@@ -91,6 +92,13 @@ function Bubble({ message, isOwn }: { message: OrderMessage; isOwn: boolean }): 
         {problem && <strong>{t('problem.reported', { reason: t(`problem.reason.${problem}`) })}</strong>}
         {text}
       </p>
+      {message.photos && (
+        <div class="order-photos">
+          {message.photos.map((number) => (
+            <SentPhoto key={`${atMs}.${number}`} order={order} hat={hat} number={number} />
+          ))}
+        </div>
+      )}
     </li>
   );
 }
@@ -99,7 +107,7 @@ function Bubble({ message, isOwn }: { message: OrderMessage; isOwn: boolean }): 
 export const SendError = ({ problem }: { problem: Problem | undefined }): VNode =>
   problem?.code === 'limit' ? (
     <p class="field-error" role="alert">
-      {t('thread.full')}
+      {t(problem.detail?.includes('photos') ? 'photos.full' : 'thread.full')}
     </p>
   ) : (
     <ErrorLine problem={problem} />
@@ -108,13 +116,17 @@ export const SendError = ({ problem }: { problem: Problem | undefined }): VNode 
 function Composer({ order, hat, onSent }: { order: OrderPage; hat: Hat; onSent: () => void }): VNode {
   const [text, setText] = useState('');
   const { isBusy, problem, run } = useSingleAction();
+  const attachments = useAttachments();
+  const { photos, isReading } = attachments;
+  const canSend = !isReading && (text.trim() !== '' || photos.length > 0);
   // Sending the same text again after a timeout must not duplicate it.
-  const key = useMemo(freshId, [text]);
+  const key = useMemo(freshId, [text, photos]);
   const submit = (event: Event) => {
     event.preventDefault();
-    if (!text.trim()) return;
+    if (!canSend) return;
     run(async () => {
-      await sendMessage(order, hat, text, key);
+      await sendMessage(order, hat, text.trim() || t('photos.caption'), photos, key);
+      attachments.remove(photos);
       setText((current) => (current === text ? '' : current));
       onSent();
     });
@@ -132,15 +144,11 @@ function Composer({ order, hat, onSent }: { order: OrderPage; hat: Hat; onSent: 
           value={text}
           onInput={(event) => setText(event.currentTarget.value)}
         />
-        <button
-          type="submit"
-          class="icon-button soft"
-          aria-label={t('thread.send')}
-          aria-disabled={isBusy || !text.trim()}
-        >
+        <button type="submit" class="icon-button soft" aria-label={t('thread.send')} aria-disabled={isBusy || !canSend}>
           <Send />
         </button>
       </div>
+      <PhotoPicker {...attachments} />
       <SendError problem={problem} />
       <p class="hint">{t(order.role === 'operator' ? 'thread.hint.staff' : 'thread.hint')}</p>
     </form>

@@ -1,0 +1,141 @@
+// A small site's home page: its branding, the featured show and a frame of its video, and swiping between live shows.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import * as b from './lib/browser.mjs';
+import { startEmptyNode } from './lib/cluster.mjs';
+import { accountOf, stageWithProvider } from './lib/oidc.mjs';
+import { watchPeers } from './lib/peers.mjs';
+import * as act from './lib/people.mjs';
+import { PHONE, screenRecorder } from './lib/screens.mjs';
+import { leave, shopOf } from './lib/shop.mjs';
+
+const operators = ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({ RUSHROOM_AUTH_OPERATORS: accountOf(issuer, 'olga') });
+const stage = stageWithProvider('home', operators, 'direct', startEmptyNode);
+const { url, member, post, look } = shopOf(stage, 'home');
+const { capture, faults } = screenRecorder('home');
+const WORDMARK = `<svg xmlns="http://www.w3.org/2000/svg" width="500" height="100">
+  <text y="84" font-size="96" font-weight="bold" textLength="500">KILN CLUB</text></svg>`;
+
+async function createShow(seller, title) {
+  const { id } = await post(seller, '/shows', { title });
+  for (const item of ['Moon jar', 'Celadon vase with cranes', 'Teapot']) {
+    const lot = await post(seller, '/auctions', {
+      title: item,
+      currency: 'KRW',
+      start_price: 10_000,
+      duration_ms: 600_000,
+    });
+    await post(seller, `/shows/${id}/lots`, { auction: lot.id });
+  }
+  await post(seller, `/shows/${id}/next`);
+  return id;
+}
+
+async function goLive(name, codec) {
+  const seller = await member(name, { width: 800, height: 600 });
+  await watchPeers(seller, { codec });
+  const show = await createShow(seller, `Pottery in ${codec}`);
+  await seller.page.goto(url(`/studio/shows/${show}`));
+  await act.onAir(seller);
+  return { ...seller, show };
+}
+
+async function end(seller) {
+  await post(seller, `/shows/${seller.show}/end`);
+  await leave(seller);
+}
+
+/** Runs in the page. */
+function counterAbove([selector, least]) {
+  const canvas = document.querySelector(selector);
+  const counter = canvas && window['__counterOf'](Object.assign(canvas, { displayWidth: canvas.width }));
+  return counter !== null && counter > least && { counter };
+}
+
+/** Waits until the featured frame shows a counter of the test video above `least`, and returns it. */
+async function frameCounter(page, show, least) {
+  const frame = `${b.at('featured')}:has(a[href="/s/${show}"]) canvas[width]`;
+  const found = await page.waitForFunction(counterAbove, [frame, least], { polling: 500, timeout: 45_000 });
+  return (await found.jsonValue()).counter;
+}
+
+async function drag({ page, context }, right, down) {
+  const input = await context.newCDPSession(page);
+  for (const [type, share] of [
+    ['touchStart', 0],
+    ['touchMove', 0.5],
+    ['touchMove', 1],
+  ]) {
+    await input.send('Input.dispatchTouchEvent', {
+      type,
+      touchPoints: [{ x: 60 + right * share, y: 260 + down * share }],
+    });
+  }
+  await input.send('Input.dispatchTouchEvent', { type: 'touchEnd', touchPoints: [] });
+}
+
+test('a wide dark logo stays readable, and a show without video is not live', { timeout: 120_000 }, async () => {
+  const olga = await member('olga');
+  const { page } = olga;
+  const show = await createShow(olga, 'No camera');
+  await page.goto(url('/staff?tab=site'));
+  await page.fill('#site-headlineEn', 'Fresh from the <kiln>');
+  await page.press('#site-headlineEn', 'Enter');
+  await page.waitForSelector(b.at('toast'));
+  await page.setInputFiles(b.at('logo-file'), {
+    name: 'logo.svg',
+    mimeType: 'image/svg+xml',
+    buffer: Buffer.from(WORDMARK),
+  });
+  const logo = await page.waitForSelector('header .brand-mark[data-wide=true][data-tone=dark]');
+  assert.ok((await logo.boundingBox()).width > 120);
+  await look(page, 'settings');
+
+  await page.goto(url('/'));
+  await capture(page, 'no-video', `.card a[href="/s/${show}"]`);
+  assert.equal(await page.textContent('h1'), 'Fresh from the <kiln>');
+  assert.equal(await page.locator(`.badge.live, ${b.at('featured')}`).count(), 0);
+  assert.deepEqual(faults, []);
+  await leave(olga);
+});
+
+for (const codec of ['VP8', 'H264', 'VP9']) {
+  test(`the featured show has a frame of its ${codec} video, and its next lots`, { timeout: 120_000 }, async () => {
+    const [seller, { page, ...visitor }] = [await goLive('sora', codec), await b.person(stage.chrome)];
+    await page.goto(url('/'));
+    const first = await frameCounter(page, seller.show, -1);
+    if (codec === 'H264') await frameCounter(page, seller.show, first);
+    assert.deepEqual(await page.locator('.feature-next .lot-number').allTextContents(), ['2', '3']);
+    await look(page, codec);
+    await page.getByRole('link', { name: 'Teapot' }).click();
+    await page.waitForSelector(b.at('lot-sheet'));
+    await leave(visitor);
+    await end(seller);
+  });
+}
+
+test('a swipe leads to the next show with video, and Back leads home', { timeout: 120_000 }, async () => {
+  const [sora, viewer] = [await goLive('sora', 'VP8'), await b.person(stage.chrome, PHONE)];
+  const { page } = viewer;
+  await page.goto(url('/'));
+  await page.click(`${b.at('featured')} a[href="/s/${sora.show}"]`);
+  await page.waitForSelector(b.at('room'));
+  await drag(viewer, 0, -150);
+  await page.getByText('No other show is live right now.').first().waitFor();
+
+  await page.goBack();
+  const mina = await goLive('mina', 'H264');
+  await page.click(`[data-layout=wall] a[href="/s/${mina.show}"]`);
+  for (const [down, title] of [
+    [-150, 'H264'],
+    [150, 'VP8'],
+  ]) {
+    await page.waitForSelector(`h1:text-is("Pottery in ${title}")`);
+    await drag(viewer, 10, down);
+  }
+  await page.waitForURL(`**/s/${mina.show}`);
+  await page.goBack();
+  await page.waitForSelector(b.at('featured'));
+  await leave(viewer);
+  await Promise.all([sora, mina].map(end));
+});
