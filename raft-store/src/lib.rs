@@ -55,11 +55,12 @@ pub use host::{
 };
 pub use rebalance::rpc::{MovesService, request_rejoin};
 pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};
+pub use recovery::backup_file::{BackupFile, IncomingBackup};
 pub use recovery::replay::ShardReplay;
 pub use server::RaftService;
 pub use state::backlog_audit::EpochBacklog;
 pub use state::replicated_log::{Leadership, ProposeError, ReplicatedLog};
 pub use state::{HistoryGap, LostAuctions, ReplicatedState};
-pub use storage::env::IoEnv;
+pub use storage::{compression::COMPRESSION_VERSION, env::IoEnv, scratch::ScratchDir};
 pub use transport::connector::{Connector, PeerIdentity};
 pub use types::{MetaCommand, Payload, TraceContext};

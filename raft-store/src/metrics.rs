@@ -43,7 +43,12 @@ metric_table::declare! {
     MEDIA_JOBS: Gauge = "rushroom_shard_media_jobs_pending" or "rushroom_shard_undone_goods",
         "Unfinished image and video jobs in the shards led here, by stage (work): working, waiting or given_up";
     READ_INDEX: Counter = "rushroom_raft_read_index_total",
-        "Linearizable reads, each of which confirms the leader with a quorum (ReadIndex)";
+        "Linearizable reads. Concurrent ones share a ReadIndex round or a log entry to confirm the leader";
+    READ_INDEX_ROUNDS: Counter = "rushroom_raft_read_index_rounds_total",
+        "Round trips to a quorum that only confirmed the leader for reads (ReadIndex)";
+    PROPOSED_ENTRIES: Counter = "rushroom_raft_proposed_entries_total", "Log entries proposed here, including tick entries";
+    BATCHED_WRITES: Counter = "rushroom_raft_batched_writes_total",
+        "Record commits and account commands proposed here that could share a log entry";
     LEADS: Gauge = "rushroom_shard_leads", "1 for each shard that this node leads, otherwise 0";
     OFFLINE_REPLICAS: Gauge = "rushroom_shard_offline_replicas" or "rushroom_shard_shut_replicas",
         "Replicas that are assigned to this node but not open";
@@ -102,6 +107,10 @@ metric_table::declare! {
     SNAPSHOT_RESUMED: Counter = "rushroom_snapshot_resumed_total", "Snapshot transfers resumed after an interruption";
     SNAPSHOT_FAILURES: Counter = "rushroom_snapshot_failures_total" or "rushroom_snapshot_broken_total",
         "Snapshot transfers that ended without an install";
+    SNAPSHOT_BLOCK_READS: Counter = "rushroom_snapshot_block_reads_total",
+        "Blocks of records that lookups read from snapshot files, because the cache lacked them";
+    SHARD_SIZE: Gauge = "rushroom_shard_size_bytes",
+        "Uncompressed size of this node's replica of a shard: its snapshot, cold auctions and log. 0 without a replica";
     COLD_AUCTIONS: Gauge = "rushroom_cold_auctions", "Finalized auctions paged out to this node's disk";
     COLD_BYTES: Gauge = "rushroom_cold_bytes", "Total size of the cold auction records";
     COLD_PAGED_OUT: Counter = "rushroom_cold_paged_out_auctions_total", "Page-outs of finalized auctions";
@@ -275,6 +284,18 @@ pub fn clock_jumped() {
     counter!(CLOCK_STEPS).increment(1);
 }
 
+pub(crate) fn read_index_round() {
+    counter!(READ_INDEX_ROUNDS).increment(1);
+}
+
+pub(crate) fn proposed_entry() {
+    counter!(PROPOSED_ENTRIES).increment(1);
+}
+
+pub(crate) fn batched_writes(count: usize) {
+    counter!(BATCHED_WRITES).increment(count as u64);
+}
+
 /// Counts a quorum read.
 pub fn read_index() {
     counter!(READ_INDEX).increment(1);
@@ -398,6 +419,16 @@ pub fn snapshot_sent(bytes: usize) {
 /// Counts the bytes of an incoming snapshot chunk.
 pub fn snapshot_received(bytes: usize) {
     counter!(SNAPSHOT_RECEIVED).increment(bytes as u64);
+}
+
+/// Counts a miss of a snapshot's block cache.
+pub fn snapshot_block_read() {
+    counter!(SNAPSHOT_BLOCK_READS).increment(1);
+}
+
+/// Records the size of this node's replica of a shard.
+pub fn shard_size(shard: ShardId, bytes: u64) {
+    gauge!(SHARD_SIZE, "shard" => shard.0.to_string()).set(bytes as f64);
 }
 
 /// Counts a resumed snapshot transfer.

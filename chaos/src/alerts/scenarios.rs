@@ -34,7 +34,7 @@ const SCENARIOS: &[(&str, &str)] = &[
     ("stalled-fsync", "stalled"), ("full-disk", "disk"), ("connection-limit", "crowd"), ("failed-media-job", "work"),
     ("clamped-timestamps", "forged"), ("expiring-certificate", "papers"), ("stuck-move", "stuck"),
     ("payments", "payments"), ("backup", "backup"), ("stale-media-backup", "stale-media-backup"),
-    ("on-hold", "on-hold"),
+    ("on-hold", "on-hold"), ("large-shard", "large-shard"),
     ("dropped-webhooks", "dropped-webhooks"), ("overload", "overload"), ("rolling-upgrade", "roll"),
 ];
 
@@ -86,6 +86,7 @@ pub(super) async fn run_all(
                 forge(test, &[alert], 86_400).await
             }
             "on-hold" => forge(test, &[("RushroomClusterOnHold", "rushroom_cluster_paused")], 1).await,
+            "large-shard" => forge(test, &[("RushroomShardLarge", "rushroom_shard_size_bytes")], 5 << 30).await,
             "dropped-webhooks" => {
                 let series = "rushroom_edge_webhook_deliveries_total{outcome=\"dropped\"}";
                 forge(test, &[("RushroomWebhooksDropped", series)], 1).await

@@ -7,16 +7,16 @@
 //! For a cluster backup, the contacted node picks one time and has all nodes capture their replicas as of it
 //! (`Host::arm_captures`). Any replica with a capture can then serve its shard.
 
-use super::grpc::{force_reason, spawn_restore};
+use super::grpc::{BACKUP_CHUNK_BYTES, disk_error, force_reason, spawn_restore};
 use super::rejection::{self, Rejection, RejectionCode};
 use super::{NodeAdmin, responses};
 use futures_util::future::join_all;
-use futures_util::stream::{BoxStream, StreamExt as _};
+use futures_util::stream::{self, BoxStream, StreamExt as _};
 use marketplace::outbox::OUTBOX_VERSION;
 use placement::{ClusterMap, NodeId, ShardId};
 use proto::cluster::v1::{self as pb, update_captures_request::Action};
-use raft_store::{BackupError, ReadError, RecoveryError, RecoveryPlan, RestoreSource};
-use router::ports::{AdminProgress, RestoreRequest, ShardBackup, admin_api as api};
+use raft_store::{BackupError, BackupFile, IncomingBackup, ReadError, RecoveryError, RecoveryPlan, RestoreSource};
+use router::ports::{AdminProgress, BackupUploadError, RestoreRequest, ShardBackup, admin_api as api};
 use rushroom_metrics as metrics;
 use std::sync::Arc;
 use std::time::Duration;
@@ -157,11 +157,10 @@ impl NodeAdmin {
     #[erased::boxed]
     pub async fn backup(
         &self,
-        shard: ShardId,
-        at_ms: Option<u64>,
+        request: pb::BackupRequest,
         who: &str,
-        dry_run: bool,
-    ) -> Result<(pb::BackupHeader, bytes::Bytes), Rejection> {
+    ) -> Result<(pb::BackupHeader, Option<BackupFile>), Rejection> {
+        let (shard, at_ms, dry_run) = (ShardId(request.shard), request.at_ms, request.dry_run);
         let map = self.map.borrow().clone();
         if !map.placement.contains_key(&shard) {
             let unknown = placement::ChangeRejection::UnknownShard(shard);
@@ -176,7 +175,7 @@ impl NodeAdmin {
             Some(at_ms) => self.host.backup_as_of(shard, at_ms).await,
             None => self.host.backup(shard).await.map(Some),
         };
-        let (summary, body) = match backup {
+        let (summary, mut body) = match backup {
             Ok(Some(image)) => image,
             Ok(None) => {
                 let why = format!(
@@ -191,9 +190,15 @@ impl NodeAdmin {
                 let why = format!("this node does not lead shard {}; its leader is {who}", shard.0);
                 return Err(RejectionCode::NotLeader.because(why));
             }
-            Err(error @ BackupError::Read(_)) => return Err(RejectionCode::Unavailable.because(error.to_string())),
+            Err(error @ (BackupError::Read(_) | BackupError::Disk(_))) => {
+                return Err(RejectionCode::Unavailable.because(error.to_string()));
+            }
             Err(error @ BackupError::Invalid(_)) => return Err(RejectionCode::InvalidBackup.because(error.to_string())),
         };
+        if !request.accepts_zstd {
+            let plain = body.uncompressed().await;
+            body = plain.map_err(|error| RejectionCode::Unavailable.because(error.to_string()))?;
+        }
         let head = pb::BackupHeader {
             shard: shard.0,
             index: summary.index,
@@ -201,15 +206,15 @@ impl NodeAdmin {
             auctions: summary.auctions,
             events: summary.events,
             digest: summary.digest.to_vec().into(),
-            size: body.len() as u64,
+            size: body.size(),
             shards: map.shards,
         };
         if dry_run {
-            return Ok((head, bytes::Bytes::new()));
+            return Ok((head, None));
         }
-        let (shard, index, bytes) = (shard.0, summary.index, body.len());
+        let (shard, index, bytes) = (shard.0, summary.index, body.size());
         tracing::info!(shard, index, bytes, who, "serving a shard backup");
-        Ok((head, body))
+        Ok((head, Some(body)))
     }
 
     /// Like `backup`, but for the HTTP API. A `not_leader` error includes the leader's URL.
@@ -219,10 +224,15 @@ impl NodeAdmin {
         who: &str,
         dry_run: bool,
     ) -> Result<ShardBackup, Rejection> {
-        match self.backup(shard, None, who, dry_run).await {
+        let request = pb::BackupRequest {
+            shard: shard.0,
+            dry_run,
+            ..pb::BackupRequest::default()
+        };
+        match self.backup(request, who).await {
             Ok((head, body)) => Ok(ShardBackup {
                 metadata: responses::backup_metadata(&head),
-                body: (!dry_run).then_some(body),
+                body: body.map(|body| body.chunks(BACKUP_CHUNK_BYTES)),
             }),
             Err(mut why) => {
                 if RejectionCode::NotLeader.matches(&why) {
@@ -236,6 +246,22 @@ impl NodeAdmin {
                 Err(why)
             }
         }
+    }
+
+    /// Stores a backup that is uploaded over HTTP.
+    pub(crate) async fn store_upload(
+        &self,
+        mut chunks: BoxStream<'_, bytes::Bytes>,
+    ) -> Result<Arc<std::fs::File>, BackupUploadError> {
+        let failed = |error: std::io::Error| match error.kind() {
+            std::io::ErrorKind::StorageFull => BackupUploadError::TooLarge(error.to_string()),
+            _ => BackupUploadError::Rejected(rejected_recovery(&disk_error(error), None).refused),
+        };
+        let mut backup = IncomingBackup::new(self.host.scratch_dir(), 0).map_err(failed)?;
+        while let Some(chunk) = chunks.next().await {
+            backup.append(chunk).await.map_err(failed)?;
+        }
+        Ok(backup.into_file())
     }
 
     /// Runs a restore or unsafe recovery, and streams its progress.
@@ -256,7 +282,10 @@ impl NodeAdmin {
         } else {
             RestoreSource::Survivor
         };
-        let source = backup.map_or(local_source, RestoreSource::Backup);
+        let source = match backup.map(BackupFile::from_file).transpose().map_err(disk_error) {
+            Ok(backup) => backup.map_or(local_source, RestoreSource::Backup),
+            Err(error) => return stream::iter([AdminProgress::Refused(rejected_recovery(&error, None))]).boxed(),
+        };
         erased::spawn(async move {
             // Send errors are ignored, so that the restore continues if the client disconnects.
             let survivors = match source {
@@ -284,7 +313,7 @@ impl NodeAdmin {
             let _ = steps
                 .send(AdminProgress::Running(api::RecoveryProgress::Planned(planned)))
                 .await;
-            // Free the uploaded bytes: `plan` holds everything that the restore needs.
+            // Free the uploaded file: `plan` holds everything that the restore needs.
             drop(source);
             let mut recovery = spawn_restore(host, shard, plan, who, force);
             let done = tokio::select! {

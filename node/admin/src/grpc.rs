@@ -11,7 +11,9 @@ use async_trait::async_trait;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::{self as pb, admin_server::Admin};
-use raft_store::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, codec::ProtoCodec as _};
+use raft_store::{
+    BackupFile, IncomingBackup, RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource, codec::ProtoCodec as _,
+};
 use rushroom_metrics as metrics;
 use rushroom_tls::{Caller, Identity};
 use std::{sync::Arc, time::Duration};
@@ -21,9 +23,7 @@ use tonic::{Request, Response, Status};
 const WATCH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Bytes of backup data per message.
-const BACKUP_CHUNK_BYTES: usize = 1 << 20;
-/// Maximum size of an uploaded backup, in bytes.
-const MAX_BACKUP_BYTES: u64 = 4 << 30;
+pub(crate) const BACKUP_CHUNK_BYTES: usize = 1 << 20;
 
 /// Implements `cluster.v1.Admin`.
 pub struct AdminService(pub Arc<NodeAdmin>);
@@ -53,6 +53,10 @@ pub(crate) fn spawn_restore(
         metrics::admin_change(if done.is_ok() { "founded" } else { "refused" }.into(), true);
         done
     })
+}
+
+pub(crate) fn disk_error(error: std::io::Error) -> RecoveryError {
+    RecoveryError::Disk(error.to_string())
 }
 
 /// The `--force` reason, unless it is blank.
@@ -98,6 +102,7 @@ fn authorize_change(caller: Option<&Identity>, request: &pb::ChangeRequest) -> R
 
 /// Reads a restore or recovery request from the stream: the header, then the whole backup if there is one.
 async fn read_restore_request(
+    host: &raft_store::Host,
     mut chunks: tonic::Streaming<pb::RestoreChunk>,
 ) -> Result<(pb::RestoreHeader, RestoreSource), Status> {
     let bad = |what: &str| Status::invalid_argument(RejectionCode::Invalid.because(what).to_string());
@@ -115,23 +120,22 @@ async fn read_restore_request(
     if head.fence_only {
         return Err(bad("a request that only fences the shard takes no backup"));
     }
-    if size > MAX_BACKUP_BYTES {
-        return Err(bad("the backup exceeds the 4 GiB limit"));
-    }
-    let mut body = Vec::new();
+    let unstored = |error| Status::resource_exhausted(disk_error(error).to_string());
+    let mut body = IncomingBackup::new(host.scratch_dir(), size).map_err(unstored)?;
     while let Some(chunk) = chunks.message().await? {
         let Some(pb::restore_chunk::Part::Data(data)) = chunk.part else {
             return Err(bad("the backup stream has a second header"));
         };
-        body.extend_from_slice(&data);
-        if body.len() as u64 > size {
+        body.append(data).await.map_err(unstored)?;
+        if body.size() > size {
             return Err(bad("the backup is longer than its header declares"));
         }
     }
-    if body.len() as u64 != size {
+    if body.size() != size {
         return Err(bad("the backup stream ended early"));
     }
-    Ok((head, RestoreSource::Backup(body.into())))
+    let backup = BackupFile::from_file(body.into_file()).map_err(unstored)?;
+    Ok((head, RestoreSource::Backup(backup)))
 }
 
 #[async_trait]
@@ -190,8 +194,7 @@ impl Admin for AdminService {
 
     async fn image(&self, request: Request<pb::BackupRequest>) -> Result<Response<Self::ImageStream>, Status> {
         let who = audit_name(caller(&request).as_ref(), "");
-        let pb::BackupRequest { shard, dry_run, at_ms } = request.into_inner();
-        let backup = self.0.backup(ShardId(shard), at_ms, &who, dry_run);
+        let backup = self.0.backup(request.into_inner(), &who);
         let (head, body) = backup.await.map_err(|why| {
             if RejectionCode::Unavailable.matches(&why) || RejectionCode::InvalidBackup.matches(&why) {
                 Status::unavailable(why.to_string())
@@ -200,13 +203,13 @@ impl Admin for AdminService {
             }
         })?;
         let head = pb::backup_chunk::Part::Head(head);
-        let data = (0..body.len()).step_by(BACKUP_CHUNK_BYTES).map(move |from| {
-            let upto = (from + BACKUP_CHUNK_BYTES).min(body.len());
-            pb::backup_chunk::Part::Data(body.slice(from..upto))
+        let data = stream::iter(body).flat_map(|body| body.chunks(BACKUP_CHUNK_BYTES));
+        let parts = stream::iter([Ok(head)]).chain(data.map(|data| data.map(pb::backup_chunk::Part::Data)));
+        let chunks = parts.map(|part| match part {
+            Ok(part) => Ok(pb::BackupChunk { part: Some(part) }),
+            Err(error) => Err(Status::unavailable(disk_error(error).to_string())),
         });
-        let parts = std::iter::once(head).chain(data);
-        let chunks = parts.map(|part| Ok(pb::BackupChunk { part: Some(part) }));
-        Ok(Response::new(stream::iter(chunks).boxed()))
+        Ok(Response::new(chunks.boxed()))
     }
 
     async fn refound(
@@ -214,7 +217,7 @@ impl Admin for AdminService {
         request: Request<tonic::Streaming<pb::RestoreChunk>>,
     ) -> Result<Response<pb::RestoreReply>, Status> {
         let caller = caller(&request);
-        let (head, source) = read_restore_request(request.into_inner()).await?;
+        let (head, source) = read_restore_request(&self.0.host, request.into_inner()).await?;
         let who = audit_name(caller.as_ref(), &head.who);
         let (host, shard) = (self.0.host.clone(), ShardId(head.shard));
         if head.fence_only {
@@ -223,7 +226,7 @@ impl Admin for AdminService {
         let plan = host
             .plan_recovery(shard, &source, force_reason(head.force.as_deref()))
             .await;
-        // Free the uploaded bytes: `plan` holds everything that the restore needs.
+        // Free the uploaded file: `plan` holds everything that the restore needs.
         drop(source);
         let done = match plan {
             Ok(plan) if head.dry_run => {

@@ -13,8 +13,8 @@ use futures_util::stream::{self, BoxStream, StreamExt as _};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::{self as pb, admin_call_request::Call, forwarding_client::ForwardingClient};
 use router::ports::{
-    Admin, AdminChange, AdminProgress, AdminTransfer, PortError, RestoreRequest, ShardBackup, ShardClocks as _,
-    admin_api as api,
+    Admin, AdminChange, AdminProgress, AdminTransfer, BackupUploadError, PortError, RestoreRequest, ShardBackup,
+    ShardClocks as _, admin_api as api,
 };
 use rushroom_rpc::adapters::ShardAdapter;
 use rushroom_rpc::grpc::AdminBackend;
@@ -134,6 +134,10 @@ pub struct StatelessAdmin {
     pub activity: Arc<ActivityMonitor>,
 }
 
+fn cannot_restore() -> Rejection {
+    RejectionCode::Invalid.because("this node cannot hold a replica; restore on a shard node")
+}
+
 #[async_trait]
 impl Admin for StatelessAdmin {
     async fn status(&self) -> Result<api::ClusterStatus, Rejection> {
@@ -203,9 +207,17 @@ impl Admin for StatelessAdmin {
         })
     }
 
+    async fn receive_backup(
+        &self,
+        chunks: BoxStream<'_, bytes::Bytes>,
+    ) -> Result<Arc<std::fs::File>, BackupUploadError> {
+        // Some clients read no response until they have sent the whole request.
+        chunks.count().await;
+        Err(BackupUploadError::Rejected(cannot_restore()))
+    }
+
     fn restore(&self, _: RestoreRequest) -> BoxStream<'static, AdminProgress> {
-        let why = "this node cannot hold a replica; restore on a shard node";
-        stream::iter([AdminProgress::Refused(RejectionCode::Invalid.because(why).into())]).boxed()
+        stream::iter([AdminProgress::Refused(cannot_restore().into())]).boxed()
     }
 
     async fn stop_node(&self, node: NodeId) -> Result<(), PortError> {

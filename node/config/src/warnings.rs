@@ -15,7 +15,7 @@ type Warning = (&'static str, String);
 impl Config {
     /// Each warning names its fix, and never contains a secret.
     pub fn warnings(&self) -> Vec<ConfigError> {
-        let checks = [security, initial_members, addresses, integrations];
+        let checks = [security, initial_members, addresses, integrations, scale];
         let found = checks.iter().flat_map(|check| check(self));
         let found = found.map(|(key, message)| ConfigError::new(key, self.origin(key), message));
         found.chain(self.deprecations.iter().cloned()).collect()
@@ -39,6 +39,11 @@ fn is_guessable(secret: &str) -> bool {
 fn applicable<const N: usize>(table: [(bool, &'static str, &str); N]) -> Vec<Warning> {
     let applying = table.into_iter().filter(|(applies, ..)| *applies);
     applying.map(|(_, key, message)| (key, message.to_owned())).collect()
+}
+
+fn scale(config: &Config) -> Vec<Warning> {
+    let message = "is above 256, the largest number that has been tested; create a new cluster with at most that many";
+    applicable([(config.cluster_shards > 256, "cluster.shards", message)])
 }
 
 fn security(config: &Config) -> Vec<Warning> {

@@ -348,6 +348,29 @@ tests:
       - alertname: RushroomFsyncStalled
         eval_time: 15s
         exp_alerts: []
+  - name: RushroomShardLarge
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_wal_disk_free_bytes{instance="n1"}', values: '90000000000x60'}
+      - {series: 'rushroom_wal_disk_free_bytes{instance="n2"}', values: '3000000000x60'}
+      - {series: 'rushroom_shard_size_bytes{instance="n1",shard="1"}', values: '5000000000x60'}
+      - {series: 'rushroom_shard_size_bytes{instance="n2",shard="2"}', values: '2000000000x60'}
+      - {series: 'rushroom_shard_size_bytes{instance="n1",shard="3"}', values: '2000000000x60'}
+    alert_rule_test:
+      - alertname: RushroomShardLarge
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", shard: "1"}
+            exp_annotations:
+              summary: "Shard 1 is above 4 GiB, or above half of a node's free disk space"
+              runbook: docs/operations/runbooks.md#rushroomshardlarge
+          - exp_labels: {severity: "ticket", shard: "2"}
+            exp_annotations:
+              summary: "Shard 2 is above 4 GiB, or above half of a node's free disk space"
+              runbook: docs/operations/runbooks.md#rushroomshardlarge
+      - alertname: RushroomShardLarge
+        eval_time: 5m
+        exp_alerts: []
   - name: RushroomDiskFills
     interval: 15s
     input_series:
@@ -495,6 +518,22 @@ tests:
               runbook: docs/operations/runbooks.md#rushroomwebhooksdropped
       - alertname: RushroomWebhooksDropped
         eval_time: 1m
+        exp_alerts: []
+  - name: RushroomEmailFailing
+    interval: 1m
+    input_series:
+      - {series: 'rushroom_commerce_emails_total{instance="n1",outcome="failed"}', values: '0 1x15 2x15 3x15'}
+      - {series: 'rushroom_commerce_emails_total{instance="n2",outcome="failed"}', values: '0 1x47'}
+    alert_rule_test:
+      - alertname: RushroomEmailFailing
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1 keeps failing to send e-mail"
+              runbook: docs/operations/runbooks.md#rushroomemailfailing
+      - alertname: RushroomEmailFailing
+        eval_time: 15m
         exp_alerts: []
   - name: RushroomBackupStale
     interval: 15s

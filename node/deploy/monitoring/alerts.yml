@@ -158,6 +158,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: a WAL write has been stalled for {{ printf \"%.0f\" $value }} s"
           runbook: docs/operations/runbooks.md#rushroomfsyncstalled
+      - alert: RushroomShardLarge
+        expr: >-
+          max by (shard) (rushroom_shard_size_bytes > 4 * 1024 ^ 3
+          or rushroom_shard_size_bytes > on (instance) group_left () rushroom_wal_disk_free_bytes / 2)
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Shard {{ $labels.shard }} is above 4 GiB, or above half of a node's free disk space"
+          runbook: docs/operations/runbooks.md#rushroomshardlarge
       - alert: RushroomDiskFills
         expr: predict_linear(rushroom_wal_disk_free_bytes[1h], 14400) < 0 and on (instance) rushroom_wal_disk_pressure == 0
         for: 10m
@@ -224,6 +233,14 @@ groups:
         annotations:
           summary: "Webhook events were dropped without being delivered"
           runbook: docs/operations/runbooks.md#rushroomwebhooksdropped
+      # The window is longer than the longest retry delay, and `for` outlasts it, so one failure does not fire.
+      - alert: RushroomEmailFailing
+        expr: sum by (instance) (increase(rushroom_commerce_emails_total{outcome="failed"}[20m])) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing to send e-mail"
+          runbook: docs/operations/runbooks.md#rushroomemailfailing
 
   - name: rushroom-backups
     rules:

@@ -24,6 +24,7 @@
 //! Lease reads are not used, and `liveness` replaces openraft's heartbeat and election timers.
 
 mod backup_progress;
+mod batching;
 pub(crate) mod compaction;
 mod distance;
 mod forwarder;
@@ -56,6 +57,7 @@ use crate::{
         cluster_version::ClusterVersion,
         machine::{AppliedReplica, StateMachine},
         replicated_log::{Leadership, ProposeError, ReplicatedLog},
+        snapshot,
     },
     storage::{
         cold::{ColdDir, ColdStore},
@@ -66,7 +68,7 @@ use crate::{
         wal::Wal,
     },
     transport::peers::PeerConnections,
-    types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig},
+    types::{ApplyResponse, LogId, Payload, ReplicaNode, SnapshotMeta, TypeConfig},
 };
 use auction::{ApplyResult, AuctionId, ColdSummary, FinalizedAuction, RejectionLimits};
 use bytes::Bytes;
@@ -109,6 +111,8 @@ pub(crate) struct GroupContext {
     pub(crate) low_water_bytes: u64,
     pub(crate) raft: RaftOptions,
     pub(crate) limits: RejectionLimits,
+    /// The longest that a busy group waits for more reads and writes.
+    pub(crate) max_linger: Duration,
     /// Receives the reason when this node must stop.
     pub(crate) failed: watch::Sender<Option<String>>,
     /// The active cluster version.
@@ -145,6 +149,7 @@ pub(crate) struct Group {
     pub(crate) low_water_bytes: u64,
     leadership: watch::Sender<Leadership>,
     proposals: ProposalQueue,
+    batcher: batching::Batcher,
     lease_keeper: LeaseKeeper,
     pub(crate) leader_contact: LeaderContact,
     pub(crate) peers: Arc<PeerConnections>,
@@ -193,10 +198,8 @@ impl Group {
         recovered: Option<RecoveredLog>,
     ) -> Result<Arc<Group>, GroupOpenError> {
         let file = SnapshotFile::new(&context.snapshots, shard.0);
-        let (log, cold) = open_storage(context, shard, id, recovered).await?;
-        let (limits, machine_log, machine_file) = (context.limits, log.clone(), file.clone());
-        let machine = run_blocking(move || StateMachine::open(machine_log, machine_file, limits, cold)).await;
-        let mut machine = machine.map_err(|error| error.to_string())?;
+        let (log, mut machine) = open_storage(context, shard, id, file.clone(), recovered).await?;
+        machine.cluster_version = Some(context.cluster_version.clone());
         machine.clock = context.cluster_time.hybrid.clone();
         let replica = machine.replica();
         let config = Arc::new(openraft_config(&context.raft).map_err(|error| error.to_string())?);
@@ -213,7 +216,7 @@ impl Group {
         let started = RaftHandle::new(id, config, network, log.clone(), machine).await;
         let raft = started.map_err(|error| classify_start_error(&replica, &log, id, &error))?;
         let (proposals, waiting) = ProposalQueue::new();
-        let leadership = watch::channel(Leadership::default()).0;
+        let (batcher, rounds) = batching::Batcher::new(context.max_linger);
         let lease_keeper = LeaseKeeper {
             raft: raft.clone(),
             quiescence: quiescence.clone(),
@@ -232,8 +235,9 @@ impl Group {
             snapshot_file: file,
             snapshots: context.snapshots.clone(),
             low_water_bytes: context.low_water_bytes,
-            leadership,
+            leadership: watch::Sender::default(),
             proposals,
+            batcher,
             lease_keeper: lease_keeper.clone(),
             leader_contact: LeaderContact::default(),
             peers: context.peers.clone(),
@@ -243,14 +247,12 @@ impl Group {
             failed: context.failed.clone(),
         };
         let group = Arc::new(group);
+        erased::spawn(rounds.run(Arc::downgrade(&group)));
         let time = context.cluster_time.clone();
         erased::spawn(forward_proposals(lease_keeper, time, id, waiting));
-        erased::spawn(publish_leadership(
-            group.clone(),
-            context.leadership_changes.clone(),
-            context.job_changes.clone(),
-            context.corruptions.clone(),
-        ));
+        let (leaders, jobs) = (context.leadership_changes.clone(), context.job_changes.clone());
+        let corruptions = context.corruptions.clone();
+        erased::spawn(publish_leadership(group.clone(), leaders, jobs, corruptions));
         Ok(group)
     }
 
@@ -471,19 +473,24 @@ impl ReplicatedLog for Group {
     }
 }
 
-/// Opens the replica's log and cold store, both consistent with its snapshot.
+/// Loads the replica's snapshot, and opens its log and cold store consistently with it.
 async fn open_storage(
     context: &GroupContext,
     shard: ShardId,
     id: u64,
+    file: SnapshotFile,
     recovered: Option<RecoveredLog>,
-) -> Result<(LogStore, ColdStore), GroupOpenError> {
+) -> Result<(LogStore, StateMachine), GroupOpenError> {
     let opened = async {
-        let snapshot = check_snapshot(context, shard, id, recovered.as_ref()).await?;
-        let file = SnapshotFile::new(&context.snapshots, shard.0);
-        io::Result::Ok((snapshot, open_cold_store(context, shard, id, file).await?))
+        let loaded = load_snapshot(context, shard, id, file.clone(), recovered.as_ref()).await?;
+        let summary = loaded
+            .as_ref()
+            .map_or_else(ColdSummary::default, |(_, state)| state.shard.cold());
+        let ColdDir { disk, dir } = context.cold.clone();
+        let cold = run_blocking(move || ColdStore::open(disk, &dir, shard.0, id, &summary)).await?;
+        io::Result::Ok((loaded, cold))
     };
-    let (snapshot, cold) = match opened.await {
+    let (loaded, cold) = match opened.await {
         Ok(opened) => opened,
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             let reason = error.to_string();
@@ -496,49 +503,39 @@ async fn open_storage(
     };
     let log = LogStore::open(shard.0, id, context.wal.clone(), recovered, &context.raft).await;
     let log = log.map_err(|error| error.to_string())?;
+    let snapshot = loaded.as_ref().and_then(|(meta, _)| meta.last_log_id);
     log.reconcile(snapshot).await.map_err(|error| error.to_string())?;
-    Ok((log, cold))
+    Ok((log.clone(), StateMachine::new(log, file, context.limits, cold, loaded)))
 }
 
-/// Opens the replica's cold store at the extent recorded in its snapshot.
-async fn open_cold_store(context: &GroupContext, shard: ShardId, id: u64, file: SnapshotFile) -> io::Result<ColdStore> {
-    let owned = context.cold.clone();
-    run_blocking(move || {
-        let cold = file
-            .read()?
-            .map_or_else(ColdSummary::default, |(_, stored)| stored.cold);
-        ColdStore::open(owned.disk, &owned.dir, shard.0, id, &cold)
-    })
-    .await
-}
-
-/// Removes a snapshot file that belongs to another replica, and checks that the snapshot covers the purged log. Returns
-/// the snapshot's last log id. `InvalidData` means that the replica is corrupt.
-async fn check_snapshot(
+/// Loads the snapshot and checks that it covers the purged log, or removes it if it belongs to another replica.
+/// `InvalidData` means that the replica is corrupt.
+async fn load_snapshot(
     context: &GroupContext,
     shard: ShardId,
     id: u64,
+    file: SnapshotFile,
     recovered: Option<&RecoveredLog>,
-) -> io::Result<Option<LogId>> {
+) -> io::Result<Option<(SnapshotMeta, ReplicatedState)>> {
     let owned = context.clone();
-    let file = SnapshotFile::new(&context.snapshots, shard.0);
     // In that case any snapshot file was left by another replica.
     let foreign = recovered.and_then(RecoveredLog::owner) != Some(id);
-    let snapshot = run_blocking(move || {
+    let loaded = run_blocking(move || {
         if foreign {
             file.remove()?;
             return Ok(None);
         }
         adopt_staged_snapshot(&owned.snapshots, shard, id)?;
-        let last = file.read()?.and_then(|(meta, _)| meta.last_log_id);
-        if last.is_some() {
+        let loaded = file.load(|stored| snapshot::load(stored, owned.limits))?;
+        if loaded.is_some() {
             // The previous process may have died between the rename and its fsync. The log is about to be purged up to
             // here.
             owned.snapshots.disk.sync_dir(&owned.snapshots.dir)?;
         }
-        Ok(last)
+        Ok(loaded)
     });
-    let snapshot = snapshot.await?;
+    let loaded = loaded.await?;
+    let snapshot = loaded.as_ref().and_then(|(meta, _)| meta.last_log_id);
     if !foreign && recovered.and_then(RecoveredLog::purged) > snapshot {
         let problem = if snapshot.is_some() { "outdated" } else { "missing" };
         let reason = format!(
@@ -549,13 +546,13 @@ async fn check_snapshot(
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
     }
-    Ok(snapshot)
+    Ok(loaded)
 }
 
 /// Renames the snapshot that a restore staged for `replica` to the group's snapshot file, unless that is done already.
 pub(crate) fn adopt_staged_snapshot(dir: &SnapshotDir, shard: ShardId, replica: u64) -> io::Result<()> {
     match SnapshotFile::staged(dir, shard.0, replica).read()? {
-        Some((meta, stored)) => SnapshotFile::new(dir, shard.0).install(&stored, meta.last_log_id, || ()),
+        Some((meta, stored)) => SnapshotFile::new(dir, shard.0).install((meta, Arc::new(stored)), || ()),
         None => Ok(()),
     }
 }

@@ -10,12 +10,12 @@
 //! halves the requests, responses and group wake-ups on three nodes. It waits longer if no reader on the follower needs
 //! the entries yet (`state::commit_urgency`).
 //!
-//! A snapshot is streamed from its file in chunks, on its own stream, under the node's rate limit
-//! (`snapshot::rate_limit`). The sender first queries how much the peer already has, so an interrupted transfer
-//! resumes.
+//! `snapshot_sender` sends snapshots.
 //!
 //! Every transport error maps to `Unreachable`, which makes openraft back off. In particular, a pre-vote that cannot be
 //! delivered is not granted.
+
+mod snapshot_sender;
 
 use crate::{
     codec::{DecodeError, raft_proto},
@@ -25,19 +25,11 @@ use crate::{
     },
     metrics,
     state::commit_urgency::{CommitUrgency, Urgency},
-    storage::{
-        cold::ColdStore,
-        run_blocking,
-        snapshot::{SnapshotData, VerifiedSnapshot},
-    },
+    storage::{cold::ColdStore, snapshot::SnapshotData},
     transport::peers::{CallError, PeerConnections, PendingCall, TrafficClass},
-    types::{LogId, ReplicaNode, SnapshotMeta, TypeConfig, Vote},
+    types::{LogId, ReplicaNode, TypeConfig, Vote},
 };
-use futures_util::{
-    Stream, StreamExt,
-    future::{Either, select},
-    stream,
-};
+use futures_util::{Stream, StreamExt, stream};
 use openraft::{
     OptionalSend, RaftNetworkFactory,
     base::{BoxFuture, BoxStream},
@@ -50,7 +42,7 @@ use openraft::{
     type_config::alias::SnapshotOf,
 };
 use placement::NodeId;
-use proto::raft::v1::{self as pb, raft_client::RaftClient, request, response};
+use proto::raft::v1::{request, response};
 use std::{
     collections::VecDeque,
     sync::{
@@ -59,11 +51,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{
-    sync::mpsc,
-    time::{Instant, timeout},
-};
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::time::Instant;
 
 /// How long a commit notification waits to piggyback on an entry. Without one, a follower's feed lags by this much.
 const COMMIT_NOTIFY_DELAY: Duration = Duration::from_millis(2);
@@ -199,124 +187,6 @@ impl ReplicaClient {
     fn known_match(&self, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
         self.vote_hints.last_known(self.target, request, Instant::now())
     }
-
-    /// Sends the part of a snapshot that the peer lacks, and waits until it is installed.
-    async fn send_snapshot(
-        &self,
-        vote: Vote,
-        meta: &SnapshotMeta,
-        stored: Arc<VerifiedSnapshot>,
-    ) -> Result<Vote, CallError> {
-        self.wake_group();
-        let stall_timeout = self.peers.options().snapshot_timeout;
-        let mut client = RaftClient::new(self.peers.channel(self.node, TrafficClass::Snapshot)?);
-        let head = pb::SnapshotHead {
-            group: self.group,
-            to: self.target,
-            vote: Some(raft_proto::vote_to(&vote)),
-            meta: Some(raft_proto::snapshot_meta_to(meta, &stored.cold)),
-            size: stored.size,
-            crc32c: stored.crc32c,
-            cold_bytes: self.cold.bytes(),
-        };
-        let progress = timeout(stall_timeout, client.snapshot_have(head.clone())).await;
-        let progress = progress
-            .map_err(|_| CallError::Timeout(stall_timeout))?
-            .map_err(status_error)?
-            .into_inner();
-        let received = progress.received;
-        if received > 0 {
-            metrics::snapshot_resumed();
-            tracing::info!(
-                group = self.group,
-                received,
-                of = stored.size,
-                "resuming a snapshot transfer"
-            );
-        }
-        let (chunks, stream) = mpsc::channel(1);
-        let answer = std::pin::pin!(client.snapshot(ReceiverStream::new(stream)));
-        let streamed = std::pin::pin!(self.stream_chunks(head, stored, progress, chunks));
-        let reply = match select(answer, streamed).await {
-            Either::Left((reply, _)) => reply,
-            Either::Right((streamed, answer)) => {
-                streamed?;
-                timeout(stall_timeout, answer)
-                    .await
-                    .map_err(|_| CallError::Timeout(stall_timeout))?
-            }
-        };
-        let reply = reply.map_err(status_error)?.into_inner();
-        raft_proto::vote_from(reply.vote).map_err(|error| CallError::Refused(error.to_string()))
-    }
-
-    /// Streams the missing cold records and then the snapshot file, under the rate limit shared by all transfers.
-    async fn stream_chunks(
-        &self,
-        head: pb::SnapshotHead,
-        stored: Arc<VerifiedSnapshot>,
-        progress: pb::SnapshotProgress,
-        chunks: mpsc::Sender<pb::SnapshotChunk>,
-    ) -> Result<(), CallError> {
-        use pb::snapshot_chunk::Part;
-        let (stall_timeout, len) = (
-            self.peers.options().snapshot_timeout,
-            self.peers.options().snapshot_chunk_bytes,
-        );
-        let chunks = &chunks;
-        let send_chunk = |part| async move {
-            let sent = chunks
-                .send_timeout(pb::SnapshotChunk { part: Some(part) }, stall_timeout)
-                .await;
-            sent.map_err(|_| CallError::Unreachable("the peer stopped receiving the snapshot".into()))
-        };
-        let (size, mut at) = (head.size, progress.received);
-        send_chunk(Part::Head(head)).await?;
-        for number in progress.cold..stored.cold.count {
-            let store = self.cold.clone();
-            let record = run_blocking(move || store.read_encoded(number))
-                .await
-                .map_err(read_error)?;
-            let (mut from, size) = (0, record.len() as u64);
-            while from < size {
-                let data = record.slice(from as usize..record.len().min(from as usize + len));
-                self.peers.snapshot_limiter.acquire(data.len()).await;
-                metrics::snapshot_sent(data.len());
-                let data_chunk = pb::ColdChunk {
-                    number,
-                    size,
-                    at: from,
-                    crc32c: crc32c::crc32c(&data),
-                    data,
-                };
-                from += data_chunk.data.len() as u64;
-                send_chunk(Part::Cold(data_chunk)).await?;
-            }
-        }
-        while at < size {
-            let file = stored.clone();
-            let read = run_blocking(move || file.read_chunk(at, len)).await;
-            let data = read.map_err(read_error)?;
-            self.peers.snapshot_limiter.acquire(data.len()).await;
-            metrics::snapshot_sent(data.len());
-            let data_chunk = pb::StateChunk {
-                at,
-                crc32c: crc32c::crc32c(&data),
-                data,
-            };
-            at += data_chunk.data.len() as u64;
-            send_chunk(Part::State(data_chunk)).await?;
-        }
-        Ok(())
-    }
-}
-
-fn read_error(error: std::io::Error) -> CallError {
-    CallError::Refused(format!("reading the snapshot: {error}"))
-}
-
-fn status_error(status: tonic::Status) -> CallError {
-    CallError::Unreachable(format!("{}: {}", status.code(), status.message()))
 }
 
 impl RaftNetworkV2<TypeConfig> for ReplicaClient {

@@ -41,6 +41,10 @@ impl Host {
         let led: BTreeSet<ShardId> = locals.iter().filter(leading).map(|local| local.group.shard).collect();
         for shard in map.placement.keys() {
             metrics::leads(*shard, led.contains(shard));
+            metrics::shard_size(
+                *shard,
+                self.inner.replica(*shard).map_or(0, |local| local.group.size_bytes()),
+            );
         }
         for status in JobStatus::UNFINISHED {
             let led_replicas = locals.iter().filter(|local| led.contains(&local.group.shard));

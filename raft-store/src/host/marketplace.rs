@@ -38,6 +38,14 @@ fn leader_term(group: &Group) -> Result<u64, ReadError> {
     Ok(leadership.term)
 }
 
+/// The order of a sale that no command has touched, if the outbox marker means that none ever will.
+fn final_order(group: &Group, auction: &AuctionId) -> Option<Arc<order::Order>> {
+    let state = group.replica.state.read();
+    let is_final = marketplace::outbox::is_enabled(&state.records) && state.orders.get(auction).is_none();
+    let sale = state.shard.sale(auction).filter(|_| is_final)?;
+    Some(Arc::new(order::Order::from_sale(sale)))
+}
+
 impl Host {
     /// Executes an account command on `shard`, or returns its refusal. Safe to retry after a lost response.
     ///
@@ -159,6 +167,9 @@ impl Host {
     ) -> Result<OrderResult, ReadError> {
         let Some(command) = command else {
             let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+            if let Some(order) = final_order(&local.group, auction) {
+                return Ok(Ok(order));
+            }
             read_barrier(&local.group).await?;
             let order = local.group.replica.order(auction).await?;
             return Ok(order.ok_or(Reason::NotFound));
@@ -310,11 +321,11 @@ impl Host {
     }
 
     async fn query_records(&self, group: &Group, query: RecordQuery) -> Result<RecordReply, ReadError> {
-        let pending = PendingQuery::begin(&group.replica.state.read(), query);
-        let reply = match pending.reads_file() {
-            true => run_blocking(move || pending.finish()).await,
-            false => pending.finish(),
-        };
+        let mut pending = PendingQuery::begin(&group.replica.state.read(), query);
+        if let Some(reply) = pending.read_cached() {
+            return Ok(reply);
+        }
+        let reply = run_blocking(move || pending.read()).await;
         reply.map_err(|error| {
             self.report_failed_read(group, &error);
             ReadError::Unavailable
@@ -425,7 +436,7 @@ impl Host {
         self.check_cluster_version(min_version, &payload)?;
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
         let term = leader_term(&local.group)?;
-        let logged = local.group.write_with_timeout(term, payload).await;
+        let logged = local.group.write_batched(term, payload).await;
         logged.map_err(|error| match error {
             ProposeError::NotLeader { .. } => ReadError::NotLeader { hint: None },
             ProposeError::Unknown => ReadError::Unavailable,

@@ -38,7 +38,7 @@ use crate::{
         cold::{self, ColdDir},
         disk::AnyDisk,
         env::IoEnv,
-        log_store::RecoveredLog,
+        log_store::{RecoveredLog, replay::LogReplay},
         run_blocking,
         snapshot::SnapshotDir,
         wal::{self, RecordVisitor, Wal, WalError},
@@ -92,6 +92,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         low_water_bytes: options.wal.low_water_bytes,
         raft: options.raft.clone(),
         limits: options.limits,
+        max_linger: options.max_linger,
         cluster_version: Arc::new(ClusterVersion::new(failed.clone())),
         failed,
         started_at: tokio::time::Instant::now(),
@@ -270,13 +271,14 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
 fn recover_wal(
     open: impl FnOnce(&mut RecordVisitor<'_>) -> Result<Wal, WalError>,
 ) -> Result<(Wal, HashMap<u32, RecoveredLog>), OpenError> {
-    let mut recovered: HashMap<u32, RecoveredLog> = HashMap::new();
-    let mut visit = |group, kind, payload| recovered.entry(group).or_default().replay(kind, payload);
+    let mut replay = LogReplay::default();
+    let mut visit = |group, kind, payload| replay.visit(group, kind, payload);
     let wal = open(&mut visit).map_err(|error| match error {
         WalError::Io { what, source } => OpenError::Io { what, source },
         corrupt @ (WalError::Corrupt { .. } | WalError::Missing { .. }) => OpenError::Corrupt(corrupt.to_string()),
     })?;
-    Ok((wal, recovered))
+    let recovered = replay.finish().inspect_err(|_| wal.close());
+    Ok((wal, recovered.map_err(|error| OpenError::Corrupt(error.to_string()))?))
 }
 
 /// Records this node's id in the data directory, or checks the id that is already there.

@@ -22,13 +22,16 @@ use crate::{
     },
     types::{ApplyResponse, LogId, MetaCommand, Payload},
 };
-use futures_util::future::BoxFuture;
+use futures_util::{StreamExt as _, future::BoxFuture, stream};
 use placement::{ClusterMap, GroupOp, NodeId, ReplicaId, ShardId};
 use std::{
     collections::BTreeMap,
     io,
     sync::{Arc, Weak, atomic::Ordering},
 };
+
+/// How many replicas load their snapshots and replay their logs at a time.
+const CONCURRENT_OPENS: usize = 8;
 
 /// Why the open replicas cannot match the map. It is fatal for the node.
 #[derive(Debug, thiserror::Error)]
@@ -66,6 +69,7 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
             _ => remove_replica(inner, &local).await?,
         }
     }
+    let mut opening = Vec::new();
     for (shard, replica) in map.assigned_replicas(me) {
         if shard == ShardId::META || inner.replica(shard).is_some() || map.is_fenced(shard) {
             continue;
@@ -84,18 +88,11 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
             tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's stored data is corrupt, so it stays closed. {}", remedy(map, shard));
             continue;
         }
-        match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
-            Ok(_) => {}
-            Err(GroupOpenError::Fatal(reason)) => return Err(ReplicaSetError::Open(reason)),
-            Err(GroupOpenError::Corrupt(reason, closed_log)) => {
-                tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's stored data is missing or corrupt, so it stays closed. {}", remedy(map, shard));
-                inner
-                    .closed_logs
-                    .lock()
-                    .extend(closed_log.map(|closed_log| (shard.0, closed_log)));
-            }
-        }
+        opening.push(Box::pin(open_assigned(inner, map, shard, replica)));
     }
+    // A failure must not cancel the others, because a half-open replica could not be shut down.
+    let opened: Vec<_> = stream::iter(opening).buffer_unordered(CONCURRENT_OPENS).collect().await;
+    opened.into_iter().collect::<Result<(), _>>()?;
     for (shard, replica) in inner.unassigned_closed_replicas(map) {
         delete_replica_data(inner, shard).await?;
         inner.closed_logs.lock().remove(&shard.0);
@@ -104,6 +101,27 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
             replica = replica.0,
             "deleted a closed replica that is no longer assigned to this node"
         );
+    }
+    Ok(())
+}
+
+/// Opens a replica, or leaves it closed if it is corrupt.
+async fn open_assigned(
+    inner: &Arc<HostInner>,
+    map: &ClusterMap,
+    shard: ShardId,
+    replica: ReplicaId,
+) -> Result<(), ReplicaSetError> {
+    match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
+        Ok(_) => {}
+        Err(GroupOpenError::Fatal(reason)) => return Err(ReplicaSetError::Open(reason)),
+        Err(GroupOpenError::Corrupt(reason, closed_log)) => {
+            tracing::error!(shard = shard.0, replica = replica.0, %reason, "a replica's stored data is missing or corrupt, so it stays closed. {}", remedy(map, shard));
+            inner
+                .closed_logs
+                .lock()
+                .extend(closed_log.map(|closed_log| (shard.0, closed_log)));
+        }
     }
     Ok(())
 }

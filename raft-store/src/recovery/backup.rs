@@ -1,22 +1,42 @@
 //! Shard backups: the complete state of one shard at one applied index.
 //!
 //! ```text
-//!   leader: ReadIndex (linearizable read) --> state with cold auctions, encoded as a snapshot body --> bytes
-//!   anywhere: bytes --> state --> every auction's hash chain and rules verified --> digest
+//!   leader: ReadIndex (linearizable read) --> state with cold auctions, encoded as a snapshot body --> file
+//!   anywhere: file --> every auction's hash chain and rules verified --> digest
 //! ```
 //!
 //! A backup uses the snapshot encoding (`log.v1.State`), so a restore runs code that replication exercises every day.
 //! The leader decodes and verifies each backup before returning it, so it never hands out one that cannot be restored.
 //!
+//! Finalized auctions and records are written and read one at a time. Only what a replica keeps in memory is decoded
+//! as a whole.
+//!
 //! `node::backup` stores the backups.
 
+use super::backup_file::BackupFile;
 use crate::{
+    codec::ProtoCodec,
     error::ReadError,
     state::{ReplicatedState, snapshot},
+    storage::snapshot::{
+        fields::{FieldHead, malformed},
+        records::{KeyOrder, RECORDS_FIELD},
+    },
 };
-use auction::verify;
+use auction::{AuctionSnapshot, AuctionView, ColdSummary, Event, FinalizedAuction, RejectionLimits, verify};
 use bytes::Bytes;
-use std::io;
+use marketplace::record::{Record, RecordTable};
+use prost::Message as _;
+use proto::log::v1 as pb;
+use std::{
+    io::{self, BufRead, Read as _},
+    sync::Arc,
+};
+
+/// The field number of `shard` in `log.v1.State`.
+const SHARD_FIELD: u32 = 1;
+/// The field number of `auctions` in `log.v1.ShardSnapshot`.
+const AUCTIONS_FIELD: u32 = 7;
 
 /// The summary of a verified backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -44,50 +64,126 @@ pub enum BackupError {
     /// The state could not be loaded or failed verification.
     #[error("the shard's state failed verification: {0}")]
     Invalid(String),
+    /// The backup could not be written to a temporary file.
+    #[error("{0}")]
+    Disk(String),
 }
 
-/// Decodes a backup and verifies every auction in it.
+/// Decodes a backup and verifies every auction in it. Blocks.
 ///
 /// # Errors
-/// The first decoding or verification failure.
-pub fn verify_backup(body: Bytes) -> io::Result<VerifiedBackup> {
-    decode_backup(body).map(|(verified, _)| verified)
+/// `InvalidData` with the first decoding or verification failure, or a failure of the local disk.
+pub fn verify_backup(backup: &BackupFile) -> io::Result<VerifiedBackup> {
+    let (state, cold_events) = read_backup(backup, &mut |_| Ok(()), &mut |_| Ok(()))?;
+    verify_state(&state, cold_events)
 }
 
-/// Like `verify_backup`, but also returns the decoded state.
-pub(crate) fn decode_backup(body: Bytes) -> io::Result<(VerifiedBackup, ReplicatedState)> {
-    let state = snapshot::decode(body, auction::RejectionLimits::default())?;
-    Ok((verify_state(&state)?, state))
-}
-
-/// Verifies every auction of a state that is wholly in memory.
-pub(super) fn verify_state(state: &ReplicatedState) -> io::Result<VerifiedBackup> {
-    if state.shard.cold().count > 0 {
-        let message = "the backup omits the shard's cold auctions";
-        return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+/// Passes a backup's finalized auctions, verified, and its records to the caller. Returns the state, in which they are
+/// paged out, and the number of those auctions' events. Blocks.
+pub(super) fn read_backup(
+    backup: &BackupFile,
+    on_auction: &mut dyn FnMut(&FinalizedAuction) -> io::Result<()>,
+    on_record: &mut dyn FnMut(&Record) -> io::Result<()>,
+) -> io::Result<(ReplicatedState, u64)> {
+    let (mut input, mut shard, mut other_fields) = (backup.contents()?, ShardReader::default(), Vec::new());
+    let (mut records, mut order, mut newest_version) = (RecordTable::default(), KeyOrder::default(), 0);
+    while let Some(head) = FieldHead::read(&mut input)? {
+        match head.number {
+            SHARD_FIELD => shard.read((&mut input).take(head.len), on_auction)?,
+            RECORDS_FIELD => {
+                let record = order.decode_next(head.read_value(&mut input)?.value)?;
+                newest_version = record.version.max(newest_version);
+                on_record(&record)?;
+                records.load_stored(record);
+            }
+            _ => other_fields.extend_from_slice(&head.read_value(&mut input)?.encoded),
+        }
     }
+    let ShardReader {
+        mut resident,
+        cold,
+        cold_events,
+    } = shard;
+    if resident.cold > 0 {
+        return Err(malformed("the backup omits the shard's cold auctions"));
+    }
+    (resident.cold, resident.cold_sum) = (cold.count, Bytes::copy_from_slice(&cold.sum.0));
+    let mut proto = pb::State::decode(Bytes::from(other_fields)).map_err(malformed)?;
+    // The revision is the last field.
+    if proto.record_revision < newest_version {
+        return Err(malformed("the backup is truncated"));
+    }
+    records.finish_loading(proto.record_revision);
+    proto.shard = Some(resident);
+    let state = snapshot::from_proto(proto, RejectionLimits::default())?;
+    Ok((ReplicatedState { records, ..state }, cold_events))
+}
+
+/// Merges the `shard` fields of a backup. Releases before 0.4.0 wrote all auctions in one.
+#[derive(Default)]
+struct ShardReader {
+    resident: pb::ShardSnapshot,
+    cold: ColdSummary,
+    cold_events: u64,
+}
+
+impl ShardReader {
+    fn read(
+        &mut self,
+        mut input: io::Take<impl BufRead>,
+        on_auction: &mut dyn FnMut(&FinalizedAuction) -> io::Result<()>,
+    ) -> io::Result<()> {
+        while let Some(head) = FieldHead::read(&mut input)? {
+            let (number, field) = (head.number, head.read_value(&mut input)?);
+            if number != AUCTIONS_FIELD {
+                self.resident.merge(field.encoded).map_err(malformed)?;
+                continue;
+            }
+            let auction = pb::AuctionSnapshot::decode(field.value).map_err(malformed)?;
+            match auction.finalized {
+                Some(_) => on_auction(&self.add_finalized(auction)?)?,
+                None => self.resident.auctions.push(auction),
+            }
+        }
+        match input.limit() {
+            0 => Ok(()),
+            _ => Err(malformed("the backup is truncated")),
+        }
+    }
+
+    fn add_finalized(&mut self, auction: pb::AuctionSnapshot) -> io::Result<FinalizedAuction> {
+        let auction = AuctionSnapshot::from_proto(auction).map_err(malformed)?;
+        let finalized = FinalizedAuction::from_snapshot(auction).map_err(|invalid| malformed(invalid.0))?;
+        if finalized.number() != self.cold.count {
+            return Err(malformed("finalized auctions are not numbered consecutively"));
+        }
+        self.cold_events += verify_auction(&finalized.view(), finalized.events())?;
+        self.cold = self.cold.plus(finalized.digest());
+        Ok(finalized)
+    }
+}
+
+/// Verifies the auctions in memory. The cold ones, which have `cold_events` events, must have been verified before.
+pub(super) fn verify_state(state: &ReplicatedState, cold_events: u64) -> io::Result<VerifiedBackup> {
     let mut verified = VerifiedBackup {
         index: state.applied,
         epoch: state.feed_epoch,
         top: state.shard.time().0,
-        auctions: 0,
-        events: 0,
+        auctions: state.shard.cold().count,
+        events: cold_events,
         digest: state.digest(),
     };
     for view in state.shard.views() {
-        verified.events += verify_auction(state, &view)?;
+        verified.events += verify_auction(&view, state.shard.events(&view.id, 0, usize::MAX).unwrap_or_default())?;
         verified.auctions += 1;
     }
     Ok(verified)
 }
 
-fn verify_auction(state: &ReplicatedState, view: &auction::AuctionView) -> io::Result<u64> {
-    let bad = |message: String| io::Error::new(io::ErrorKind::InvalidData, format!("auction {}: {message}", view.id));
-    let events = state.shard.events(&view.id, 0, usize::MAX);
-    let lines = events
-        .unwrap_or_default()
-        .iter()
-        .map(|event| verify::ExportedEvent::from(&**event));
+/// Returns the number of events.
+pub(super) fn verify_auction(view: &AuctionView, events: &[Arc<Event>]) -> io::Result<u64> {
+    let bad = |message: String| malformed(format_args!("auction {}: {message}", view.id));
+    let lines = events.iter().map(|event| verify::ExportedEvent::from(&**event));
     let summary = verify::verify(&verify::ExportHeader::from(view), lines).map_err(|broken| match broken.seq {
         Some(seq) => bad(format!("event {seq}: {}: {}", broken.code, broken.detail)),
         None => bad(format!("{}: {}", broken.code, broken.detail)),

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   a backup, or a surviving replica's data --> ReplicatedState, with a new feed epoch and a recorded history gap
-//!     --> shard-0007.plant-31 (staged, durable)           no effect yet
+//!     --> cold files and shard-0007.plant-31 (durable)    no effect yet
 //!     --> WAL: replica 31, vote, purge to the snapshot    one write, the commit point: this node is now replica 31
 //!     --> shard-0007.snap                                 by renaming; retried whenever replica 31 opens
 //! ```
@@ -16,6 +16,7 @@
 //!
 //! `host::restore` and the operator decide whether a recovery is appropriate.
 
+use super::replay::{ShardReplay, StagedAuctions};
 use crate::{
     group::{GroupContext, adopt_staged_snapshot},
     state::{
@@ -24,15 +25,17 @@ use crate::{
     },
     storage::{
         cold::salvage::{UnreadableAuction, salvage},
+        disk::AnyDisk,
         log_store::{LogStore, RecoveredLog},
         run_blocking,
-        snapshot::SnapshotFile,
+        scratch::ScratchDir,
+        snapshot::{SnapshotFile, SnapshotFormat, fields::malformed},
     },
     types::{
         LeaderId, LogEntry, LogId, LogPayload, Membership, Payload, ReplicaNode, SnapshotMeta, StoredMembership, Vote,
     },
 };
-use auction::{ColdSummary, FinalizedAuction, ShardEntry};
+use auction::{AuctionSnapshot, ColdSummary, FinalizedAuction, ShardEntry};
 use openraft::vote::RaftLeaderId;
 use placement::{NodeId, ReplicaId, ShardId};
 use std::{
@@ -40,38 +43,57 @@ use std::{
     io,
 };
 
+impl GroupContext {
+    /// Temporary files go to the data directory, because a container's `/tmp` is often small or in memory.
+    pub(crate) fn scratch_dir(&self) -> ScratchDir {
+        match self.snapshots.disk {
+            AnyDisk::Os => ScratchDir::in_data_dir(self.snapshots.dir.clone(), self.low_water_bytes),
+            #[cfg(feature = "sim")]
+            AnyDisk::Sim(_) => ScratchDir::system(),
+        }
+    }
+
+    pub(crate) fn snapshot_format(&self) -> SnapshotFormat {
+        SnapshotFormat::of_cluster_version(self.cluster_version.current())
+    }
+}
+
 /// Rebuilds the state of a closed replica from its snapshot, its readable cold records and its entire log. Unreadable
 /// auctions are added to the state's `LostAuctions` and also returned. Changes nothing on disk.
 pub(crate) async fn load_survivor(
     context: &GroupContext,
     shard: ShardId,
     log: RecoveredLog,
-) -> io::Result<(ReplicatedState, RecoveredLog, LostAuctions)> {
+) -> io::Result<(ShardReplay, RecoveredLog, LostAuctions)> {
     let (file, limits) = (SnapshotFile::new(&context.snapshots, shard.0), context.limits);
-    let cold_dir = context.cold.clone();
+    let (cold_dir, scratch) = (context.cold.clone(), context.scratch_dir());
     run_blocking(move || {
-        let mut state = match file.read()? {
-            Some((_, stored)) => snapshot::decode(stored.body()?, limits)?,
-            None => ReplicatedState::new(limits),
-        };
+        let loaded = file.load(|stored| snapshot::load(stored, limits))?;
+        let mut state = loaded.map_or_else(|| ReplicatedState::new(limits), |(_, state)| state);
         let (cold, mut lost) = (state.shard.cold(), LostAuctions::default());
+        let (mut staged, mut salvaged) = (StagedAuctions::new(scratch)?, ColdSummary::default());
         if cold.count > 0 {
-            // All cold auctions stay in memory until the new replica pages them out again.
-            let mut parts = Vec::new();
-            let each = |finalized: FinalizedAuction| {
-                parts.push(finalized.snapshot());
-                Ok(())
+            let each = |auction: FinalizedAuction| {
+                // The numbers must stay consecutive, although some auctions may have been lost.
+                let renumbered = AuctionSnapshot {
+                    finalized: Some(salvaged.count),
+                    ..auction.snapshot()
+                };
+                let auction = FinalizedAuction::from_snapshot(renumbered).map_err(|invalid| malformed(invalid.0))?;
+                salvaged = salvaged.plus(auction.digest());
+                staged.push(&auction)
             };
             let gaps = salvage(&cold_dir, shard.0, log.owner().unwrap_or(0), &cold, each)?;
-            let captured = StateSnapshot::capture(&state).with_cold(parts);
+            let captured = StateSnapshot::capture(&state).with_cold(salvaged);
             state = captured.into_state(limits)?;
             record_lost(&mut lost, &gaps);
             record_lost(&mut state.lost_auctions, &gaps);
         }
+        let mut survivor = ShardReplay::new(state, staged);
         for entry in log.entries() {
-            replay(&mut state, entry)?;
+            replay(&mut survivor, entry)?;
         }
-        Ok((state, log, lost))
+        Ok((survivor, log, lost))
     })
     .await
 }
@@ -103,8 +125,8 @@ fn record_lost(lost: &mut LostAuctions, gaps: &[UnreadableAuction]) {
     }
 }
 
-fn replay(state: &mut ReplicatedState, entry: &LogEntry) -> io::Result<()> {
-    let index = entry.log_id.index;
+fn replay(survivor: &mut ShardReplay, entry: &LogEntry) -> io::Result<()> {
+    let (state, index) = (&survivor.state, entry.log_id.index);
     if index <= state.applied && state.applied > 0 {
         return Ok(());
     }
@@ -122,13 +144,13 @@ fn replay(state: &mut ReplicatedState, entry: &LogEntry) -> io::Result<()> {
                 entry
                     .commands
                     .retain(|stamped| !state.lost_auctions.auctions.contains_key(&stamped.command.auction));
-                state.apply(&Payload::entry(entry));
+                survivor.apply_payload(&Payload::entry(entry))?;
             }
-            payload => drop(state.apply(payload)),
+            payload => survivor.apply_payload(payload)?,
         },
         LogPayload::Blank | LogPayload::Membership(_) => {}
     }
-    state.applied = index;
+    survivor.state.applied = index;
     Ok(())
 }
 
@@ -137,14 +159,16 @@ fn refers_to_lost(entry: &ShardEntry, lost: &LostAuctions) -> bool {
     commands.any(|stamped| lost.auctions.contains_key(&stamped.command.auction))
 }
 
-/// Writes `state` to this node's disk as the only replica of its group, and returns the new log.
+/// Writes `source` to this node's disk as the only replica of its group, and returns the new log.
 pub(crate) async fn write_single_voter_replica(
     context: &GroupContext,
     shard: ShardId,
     (node, replica): (NodeId, ReplicaId),
-    state: ReplicatedState,
+    source: ShardReplay,
     before: Option<&RecoveredLog>,
 ) -> io::Result<RecoveredLog> {
+    let ShardReplay { mut state, cold, .. } = source;
+    let has_lost_auctions = !state.lost_auctions.is_empty();
     // Exceed every term seen on this node, because the shard's leader epochs must never go back.
     let term = state.shard.epoch().term.max(before.map_or(0, RecoveredLog::term)) + 1;
     let leader_id = LeaderId::new(term, replica.0);
@@ -162,13 +186,15 @@ pub(crate) async fn write_single_voter_replica(
         last_membership: StoredMembership::new(Some(last), members),
     };
     let staged = SnapshotFile::staged(&context.snapshots, shard.0, replica.0);
+    let (cold_dir, format) = (context.cold.clone(), context.snapshot_format());
     run_blocking(move || {
-        let mut state = state;
+        cold.store.copy_to(&cold_dir, shard.0, replica.0)?;
+        drop(cold);
         state.applied = last.index;
         let captured = StateSnapshot::capture(&state);
         let cold = captured.cold();
         staged
-            .write(&meta, &cold, |out| captured.write_to(out), || ())
+            .write(&meta, &cold, format, |out| captured.write_to(out, format), || ())
             .map(drop)
     })
     .await?;
@@ -177,9 +203,41 @@ pub(crate) async fn write_single_voter_replica(
         committed: true,
     };
     let log = LogStore::init_restored(shard.0, &context.wal, replica.0, vote, last).await?;
-    let snapshots = context.snapshots.clone();
-    run_blocking(move || adopt_staged_snapshot(&snapshots, shard, replica.0)).await?;
+    let owned = context.clone();
+    run_blocking(move || {
+        adopt_staged_snapshot(&owned.snapshots, shard, replica.0)?;
+        if has_lost_auctions {
+            keep_lost_files(&owned, shard, replica);
+        }
+        Ok(())
+    })
+    .await?;
     Ok(log)
+}
+
+/// Repeats the steps of `write_single_voter_replica` after its commit point.
+pub(crate) async fn resume_written_replica(
+    context: &GroupContext,
+    shard: ShardId,
+    replica: ReplicaId,
+) -> io::Result<()> {
+    let (owned, file) = (context.clone(), SnapshotFile::new(&context.snapshots, shard.0));
+    run_blocking(move || {
+        adopt_staged_snapshot(&owned.snapshots, shard, replica.0)?;
+        let loaded = file.load(|stored| snapshot::load(stored, owned.limits))?;
+        if loaded.is_some_and(|(_, state)| !state.lost_auctions.is_empty()) {
+            keep_lost_files(&owned, shard, replica);
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// The old cold files are the last copy of lost auctions, and the new replica would delete them when it opens.
+fn keep_lost_files(context: &GroupContext, shard: ShardId, replica: ReplicaId) {
+    if let Err(error) = context.cold.quarantine_predecessors(shard.0, replica.0) {
+        tracing::error!(shard = shard.0, %error, "failed to set aside the files of lost auctions");
+    }
 }
 
 /// Whether the log shows that `replica` was restored on this node.

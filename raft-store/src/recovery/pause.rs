@@ -67,7 +67,11 @@ fn resumes_by_itself(shard: &Shard, view: &AuctionView, system: &Id) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{recovery::backup::verify_backup, state::snapshot::StateSnapshot, types::ApplyResponse};
+    use crate::{
+        recovery::{backup::verify_backup, backup_file::BackupFile},
+        state::snapshot::StateSnapshot,
+        types::ApplyResponse,
+    };
     use auction::{ApplyResult, Currency, Definition, RULES_VERSION, Reason, RejectionLimits, ShardTime, Terms};
 
     const DURATION_MS: u64 = 60_000;
@@ -142,7 +146,8 @@ mod tests {
     }
 
     fn assert_verifies(state: &ReplicatedState) {
-        verify_backup(StateSnapshot::capture(state).encode().unwrap().into()).unwrap();
+        let body = StateSnapshot::capture(state).encode().unwrap();
+        verify_backup(&BackupFile::from_bytes(&body).unwrap()).unwrap();
     }
 
     #[test]

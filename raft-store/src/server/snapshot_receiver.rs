@@ -16,6 +16,7 @@ use crate::{
     codec::raft_proto,
     group::{Group, GroupRegistry},
     storage::{
+        compression::decompress,
         disk::{AnyDisk, Disk},
         run_blocking,
         snapshot::{
@@ -25,12 +26,10 @@ use crate::{
     },
     transport::connector::PeerIdentity,
 };
+use bytes::Bytes;
 use proto::raft::v1::{self as pb, snapshot_chunk::Part};
 use std::{io, sync::Arc};
 use tonic::{Status, Streaming};
-
-/// Maximum size of an incoming snapshot.
-const SNAPSHOT_MAX: u64 = 4 * 1024 * 1024 * 1024;
 
 fn invalid(message: impl Into<String>) -> Status {
     Status::invalid_argument(message)
@@ -67,9 +66,6 @@ async fn open(
         size: head.size,
         crc32c: head.crc32c,
     };
-    if id.size > SNAPSHOT_MAX {
-        return Err(invalid("the snapshot exceeds the maximum size"));
-    }
     let (snapshot_dir, low_water_bytes) = (group.snapshots.clone(), group.low_water_bytes);
     let (cold, cold_bytes) = (group.replica.cold.clone(), head.cold_bytes);
     let opened = run_blocking(move || {
@@ -100,7 +96,17 @@ pub(super) async fn received(
     Ok(pb::SnapshotProgress {
         received: incoming.received(),
         cold: group.replica.cold.count(),
+        accepts_zstd: true,
     })
+}
+
+/// Counts a chunk's data, and decompresses it.
+fn unpack(data: &mut Bytes, is_compressed: bool) -> Result<(), Status> {
+    crate::metrics::snapshot_received(data.len());
+    if is_compressed {
+        *data = decompress(data, MAX_CHUNK_LEN).map_err(|error| Status::data_loss(error.to_string()))?;
+    }
+    Ok(())
 }
 
 /// A partly received cold record.
@@ -124,7 +130,7 @@ async fn receive_cold_chunk(
     }
     let received = partial.bytes.len() as u64;
     let fits = data_chunk.data.len() <= MAX_CHUNK_LEN && received + data_chunk.data.len() as u64 <= data_chunk.size;
-    if data_chunk.number != partial.number || data_chunk.at != received || !fits || data_chunk.size > SNAPSHOT_MAX {
+    if data_chunk.number != partial.number || data_chunk.at != received || !fits {
         return Err(Status::out_of_range("a cold record chunk is out of sequence"));
     }
     if crc32c::crc32c(&data_chunk.data) != data_chunk.crc32c {
@@ -164,16 +170,18 @@ pub(super) async fn install(
             return Err(Status::aborted("a newer snapshot transfer has superseded this one"));
         }
         group.quiescence.wake();
-        let data_chunk = match chunk.part {
+        let mut data_chunk = match chunk.part {
             Some(Part::State(data_chunk)) => data_chunk,
-            Some(Part::Cold(data_chunk)) => {
-                crate::metrics::snapshot_received(data_chunk.data.len());
+            // A record is assembled in memory, so it must be within the size that `open` has accepted.
+            Some(Part::Cold(mut data_chunk)) if data_chunk.size <= head.cold_bytes => {
+                unpack(&mut data_chunk.data, chunk.zstd)?;
                 receive_cold_chunk(&group, &mut partial, data_chunk).await?;
                 continue;
             }
+            Some(Part::Cold(_)) => return Err(invalid("a cold record is larger than the header declares")),
             Some(Part::Head(_)) | None => return Err(invalid("expected a snapshot chunk")),
         };
-        crate::metrics::snapshot_received(data_chunk.data.len());
+        unpack(&mut data_chunk.data, chunk.zstd)?;
         #[cfg(feature = "sim")]
         crate::testing::count_snapshot_chunk();
         let written = run_blocking(move || {

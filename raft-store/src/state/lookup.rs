@@ -7,7 +7,7 @@ use crate::{
     error::ReadError,
     metrics,
     state::{ReplicatedState, machine::AppliedReplica},
-    storage::run_blocking,
+    storage::{cold::ColdStore, run_blocking},
     types::Payload,
 };
 use auction::{AuctionId, AuctionView, Command, Event, FinalizedAuction, Phase, Reason, Shard, ShardTime, Verdict};
@@ -77,7 +77,7 @@ impl AppliedReplica {
     async fn read_cold<T: Send + 'static>(
         &self,
         kind: &'static str,
-        read: impl FnOnce(&crate::storage::cold::ColdStore) -> io::Result<T> + Send + 'static,
+        read: impl FnOnce(&ColdStore) -> io::Result<T> + Send + 'static,
     ) -> Result<T, ReadError> {
         let store = self.cold.clone();
         count_cold_read(kind);
@@ -201,32 +201,32 @@ impl AppliedReplica {
         ids.truncate(limit);
         ids
     }
+}
 
-    /// The record numbers of the cold auctions that must be paged in before `payload` is applied.
-    pub(crate) fn cold_dependencies(&self, state: &ReplicatedState, payload: &Payload) -> Vec<u64> {
-        let shard = &state.shard;
-        match payload {
-            Payload::Entry { entry, .. } => {
-                self.cold_numbers(shard, entry.commands.iter().map(|stamped| &stamped.command.auction))
-            }
-            // An existing order already has everything that it needs from its auction.
-            Payload::Order(command) if state.orders.get(&command.auction).is_some() => Vec::new(),
-            Payload::Order(command) => self.cold_numbers(shard, std::iter::once(&command.auction)),
-            _ => Vec::new(),
-        }
+/// The record numbers of the cold auctions that must be paged in before `payload` is applied.
+pub(crate) fn cold_dependencies(cold: &ColdStore, state: &ReplicatedState, payload: &Payload) -> Vec<u64> {
+    let shard = &state.shard;
+    match payload {
+        Payload::Entry { entry, .. } => cold_numbers(
+            cold,
+            shard,
+            entry.commands.iter().map(|stamped| &stamped.command.auction),
+        ),
+        // An existing order already has everything that it needs from its auction.
+        Payload::Order(command) if state.orders.get(&command.auction).is_some() => Vec::new(),
+        Payload::Order(command) => cold_numbers(cold, shard, std::iter::once(&command.auction)),
+        _ => Vec::new(),
     }
+}
 
-    fn cold_numbers<'a>(&self, shard: &Shard, auctions: impl Iterator<Item = &'a AuctionId>) -> Vec<u64> {
-        let count = shard.cold().count;
-        if count == 0 {
-            return Vec::new();
-        }
-        let not_in_memory = auctions.filter(|auction| !shard.is_in_memory(auction));
-        let mut numbers: Vec<u64> = not_in_memory
-            .filter_map(|auction| self.cold.find(auction, count))
-            .collect();
-        numbers.sort_unstable();
-        numbers.dedup();
-        numbers
+fn cold_numbers<'a>(cold: &ColdStore, shard: &Shard, auctions: impl Iterator<Item = &'a AuctionId>) -> Vec<u64> {
+    let count = shard.cold().count;
+    if count == 0 {
+        return Vec::new();
     }
+    let not_in_memory = auctions.filter(|auction| !shard.is_in_memory(auction));
+    let mut numbers: Vec<u64> = not_in_memory.filter_map(|auction| cold.find(auction, count)).collect();
+    numbers.sort_unstable();
+    numbers.dedup();
+    numbers
 }

@@ -1,8 +1,10 @@
 //! The body of a Raft snapshot: a copy of the `ReplicatedState`, encoded as a `log.v1.State`.
 //!
-//! Auctions in the cold store are represented only by their count and the sum of their digests, unless a backup or an
-//! unsafe recovery inlines them. `storage::snapshot` stores the encoded body in a file. Records are streamed to and
-//! from that file, and are paged out once it has them.
+//! Auctions in the cold store are represented only by their count and the sum of their digests, unless a backup inlines
+//! them. `storage::snapshot` stores the encoded body in a file. Records are streamed to and from that file, and are
+//! paged out once it has them.
+//!
+//! Concatenated protobuf messages decode as one, so a body is written as many small ones.
 
 use super::{FIRST_FEED_EPOCH, HistoryGap, LostAuctions, ReplicatedState, records};
 use crate::{
@@ -10,13 +12,13 @@ use crate::{
     storage::{
         cold::ColdStore,
         snapshot::{
-            SnapshotFile, VerifiedSnapshot,
-            records::{StoredRecords, write_record},
+            OpenSnapshot, SnapshotFile, SnapshotFormat, VerifiedSnapshot,
+            records::{RecordWriter, StoredRecords},
         },
     },
     types::SnapshotMeta,
 };
-use auction::{AuctionSnapshot, ColdSummary, RejectionLimits, Shard, ShardSnapshot};
+use auction::{ColdSummary, RejectionLimits, Shard, ShardSnapshot};
 use bytes::Bytes;
 use marketplace::{
     account::{Account, Accounts},
@@ -81,14 +83,14 @@ impl StateSnapshot {
         self,
         file: &SnapshotFile,
         meta: &SnapshotMeta,
+        format: SnapshotFormat,
         state: &RwLock<ReplicatedState>,
         on_success: impl FnOnce(),
-    ) -> io::Result<(SnapshotMeta, Arc<VerifiedSnapshot>)> {
+    ) -> io::Result<OpenSnapshot> {
         let has_records =
             self.stored_records.bytes() > 0 || self.records.iter().any(|record| !is_resident(&record.kind));
         let (revision, cold) = (self.records.revision(), self.cold());
-        let (current, written) = file.write(meta, &cold, |out| self.write_to(out), on_success)?;
-        let written = Arc::new(written);
+        let (current, written) = file.write(meta, &cold, format, |out| self.write_to(out, format), on_success)?;
         if has_records && current.last_log_id == meta.last_log_id {
             page_out_records(state, written.clone(), revision)?;
         }
@@ -100,24 +102,29 @@ impl StateSnapshot {
         self.shard.cold
     }
 
-    /// Loads all cold auctions from `store`, which makes the copy self-contained. Blocks.
-    pub(crate) fn load_cold(self, store: &ColdStore) -> io::Result<StateSnapshot> {
-        let count = self.shard.cold.count;
-        let cold = (0..count).map(|number| store.parts(number));
-        let cold: Vec<AuctionSnapshot> = cold.collect::<io::Result<_>>()?;
-        Ok(self.with_cold(cold))
+    /// Streams a self-contained body, with the cold auctions of `store` first. Blocks.
+    pub(crate) fn write_with_cold(mut self, store: &ColdStore, out: &mut dyn Write) -> io::Result<()> {
+        let numbers = 0..std::mem::take(&mut self.shard.cold).count;
+        for number in numbers {
+            let auctions = vec![store.parts(number)?.to_proto()];
+            let shard = log_pb::ShardSnapshot {
+                auctions,
+                ..log_pb::ShardSnapshot::default()
+            };
+            write_fragment(out, |state| state.shard = Some(shard))?;
+        }
+        self.write_to(out, SnapshotFormat::Plain)
     }
 
-    /// Inlines `cold` as the paged-out auctions. Finalized auctions are renumbered, because some may have been lost.
-    pub(crate) fn with_cold(mut self, cold: Vec<AuctionSnapshot>) -> StateSnapshot {
-        let auctions = &mut self.shard.auctions;
-        let first = auctions.iter().position(|auction| auction.finalized.is_some());
-        let first = first.unwrap_or(auctions.len());
-        auctions.splice(first..first, cold);
-        for (number, auction) in (0..).zip(&mut auctions[first..]) {
-            auction.finalized = Some(number);
-        }
-        self.shard.cold = ColdSummary::default();
+    /// Replaces the cold auctions by those that were salvaged, and renumbers the finalized ones after them.
+    pub(crate) fn with_cold(mut self, cold: ColdSummary) -> StateSnapshot {
+        let numbers = self
+            .shard
+            .auctions
+            .iter_mut()
+            .filter_map(|auction| auction.finalized.as_mut());
+        numbers.zip(cold.count..).for_each(|(number, new)| *number = new);
+        self.shard.cold = cold;
         self
     }
 
@@ -141,14 +148,15 @@ impl StateSnapshot {
     }
 
     /// Encodes the whole body in memory. Blocks.
+    #[cfg(test)]
     pub(crate) fn encode(self) -> io::Result<Vec<u8>> {
         let mut body = Vec::new();
-        self.write_to(&mut body)?;
+        self.write_to(&mut body, SnapshotFormat::Plain)?;
         Ok(body)
     }
 
-    /// Streams the body. Concatenated protobuf messages decode as one, so the records are appended one by one. Blocks.
-    pub(crate) fn write_to(mut self, out: &mut dyn Write) -> io::Result<()> {
+    /// Streams the body. Blocks.
+    pub(crate) fn write_to(mut self, out: &mut dyn Write, format: SnapshotFormat) -> io::Result<()> {
         self.shard.sort();
         let proto = log_pb::State {
             shard: Some(self.shard.to_proto()),
@@ -162,35 +170,49 @@ impl StateSnapshot {
             },
             history_gaps: self.history_gaps.iter().map(ProtoCodec::to_proto).collect(),
             lost: (!self.lost_auctions.is_empty()).then(|| self.lost_auctions.to_proto()),
-            accounts: self.accounts.iter().map(|account| account.to_proto()).collect(),
-            moderation: self
-                .moderation
-                .iter()
-                .map(|(auction, settings)| (auction.clone(), settings.clone()).to_proto())
-                .collect(),
-            orders: self
-                .orders
-                .iter()
-                .map(|(auction, order)| (auction.clone(), order.clone()).to_proto())
-                .collect(),
-            galleries: self
-                .item_media
-                .iter()
-                .map(|(auction, gallery)| (auction.clone(), gallery.clone()).to_proto())
-                .collect(),
-            records: Vec::new(),
-            record_revision: 0,
+            ..log_pb::State::default()
         };
         out.write_all(&proto.encode_to_vec())?;
         drop(proto);
-        let stored = &self.stored_records;
-        records::for_each(&self.records, stored, stored.all(), |record| write_record(out, record))?;
-        let last_field = log_pb::State {
-            record_revision: self.records.revision(),
-            ..log_pb::State::default()
-        };
-        out.write_all(&last_field.encode_to_vec())
+        for account in self.accounts.iter() {
+            write_fragment(out, |state| state.accounts.push(account.to_proto()))?;
+        }
+        for (auction, settings) in self.moderation.iter() {
+            write_fragment(out, |state| {
+                state.moderation.push((auction.clone(), settings.clone()).to_proto());
+            })?;
+        }
+        for (auction, order) in self.orders.iter() {
+            write_fragment(out, |state| {
+                state.orders.push((auction.clone(), order.clone()).to_proto());
+            })?;
+        }
+        for (auction, gallery) in self.item_media.iter() {
+            write_fragment(out, |state| {
+                state.galleries.push((auction.clone(), gallery.clone()).to_proto());
+            })?;
+        }
+        write_records(&self.records, &self.stored_records, out, format)?;
+        write_fragment(out, |state| state.record_revision = self.records.revision())
     }
+}
+
+fn write_fragment(out: &mut dyn Write, fill: impl FnOnce(&mut log_pb::State)) -> io::Result<()> {
+    let mut fragment = log_pb::State::default();
+    fill(&mut fragment);
+    out.write_all(&fragment.encode_to_vec())
+}
+
+/// Streams all current records. Blocks.
+pub(crate) fn write_records(
+    table: &RecordTable,
+    stored: &StoredRecords,
+    out: &mut dyn Write,
+    format: SnapshotFormat,
+) -> io::Result<()> {
+    let mut writer = RecordWriter::new(out, format);
+    records::for_each(table, stored, stored.all(), |record| writer.push(record))?;
+    writer.finish()
 }
 
 /// Does nothing if a snapshot from the leader has replaced the state since `StateSnapshot::begin`.
@@ -232,8 +254,12 @@ pub(crate) fn load(file: Arc<VerifiedSnapshot>, limits: RejectionLimits) -> io::
 
 /// Decodes and validates a snapshot body, with all its records in memory.
 pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<ReplicatedState> {
+    let proto = log_pb::State::decode(body).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    from_proto(proto, limits)
+}
+
+pub(crate) fn from_proto(proto: log_pb::State, limits: RejectionLimits) -> io::Result<ReplicatedState> {
     let invalid = |message: String| io::Error::new(io::ErrorKind::InvalidData, message);
-    let proto = log_pb::State::decode(body).map_err(|error| invalid(error.to_string()))?;
     let parts = proto.shard.ok_or_else(|| invalid("the snapshot has no shard".into()))?;
     let parts = ShardSnapshot::from_proto(parts).map_err(|error| invalid(error.to_string()))?;
     let shard = Shard::from_snapshot(limits, parts).map_err(|error| invalid(format!("{error:?}")))?;

@@ -7,9 +7,11 @@
 //! ```
 
 pub(crate) mod cold;
+pub(crate) mod compression;
 pub(crate) mod disk;
 pub(crate) mod env;
 pub(crate) mod log_store;
+pub(crate) mod scratch;
 #[cfg(feature = "sim")]
 mod simulated_disk;
 pub(crate) mod snapshot;

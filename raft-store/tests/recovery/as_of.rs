@@ -53,13 +53,19 @@ async fn a_capture_omits_later_writes_and_outlives_its_leader() {
     cluster.crash(leader).await;
     cluster.start(leader).await;
     cluster.wait_for_agreement(shard).await;
-    assert_eq!(host(&cluster, leader).backup_as_of(shard, at_ms).await, Ok(None));
+    assert!(
+        host(&cluster, leader)
+            .backup_as_of(shard, at_ms)
+            .await
+            .unwrap()
+            .is_none()
+    );
 
     let follower = host(&cluster, leader % 3 + 1);
     let (summary, backup) = follower.backup_as_of(shard, at_ms).await.unwrap().unwrap();
     assert_eq!(summary, expected);
     follower.release_captures(at_ms);
-    assert_eq!(follower.backup_as_of(shard, at_ms).await, Ok(None));
+    assert!(follower.backup_as_of(shard, at_ms).await.unwrap().is_none());
 
     let restored = follower.recover_shard(shard, RestoreSource::Backup(backup), "test", Some("a drill"));
     restored.await.unwrap();

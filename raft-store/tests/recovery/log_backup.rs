@@ -3,7 +3,7 @@
 use crate::common::{TIMEOUT, TestCluster, bid, open_auction};
 use bytes::Bytes;
 use placement::ShardId;
-use raft_store::{BackupPosition, Host, RaftOptions, ShardLog, ShardReplay};
+use raft_store::{BackupFile, BackupPosition, Host, RaftOptions, ScratchDir, ShardLog, ShardReplay};
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -49,8 +49,8 @@ impl StoredLog {
         }
     }
 
-    fn replay(&self, snapshot: Bytes, until_us: u64) -> ShardReplay {
-        let mut replay = ShardReplay::new(snapshot).unwrap();
+    fn replay(&self, snapshot: &BackupFile, until_us: u64) -> ShardReplay {
+        let (_, mut replay) = ShardReplay::open(snapshot, &ScratchDir::system()).unwrap();
         while let Some(payload) = self.0.get(&replay.next_index())
             && replay.apply(payload.clone(), until_us).unwrap()
         {}
@@ -85,7 +85,7 @@ async fn the_log_continues_through_a_leader_crash_and_replays_to_any_moment() {
     }
     assert_eq!(stored.catch_up(&cluster).await.first_index, 0, "no gap");
     for (bids, until_us) in (1..).zip(moments) {
-        let replay = stored.replay(snapshot.clone(), until_us);
+        let replay = stored.replay(&snapshot, until_us);
         assert_eq!(replay.state.shard.views().next().unwrap().bids, bids);
         replay.finish().unwrap();
     }

@@ -134,7 +134,8 @@ async fn recovery_with_a_quorum_or_a_bad_backup_is_refused_without_fencing() {
         let leader = cluster.leader_of(shard).unwrap();
         host(&cluster, leader).backup(shard).await.unwrap()
     };
-    let cut = backup.slice(..backup.len() - 3);
+    let cut = backup.chunks(backup.size() as usize - 3).next().await.unwrap().unwrap();
+    let cut = raft_store::BackupFile::from_bytes(&cut).unwrap();
     let refused = one
         .recover_shard(shard, RestoreSource::Backup(cut), "test", Some("x"))
         .await;

@@ -157,6 +157,25 @@ async fn transfer_resumes_after_receiver_crash() {
     cluster.wait_for_agreement(SHARD).await;
 }
 
+/// The sender does not read its file before a transfer, so it learns of the corruption from the receiver.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_corrupt_snapshot_is_not_sent_forever() {
+    let (mut cluster, end) = cluster_with_lagging_replica(compact()).await;
+    // After the next poll of compaction, no further snapshot replaces the file.
+    tokio::time::sleep(Duration::from_millis(1_500)).await;
+    let path = cluster
+        .data_dir(cluster.leader_of(SHARD).unwrap())
+        .join("snapshots/shard-0001.snap");
+    let file = std::fs::File::options().write(true).open(path).unwrap();
+    std::os::unix::fs::FileExt::write_all_at(&file, b"corrupt", 50_000).unwrap();
+    cluster.start(3).await;
+    cluster
+        .wait_until("an intact snapshot has arrived", |c| {
+            group(c, 3, SHARD).is_some_and(|g| g.snapshot > end)
+        })
+        .await;
+}
+
 fn segments(cluster: &TestCluster, node: u64) -> Vec<PathBuf> {
     let dir = std::fs::read_dir(cluster.data_dir(node).join("wal")).unwrap();
     let mut paths: Vec<PathBuf> = dir.flatten().map(|file| file.path()).collect();

@@ -8,8 +8,8 @@
 //!
 //! Restore and recovery stream their progress to clients that accept `text/event-stream`. Other clients get only the
 //! result. These routes are exempt from the request timeout, because a backup grows with the shard's history. Instead,
-//! an upload is limited in size, idle time and concurrency, and is authorized before its first byte is read and again
-//! after its last.
+//! an upload is limited by free disk space, idle time and concurrency, and is authorized before its first byte is read
+//! and again after its last.
 //!
 //! Nodes do not store backups, so they need no credentials for the backup store.
 
@@ -27,7 +27,10 @@ use axum::{
         sse::{Event, KeepAlive, Sse},
     },
 };
-use futures_util::{StreamExt as _, stream::BoxStream};
+use futures_util::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
 use router_auth::Caller;
 use router_core::{
     http::{
@@ -36,10 +39,13 @@ use router_core::{
         problem::{EdgeCode, Problem, Problems},
         query,
     },
-    ports::{AdminProgress, RestoreRequest},
+    ports::{AdminProgress, BackupUploadError, RestoreRequest},
 };
 use serde::Deserialize;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 /// Carries the backup's metadata.
 const BACKUP_METADATA: HeaderName = HeaderName::from_static("rushroom-image");
@@ -80,8 +86,9 @@ pub(crate) async fn download(
     let Some(body) = backup.body else {
         return Ok(axum::Json(backup.metadata).into_response());
     };
-    let mut response = Response::new(Body::from(body));
+    let mut response = Response::new(Body::from_stream(body));
     let headers = response.headers_mut();
+    headers.insert(header::CONTENT_LENGTH, backup.metadata.bytes.into());
     headers.insert(
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/octet-stream"),
@@ -119,7 +126,22 @@ pub(crate) async fn restore(
         let busy = "this node is already receiving another backup";
         return Ok(conflict(Rejection::new("unavailable", busy)));
     };
-    let backup = read_backup(&state, &parts.headers, body).await?;
+    let (interrupted, idle_timeout) = (OnceLock::new(), Duration::from_millis(state.options.request_timeout_ms));
+    let received = state
+        .admin
+        .receive_backup(upload_chunks(body, idle_timeout, &interrupted))
+        .await;
+    if let Some(code) = interrupted.into_inner() {
+        return Err(Problem::edge(code).with_detail("the backup upload was interrupted"));
+    }
+    let backup = match received {
+        Ok(backup) => backup,
+        Err(BackupUploadError::TooLarge(why)) => return Err(Problem::edge(EdgeCode::TooLarge).with_detail(why)),
+        Err(BackupUploadError::Rejected(why)) => {
+            let refused = stream::iter([AdminProgress::Refused(why.into())]).boxed();
+            return Ok(respond_with_progress(&parts.headers, refused).await);
+        }
+    };
     state.recheck(user.as_ref()).await?;
     let restore_request = RestoreRequest {
         shard,
@@ -156,29 +178,19 @@ pub(crate) async fn recover(
     Ok(respond_with_progress(&headers, state.admin.restore(restore_request)).await)
 }
 
-/// Reads an uploaded backup into memory, within the size limit and idle timeout.
-async fn read_backup(state: &AdminState, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
-    let max = state.options.backup_bytes_max;
-    let too_large = || Problem::edge(EdgeCode::TooLarge).with_detail(format!("a backup may have at most {max} bytes"));
-    let length = headers
-        .get(header::CONTENT_LENGTH)
-        .and_then(|v| v.to_str().ok()?.parse::<u64>().ok());
-    if length.is_some_and(|length| length > max) {
-        return Err(too_large());
-    }
-    let (mut chunks, mut backup) = (body.into_data_stream(), Vec::new());
-    let idle_timeout = Duration::from_millis(state.options.request_timeout_ms);
-    loop {
-        let chunk = tokio::time::timeout(idle_timeout, chunks.next()).await;
-        match chunk.map_err(|_| Problem::edge(EdgeCode::Timeout).with_detail("the backup upload was interrupted"))? {
-            None => return Ok(backup.into()),
-            Some(Err(_)) => {
-                return Err(Problem::edge(EdgeCode::BadRequest).with_detail("the backup upload was interrupted"));
-            }
-            Some(Ok(chunk)) if backup.len() as u64 + chunk.len() as u64 > max => return Err(too_large()),
-            Some(Ok(chunk)) => backup.extend_from_slice(&chunk),
-        }
-    }
+/// The chunks of an upload. If it breaks off or stalls, the stream ends and `interrupted` is set.
+fn upload_chunks(body: Body, idle_timeout: Duration, interrupted: &OnceLock<EdgeCode>) -> BoxStream<'_, Bytes> {
+    let chunks = stream::unfold(body.into_data_stream(), move |mut chunks| async move {
+        let code = match tokio::time::timeout(idle_timeout, chunks.next()).await {
+            Ok(None) => return None,
+            Ok(Some(Ok(chunk))) => return Some((chunk, chunks)),
+            Ok(Some(Err(_))) => EdgeCode::BadRequest,
+            Err(_) => EdgeCode::Timeout,
+        };
+        interrupted.get_or_init(|| code);
+        None
+    });
+    chunks.boxed()
 }
 
 /// Responds with all updates as server-sent events, or with only the result.

@@ -11,7 +11,6 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 async fn open() -> TestEdge {
     TestEdge::with(Options {
         admin: true,
-        backup_bytes_max: 64,
         request_timeout_ms: timing::window_ms(300),
         ..options()
     })
@@ -194,7 +193,7 @@ async fn a_restore_reports_its_result_or_streams_progress() {
         (&*request.who, request.force.as_deref(), request.dry_run),
         ("olga", Some("a drill"), false)
     );
-    assert_eq!(request.backup.unwrap(), "octets");
+    assert_eq!(std::io::read_to_string(request.backup.unwrap()).unwrap(), "octets");
     let (status, why) = send_json(put(&kit, "", "octets")).await;
     assert_eq!((status.as_u16(), &why["refused"]["code"]), (409, &json!("gives_up")));
     let response = events(put(&kit, "?force=a%20drill&dry_run=true", "octets")).await;
@@ -261,7 +260,7 @@ async fn an_invalid_backup_upload_is_rejected() {
     assert_eq!(
         send_json(put(&kit, "", &long)).await.0,
         413,
-        "the declared length is too large"
+        "it does not fit on the disk"
     );
     let piece = format!("28\r\n{}\r\n", &long[..40]);
     assert_eq!(chunked(&kit, &piece.repeat(2)).await, "413", "no declared length");

@@ -70,6 +70,8 @@ pub struct Options {
     pub operators: Vec<Id>,
     /// Web Push.
     pub push: PushOptions,
+    /// `None` disables e-mail.
+    pub mail: Option<MailOptions>,
     /// Intervals of the background tasks.
     pub intervals: TaskIntervals,
     /// Deadlines, commission and retention of orders.
@@ -112,8 +114,6 @@ pub struct Options {
     pub sdp_max: usize,
     /// STUN and TURN servers advertised with each SDP answer.
     pub ice_servers: IceServers,
-    /// HTTP: maximum size of an uploaded shard backup in bytes.
-    pub backup_bytes_max: u64,
     /// HTTP: request timeout. Longer than `deadline_ms`.
     pub request_timeout_ms: u64,
     /// HTTP: TTL of cached auction lists, search results and HLS visibility checks.
@@ -221,6 +221,7 @@ impl Default for Options {
             public_url: String::new(),
             operators: Vec::new(),
             push: PushOptions::default(),
+            mail: None,
             intervals: TaskIntervals::default(),
             orders: commerce_core::options::Options::default(),
             bidders: BidderPolicy::default(),
@@ -241,7 +242,6 @@ impl Default for Options {
             body_max: 32 * 1024,
             sdp_max: 64 * 1024,
             ice_servers: IceServers::default(),
-            backup_bytes_max: 4 << 30,
             request_timeout_ms: 15_000,
             list_cache_ms: 250,
             page_max: 500,
@@ -332,6 +332,47 @@ impl Default for BidderPolicy {
             suspension_strikes: 3,
         }
     }
+}
+
+/// Configuration of e-mail.
+#[derive(Clone, Debug)]
+pub struct MailOptions {
+    /// The sender's address.
+    pub from: String,
+    /// How long an activity waits for its e-mail.
+    pub delay_ms: u64,
+    /// Write each e-mail to this directory instead of sending it.
+    pub directory: Option<std::path::PathBuf>,
+    /// The SMTP server's host.
+    pub host: String,
+    /// Its port.
+    pub port: u16,
+    /// How the connection is encrypted.
+    pub tls: SmtpTls,
+    /// The CA certificates that replace the system's.
+    pub ca_pem: Option<String>,
+    /// The credentials.
+    pub login: SmtpLogin,
+}
+
+/// The encryption of an SMTP connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SmtpTls {
+    /// STARTTLS (RFC 3207), without a fallback to plaintext.
+    StartTls,
+    /// TLS from the first byte (RFC 8314).
+    Implicit,
+    /// Plaintext.
+    None,
+}
+
+/// The credentials for an SMTP server.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SmtpLogin {
+    /// Empty skips authentication.
+    pub user: String,
+    /// The password.
+    pub password: SecretString,
 }
 
 /// Configuration of Web Push.

@@ -19,8 +19,8 @@ use placement::{
 use proto::cluster::v1::{BackupHealth, Replica, SettingsReport, StatusReply, Stream};
 use raft_store::{ChangeError, ChangeRequest, Host};
 use router::ports::{
-    Admin, AdminChange, AdminProgress, AdminTransfer, PortError, Refusal, RestoreRequest, ShardBackup,
-    ShardClocks as _, admin_api as api,
+    Admin, AdminChange, AdminProgress, AdminTransfer, BackupUploadError, PortError, Refusal, RestoreRequest,
+    ShardBackup, ShardClocks as _, admin_api as api,
 };
 use rushroom_observability::backup::BackupMonitor;
 use rushroom_rpc::adapters::ShardAdapter;
@@ -499,6 +499,13 @@ impl Admin for NodeAdmin {
 
     async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Rejection> {
         self.backup_for_http(shard, who, dry_run).await
+    }
+
+    async fn receive_backup(
+        &self,
+        chunks: BoxStream<'_, bytes::Bytes>,
+    ) -> Result<Arc<std::fs::File>, BackupUploadError> {
+        self.store_upload(chunks).await
     }
 
     fn restore(&self, request: RestoreRequest) -> BoxStream<'static, AdminProgress> {

@@ -8,8 +8,21 @@ use serde::{Deserialize, Serialize};
 pub(crate) const FORMAT: &str = "rushroom-backup/1";
 /// The same with each part encrypted separately. Sizes and checksums are those of the stored parts.
 pub(crate) const ENCRYPTED_FORMAT: &str = "rushroom-backup/2";
-/// Maximum size of a manifest.
-pub(super) const MAX_MANIFEST_BYTES: usize = 1 << 20;
+/// Like `FORMAT`, but the concatenated parts are a zstd stream.
+pub(crate) const COMPRESSED_FORMAT: &str = "rushroom-backup/3";
+/// The same with each part encrypted separately.
+pub(crate) const COMPRESSED_ENCRYPTED_FORMAT: &str = "rushroom-backup/4";
+/// Maximum size of a manifest, which is enough for 60 TB of parts.
+pub(super) const MAX_MANIFEST_BYTES: usize = 1 << 30;
+
+pub(super) fn format_of(is_compressed: bool, is_encrypted: bool) -> &'static str {
+    match (is_compressed, is_encrypted) {
+        (false, false) => FORMAT,
+        (false, true) => ENCRYPTED_FORMAT,
+        (true, false) => COMPRESSED_FORMAT,
+        (true, true) => COMPRESSED_ENCRYPTED_FORMAT,
+    }
+}
 
 /// One chunk of a backup, stored as one object.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -49,7 +62,7 @@ pub(super) fn sha256(bytes: &[u8]) -> String {
 
 impl BackupManifest {
     pub(crate) fn is_encrypted(&self) -> bool {
-        self.format == ENCRYPTED_FORMAT
+        matches!(&*self.format, ENCRYPTED_FORMAT | COMPRESSED_ENCRYPTED_FORMAT)
     }
 
     fn checksum(&self) -> Result<String, BackupError> {
@@ -72,9 +85,9 @@ impl BackupManifest {
     pub fn decode(bytes: &[u8]) -> Result<BackupManifest, BackupError> {
         let corrupt = |message: String| BackupError::Corrupt(format!("invalid manifest: {message}"));
         let manifest: BackupManifest = serde_json::from_slice(bytes).map_err(|error| corrupt(error.to_string()))?;
-        if manifest.format != FORMAT && !manifest.is_encrypted() {
+        if !matches!(&*manifest.format, FORMAT | COMPRESSED_FORMAT) && !manifest.is_encrypted() {
             return Err(corrupt(format!(
-                "its format is {}, but this build reads {FORMAT} and {ENCRYPTED_FORMAT}",
+                "its format is {}, but this build reads {FORMAT} to {COMPRESSED_ENCRYPTED_FORMAT}",
                 manifest.format
             )));
         }

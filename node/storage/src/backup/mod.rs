@@ -43,9 +43,11 @@ pub use store::{BackupEntry, BackupStore};
 use crate::location::OpenError;
 
 /// The formats of a shard's backup, of a whole cluster's, and of a continuous backup's log.
-pub const FORMATS: [&str; 4] = [
+pub const FORMATS: [&str; 6] = [
     manifest::FORMAT,
     manifest::ENCRYPTED_FORMAT,
+    manifest::COMPRESSED_FORMAT,
+    manifest::COMPRESSED_ENCRYPTED_FORMAT,
     cluster::FORMAT,
     continuous::SEGMENT_FORMAT,
 ];
@@ -69,6 +71,15 @@ pub enum BackupError {
 }
 
 impl BackupError {
+    /// Classifies a failure of `raft_store::ShardReplay`. A full local disk must not make a restore fall back to an
+    /// older backup.
+    pub fn from_replay(context: impl std::fmt::Display, error: std::io::Error) -> BackupError {
+        match error.kind() {
+            std::io::ErrorKind::InvalidData => BackupError::Corrupt(format!("{context}: {error}")),
+            _ => BackupError::Disk(error),
+        }
+    }
+
     /// The stable error code.
     pub fn code(&self) -> &'static str {
         match self {

@@ -1,6 +1,6 @@
 //! Writes, lists, reads and verifies the backups in one object store location.
 
-use super::manifest::{ENCRYPTED_FORMAT, FORMAT, MAX_MANIFEST_BYTES, sha256};
+use super::manifest::{MAX_MANIFEST_BYTES, format_of, sha256};
 use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, Identities, Recipients, cluster, run_blocking};
 use crate::location;
 use bytes::Bytes;
@@ -8,27 +8,15 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
 use placement::MAX_SHARDS;
-use raft_store::{ShardReplay, VerifiedBackup};
+use raft_store::{BackupFile, IncomingBackup, ScratchDir, ShardReplay, VerifiedBackup};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum size of a part, in bytes.
 const MAX_PART_BYTES: usize = 8 << 20;
-/// Maximum size of a backup that is read back, in bytes.
-pub(super) const MAX_BACKUP_BYTES: u64 = 4 << 30;
 pub(super) const MANIFEST: &str = "manifest.json";
 /// The directory of the cluster manifests.
 const CLUSTER: &str = "cluster";
-
-/// Refuses to write a backup that `read_body` would refuse to read. Encryption adds less than 0.1%.
-pub(super) fn check_readable_size(shard: u32, bytes: u64) -> Result<(), BackupError> {
-    if bytes + bytes / 1_000 > MAX_BACKUP_BYTES {
-        return Err(BackupError::Corrupt(format!(
-            "shard {shard} has {bytes} bytes, and a backup over 4 GiB could not be restored"
-        )));
-    }
-    Ok(())
-}
 
 /// One backup directory found by `list`.
 #[derive(Clone, Debug)]
@@ -101,20 +89,18 @@ impl BackupStore {
         shard: u32,
         shards: u32,
         summary: &VerifiedBackup,
-        body: &Bytes,
+        body: &BackupFile,
         taken_ms: u64,
     ) -> Result<(String, BackupManifest), BackupError> {
-        check_readable_size(shard, body.len() as u64)?;
         let name = format!("shard-{shard:04}/{taken_ms:018}-{:020}", summary.index);
         let dir = self.path(&name);
-        let mut parts = Vec::new();
-        for (n, from) in (0..body.len()).step_by(self.part_bytes).enumerate() {
-            let chunk = body.slice(from..(from + self.part_bytes).min(body.len()));
+        let (mut parts, mut chunks) = (Vec::new(), body.chunks(self.part_bytes));
+        while let Some(chunk) = chunks.try_next().await? {
             let recipients = self.recipients.clone();
             let encrypt = move || recipients.encrypt(chunk).map(|stored| (sha256(&stored), stored));
             let (sha256, chunk) = run_blocking(encrypt).await?;
             let part = BackupPart {
-                name: format!("part-{n:05}"),
+                name: format!("part-{:05}", parts.len()),
                 bytes: chunk.len() as u64,
                 sha256,
             };
@@ -122,13 +108,8 @@ impl BackupStore {
             self.store.put(&path, PutPayload::from_bytes(chunk)).await?;
             parts.push(part);
         }
-        let format = if self.recipients.is_empty() {
-            FORMAT
-        } else {
-            ENCRYPTED_FORMAT
-        };
         let manifest = BackupManifest {
-            format: format.into(),
+            format: format_of(body.is_compressed(), !self.recipients.is_empty()).into(),
             shard,
             shards,
             index: summary.index,
@@ -281,15 +262,12 @@ impl BackupStore {
         Ok(got.bytes().await?)
     }
 
-    /// Reads and decrypts a whole backup, and verifies its checksums.
-    pub(super) async fn read_body(&self, name: &str) -> Result<(BackupManifest, Bytes), BackupError> {
+    /// Downloads and decrypts a backup to a temporary file, and verifies its checksums.
+    async fn download(&self, name: &str) -> Result<(BackupManifest, BackupFile), BackupError> {
         let manifest = self.manifest(name).await?;
         let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
-        if manifest.bytes > MAX_BACKUP_BYTES {
-            return Err(corrupt(format!("{} bytes exceed the 4 GiB limit", manifest.bytes)));
-        }
         let dir = self.path(name);
-        let mut body = Vec::with_capacity(manifest.bytes as usize);
+        let mut body = IncomingBackup::new(ScratchDir::system(), manifest.bytes)?;
         for part in &manifest.parts {
             let bytes = match self
                 .read_object(&dir.clone().join(part.name.as_str()), part.bytes)
@@ -310,23 +288,22 @@ impl BackupStore {
                 return Err(corrupt(format!("{} fails its checksum", part.name)));
             }
             if manifest.is_encrypted() {
-                body.extend_from_slice(&self.identities.decrypt(&bytes)?);
+                body.append(self.identities.decrypt(&bytes)?).await?;
             } else {
-                body.extend_from_slice(&bytes);
+                body.append(bytes).await?;
             }
         }
-        Ok((manifest, body.into()))
+        Ok((manifest, BackupFile::from_file(body.into_file())?))
     }
 
     /// Reads a whole backup, verifies its checksums, and checks the recomputed state against the manifest.
     #[erased::boxed]
     pub async fn read(&self, name: &str) -> Result<(BackupManifest, VerifiedBackup, ShardReplay), BackupError> {
-        let (manifest, body) = self.read_body(name).await?;
+        let (manifest, body) = self.download(name).await?;
         let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
-        let verified = tokio::task::spawn_blocking(move || ShardReplay::verified(body)).await;
-        let (summary, state) = verified
-            .map_err(|error| corrupt(error.to_string()))?
-            .map_err(|error| corrupt(format!("its state failed verification: {error}")))?;
+        let opened = run_blocking(move || Ok(ShardReplay::open(&body, &ScratchDir::system()))).await?;
+        let (summary, state) = opened
+            .map_err(|error| BackupError::from_replay(format!("{name}: its state failed verification"), error))?;
         let declared = (
             manifest.index,
             manifest.top,

@@ -7,7 +7,6 @@ use super::manifest::sha256;
 use super::{BackupError, BackupManifest, BackupStore};
 use async_trait::async_trait;
 use auction::{Action, Actor, Command, Currency, Definition, Id, Reply, Rights, Terms};
-use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -16,7 +15,7 @@ use object_store::{
     PutOptions, PutPayload, PutResult,
 };
 use placement::{Node, NodeId, ShardId};
-use raft_store::{Host, Options, VerifiedBackup};
+use raft_store::{BackupFile, Host, Options, VerifiedBackup};
 use std::path::{Path as File, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,7 +23,7 @@ use std::time::Duration;
 
 const SHARD: ShardId = ShardId(1);
 /// A small part size, so that the backup has several parts.
-const PART: usize = 512;
+const PART: usize = 256;
 
 fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
@@ -92,7 +91,7 @@ pub(super) async fn bid(host: &Host, n: u64) {
 }
 
 /// A backup of a shard with one auction and twelve bids.
-async fn image() -> (VerifiedBackup, Bytes) {
+async fn image() -> (VerifiedBackup, BackupFile) {
     let dir = tempfile::tempdir().unwrap();
     let host = host_with_auction(dir.path()).await;
     for n in 0..12 {
@@ -112,7 +111,7 @@ struct StoredBackup {
 }
 
 impl StoredBackup {
-    async fn new(image: &(VerifiedBackup, Bytes)) -> StoredBackup {
+    async fn new(image: &(VerifiedBackup, BackupFile)) -> StoredBackup {
         let dir = tempfile::tempdir().unwrap();
         let mut store = BackupStore::open(&format!("file://{}", dir.path().display())).unwrap();
         store.part_bytes = PART;
@@ -137,6 +136,37 @@ impl StoredBackup {
     }
 }
 
+fn contents(backup: &BackupFile) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    std::io::copy(&mut backup.contents().unwrap(), &mut bytes).unwrap();
+    bytes
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_format_round_trips_in_several_parts() {
+    let ((summary, compressed), (key, identities)) = (image().await, super::test_keys());
+    let (plain, no_key) = (
+        compressed.clone().uncompressed().await.unwrap(),
+        super::Recipients::default(),
+    );
+    for (format, (body, recipients)) in (1..).zip([
+        (&plain, &no_key),
+        (&plain, &key),
+        (&compressed, &no_key),
+        (&compressed, &key),
+    ]) {
+        let store = BackupStore::new(Arc::new(object_store::memory::InMemory::new()), Path::default());
+        let mut store = store.encrypt_to(recipients.clone()).decrypt_with(identities.clone());
+        store.part_bytes = PART;
+        let (name, manifest) = store.put(1, 1, &summary, body, 1).await.unwrap();
+        assert_eq!(
+            (manifest.format, manifest.parts.len() > 1),
+            (format!("rushroom-backup/{format}"), true)
+        );
+        assert_eq!(store.read(&name).await.unwrap().1, summary);
+    }
+}
+
 fn change(file: &File, change: impl FnOnce(&mut Vec<u8>)) {
     let mut bytes = std::fs::read(file).unwrap();
     change(&mut bytes);
@@ -150,7 +180,10 @@ async fn a_backup_round_trips_and_any_corruption_is_detected() {
     let stored = StoredBackup::new(&image).await;
     let (manifest, summary, state) = stored.store.read(&stored.name).await.unwrap();
     let (_, body) = state.finish().unwrap();
-    assert_eq!((&manifest, &summary, &body), (&stored.manifest, &image.0, &image.1));
+    assert_eq!(
+        (&manifest, &summary, contents(&body)),
+        (&stored.manifest, &image.0, contents(&image.1))
+    );
     let parts = manifest.parts.len();
     assert!(parts >= 3, "{parts} parts of {} bytes", manifest.bytes);
     assert_eq!(stored.store.list(None).await.unwrap().len(), 1);
@@ -209,10 +242,13 @@ async fn tampering_is_detected_despite_valid_checksums() {
     let image = image().await;
     let whole = BackupStore::open(&format!("file://{}", tempfile::tempdir().unwrap().path().display())).unwrap();
     // Change an idempotency key before the upload, so that all lengths and checksums match the tampered state.
-    let mut body = image.1.to_vec();
+    let mut body = contents(&image.1);
     let at = body.windows(5).rposition(|w| w == b"bid-9").unwrap();
     body[at + 4] = b'8';
-    let (name, _) = whole.put(1, 1, &image.0, &body.into(), 1).await.unwrap();
+    let (name, _) = whole
+        .put(1, 1, &image.0, &BackupFile::from_bytes(&body).unwrap(), 1)
+        .await
+        .unwrap();
     let error = whole.read(&name).await.unwrap_err().to_string();
     assert!(
         error.contains("failed verification") || error.contains("but the data has"),
@@ -284,7 +320,7 @@ impl ObjectStore for CrashingStore {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_interrupted_write_leaves_no_backup() {
     let image = image().await;
-    let parts = image.1.len().div_ceil(PART);
+    let parts = (image.1.size() as usize).div_ceil(PART);
     for puts in 0..=parts + 1 {
         let dir = tempfile::tempdir().unwrap();
         let inner = LocalFileSystem::new_with_prefix(dir.path()).unwrap();

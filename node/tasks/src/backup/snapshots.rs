@@ -2,12 +2,11 @@
 
 use super::context::{BackupContext, Work};
 use super::schedule::{self, has_clock_gone_back};
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, bail};
 use placement::ShardId;
 use raft_store::BackupSession;
 use rushroom_storage::backup::BackupError;
 use rushroom_storage::backup::continuous::ContinuousStore;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -15,8 +14,6 @@ use tokio::time::{Instant, sleep};
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// How long retention waits after the store has denied a delete.
 const DENIED_BACKOFF: Duration = Duration::from_secs(86_400);
-/// How long a shard that was too large waits for its next attempt, which encodes all of it again.
-const OVERSIZED_BACKOFF: Duration = Duration::from_secs(3_600);
 
 pub(super) struct SnapshotKeeper<'a> {
     backup: &'a BackupContext,
@@ -26,8 +23,6 @@ pub(super) struct SnapshotKeeper<'a> {
     /// When a listing last showed a new snapshot.
     grown_at: Instant,
     next_retention: Instant,
-    /// When and why a shard's snapshot was refused for its size.
-    oversized: BTreeMap<ShardId, (Instant, String)>,
 }
 
 impl<'a> SnapshotKeeper<'a> {
@@ -40,7 +35,6 @@ impl<'a> SnapshotKeeper<'a> {
             grown_at: Instant::now(),
             // A clone must find out that it is one before it deletes anything.
             next_retention: Instant::now() + backup.settings.schedule.audit_period() * 2,
-            oversized: BTreeMap::new(),
         }
     }
 
@@ -134,15 +128,8 @@ impl<'a> SnapshotKeeper<'a> {
         Ok(())
     }
 
-    async fn upload(&mut self, shard: ShardId) -> Result<()> {
+    async fn upload(&self, shard: ShardId) -> Result<()> {
         let backup = self.backup;
-        if let Some((_, problem)) = self
-            .oversized
-            .get(&shard)
-            .filter(|(at, _)| at.elapsed() < OVERSIZED_BACKOFF)
-        {
-            bail!("{problem}");
-        }
         backup.check_free_space(0).await?;
         let stored_ms = backup
             .host
@@ -166,21 +153,12 @@ impl<'a> SnapshotKeeper<'a> {
             let mut view = backup.view.lock();
             view.latest_taken_ms = view.latest_taken_ms.max(taken_ms);
         }
-        backup.check_free_space(snapshot.1.len() as u64).await?;
-        match self
+        backup.check_free_space(snapshot.1.size()).await?;
+        let stored = self
             .store
-            .put_snapshot(shard, backup.shard_count(), taken_ms, &snapshot)
-            .await
-        {
-            Err(BackupError::Corrupt(problem)) => {
-                self.oversized.insert(shard, (Instant::now(), problem.clone()));
-                Err(anyhow!(problem))
-            }
-            stored => {
-                backup.count_uploaded(stored?);
-                Ok(())
-            }
-        }
+            .put_snapshot(shard, backup.shard_count(), taken_ms, &snapshot);
+        backup.count_uploaded(stored.await?);
+        Ok(())
     }
 
     fn due(&self) -> Vec<ShardId> {

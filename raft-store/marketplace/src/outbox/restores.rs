@@ -16,14 +16,15 @@ pub const SHARD_RESTORED: &str = "shard.restored";
 /// before it. `epoch` is the Unix time of the restore, and exceeds that of every earlier one. Needs cluster version 6.
 ///
 /// A state does not say when it was captured. The latest start of one of its auctions is a lower bound for that time.
-pub fn record_restore(records: &mut RecordTable, auctions: &Shard, shard: u32, epoch: u64) {
+/// `cold_start_ms` is the latest start of those that are paged out, or 0.
+pub fn record_restore(records: &mut RecordTable, auctions: &Shard, cold_start_ms: u64, shard: u32, epoch: u64) {
     let Some(partition) = shard_partition(shard) else {
         return;
     };
     let starts = auctions
         .views()
         .filter_map(|view| auctions.events(&view.id, 0, 1)?.first()?.at_ms);
-    let since_ms = starts.max().unwrap_or(0).min(epoch);
+    let since_ms = starts.fold(cold_start_ms, u64::max).min(epoch);
     let value = format!(r#"{{"epoch":{epoch},"since_ms":{since_ms}}}"#);
     let restore = RecordWrite {
         kind: RESTORE_KIND.into(),

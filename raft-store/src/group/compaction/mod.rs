@@ -20,12 +20,7 @@
 mod budget;
 pub(crate) mod scrub;
 
-use crate::{
-    config::RaftOptions,
-    group::Group,
-    metrics,
-    storage::{snapshot::SnapshotFile, wal::Wal},
-};
+use crate::{config::RaftOptions, group::Group, metrics, storage::wal::Wal};
 use budget::{Compaction, LogSize};
 use openraft::async_runtime::watch::WatchReceiver;
 use std::{collections::BTreeMap, sync::Arc, time::Duration, time::Instant};
@@ -53,10 +48,7 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
         groups.sort_by_key(|group| last_snapshot.get(&group.shard.0).copied());
         let logs: Vec<LogSize> = groups.iter().map(|group| log_size(group)).collect();
         metrics::log_memory(logs.iter().map(LogSize::memory_bytes).sum());
-        let snapshot_cost = |at: usize| {
-            let file = SnapshotFile::new(&groups[at].snapshots, groups[at].shard.0);
-            budget::snapshot_cost(file.bytes(), record_bytes(&groups[at]))
-        };
+        let snapshot_cost = |at: usize| budget::snapshot_cost(groups[at].snapshot_bytes(), record_bytes(&groups[at]));
         let steps = budget::plan(&logs, options.log_memory_bytes, snapshot_cost);
         for ((group, log), step) in groups.iter().zip(logs).zip(steps) {
             let cache_share = options.cold_cache_bytes / groups.len() as u64;
@@ -69,6 +61,18 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
                 one_aged |= aged;
             }
         }
+    }
+}
+
+impl Group {
+    /// The size of the snapshot, before compression.
+    fn snapshot_bytes(&self) -> u64 {
+        self.snapshot_file.bytes() + self.replica.state.read().stored_records.saved_bytes()
+    }
+
+    /// The size of everything that the replica stores, before compression. Does no I/O.
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.snapshot_bytes() + self.replica.cold.bytes() + self.log.bytes()
     }
 }
 

@@ -5,6 +5,7 @@ use crate::config::RaftOptions;
 use crate::transport::peers::fake;
 use crate::types::{LeaderId, LogEntry, LogId, LogPayload};
 use openraft::vote::RaftLeaderId as _;
+use proto::raft::v1 as pb;
 
 /// The network of group 1.
 fn network(peers: Arc<PeerConnections>) -> GroupNetwork {

@@ -11,14 +11,16 @@
 //!
 //! Shard 0 is left out, because it is never restored.
 
-use super::{confirm_leadership, encode_backup};
+use super::confirm_leadership;
 use crate::{
     error::ReadError,
     host::{Host, HostInner},
-    recovery::backup::{BackupError, VerifiedBackup},
-    state::{captures::CaptureLookup, snapshot::StateSnapshot},
+    recovery::{
+        backup::{BackupError, VerifiedBackup},
+        backup_file::BackupFile,
+    },
+    state::captures::CaptureLookup,
 };
-use bytes::Bytes;
 use placement::ShardId;
 use std::{
     sync::{Arc, Weak},
@@ -104,7 +106,7 @@ impl Host {
         &self,
         shard: ShardId,
         at_ms: u64,
-    ) -> Result<Option<(VerifiedBackup, Bytes)>, BackupError> {
+    ) -> Result<Option<(VerifiedBackup, BackupFile)>, BackupError> {
         let (group, at_us) = (self.group(shard).ok_or(ReadError::NoLocalReplica)?, micros(at_ms));
         let captures = &group.replica.captures;
         let copy = match captures.get(at_us) {
@@ -118,7 +120,7 @@ impl Host {
         };
         match copy {
             // The capture stays, because the download may have to be repeated.
-            Some(copy) => encode_backup(&group, StateSnapshot::clone(&copy)).await.map(Some),
+            Some(copy) => self.encode_backup(&group, copy).await.map(Some),
             None => Ok(None),
         }
     }

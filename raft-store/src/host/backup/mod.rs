@@ -16,13 +16,15 @@ use super::Host;
 use crate::{
     error::ReadError,
     group::Group,
-    recovery::backup::{BackupError, VerifiedBackup, verify_backup},
+    recovery::{
+        backup::{BackupError, VerifiedBackup, verify_backup},
+        backup_file::BackupFile,
+    },
     state::snapshot::StateSnapshot,
-    storage::run_blocking,
+    storage::{compression::COMPRESSION_VERSION, run_blocking, scratch::ScratchDir},
 };
-use bytes::Bytes;
 use placement::ShardId;
-use std::time::Duration;
+use std::{io, sync::Arc, time::Duration};
 
 /// Timeout for confirming leadership.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,7 +35,7 @@ impl Host {
     /// # Errors
     /// If this node does not lead the shard, or its state fails verification.
     #[erased::boxed]
-    pub async fn backup(&self, shard: ShardId) -> Result<(VerifiedBackup, Bytes), BackupError> {
+    pub async fn backup(&self, shard: ShardId) -> Result<(VerifiedBackup, BackupFile), BackupError> {
         Ok(self.timestamped_backup(shard).await?.1)
     }
 
@@ -42,12 +44,48 @@ impl Host {
     /// # Errors
     /// See `backup`.
     #[erased::boxed]
-    pub async fn timestamped_backup(&self, shard: ShardId) -> Result<(u64, (VerifiedBackup, Bytes)), BackupError> {
+    pub async fn timestamped_backup(&self, shard: ShardId) -> Result<(u64, (VerifiedBackup, BackupFile)), BackupError> {
         let group = self.group(shard).ok_or(ReadError::NoLocalReplica)?;
         confirm_leadership(&group).await?;
         let captured = StateSnapshot::capture(&group.replica.state.read());
         let taken_ms = self.timestamp_us().div_ceil(1_000);
-        Ok((taken_ms, encode_backup(&group, captured).await?))
+        Ok((taken_ms, self.encode_backup(&group, Arc::new(captured)).await?))
+    }
+
+    /// Where this node keeps a backup that it is sending or receiving.
+    #[must_use]
+    pub fn scratch_dir(&self) -> ScratchDir {
+        self.inner.context.scratch_dir()
+    }
+
+    /// Writes a copy of the group's state and its cold auctions to a file, and verifies that.
+    async fn encode_backup(
+        &self,
+        group: &Group,
+        captured: Arc<StateSnapshot>,
+    ) -> Result<(VerifiedBackup, BackupFile), BackupError> {
+        let (cold, scratch) = (group.replica.cold.clone(), self.scratch_dir());
+        let made = run_blocking(move || {
+            let body = |out: &mut dyn io::Write| StateSnapshot::clone(&captured).write_with_cold(&cold, out);
+            let backup = match BackupFile::write(&scratch, body) {
+                // A full or read-only data disk is a reason to take a backup.
+                Err(error) if error.kind() != io::ErrorKind::InvalidData => {
+                    BackupFile::write(&ScratchDir::system(), body).map_err(|_| error)?
+                }
+                written => written?,
+            };
+            drop(captured);
+            Ok((verify_backup(&backup)?, backup))
+        });
+        let failed = |error: io::Error| match error.kind() {
+            io::ErrorKind::InvalidData => BackupError::Invalid(error.to_string()),
+            _ => BackupError::Disk(error.to_string()),
+        };
+        let (verified, mut backup) = made.await.map_err(failed)?;
+        if self.inner.context.cluster_version.current() < COMPRESSION_VERSION {
+            backup = backup.uncompressed().await.map_err(failed)?;
+        }
+        Ok((verified, backup))
     }
 }
 
@@ -58,17 +96,4 @@ pub(super) async fn confirm_leadership(group: &Group) -> Result<(), ReadError> {
         Some(hint) => ReadError::NotLeader { hint: Some(hint) },
         None => ReadError::Unavailable,
     })
-}
-
-/// Adds the cold auctions to a copy of the group's state, and encodes and verifies it.
-pub(super) async fn encode_backup(
-    group: &Group,
-    captured: StateSnapshot,
-) -> Result<(VerifiedBackup, Bytes), BackupError> {
-    let cold = group.replica.cold.clone();
-    let made = run_blocking(move || {
-        let body = Bytes::from(captured.load_cold(&cold)?.encode()?);
-        verify_backup(body.clone()).map(|verified| (verified, body))
-    });
-    made.await.map_err(|error| BackupError::Invalid(error.to_string()))
 }

@@ -35,13 +35,14 @@ use super::{ChangeError, ChangeRequest, Host, HostInner, open, replicas};
 use crate::{
     rebalance::{reconciler::wall_ms, rpc::NodeReport},
     recovery::{
-        backup::{self, VerifiedBackup},
+        backup::VerifiedBackup,
+        backup_file::BackupFile,
         force_new_group::{self, is_restored},
+        replay::ShardReplay,
     },
-    state::{LostAuctions, ReplicatedState, cluster_version},
+    state::{LostAuctions, cluster_version},
     storage::{log_store::RecoveredLog, run_blocking},
 };
-use bytes::Bytes;
 use error::io;
 use futures_util::future::join_all;
 use placement::{
@@ -49,7 +50,7 @@ use placement::{
 };
 use std::{
     collections::BTreeMap,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
@@ -64,7 +65,7 @@ const EMPTY_REASON: &str = "it is empty";
 #[derive(Clone, Debug)]
 pub enum RestoreSource {
     /// A shard backup.
-    Backup(Bytes),
+    Backup(BackupFile),
     /// The local replica, which must be fully readable.
     Survivor,
     /// The local replica, dropping any unreadable cold auctions.
@@ -78,7 +79,7 @@ pub struct RecoveryPlan {
     pub backup: Option<VerifiedBackup>,
     /// Unreadable cold auctions of the local replica, which the recovery would lose.
     pub lost: LostAuctions,
-    state: Option<ReplicatedState>,
+    state: Option<ShardReplay>,
 }
 
 /// The result of a restore or unsafe recovery.
@@ -112,6 +113,7 @@ impl Host {
     ) -> Result<RecoveryOutcome, RecoveryError> {
         // Validate before closing anything: a bad backup must not cost the shard its replicas.
         let plan = self.plan_recovery(shard, &source, reason).await?;
+        drop(source);
         self.execute_recovery(shard, plan, actor, reason).await
     }
 
@@ -145,6 +147,10 @@ impl Host {
             self.check_recovery_needed(&map, shard, backup.is_none(), reason.is_some())
                 .await?;
         }
+        if let Some(backup) = &backup {
+            let needed = backup.disk_bytes(inner.context.snapshot_format());
+            self.scratch_dir().check_space(needed).map_err(io)?;
+        }
         let origin = backup
             .as_ref()
             .map_or(RecoverySource::Survivor, |_| RecoverySource::Backup);
@@ -154,7 +160,10 @@ impl Host {
         let before = inner.closed_logs.lock().remove(&shard.0);
         let written = match backup {
             Some(state) => write_replica(inner, shard, &fence, state, before.as_ref()).await,
-            None if is_restored(before.as_ref(), fence.replica) => Ok(before.clone().unwrap_or_default()),
+            None if is_restored(before.as_ref(), fence.replica) => {
+                let resumed = force_new_group::resume_written_replica(&inner.context, shard, fence.replica).await;
+                resumed.map(|()| before.clone().unwrap_or_default()).map_err(io)
+            }
             None => write_replica_from_survivor(inner, shard, &fence, &map, before.clone(), &lost).await,
         };
         let after = match &written {
@@ -210,22 +219,17 @@ impl Host {
     }
 
     /// Writes each lost auction to the audit log. The old replica's cold files are released if nothing was lost.
-    /// Otherwise they are set aside, because they are the last copy.
     async fn report_lost_auctions(&self, shard: ShardId, outcome: &RecoveryOutcome, actor: &str) {
         for (auction, what) in &outcome.lost.auctions {
             tracing::warn!(target: "rushroom::audit", who = actor, shard = shard.0, %auction, what, "the shard was recovered without this unreadable auction");
         }
-        let Some(local) = self.inner.replica(shard) else { return };
-        let (cold, is_complete) = (local.group.replica.cold.clone(), outcome.lost.is_empty());
-        let kept = run_blocking(move || {
-            if is_complete {
+        if let Some(local) = self.inner.replica(shard).filter(|_| outcome.lost.is_empty()) {
+            let cold = local.group.replica.cold.clone();
+            let _ = run_blocking(move || {
                 cold.remove_predecessors();
-                return Ok(());
-            }
-            cold.quarantine_predecessors()
-        });
-        if let Err(error) = kept.await {
-            tracing::error!(shard = shard.0, %error, "failed to set aside the files of lost auctions; copy the `cold` directory to keep them");
+                Ok(())
+            })
+            .await;
         }
     }
 
@@ -241,7 +245,7 @@ impl Host {
         reason: Option<&str>,
     ) -> Result<RecoveryPlan, RecoveryError> {
         let backup = match source {
-            RestoreSource::Backup(body) => Some(verify_backup(body.clone()).await?),
+            RestoreSource::Backup(body) => Some(open_backup(self, body.clone()).await?),
             RestoreSource::Survivor | RestoreSource::PartialSurvivor => None,
         };
         if shard == ShardId::META {
@@ -256,16 +260,12 @@ impl Host {
             };
         }
         let map = self.map().borrow().clone();
-        if let Some((_, state)) = &backup {
-            let is_foreign = |view: &auction::AuctionView| map.shard_of(view.id.as_str()) != shard;
-            if let Some(foreign) = state.shard.views().find(is_foreign) {
-                let belongs = map.shard_of(foreign.id.as_str());
-                let auction = foreign.id.to_string();
-                return Err(RecoveryError::OtherShard { auction, belongs });
-            }
-            let is_foreign = |account: &&Arc<marketplace::account::Account>| map.shard_of(account.id.as_str()) != shard;
-            if let Some(foreign) = state.accounts.iter().find(is_foreign) {
-                let (auction, belongs) = (foreign.id.to_string(), map.shard_of(foreign.id.as_str()));
+        if let Some((_, ShardReplay { state, cold, .. })) = &backup {
+            let is_foreign = |id: &auction::Id| map.shard_of(id.as_str()) != shard;
+            let accounts = state.accounts.iter().map(|account| account.id.clone());
+            let mut in_memory = state.shard.views().map(|view| view.id).chain(accounts);
+            if let Some(foreign) = cold.store.find_id(is_foreign).or_else(|| in_memory.find(is_foreign)) {
+                let (auction, belongs) = (foreign.to_string(), map.shard_of(foreign.as_str()));
                 return Err(RecoveryError::OtherShard { auction, belongs });
             }
         }
@@ -417,10 +417,18 @@ impl Host {
         }
     }
 
-    /// Waits until the new replica leads.
+    /// Waits until the new replica leads. The time that it takes to load its snapshot does not count.
     async fn wait_until_leading(&self, shard: ShardId, replica: ReplicaId) -> Result<RecoveryOutcome, RecoveryError> {
-        let until = Instant::now() + STEP_TIMEOUT;
+        let mut until = Instant::now() + STEP_TIMEOUT;
         loop {
+            let reconciled = self.inner.reconciled_version.load(Ordering::Acquire);
+            let is_running = self
+                .inner
+                .replica(ShardId::META)
+                .is_some_and(|meta| !meta.group.stopping.is_cancelled());
+            if is_running && reconciled < self.map().borrow().rebalance.version {
+                until = Instant::now() + STEP_TIMEOUT;
+            }
             let local = self.inner.replica(shard).filter(|local| local.group.id == replica.0);
             if let Some(local) = local
                 && local.group.current_leadership().leading
@@ -506,28 +514,36 @@ fn truncate(text: &str) -> String {
     text.chars().take(TEXT_MAX).collect()
 }
 
-async fn verify_backup(body: Bytes) -> Result<(VerifiedBackup, ReplicatedState), RecoveryError> {
-    let read = tokio::task::spawn_blocking(move || backup::decode_backup(body));
-    let read = read
-        .await
-        .map_err(|error| RecoveryError::InvalidBackup(error.to_string()))?;
-    read.map_err(|error| RecoveryError::InvalidBackup(error.to_string()))
+async fn open_backup(host: &Host, backup: BackupFile) -> Result<(VerifiedBackup, ShardReplay), RecoveryError> {
+    let scratch = host.scratch_dir();
+    let opened = run_blocking(move || ShardReplay::open(&backup, &scratch)).await;
+    opened.map_err(|error| match error.kind() {
+        std::io::ErrorKind::InvalidData => RecoveryError::InvalidBackup(error.to_string()),
+        _ => io(error),
+    })
 }
 
 async fn write_replica(
     inner: &Arc<HostInner>,
     shard: ShardId,
     fence: &RecoveryFence,
-    mut state: ReplicatedState,
+    mut source: ShardReplay,
     before: Option<&RecoveredLog>,
 ) -> Result<RecoveredLog, RecoveryError> {
+    let (state, cold_start_ms) = (&mut source.state, source.cold.latest_start_ms);
     state.record_history_gap(fence.source, fence.since_ms);
     marketplace::outbox::after_recovery(&mut state.records, shard.0);
     if inner.map.borrow().cluster_version() >= marketplace::outbox::OUTBOX_VERSION {
-        marketplace::outbox::record_restore(&mut state.records, &state.shard, shard.0, state.feed_epoch);
+        marketplace::outbox::record_restore(
+            &mut state.records,
+            &state.shard,
+            cold_start_ms,
+            shard.0,
+            state.feed_epoch,
+        );
     }
     let placement = (fence.node, fence.replica);
-    force_new_group::write_single_voter_replica(&inner.context, shard, placement, state, before)
+    force_new_group::write_single_voter_replica(&inner.context, shard, placement, source, before)
         .await
         .map_err(io)
 }
@@ -562,9 +578,10 @@ async fn write_meta_replica(
     reason: &str,
 ) -> Result<(RecoveredLog, ReplicaId), RecoveryError> {
     let me = inner.options.node;
-    let (mut state, before, _) = force_new_group::load_survivor(&inner.context, ShardId::META, before)
+    let (mut source, before, _) = force_new_group::load_survivor(&inner.context, ShardId::META, before)
         .await
         .map_err(io)?;
+    let state = &mut source.state;
     let current = state.map.take();
     let current = current.ok_or_else(|| RecoveryError::NoData("this node has no map".into()))?;
     let mut map = (*current).clone();
@@ -589,8 +606,13 @@ async fn write_meta_replica(
     map.rebalance.append_audit(audit_entry);
     state.map = Some(Arc::new(map));
     state.record_history_gap(RecoverySource::Survivor, wall_ms());
-    let log =
-        force_new_group::write_single_voter_replica(&inner.context, ShardId::META, (me, replica), state, Some(&before))
-            .await;
+    let log = force_new_group::write_single_voter_replica(
+        &inner.context,
+        ShardId::META,
+        (me, replica),
+        source,
+        Some(&before),
+    )
+    .await;
     Ok((log.map_err(io)?, replica))
 }

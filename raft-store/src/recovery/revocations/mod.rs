@@ -11,7 +11,13 @@
 #[cfg(test)]
 mod tests;
 
-use crate::{state::ReplicatedState, types::Payload};
+use crate::{
+    state::{
+        ReplicatedState,
+        records::{self, PendingQuery},
+    },
+    types::Payload,
+};
 use auction::{Id, Rights};
 use marketplace::{
     account::{Account, AccountCommand, AccountOp, Accounts, DEFAULT_RIGHTS, LinkOp, Relations},
@@ -19,7 +25,7 @@ use marketplace::{
     record::{Change, Record, RecordCommit, RecordQuery, RecordWrite, Selection},
 };
 use serde_json::{Map, Value, json};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 const SELLER_STATUS_KIND: &str = "seller_status";
 const PENDING_ERASURE_KIND: &str = "pending_erasure";
@@ -66,54 +72,59 @@ impl Reapplied {
 }
 
 impl Revocations {
-    /// Collects the revocations of a state whose records are all in memory.
-    #[must_use]
-    pub fn of(state: &ReplicatedState) -> Revocations {
+    /// Collects the revocations of a state. Blocks.
+    ///
+    /// # Errors
+    /// If its paged-out records cannot be read.
+    pub fn of(state: &ReplicatedState) -> io::Result<Revocations> {
         let erasure = |status: &Record| {
             let (user, at_ms) = (&status.partition, erased_ms(status)?);
             // The records are erased before the account. If it still exists, the request failed in between.
             (!predates(state, user, at_ms)).then(|| (user.clone(), at_ms))
         };
-        let records = &state.records;
-        let tokens = records.of_kind(API_TOKEN_KIND);
-        Revocations {
+        let list = |kind| records::list_kind(state, kind)();
+        let tokens = list(API_TOKEN_KIND)?.into_iter();
+        Ok(Revocations {
             accounts: state.accounts.clone(),
-            erased_ms: records.of_kind(SELLER_STATUS_KIND).filter_map(erasure).collect(),
-            guest_bans: records.of_kind(GUEST_BANS_KIND).next().cloned(),
-            api_tokens: tokens.map(|token| (token.name.clone(), token.value.clone())).collect(),
-            revision: records.revision(),
-        }
+            erased_ms: list(SELLER_STATUS_KIND)?.iter().filter_map(erasure).collect(),
+            guest_bans: list(GUEST_BANS_KIND)?.into_iter().next(),
+            api_tokens: tokens.map(|token| (token.name, token.value)).collect(),
+            revision: state.records.revision(),
+        })
     }
 
-    /// Applies the revocations that an older state of the same shard lacks. Its records must all be in memory.
-    pub fn apply(&self, state: &mut ReplicatedState) -> Reapplied {
+    /// Applies the revocations that an older state of the same shard lacks. Blocks.
+    ///
+    /// # Errors
+    /// If its paged-out records cannot be read.
+    pub fn apply(&self, state: &mut ReplicatedState) -> io::Result<Reapplied> {
         let mut done = Reapplied::default();
         // Bans come first, because the erasure of a banned account keeps its linked identities locked out.
         for latest in self.accounts.iter() {
             done.add(restrict(state, latest));
         }
         for (user, at_ms) in &self.erased_ms {
-            done.erased += u64::from(erase(state, user, *at_ms));
+            done.erased += u64::from(erase(state, user, *at_ms)?);
         }
         for latest in self.accounts.iter() {
             done.signed_out += sign_out(state, latest);
         }
         if let Some(latest) = &self.guest_bans {
-            done.banned += ban_guests(state, latest);
+            done.banned += ban_guests(state, latest)?;
         }
-        done.revoked_tokens = self.revoke_tokens(state);
-        done
+        done.revoked_tokens = self.revoke_tokens(state)?;
+        Ok(done)
     }
 
-    fn revoke_tokens(&self, state: &mut ReplicatedState) -> u64 {
+    fn revoke_tokens(&self, state: &mut ReplicatedState) -> io::Result<u64> {
         let is_revoked =
-            |token: &&Record| token.version <= self.revision && self.api_tokens.get(&token.name) != Some(&token.value);
-        let tokens = state.records.of_kind(API_TOKEN_KIND);
-        let revoked: Vec<Record> = tokens.filter(is_revoked).cloned().collect();
+            |token: &Record| token.version <= self.revision && self.api_tokens.get(&token.name) != Some(&token.value);
+        let mut revoked = records::list_kind(state, API_TOKEN_KIND)()?;
+        revoked.retain(is_revoked);
         for token in &revoked {
-            write(state, &token.partition, API_TOKEN_KIND, &token.name, Change::Delete);
+            write(state, &token.partition, API_TOKEN_KIND, &token.name, Change::Delete)?;
         }
-        revoked.len() as u64
+        Ok(revoked.len() as u64)
     }
 }
 
@@ -176,11 +187,11 @@ fn sign_out(state: &mut ReplicatedState, latest: &Account) -> u64 {
 }
 
 /// Repeats an erasure of time `at_ms`, unless the state has it. Returns whether that erased an account.
-fn erase(state: &mut ReplicatedState, user: &Id, at_ms: u64) -> bool {
+fn erase(state: &mut ReplicatedState, user: &Id, at_ms: u64) -> io::Result<bool> {
     let has_account = predates(state, user, at_ms);
-    let are_records_erased = read(state, user, SELLER_STATUS_KIND).as_ref().and_then(erased_ms) >= Some(at_ms);
-    if !has_account && (are_records_erased || read(state, user, PENDING_ERASURE_KIND).is_some()) {
-        return false;
+    let are_records_erased = read(state, user, SELLER_STATUS_KIND)?.as_ref().and_then(erased_ms) >= Some(at_ms);
+    if !has_account && (are_records_erased || read(state, user, PENDING_ERASURE_KIND)?.is_some()) {
+        return Ok(false);
     }
     // The job needs these, and the erased account no longer lists them.
     let (mut auctions, mut aliases) = (Vec::new(), Vec::new());
@@ -196,28 +207,28 @@ fn erase(state: &mut ReplicatedState, user: &Id, at_ms: u64) -> bool {
         auctions.extend(own.map(|(id, _)| id.as_str()));
     }
     let pending = json!({"aliases": aliases, "auctions": auctions});
-    write(state, user, PENDING_ERASURE_KIND, "", put(&pending));
+    write(state, user, PENDING_ERASURE_KIND, "", put(&pending))?;
     // The command writes no job for a guest, or in a state from before the outbox.
     let job = job_name(ACCOUNT_QUEUE, ACCOUNT_CHANGED, "");
-    write(state, user, JOB_KIND, &job, Change::Put(job_value(0, &[])));
-    has_account
+    write(state, user, JOB_KIND, &job, Change::Put(job_value(0, &[])))?;
+    Ok(has_account)
 }
 
 /// Adds the guests of `latest` to the state's banned guests. Returns how many were missing.
-fn ban_guests(state: &mut ReplicatedState, latest: &Record) -> u64 {
+fn ban_guests(state: &mut ReplicatedState, latest: &Record) -> io::Result<u64> {
     let guests = |record: &Record| -> Map<String, Value> {
         let bans = field(record, "until_ms");
         bans.as_object().cloned().unwrap_or_default()
     };
-    let known = read(state, &latest.partition, GUEST_BANS_KIND);
+    let known = read(state, &latest.partition, GUEST_BANS_KIND)?;
     let known = known.as_ref().map(guests).unwrap_or_default();
     let mut merged = known.clone();
     merged.extend(guests(latest));
     if merged != known {
         let bans = put(&json!({"until_ms": merged}));
-        write(state, &latest.partition, GUEST_BANS_KIND, "", bans);
+        write(state, &latest.partition, GUEST_BANS_KIND, "", bans)?;
     }
-    (merged.len() - known.len()) as u64
+    Ok((merged.len() - known.len()) as u64)
 }
 
 /// Whether the user has an account that was created before `at_ms` and is not erased.
@@ -246,16 +257,16 @@ fn execute(state: &mut ReplicatedState, account: &Id, op: AccountOp) {
 }
 
 /// The partition's only record of this kind.
-fn read(state: &ReplicatedState, partition: &Id, kind: &str) -> Option<Record> {
+fn read(state: &ReplicatedState, partition: &Id, kind: &str) -> io::Result<Option<Record>> {
     let query = RecordQuery {
         kind: kind.into(),
         partition: partition.clone(),
         select: Selection::Name(String::new()),
     };
-    state.records.query(&query).records.pop()
+    Ok(PendingQuery::begin(state, query).finish()?.records.pop())
 }
 
-fn write(state: &mut ReplicatedState, partition: &Id, kind: &str, name: &str, change: Change) {
+fn write(state: &mut ReplicatedState, partition: &Id, kind: &str, name: &str, change: Change) -> io::Result<()> {
     let write = RecordWrite {
         kind: kind.into(),
         name: name.into(),
@@ -263,5 +274,5 @@ fn write(state: &mut ReplicatedState, partition: &Id, kind: &str, name: &str, ch
         change,
     };
     let (partition, writes) = (partition.clone(), vec![write]);
-    state.apply(&Payload::Records(RecordCommit { partition, writes }));
+    records::apply_blocking(state, &Payload::Records(RecordCommit { partition, writes }))
 }

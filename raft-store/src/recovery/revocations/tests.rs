@@ -41,7 +41,7 @@ fn copy(state: &ReplicatedState) -> ReplicatedState {
 
 fn erase_records(state: &mut ReplicatedState, user: &str, at_ms: u64) {
     let status = json!({"is_banned": false, "erased_ms": at_ms});
-    write(state, &id(user), SELLER_STATUS_KIND, "", put(&status));
+    write(state, &id(user), SELLER_STATUS_KIND, "", put(&status)).unwrap();
 }
 
 fn erase_account(state: &mut ReplicatedState, user: &str, at_ms: u64) {
@@ -71,13 +71,20 @@ fn account_jobs(state: &ReplicatedState) -> Vec<&str> {
     partitions(jobs.filter(|job| job.name.contains(ACCOUNT_CHANGED)))
 }
 
+/// The state as a restore reads it, with its records in a file.
+fn paged_out(state: &ReplicatedState) -> ReplicatedState {
+    crate::recovery::tests::replay_of(state).state
+}
+
 /// Applies the revocations of `latest`, and checks that doing so again changes nothing.
 fn reapply(latest: &ReplicatedState, restored: &mut ReplicatedState) -> Reapplied {
-    let revocations = Revocations::of(latest);
-    let done = revocations.apply(restored);
+    let revocations = Revocations::of(&paged_out(latest)).unwrap();
+    let mut paged = paged_out(restored);
+    let done = revocations.apply(restored).unwrap();
     let digest = restored.digest();
-    assert_eq!(revocations.apply(restored), Reapplied::default());
-    assert_eq!(Revocations::default().apply(restored), Reapplied::default());
+    assert_eq!((revocations.apply(&mut paged).unwrap(), paged.digest()), (done, digest));
+    assert_eq!(revocations.apply(restored).unwrap(), Reapplied::default());
+    assert_eq!(Revocations::default().apply(restored).unwrap(), Reapplied::default());
     assert_eq!(restored.digest(), digest);
     done
 }
@@ -111,7 +118,7 @@ fn a_later_erasure_is_repeated_and_leaves_the_job_what_it_needs() {
     let erased = ["guest-7", "m-ann", "m-back", "m-half"];
     assert_eq!(partitions(restored.records.of_kind(PENDING_ERASURE_KIND)), erased);
     assert_eq!(account_jobs(&restored), erased);
-    let pending = read(&restored, &id("m-ann"), PENDING_ERASURE_KIND).unwrap();
+    let pending = read(&restored, &id("m-ann"), PENDING_ERASURE_KIND).unwrap().unwrap();
     assert_eq!(
         str::from_utf8(&pending.value).unwrap(),
         r#"{"aliases":["m-eve","handle-ann"],"auctions":["lamp"]}"#
@@ -185,24 +192,24 @@ fn guest_bans_are_merged_and_revoked_tokens_are_deleted() {
     let (bans, tokens) = (id("guest-bans"), id("api-tokens"));
     let set_token = |state: &mut ReplicatedState, name, hash: Option<&str>| {
         let change = hash.map_or(Change::Delete, |hash| put(&json!({"hash": hash})));
-        write(state, &tokens, API_TOKEN_KIND, name, change);
+        write(state, &tokens, API_TOKEN_KIND, name, change).unwrap();
     };
     let mut restored = with_accounts(&[]);
     let banned = json!({"until_ms": {"guest-1": 100}});
-    write(&mut restored, &bans, GUEST_BANS_KIND, "", put(&banned));
+    write(&mut restored, &bans, GUEST_BANS_KIND, "", put(&banned)).unwrap();
     for name in ["kept", "leaked", "rotated"] {
         set_token(&mut restored, name, Some("aa"));
     }
     let mut latest = copy(&restored);
     let banned = json!({"until_ms": {"guest-2": 200}});
-    write(&mut latest, &bans, GUEST_BANS_KIND, "", put(&banned));
+    write(&mut latest, &bans, GUEST_BANS_KIND, "", put(&banned)).unwrap();
     for (name, hash) in [("leaked", None), ("rotated", Some("bb")), ("new", Some("cc"))] {
         set_token(&mut latest, name, hash);
     }
 
     let done = reapply(&latest, &mut restored);
     assert_eq!((done.banned, done.revoked_tokens), (1, 2));
-    let merged = field(&read(&restored, &bans, GUEST_BANS_KIND).unwrap(), "until_ms");
+    let merged = field(&read(&restored, &bans, GUEST_BANS_KIND).unwrap().unwrap(), "until_ms");
     assert_eq!(merged, json!({"guest-1": 100, "guest-2": 200}));
     let left = restored.records.of_kind(API_TOKEN_KIND);
     assert_eq!(Vec::from_iter(left.map(|token| token.name.as_str())), ["kept"]);

@@ -16,9 +16,11 @@ use crate::{
         ReplicatedState,
         backlog_audit::BacklogAudit,
         captures::Captures,
+        cluster_version::ClusterVersion,
         commit_urgency::{CommitUrgency, Urgency},
         consistency_check::{self, ConsistencyCheck},
         feed::EventFeed,
+        lookup::cold_dependencies,
         records::{self, CommitReads, PagedIn},
         snapshot::{self, StateSnapshot},
         watchers::Watchers,
@@ -27,7 +29,7 @@ use crate::{
         cold::ColdStore,
         log_store::LogStore,
         run_blocking,
-        snapshot::{SnapshotData, SnapshotFile},
+        snapshot::{SnapshotData, SnapshotFile, SnapshotFormat},
     },
     types::{
         ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotMeta, StoredMembership, TraceContext, TypeConfig,
@@ -110,6 +112,8 @@ impl AppliedReplica {
 pub(crate) struct StateMachine {
     /// The node's clock, which observes each entry before its effects become visible.
     pub(crate) clock: HybridClock,
+    /// Selects the format of new snapshots.
+    pub(crate) cluster_version: Option<Arc<ClusterVersion>>,
     replica: Arc<AppliedReplica>,
     log: LogStore,
     file: SnapshotFile,
@@ -122,22 +126,30 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     /// Restores the state machine from the group's snapshot file, if there is one. Blocks.
+    #[cfg(test)]
     pub(crate) fn open(
         log: LogStore,
         file: SnapshotFile,
         limits: RejectionLimits,
         cold: ColdStore,
     ) -> io::Result<StateMachine> {
-        let (state, applied, membership) = match file.read()? {
-            Some((meta, stored)) => (
-                snapshot::load(Arc::new(stored), limits)?,
-                meta.last_log_id,
-                meta.last_membership,
-            ),
-            None => (ReplicatedState::new(limits), None, StoredMembership::default()),
-        };
-        Ok(StateMachine {
+        let loaded = file.load(|stored| snapshot::load(stored, limits))?;
+        Ok(StateMachine::new(log, file, limits, cold, loaded))
+    }
+
+    /// Starts from the state that was `loaded` from `file`, or from the empty one.
+    pub(crate) fn new(
+        log: LogStore,
+        file: SnapshotFile,
+        limits: RejectionLimits,
+        cold: ColdStore,
+        loaded: Option<(SnapshotMeta, ReplicatedState)>,
+    ) -> StateMachine {
+        let (meta, state) = loaded.unwrap_or_else(|| (SnapshotMeta::default(), ReplicatedState::new(limits)));
+        let (applied, membership) = (meta.last_log_id, meta.last_membership);
+        StateMachine {
             clock: HybridClock::default(),
+            cluster_version: None,
             replica: Arc::new(AppliedReplica::new(state, cold)),
             log,
             file,
@@ -145,7 +157,7 @@ impl StateMachine {
             applied,
             membership,
             commands_since_yield: 0,
-        })
+        }
     }
 
     pub(crate) fn replica(&self) -> Arc<AppliedReplica> {
@@ -232,17 +244,12 @@ impl StateMachine {
     ) -> Result<ApplyResponse, NeedsPageIn> {
         let mut state = self.replica.state.write();
         // The pager takes the same lock, so no auction can be paged out between this check and the apply.
-        let cold = self.replica.cold_dependencies(&state, payload);
+        let cold = cold_dependencies(&self.replica.cold, &state, payload);
         if !cold.is_empty() {
             return Err(NeedsPageIn::Auctions(cold));
         }
         let (top, job_writes) = (state.shard.time(), state.records.job_writes());
-        let response = match payload {
-            Payload::Records(commit) => ApplyResponse::Records {
-                committed: records::commit(&mut state, commit, records).map_err(NeedsPageIn::Records)?,
-            },
-            _ => state.apply(payload),
-        };
+        let response = records::apply(&mut state, payload, records).map_err(NeedsPageIn::Records)?;
         state.applied = index;
         if state.records.job_writes() != job_writes {
             self.replica.job_written.notify_one();
@@ -319,7 +326,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 match self.apply_one(&entry, records.take()) {
                     Ok(response) => break response,
                     Err(NeedsPageIn::Records(reads)) => {
-                        let read = run_blocking(move || reads.read()).await;
+                        let read = match reads.read_cached() {
+                            Some(cached) => Ok(cached),
+                            None => run_blocking(move || reads.read()).await,
+                        };
                         records = Some(read.inspect_err(|error| self.replica.note_corruption(error))?);
                     }
                     Err(NeedsPageIn::Auctions(cold)) => {
@@ -358,7 +368,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        let cluster_version = self.cluster_version.as_ref().map_or(0, |version| version.current());
         SnapshotBuilder {
+            format: SnapshotFormat::of_cluster_version(cluster_version),
             state_copy: Some(StateSnapshot::begin(&self.replica.state)),
             meta: SnapshotMeta {
                 last_log_id: self.applied,
@@ -372,13 +384,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> Result<(), io::Error> {
         let (file, limits) = (self.file.clone(), self.limits);
         let (applied, membership) = (meta.last_log_id, meta.last_membership.clone());
-        let cold = self.replica.cold.clone();
+        let (cold, meta) = (self.replica.cold.clone(), meta.clone());
         let state = run_blocking(move || {
             let state = snapshot::load(snapshot.0.clone(), limits)?;
             // The cold records are sent first, and the snapshot is unusable without them.
             cold.verify_contains(&state.shard.cold())?;
             // openraft does not wait for this on shutdown, after which the files belong to the next replica.
-            file.install(&snapshot.0, applied, || cold.remove_predecessors())?;
+            file.install((meta, snapshot.0), || cold.remove_predecessors())?;
             Ok(state)
         })
         .await
@@ -404,12 +416,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot>, io::Error> {
         let file = self.file.clone();
-        let found = run_blocking(move || file.read())
+        let found = run_blocking(move || file.current())
             .await
             .inspect_err(|error| self.replica.note_corruption(error))?;
         Ok(found.map(|(meta, stored)| Snapshot {
             meta,
-            snapshot: SnapshotData(Arc::new(stored)),
+            snapshot: SnapshotData(stored),
         }))
     }
 }
@@ -418,6 +430,7 @@ type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Snapsho
 
 /// Encodes and writes a copy of the state that was taken between two entries.
 pub(crate) struct SnapshotBuilder {
+    format: SnapshotFormat,
     state_copy: Option<StateSnapshot>,
     meta: SnapshotMeta,
     file: SnapshotFile,
@@ -432,9 +445,10 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             return Err(io::Error::other("the snapshot was already built"));
         };
         let (meta, file, replica) = (self.meta.clone(), self.file.clone(), self.replica.clone());
+        let format = self.format;
         let built = run_blocking(move || {
             let has_cold = state_copy.cold().count > 0;
-            state_copy.store(&file, &meta, &replica.state, || {
+            state_copy.store(&file, &meta, format, &replica.state, || {
                 // A replica that caught up from the log never installs a snapshot, so delete its predecessor's files
                 // here.
                 if has_cold {

@@ -5,13 +5,12 @@
 //! never an absent record.
 
 use super::ReplicatedState;
-use crate::storage::snapshot::records::{RecordReader, StoredRecords};
+use crate::storage::snapshot::records::{BlockSource, RecordReader, StoredRecords};
+use crate::types::{ApplyResponse, Payload};
 use auction::Id;
 use marketplace::{
     outbox,
-    record::{
-        Change, KeyScan, KeySource, Record, RecordCommit, RecordQuery, RecordReply, RecordTable, ScanKey, Selection,
-    },
+    record::{Change, KeyScan, KeySource, Record, RecordQuery, RecordReply, RecordTable, ScanKey, Selection},
 };
 use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 
@@ -33,8 +32,7 @@ impl PendingQuery {
         }
     }
 
-    /// Whether `finish` blocks.
-    pub(crate) fn reads_file(&self) -> bool {
+    fn reads_file(&self) -> bool {
         let name = match &self.query.select {
             Selection::Name(name) if !self.from_memory.records.is_empty() || self.superseded.contains(name) => {
                 return false;
@@ -45,16 +43,31 @@ impl PendingQuery {
         self.stored.may_contain(&self.query.kind, &self.query.partition, name)
     }
 
-    pub(crate) fn finish(self) -> io::Result<RecordReply> {
+    /// Answers from memory, the filters and the block cache. After `None`, the caller must call `read`.
+    pub(crate) fn read_cached(&mut self) -> Option<RecordReply> {
         if !self.reads_file() {
-            return Ok(self.from_memory);
+            return Some(std::mem::take(&mut self.from_memory));
         }
+        self.read_from(BlockSource::Cache).ok()
+    }
+
+    /// Answers a query that `read_cached` could not. Blocks.
+    pub(crate) fn read(mut self) -> io::Result<RecordReply> {
+        self.read_from(BlockSource::CacheOrFile)
+    }
+
+    /// Both steps, for a caller that may block.
+    pub(crate) fn finish(mut self) -> io::Result<RecordReply> {
+        self.read_cached().map_or_else(|| self.read(), Ok)
+    }
+
+    fn read_from(&mut self, source: BlockSource) -> io::Result<RecordReply> {
         let RecordQuery {
             kind,
             partition,
             select,
         } = &self.query;
-        let mut reader = self.stored.cached_reader();
+        let mut reader = self.stored.reader_from(source);
         let key = |name| (kind.as_str(), partition.as_str(), name);
         let (after, limit, descending) = match select {
             Selection::Name(name) => return Ok(RecordReply::page(reader.find(key(name.as_str()))?.into_iter(), 1)),
@@ -81,7 +94,7 @@ impl PendingQuery {
             };
             self.page(reader, start..all.end, limit)?
         };
-        Ok(self.from_memory.merge(RecordReply { total, ..from_file }, select))
+        Ok(std::mem::take(&mut self.from_memory).merge(RecordReply { total, ..from_file }, select))
     }
 
     fn page(
@@ -100,9 +113,8 @@ impl PendingQuery {
 /// The records that a commit needs from the file.
 pub(crate) struct CommitReads {
     stored: Arc<StoredRecords>,
-    partition: Id,
-    /// Kinds and names. Without a name, all the partition's records of that kind.
-    keys: Vec<(String, Option<String>)>,
+    /// Kinds, partitions and names. Without a name, all the partition's records of that kind.
+    keys: BTreeSet<(String, Id, Option<String>)>,
 }
 
 /// The result of `CommitReads`.
@@ -114,13 +126,22 @@ pub(crate) struct PagedIn {
 impl CommitReads {
     /// Blocks.
     pub(crate) fn read(self) -> io::Result<PagedIn> {
-        let (mut reader, mut records) = (self.stored.cached_reader(), Vec::new());
-        for (kind, name) in &self.keys {
+        self.read_from(BlockSource::CacheOrFile)
+    }
+
+    /// Like `read`, if the cache has all the blocks. Does no I/O.
+    pub(crate) fn read_cached(&self) -> Option<PagedIn> {
+        self.read_from(BlockSource::Cache).ok()
+    }
+
+    fn read_from(&self, source: BlockSource) -> io::Result<PagedIn> {
+        let (mut reader, mut records) = (self.stored.reader_from(source), Vec::new());
+        for (kind, partition, name) in &self.keys {
             if let Some(name) = name {
-                records.extend(reader.find((kind.as_str(), self.partition.as_str(), name.as_str()))?);
+                records.extend(reader.find((kind.as_str(), partition.as_str(), name.as_str()))?);
                 continue;
             }
-            for position in reader.of_partition(kind, &self.partition)? {
+            for position in reader.of_partition(kind, partition)? {
                 records.push(reader.get(position)?);
             }
         }
@@ -129,39 +150,57 @@ impl CommitReads {
     }
 }
 
-/// Applies a commit, or changes nothing and returns the reads whose result it needs as `paged_in`.
-pub(crate) fn commit(
+/// Applies a payload, or changes nothing and returns the reads whose result it needs as `paged_in`.
+pub(crate) fn apply(
     state: &mut ReplicatedState,
-    commit: &RecordCommit,
+    payload: &Payload,
     paged_in: Option<PagedIn>,
-) -> Result<bool, CommitReads> {
+) -> Result<ApplyResponse, CommitReads> {
     let stored = &state.stored_records;
     // A snapshot that finished during the reads has paged out more records.
     if let Some(paged_in) = paged_in.filter(|paged_in| Arc::ptr_eq(&paged_in.stored, stored)) {
-        return Ok(state
-            .records
-            .with_paged_in(paged_in.records, |records| outbox::apply_commit(records, commit)));
+        return Ok(apply_paged_in(state, payload, &paged_in.records));
     }
-    let writes = state.records.writes_to_page_in(commit);
-    let keys: Vec<_> = writes
-        .map(|write| {
-            (
-                &write.kind,
-                (write.change != Change::Clear).then_some(write.name.as_str()),
-            )
-        })
-        .filter(|(kind, name)| stored.may_contain(kind, &commit.partition, *name))
-        .map(|(kind, name)| (kind.clone(), name.map(String::from)))
-        .collect();
+    let mut keys = BTreeSet::new();
+    for part in payload.parts() {
+        let Payload::Records(commit) = part else { continue };
+        for write in state.records.writes_to_page_in(commit) {
+            let name = (write.change != Change::Clear).then_some(write.name.as_str());
+            if stored.may_contain(&write.kind, &commit.partition, name) {
+                keys.insert((write.kind.clone(), commit.partition.clone(), name.map(String::from)));
+            }
+        }
+    }
     if keys.is_empty() {
-        return Ok(outbox::apply_commit(&mut state.records, commit));
+        return Ok(state.apply(payload));
     }
-    let (stored, partition) = (stored.clone(), commit.partition.clone());
-    Err(CommitReads {
-        stored,
-        partition,
-        keys,
-    })
+    let stored = stored.clone();
+    Err(CommitReads { stored, keys })
+}
+
+/// `with_paged_in` leaves out the records that an earlier part of a batch has replaced.
+fn apply_paged_in(state: &mut ReplicatedState, payload: &Payload, stored: &[Record]) -> ApplyResponse {
+    match payload {
+        Payload::Batch(parts) => {
+            ApplyResponse::Batch(parts.iter().map(|part| apply_paged_in(state, part, stored)).collect())
+        }
+        Payload::Records(commit) => {
+            let own = stored.iter().filter(|record| record.partition == commit.partition);
+            let apply = |records: &mut RecordTable| outbox::apply_commit(records, commit);
+            let committed = state.records.with_paged_in(own.cloned().collect(), apply);
+            ApplyResponse::Records { committed }
+        }
+        _ => state.apply(payload),
+    }
+}
+
+/// Applies a payload to a state that no replica shares, reading the records that it needs. Blocks.
+pub(crate) fn apply_blocking(state: &mut ReplicatedState, payload: &Payload) -> io::Result<()> {
+    let mut paged_in = None;
+    while let Err(reads) = apply(state, payload, paged_in.take()) {
+        paged_in = Some(reads.read()?);
+    }
+    Ok(())
 }
 
 /// Passes the records of `table`, and its current ones at `positions` of `stored`, to `visit` in key order. Blocks.

@@ -5,11 +5,12 @@ use crate::{
     state::snapshot::{self, StateSnapshot},
     storage::{
         disk::AnyDisk,
-        snapshot::{SnapshotDir, SnapshotFile, records::CACHE_BYTES},
+        snapshot::{SnapshotDir, SnapshotFile, SnapshotFormat, records::CACHE_BYTES},
     },
     types::SnapshotMeta,
 };
 use auction::RejectionLimits;
+use marketplace::record::RecordCommit;
 use marketplace::{
     outbox::JOB_KIND,
     record::{MAX_VALUE_BYTES, RecordWrite},
@@ -35,6 +36,7 @@ struct Replica {
     state: RwLock<ReplicatedState>,
     /// The copy for a snapshot that has begun.
     captured: Option<StateSnapshot>,
+    format: SnapshotFormat,
 }
 
 impl Replica {
@@ -49,15 +51,21 @@ impl Replica {
             file: SnapshotFile::new(&snapshots, 1),
             state: RwLock::new(ReplicatedState::new(RejectionLimits::default())),
             captured: None,
+            format: SnapshotFormat::Compressed,
         }
     }
 
     /// With `is_interrupted`, a snapshot finishes between the commit's reads and its second attempt.
     fn commit(&mut self, writes: &RecordCommit, is_interrupted: bool) -> io::Result<bool> {
+        let response = self.apply(&Payload::Records(writes.clone()), is_interrupted)?;
+        Ok(response == ApplyResponse::Records { committed: true })
+    }
+
+    fn apply(&mut self, payload: &Payload, is_interrupted: bool) -> io::Result<ApplyResponse> {
         let mut paged_in = None;
         loop {
-            match commit(self.state.get_mut(), writes, paged_in.take()) {
-                Ok(committed) => return Ok(committed),
+            match apply(self.state.get_mut(), payload, paged_in.take()) {
+                Ok(response) => return Ok(response),
                 Err(reads) => paged_in = Some(reads.read()?),
             }
             if is_interrupted {
@@ -74,7 +82,7 @@ impl Replica {
         let Some(copy) = self.captured.take() else {
             return Ok(());
         };
-        copy.store(&self.file, &SnapshotMeta::default(), &self.state, || ())
+        copy.store(&self.file, &SnapshotMeta::default(), self.format, &self.state, || ())
             .map(drop)
     }
 
@@ -215,9 +223,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn paged_records_match_the_table_in_memory(steps in vec(steps(), 20..100)) {
+    fn paged_records_match_the_table_in_memory(steps in vec(steps(), 20..100), upgrade_at in 0..50_usize) {
         let (mut replica, mut model) = (Replica::new(), RecordTable::default());
-        for step in steps {
+        for (at, step) in steps.into_iter().enumerate() {
+            replica.format = if at < upgrade_at { SnapshotFormat::Plain } else { SnapshotFormat::Compressed };
             match step {
                 Step::Commit(partition, writes, is_interrupted) => {
                     let writes = writes.into_iter().map(|write| conditional_write(&model, partition, write)).collect();
@@ -368,9 +377,42 @@ fn a_verified_block_is_not_read_again() {
 }
 
 #[test]
+fn a_cached_block_needs_no_blocking_thread() {
+    let mut replica = replica_with_stored_orders(100);
+    let cached = |replica: &Replica, query| PendingQuery::begin(&replica.state.read(), query).read_cached();
+    assert!(lookups(7).all(|query| cached(&replica, query).is_none()));
+    let [.., of_seller] = order_commits(7).map(Payload::Records);
+    let reads = apply(replica.state.get_mut(), &of_seller, None).unwrap_err();
+    assert!(reads.read_cached().is_none());
+    for query in lookups(7) {
+        let reply = replica.query(&query).unwrap();
+        assert_eq!(cached(&replica, query), Some(reply));
+    }
+    assert!(reads.read_cached().is_some());
+}
+
+#[test]
+fn a_compressed_block_is_smaller_and_its_corruption_is_detected() {
+    let replica = replica_with_stored_orders(100);
+    assert!(replica.file.bytes() < replica.state.read().stored_records.bytes() / 4);
+    let path = replica.dir.path().join("shard-0001.snap");
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[500] ^= 1;
+    std::fs::write(&path, bytes).unwrap();
+    let listed = list_kind(&replica.state.read(), "head")();
+    let loaded = replica
+        .file
+        .load(|file| snapshot::load(file, RejectionLimits::default()));
+    assert_eq!(
+        [listed.unwrap_err().kind(), loaded.unwrap_err().kind()],
+        [io::ErrorKind::InvalidData; 2]
+    );
+}
+
+#[test]
 fn the_block_cache_is_bounded() {
     let replica = replica_with_stored_orders(600);
-    assert!(replica.file.bytes() > 4 * CACHE_BYTES as u64);
+    assert!(replica.state.read().stored_records.bytes() > 4 * CACHE_BYTES as u64);
     let heap = allocation_counter::measure(|| {
         for query in (0..600).flat_map(lookups) {
             assert_eq!(replica.query(&query).unwrap().records.len(), 1);
@@ -405,8 +447,8 @@ fn a_finished_order_takes_at_most_200_bytes_of_memory() {
         });
         let per_order = heap.bytes_current / orders as i64;
         eprintln!(
-            "{orders} orders: {per_order} bytes of memory and {} of disk each",
-            replica.file.bytes() / orders as u64
+            "{orders} orders: {per_order} bytes of memory and {} uncompressed each",
+            replica.state.read().stored_records.bytes() / orders as u64
         );
         assert!((1..=200).contains(&per_order), "{per_order} bytes per order");
         let select = Selection::Range {
@@ -427,4 +469,40 @@ fn a_finished_order_takes_at_most_200_bytes_of_memory() {
             (orders as u64 / 100, 1_500)
         );
     }
+}
+
+#[test]
+fn a_batch_over_paged_out_records_equals_its_commits_one_by_one() {
+    use crate::types::EncodedPayload;
+    let commit = |partition: &str, version: u64, change: Change| RecordCommit {
+        partition: id(partition),
+        writes: vec![RecordWrite {
+            kind: "note".into(),
+            name: "a".into(),
+            if_version: Some(version),
+            change,
+        }],
+    };
+    let put = || Change::Put(vec![1].into());
+    let (mut replica, mut model) = (Replica::new(), RecordTable::default());
+    for first in PARTITIONS.map(|partition| commit(partition, 0, put())) {
+        assert!(replica.commit(&first, false).unwrap() && model.apply(&first));
+    }
+    replica.snapshot().unwrap();
+    let commits = [
+        commit("kim", 0, put()),
+        commit("kim", 1, put()),
+        commit("kim", 1, put()),
+        commit("kim2", 2, Change::Delete),
+        commit("kim2", 0, put()),
+    ];
+    let expected = commits.each_ref().map(|commit| model.apply(commit));
+    assert_eq!(expected, [false, true, false, true, true]);
+    let logged = |payload| EncodedPayload::decode(EncodedPayload::encode(payload).bytes().clone());
+    let batch = logged(Payload::Batch(commits.map(Payload::Records).into())).unwrap();
+    let expected = ApplyResponse::Batch(expected.map(|committed| ApplyResponse::Records { committed }).into());
+    assert_eq!(replica.apply(batch.payload(), false).unwrap(), expected);
+    replica.reopen();
+    assert_eq!(replica.state.read().records.digest(), model.digest());
+    assert!(logged(Payload::Batch(vec![batch.payload().clone()])).is_err());
 }

@@ -32,6 +32,7 @@ mod cache;
 mod damage;
 mod record;
 pub(crate) mod salvage;
+mod staging;
 #[cfg(test)]
 mod tests;
 mod uncommitted_tail;
@@ -240,8 +241,24 @@ where
     /// The files of the group's earlier replicas stay until this one has caught up (`remove_other_replicas`). The
     /// replacement of a corrupt replica starts empty, and unsafe recovery may still need the old records (`salvage`).
     pub(crate) fn open(disk: D, dir: &Path, group: u32, replica: u64, cold: &ColdSummary) -> io::Result<ColdStore<D>> {
+        let mut store = ColdStore::without_files(disk, dir, group, replica);
+        if cold.count > 0 {
+            store.recover_marked(cold)?;
+            store.remove_predecessors();
+        } else if let Ok(files) = store.open_existing_files() {
+            let mut inner = store.inner.lock();
+            (inner.files, inner.has_uncommitted_tail) = (Some(Arc::new(files)), true);
+        } else {
+            // No snapshot refers to these files, so deleting them loses nothing.
+            let own = own_prefix(group, replica);
+            remove(&store.disk, &store.dir, |name| name.starts_with(&own))?;
+        }
+        Ok(store)
+    }
+
+    fn without_files(disk: D, dir: &Path, group: u32, replica: u64) -> ColdStore<D> {
         let name = |extension: &str| dir.join(format!("{}{extension}", own_prefix(group, replica)));
-        let mut store = ColdStore {
+        ColdStore {
             records: name("cold"),
             index: name("cidx"),
             dir: dir.to_owned(),
@@ -262,19 +279,7 @@ where
             damage: OnceLock::new(),
             #[cfg(test)]
             index_lookups: std::sync::atomic::AtomicUsize::default(),
-        };
-        if cold.count > 0 {
-            store.recover_marked(cold)?;
-            store.remove_predecessors();
-        } else if let Ok(files) = store.open_existing_files() {
-            let mut inner = store.inner.lock();
-            (inner.files, inner.has_uncommitted_tail) = (Some(Arc::new(files)), true);
-        } else {
-            // No snapshot refers to these files, so deleting them loses nothing.
-            let own = own_prefix(group, replica);
-            remove(&store.disk, &store.dir, |name| name.starts_with(&own))?;
         }
-        Ok(store)
     }
 
     /// Opens both files and checks their headers.
@@ -530,21 +535,6 @@ where
             // Best effort: the next startup tries again.
             let _ = remove_other_replicas(&self.disk, &self.dir, self.group, self.replica);
         }
-    }
-
-    /// Renames the files of earlier replicas to `lost-NNNN-*`, which nothing reads or deletes. After an unsafe recovery
-    /// that dropped unreadable auctions, they are the only remaining trace of them. Blocks.
-    pub(crate) fn quarantine_predecessors(&self) -> io::Result<()> {
-        let is_other = is_other_replica(self.group, self.replica);
-        for name in self.disk.list_dir(&self.dir)? {
-            if let Some(rest) = name.strip_prefix("shard-")
-                && is_other(&name)
-            {
-                self.disk
-                    .rename(&self.dir.join(&name), &self.dir.join(format!("lost-{rest}")))?;
-            }
-        }
-        self.disk.sync_dir(&self.dir)
     }
 
     // Reads. `below` is the state's cold count; records from there on are invisible.

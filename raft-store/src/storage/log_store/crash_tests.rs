@@ -1,7 +1,8 @@
 //! Power loss on the simulated disk, at the points where the WAL and the snapshot file must agree.
 
 use super::{
-    LogStore, RecoveredLog,
+    LogStore,
+    replay::LogReplay,
     tests::{append, log_id},
 };
 use crate::{
@@ -23,11 +24,13 @@ async fn open(disk: &FaultyDisk) -> LogStore {
         preallocate: false,
         ..wal::WalOptions::default()
     };
-    let mut found = RecoveredLog::default();
-    let mut visit = |_, kind, payload| found.replay(kind, payload);
+    let mut replay = LogReplay::default();
+    let mut visit = |group, kind, payload| replay.visit(group, kind, payload);
     let wal = Wal::open_on(disk.clone(), Path::new("wal"), options, &mut visit).unwrap();
     let raft = RaftOptions::default();
-    LogStore::open(4, 7, wal, Some(found), &raft).await.unwrap()
+    LogStore::open(4, 7, wal, replay.finish().unwrap().remove(&4), &raft)
+        .await
+        .unwrap()
 }
 
 /// openraft installs a snapshot as soon as `truncate_after` returns.

@@ -14,12 +14,13 @@
 #[cfg(test)]
 mod crash_tests;
 mod reconcile;
+pub(crate) mod replay;
 #[cfg(test)]
 mod tests;
 
 use crate::{
     config::RaftOptions,
-    storage::wal::{PayloadError, RecordKind, Wal, WalRecord, WriteOp, payload},
+    storage::wal::{RecordKind, Wal, WalRecord, WriteOp, payload},
     types::{LogEntry, LogId, LogPayload, TypeConfig, Vote},
 };
 use bytes::Bytes;
@@ -90,36 +91,6 @@ pub(crate) struct RecoveredLog {
 }
 
 impl RecoveredLog {
-    /// Replays one record. Records must arrive in WAL order.
-    pub(crate) fn replay(&mut self, kind: RecordKind, payload: Bytes) -> Result<(), PayloadError> {
-        match kind {
-            RecordKind::Entry => {
-                let entry = payload::read_entry(payload)?;
-                self.entries.insert(entry.log_id.index, entry);
-            }
-            RecordKind::Vote => self.vote = Some(payload::read_vote(&payload)?),
-            RecordKind::Truncate => drop(self.entries.split_off(&payload::read_truncate(&payload)?)),
-            RecordKind::Purge => {
-                let id = payload::read_log_id(&payload)?;
-                self.entries = self.entries.split_off(&(id.index + 1));
-                self.purged = Some(id);
-            }
-            RecordKind::Commit => self.committed = Some(payload::read_log_id(&payload)?),
-            RecordKind::ReplicaCreated => {
-                let created = payload::read_replica_id(&payload)?;
-                // Reset only if the id changes: a format 1 checkpoint puts `ReplicaCreated` after the replica's other
-                // records.
-                if self.owner.is_some_and(|before| before != created) {
-                    *self = RecoveredLog::default();
-                }
-                self.owner = Some(created);
-            }
-            RecordKind::Corrupt => self.corruption = Some(String::from_utf8_lossy(&payload).into_owned()),
-            RecordKind::Footer | RecordKind::TornTail | RecordKind::Tally => {}
-        }
-        Ok(())
-    }
-
     /// Why `replica` must not use this log: corruption destroyed records that it may have acknowledged. Corruption in
     /// another replica's log does not count.
     pub(crate) fn corruption(&self, replica: u64) -> Option<&str> {

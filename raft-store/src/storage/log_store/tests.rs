@@ -1,6 +1,6 @@
 //! Runs openraft's storage test suite on our log and state machine, and checks what survives a reopen.
 
-use super::{LogStore, RecoveredLog, SkippedWrite};
+use super::{LogStore, RecoveredLog, SkippedWrite, replay::LogReplay};
 use crate::{
     config::RaftOptions,
     state::machine::StateMachine,
@@ -37,15 +37,15 @@ impl Drop for WalGuard {
 }
 
 fn recover(dir: &Path) -> (Wal, HashMap<u32, RecoveredLog>) {
-    let mut found: HashMap<u32, RecoveredLog> = HashMap::new();
-    let mut visit = |group, kind, payload| found.entry(group).or_default().replay(kind, payload);
+    let mut replay = LogReplay::default();
+    let mut visit = |group, kind, payload| replay.visit(group, kind, payload);
     let options = wal::WalOptions {
         segment_bytes: 64 * 1024,
         preallocate: false,
         ..wal::WalOptions::default()
     };
     let wal = Wal::open(dir, options, &mut visit).unwrap();
-    (wal, found)
+    (wal, replay.finish().unwrap())
 }
 
 async fn reopen(dir: &Path, replica: u64) -> LogStore {
@@ -353,14 +353,23 @@ async fn corrupt_snapshot_is_refused_at_every_byte() {
     let (guard, _, mut machine) = Builder.build().await.unwrap();
     assert!(machine.get_current_snapshot().await.unwrap().is_none());
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
-    assert!(machine.get_current_snapshot().await.unwrap().is_some());
+    let current = machine.get_current_snapshot().await.unwrap().unwrap();
+    current.snapshot.0.mark_suspect();
     let path = guard._dir.path().join("shard-0004.snap");
+    let (disk, dir) = (crate::storage::disk::AnyDisk::Os, guard._dir.path().to_owned());
+    let file = SnapshotFile::new(&crate::storage::snapshot::SnapshotDir { disk, dir }, GROUP);
     let whole = std::fs::read(&path).unwrap();
     for at in (0..whole.len()).filter(|at| !(28..32).contains(at)) {
         let mut damaged = whole.clone();
         damaged[at] ^= 1;
         std::fs::write(&path, damaged).unwrap();
         assert!(machine.get_current_snapshot().await.is_err(), "byte {at}");
+        let at_startup = file.load(|stored| crate::state::snapshot::load(stored, RejectionLimits::default()));
+        assert_eq!(
+            at_startup.unwrap_err().kind(),
+            std::io::ErrorKind::InvalidData,
+            "byte {at}"
+        );
     }
     std::fs::write(&path, &whole[..whole.len() - 1]).unwrap();
     assert!(machine.get_current_snapshot().await.is_err(), "shorter");

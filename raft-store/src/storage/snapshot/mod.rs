@@ -3,7 +3,7 @@
 //! ```text
 //!  shard-0007.snap                         all numbers little-endian
 //!   0  magic    "RUSHSNAP"
-//!   8  version  u32   2
+//!   8  version  u32   2, or 3 if blocks of records may be compressed
 //!  12  meta     u32   length of the meta part
 //!  16  body     u64   length of the body
 //!  24  crc32c   u32   of bytes 0..24, meta, body
@@ -24,9 +24,10 @@
 //! For auctions paged out to the cold store (`cold`), the body and the meta part hold only their count and the sum of
 //! their digests. They are durable before they leave memory, so a snapshot never refers to a missing one.
 //!
-//! Snapshots are neither incremental nor compressed.
+//! Snapshots are not incremental.
 
 mod body;
+pub(crate) mod fields;
 pub(crate) mod incoming;
 pub(crate) mod leftovers;
 pub(crate) mod rate_limit;
@@ -34,7 +35,11 @@ pub(crate) mod records;
 
 use crate::{
     codec::{self, raft_proto},
-    storage::disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at},
+    storage::{
+        compression::COMPRESSION_VERSION,
+        disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at},
+        scratch::ScratchDir,
+    },
     types::{LogId, SnapshotMeta},
 };
 use auction::ColdSummary;
@@ -47,16 +52,41 @@ use std::{
     fmt,
     io::{self, BufRead, BufReader, BufWriter, Write},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
 };
 
 const MAGIC: [u8; 8] = *b"RUSHSNAP";
-const VERSION: u32 = 2;
 const HEADER_LEN: usize = 32;
 /// Buffer size for reading or writing a whole body.
 const BUFFER_LEN: usize = 256 * 1024;
 /// Size limit of the meta part, which holds the membership and a log id.
 const MAX_META_LEN: u32 = 1024 * 1024;
+
+/// The time allowed for writing or loading `bytes` of state, on top of a fixed timeout. It assumes only 1 MB/s.
+pub(crate) fn time_allowance(bytes: u64) -> Duration {
+    Duration::from_micros(bytes)
+}
+
+/// The version of a snapshot file.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum SnapshotFormat {
+    Plain = 2,
+    Compressed = 3,
+}
+
+impl SnapshotFormat {
+    pub(crate) fn of_cluster_version(version: u32) -> SnapshotFormat {
+        if version >= COMPRESSION_VERSION {
+            SnapshotFormat::Compressed
+        } else {
+            SnapshotFormat::Plain
+        }
+    }
+}
 
 /// A node's snapshot directory.
 #[derive(Clone)]
@@ -83,6 +113,8 @@ pub(crate) struct VerifiedSnapshot<F = AnyFile> {
     body_offset: u64,
     /// The checksum of the bytes before the body.
     head_crc32c: u32,
+    /// A transfer has failed in a way that suggests corruption.
+    is_suspect: AtomicBool,
 }
 
 impl<F> fmt::Debug for VerifiedSnapshot<F> {
@@ -94,6 +126,13 @@ impl<F> fmt::Debug for VerifiedSnapshot<F> {
 impl<F: DiskFile> VerifiedSnapshot<F> {
     /// Opens a snapshot file and verifies its checksum, reading in chunks.
     pub(crate) fn open(disk: &impl Disk<File = F>, path: &Path) -> io::Result<(SnapshotMeta, VerifiedSnapshot<F>)> {
+        let (meta, snapshot) = VerifiedSnapshot::open_unverified(disk, path)?;
+        snapshot.verify()?;
+        Ok((meta, snapshot))
+    }
+
+    /// Nothing of the result may be trusted until `body_reader` has reached its end.
+    fn open_unverified(disk: &impl Disk<File = F>, path: &Path) -> io::Result<(SnapshotMeta, VerifiedSnapshot<F>)> {
         let invalid =
             |message: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {message}", path.display()));
         let file = disk.open(path)?;
@@ -105,9 +144,6 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
         read_exact_at(&file, &mut meta, HEADER_LEN as u64)?;
         let head_crc32c = crc32c::crc32c_append(crc32c::crc32c(&head[..24]), &meta);
         let body_offset = HEADER_LEN as u64 + u64::from(parts.meta);
-        let mut body = BodyReader::new(&file, path, body_offset..size, head_crc32c, parts.crc32c);
-        let mut chunk = vec![0; BUFFER_LEN];
-        while io::Read::read(&mut body, &mut chunk)? > 0 {}
         let meta = raft_pb::SnapshotMeta::decode(&meta[..]).map_err(|error| invalid(error.to_string()))?;
         let cold = codec::decode_cold_summary(meta.cold, &meta.cold_sum).map_err(|error| invalid(error.to_string()))?;
         let meta = raft_proto::snapshot_meta_from(meta).map_err(|error| invalid(error.to_string()))?;
@@ -119,8 +155,22 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
             cold,
             body_offset,
             head_crc32c,
+            is_suspect: AtomicBool::new(false),
         };
         Ok((meta, snapshot))
+    }
+
+    fn verify(&self) -> io::Result<()> {
+        let mut body = self.body_reader();
+        while let len @ 1.. = body.fill_buf()?.len() {
+            body.consume(len);
+        }
+        Ok(())
+    }
+
+    /// Makes `SnapshotFile::current` verify the file again.
+    pub(crate) fn mark_suspect(&self) {
+        self.is_suspect.store(true, Ordering::Relaxed);
     }
 
     /// The path at which it was opened.
@@ -142,13 +192,35 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
         let body = BodyReader::new(&self.file, &self.path, range, self.head_crc32c, self.crc32c);
         BufReader::with_capacity(BUFFER_LEN, body)
     }
+}
 
-    /// Reads the whole body. Blocks.
-    pub(crate) fn body(&self) -> io::Result<Bytes> {
-        let len = usize::try_from(self.size - self.body_offset).map_err(io::Error::other)?;
-        self.read_chunk(self.body_offset, len)
+impl VerifiedSnapshot {
+    /// Writes a bare body to an unlinked file, for a state that belongs to no replica. Blocks.
+    pub(crate) fn in_scratch<T>(
+        scratch: &ScratchDir,
+        body: impl FnOnce(&mut dyn Write) -> io::Result<T>,
+    ) -> io::Result<(Arc<VerifiedSnapshot>, T)> {
+        let file = AnyFile::Os(scratch.create()?);
+        let mut writer = BodyWriter::new(&file, 0);
+        let mut out = BufWriter::with_capacity(BUFFER_LEN, scratch.guard(&mut writer));
+        let result = body(&mut out)?;
+        out.flush()?;
+        drop(out);
+        let snapshot = VerifiedSnapshot {
+            size: writer.len as u64,
+            crc32c: writer.crc32c,
+            file,
+            path: "a temporary file".into(),
+            cold: ColdSummary::default(),
+            body_offset: 0,
+            head_crc32c: 0,
+            is_suspect: AtomicBool::new(false),
+        };
+        Ok((Arc::new(snapshot), result))
     }
 }
+
+pub(crate) type OpenSnapshot = (SnapshotMeta, Arc<VerifiedSnapshot>);
 
 /// A group's snapshot file. Clones share a lock that serializes writers.
 #[derive(Clone)]
@@ -157,6 +229,8 @@ pub(crate) struct SnapshotFile {
     dir: PathBuf,
     path: PathBuf,
     writer: Arc<Mutex<WriterState>>,
+    /// The file as it was last loaded, written or installed through this handle.
+    current: Arc<Mutex<Option<OpenSnapshot>>>,
 }
 
 /// State shared by a file's writers. Snapshots are built in the background, and openraft does not wait for a build
@@ -185,6 +259,7 @@ impl SnapshotFile {
             dir: dir.dir.clone(),
             path: dir.dir.join(format!("shard-{group:04}.snap")),
             writer: Arc::default(),
+            current: Arc::default(),
         }
     }
 
@@ -195,6 +270,7 @@ impl SnapshotFile {
             dir: dir.dir.clone(),
             path: dir.dir.join(format!("shard-{group:04}.plant-{replica}")),
             writer: Arc::default(),
+            current: Arc::default(),
         }
     }
 
@@ -204,18 +280,57 @@ impl SnapshotFile {
         &self,
         meta: &SnapshotMeta,
         cold: &ColdSummary,
+        format: SnapshotFormat,
         body: impl FnOnce(&mut dyn Write) -> io::Result<()>,
         on_success: impl FnOnce(),
-    ) -> io::Result<(SnapshotMeta, VerifiedSnapshot)> {
+    ) -> io::Result<OpenSnapshot> {
         let mut writer = self.writer.lock();
         writer.ensure_open()?;
         if writer.newest <= meta.last_log_id {
             let bytes = raft_proto::snapshot_meta_to(meta, cold).encode_to_vec();
-            self.replace(&self.disk, &bytes, body)?;
+            self.replace(&self.disk, format, &bytes, body)?;
             writer.newest = meta.last_log_id;
             on_success();
         }
-        VerifiedSnapshot::open(&self.disk, &self.path)
+        let (meta, snapshot) = VerifiedSnapshot::open(&self.disk, &self.path)?;
+        let current = (meta, Arc::new(snapshot));
+        self.set_current(Some(current.clone()));
+        Ok(current)
+    }
+
+    fn set_current(&self, current: Option<OpenSnapshot>) {
+        // Closing a large deleted file is slow, so it happens outside the lock.
+        let replaced = std::mem::replace(&mut *self.current.lock(), current);
+        drop(replaced);
+    }
+
+    /// The snapshot to send to a peer. Entries are not applied during this call, so it reads only a suspect file.
+    pub(crate) fn current(&self) -> io::Result<Option<OpenSnapshot>> {
+        let current = self.current.lock().clone();
+        if let Some((_, snapshot)) = &current
+            && snapshot.is_suspect.load(Ordering::Relaxed)
+        {
+            self.read()?;
+            snapshot.is_suspect.store(false, Ordering::Relaxed);
+        }
+        Ok(current)
+    }
+
+    /// Verifies and decodes the file in one pass, if it exists. `decode` must read the whole body. The error is
+    /// `InvalidData` only if the file is corrupt, and not if this build fails to decode an intact one. Blocks.
+    pub(crate) fn load<T>(
+        &self,
+        decode: impl FnOnce(Arc<VerifiedSnapshot>) -> io::Result<T>,
+    ) -> io::Result<Option<(SnapshotMeta, T)>> {
+        let (meta, snapshot) = match VerifiedSnapshot::open_unverified(&self.disk, &self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            opened => opened?,
+        };
+        let snapshot = Arc::new(snapshot);
+        let decoded = decode(snapshot.clone());
+        let decoded = decoded.map_err(|error| snapshot.verify().err().unwrap_or_else(|| io::Error::other(error)))?;
+        self.set_current(Some((meta.clone(), snapshot)));
+        Ok(Some((meta, decoded)))
     }
 
     /// Rejects further writes by this replica, and blocks until a write in progress has finished.
@@ -226,11 +341,13 @@ impl SnapshotFile {
     fn replace(
         &self,
         disk: &impl Disk,
+        format: SnapshotFormat,
         meta: &[u8],
         body: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
         let temporary = self.path.with_extension("tmp");
-        let written = write_and_sync(disk, &temporary, meta, body).and_then(|()| disk.rename(&temporary, &self.path));
+        let written =
+            write_and_sync(disk, &temporary, format, meta, body).and_then(|()| disk.rename(&temporary, &self.path));
         if let Err(error) = written {
             // Free the temporary file's space, if it exists. The old snapshot is untouched.
             let _ = disk.remove(&temporary);
@@ -239,18 +356,13 @@ impl SnapshotFile {
         disk.sync_dir(&self.dir)
     }
 
-    /// Installs an already synced file that covers the log up to `last`, by renaming it durably. `then` runs under the
-    /// lock, as in `write`.
-    pub(crate) fn install(
-        &self,
-        snapshot: &VerifiedSnapshot,
-        last: Option<LogId>,
-        on_success: impl FnOnce(),
-    ) -> io::Result<()> {
+    /// Installs an already synced file by renaming it durably. `on_success` runs under the lock, as in `write`.
+    pub(crate) fn install(&self, (meta, snapshot): OpenSnapshot, on_success: impl FnOnce()) -> io::Result<()> {
         let mut writer = self.writer.lock();
         writer.ensure_open()?;
         self.install_on(&self.disk, &snapshot.path)?;
-        writer.newest = writer.newest.max(last);
+        writer.newest = writer.newest.max(meta.last_log_id);
+        self.set_current(Some((meta, snapshot)));
         on_success();
         Ok(())
     }
@@ -275,9 +387,9 @@ impl SnapshotFile {
         }
     }
 
-    /// The file size in bytes, or 0 if there is no file.
+    /// The size of the current snapshot, or 0 if there is none.
     pub(crate) fn bytes(&self) -> u64 {
-        self.disk.open(&self.path).and_then(|file| file.len()).unwrap_or(0)
+        self.current.lock().as_ref().map_or(0, |(_, snapshot)| snapshot.size)
     }
 
     /// Free bytes on the snapshot's disk.
@@ -299,6 +411,7 @@ impl SnapshotFile {
 fn write_and_sync(
     disk: &impl Disk,
     path: &Path,
+    format: SnapshotFormat,
     meta: &[u8],
     body: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
@@ -306,14 +419,17 @@ fn write_and_sync(
     let mut out = BufWriter::with_capacity(BUFFER_LEN, BodyWriter::new(&file, (HEADER_LEN + meta.len()) as u64));
     body(&mut out)?;
     let written = out.into_inner().map_err(io::IntoInnerError::into_error)?;
-    file.write_at(&[&encode_header(meta, written.len, written.crc32c), meta].concat(), 0)?;
+    file.write_at(
+        &[&encode_header(format, meta, written.len, written.crc32c), meta].concat(),
+        0,
+    )?;
     file.sync()
 }
 
-fn encode_header(meta: &[u8], body_len: usize, body_crc32c: u32) -> Vec<u8> {
+fn encode_header(format: SnapshotFormat, meta: &[u8], body_len: usize, body_crc32c: u32) -> Vec<u8> {
     let mut head = Vec::with_capacity(HEADER_LEN);
     head.extend_from_slice(&MAGIC);
-    head.extend_from_slice(&VERSION.to_le_bytes());
+    head.extend_from_slice(&(format as u32).to_le_bytes());
     head.extend_from_slice(&(meta.len() as u32).to_le_bytes());
     head.extend_from_slice(&(body_len as u64).to_le_bytes());
     let crc = crc32c::crc32c_combine(
@@ -354,7 +470,7 @@ impl FileHeader {
         if head[..8] != MAGIC {
             return Err(HeaderError::Magic);
         }
-        if word(8) != VERSION {
+        if ![SnapshotFormat::Plain as u32, SnapshotFormat::Compressed as u32].contains(&word(8)) {
             return Err(HeaderError::Version(word(8)));
         }
         let (meta, crc32c) = (word(12), word(24));
@@ -373,7 +489,7 @@ impl FileHeader {
 mod tests {
     //! Snapshot replacement is atomic under any fault, and corruption is always detected.
 
-    use super::{AnyDisk, ColdSummary, HEADER_LEN, SnapshotDir, SnapshotFile, encode_header};
+    use super::{AnyDisk, ColdSummary, HEADER_LEN, SnapshotDir, SnapshotFile, SnapshotFormat, encode_header};
     use crate::{
         codec::raft_proto,
         storage::disk::faulty::{DiskFaults, FaultyDisk},
@@ -402,17 +518,21 @@ mod tests {
         };
         let meta = raft_proto::snapshot_meta_to(&meta, &ColdSummary::default()).encode_to_vec();
         let body = vec![index as u8; len];
-        [encode_header(&meta, len, crc32c::crc32c(&body)), meta, body]
+        [
+            encode_header(SnapshotFormat::Plain, &meta, len, crc32c::crc32c(&body)),
+            meta,
+            body,
+        ]
     }
 
     fn put(disk: &FaultyDisk, parts: &[Vec<u8>; 3]) -> std::io::Result<()> {
-        file().replace(disk, &parts[1], |out| out.write_all(&parts[2]))
+        file().replace(disk, SnapshotFormat::Plain, &parts[1], |out| out.write_all(&parts[2]))
     }
 
     fn index(disk: &FaultyDisk) -> Option<u64> {
         let read = file().read_from(disk).unwrap();
         read.map(|(meta, snapshot)| {
-            let body = snapshot.body().unwrap();
+            let body = snapshot.read_chunk(snapshot.body_offset, usize::MAX).unwrap();
             let index = meta.last_log_id.unwrap().index;
             assert!(
                 body.iter().all(|byte| u64::from(*byte) == index),

@@ -40,7 +40,12 @@ impl SnapshotRateLimiter {
 
     /// Waits until a chunk of `bytes` may be sent.
     pub(crate) async fn acquire(&self, bytes: usize) {
-        tokio::time::sleep_until(self.reserve_slot(Instant::now(), bytes)).await;
+        let now = Instant::now();
+        let send_at = self.reserve_slot(now, bytes);
+        // A sleep takes at least a timer tick, which would limit a transfer to 1,000 cold auctions a second.
+        if send_at > now + Duration::from_millis(1) {
+            tokio::time::sleep_until(send_at).await;
+        }
     }
 }
 

@@ -2,31 +2,35 @@
 //!
 //! A body holds its records as one run of protobuf fields, sorted by kind, partition and name. One pass over the file
 //! divides that run into blocks, and builds a sparse index in memory: each block's first key, its position in the run,
-//! its checksum and a Bloom filter. The file format knows nothing about blocks.
+//! its checksum and a Bloom filter. In a compressed file, a full block is one field that holds a zstd frame.
 //!
 //! A lookup reads at most one block, and a count is the difference of two positions. The file stays open, so a reader is
 //! unaffected when a newer snapshot takes its name.
 
-use super::VerifiedSnapshot;
-use crate::codec::ProtoCodec;
+use super::{SnapshotFormat, VerifiedSnapshot, fields::FieldHead};
+use crate::{codec::ProtoCodec, metrics, storage::compression};
 use auction::Id;
 use bytes::Bytes;
 use fastbloom::BloomFilter;
 use marketplace::record::{Record, is_resident};
 use parking_lot::Mutex;
-use prost::encoding::{WireType, decode_key, decode_varint, message};
+use prost::encoding::{self, decode_key, decode_varint, message};
 use quick_cache::{Weighter, unsync::Cache};
 use std::{
     collections::BTreeSet,
     fmt,
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
-    io::{self, BufRead, Read, Write},
+    io::{self, Write},
     ops::Range,
     sync::Arc,
 };
 
 /// The field number of `records` in `log.v1.State`.
-const RECORDS_FIELD: u32 = 11;
+pub(crate) const RECORDS_FIELD: u32 = 11;
+/// The field number of a compressed block.
+const COMPRESSED_FIELD: u32 = 13;
+/// A larger block is never compressed, which bounds what a corrupt frame can allocate.
+const MAX_COMPRESSIBLE_BYTES: usize = 1024 * 1024;
 /// A block ends with the record that takes it to this size.
 const BLOCK_BYTES: usize = 32 * 1024;
 /// The size of a replica's cache of verified blocks.
@@ -42,12 +46,67 @@ type BlockValues = Arc<[Bytes]>;
 /// A record's kind, partition and name.
 type Key<'a> = (&'a str, &'a str, &'a str);
 
-/// Appends a record to a snapshot body.
-pub(crate) fn write_record(out: &mut dyn Write, record: &Record) -> io::Result<()> {
-    let proto = record.to_proto();
-    let mut field = Vec::with_capacity(message::encoded_len(RECORDS_FIELD, &proto));
-    message::encode(RECORDS_FIELD, &proto, &mut field);
-    out.write_all(&field)
+/// Appends records to a snapshot body, in key order.
+pub(crate) struct RecordWriter<'a> {
+    out: &'a mut dyn Write,
+    format: SnapshotFormat,
+    block: Vec<u8>,
+}
+
+impl<'a> RecordWriter<'a> {
+    pub(crate) fn new(out: &'a mut dyn Write, format: SnapshotFormat) -> RecordWriter<'a> {
+        RecordWriter {
+            out,
+            format,
+            block: Vec::new(),
+        }
+    }
+
+    pub(crate) fn push(&mut self, record: &Record) -> io::Result<()> {
+        message::encode(RECORDS_FIELD, &record.to_proto(), &mut self.block);
+        // The index leaves out resident records, so a compressed block must not have any.
+        if self.format == SnapshotFormat::Plain || is_resident(&record.kind) {
+            return self.flush();
+        }
+        if self.block.len() < BLOCK_BYTES {
+            return Ok(());
+        }
+        if self.block.len() <= MAX_COMPRESSIBLE_BYTES
+            && let Some(frame) = compression::compress(&self.block)
+        {
+            self.block.clear();
+            encoding::bytes::encode(COMPRESSED_FIELD, &frame, &mut self.block);
+        }
+        self.flush()
+    }
+
+    pub(crate) fn finish(mut self) -> io::Result<()> {
+        self.flush()
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.write_all(&self.block)?;
+        self.block.clear();
+        Ok(())
+    }
+}
+
+/// Checks that the keys of a sequence of records ascend.
+#[derive(Default)]
+pub(crate) struct KeyOrder(String, String, String);
+
+impl KeyOrder {
+    pub(crate) fn decode_next(&mut self, value: Bytes) -> io::Result<Record> {
+        let record = Record::from_bytes(value).map_err(corrupt)?;
+        let (kind, partition, name) = record.key();
+        if record.key() <= (self.0.as_str(), self.1.as_str(), self.2.as_str()) {
+            return Err(corrupt("they are out of order"));
+        }
+        kind.clone_into(&mut self.0);
+        partition.clone_into(&mut self.1);
+        name.clone_into(&mut self.2);
+        Ok(record)
+    }
 }
 
 fn corrupt(what: impl fmt::Display) -> io::Error {
@@ -68,6 +127,8 @@ struct Block {
     offset: u64,
     len: u32,
     crc32c: u32,
+    /// Whether `offset` and `len` are those of a zstd frame.
+    is_compressed: bool,
 }
 
 /// The hash that a filter holds for a record, or without a name for all records of a kind and partition.
@@ -117,6 +178,7 @@ pub(crate) struct StoredRecords {
     kinds: BTreeSet<String>,
     count: u64,
     bytes: u64,
+    saved_bytes: u64,
 }
 
 impl fmt::Debug for StoredRecords {
@@ -133,27 +195,35 @@ impl StoredRecords {
     ) -> io::Result<(StoredRecords, Bytes)> {
         let (mut index, mut other_fields) = (StoredRecords::default(), Vec::new());
         let (mut body, mut offset) = (file.body_reader(), file.body_offset);
-        let mut previous = (String::new(), String::new(), String::new());
-        let mut hashes = Vec::new();
-        while !body.fill_buf()?.is_empty() {
-            let (number, field, value_start) = read_field(&mut body)?;
-            if number == RECORDS_FIELD {
-                let record = Record::from_bytes(field.slice(value_start..)).map_err(corrupt)?;
-                if record.key() <= (previous.0.as_str(), previous.1.as_str(), previous.2.as_str()) {
-                    return Err(corrupt("they are out of order"));
+        let (mut order, mut hashes) = (KeyOrder::default(), Vec::new());
+        while let Some(head) = FieldHead::read(&mut body)? {
+            let (number, field) = (head.number, head.read_value(&mut body)?);
+            let end = offset + field.encoded.len() as u64;
+            match number {
+                RECORDS_FIELD => {
+                    let record = order.decode_next(field.value)?;
+                    if !is_resident(&record.kind) {
+                        index.add_bytes(record.key(), offset, &field.encoded, false, &mut hashes);
+                        index.add_key(record.key(), &mut hashes);
+                    }
+                    visit(record);
                 }
-                let (kind, partition, name) = record.key();
-                kind.clone_into(&mut previous.0);
-                partition.clone_into(&mut previous.1);
-                name.clone_into(&mut previous.2);
-                if !is_resident(kind) {
-                    index.push(record.key(), offset, &field, &mut hashes);
+                COMPRESSED_FIELD => {
+                    let frame = field.value;
+                    let block = compression::decompress(&frame, MAX_COMPRESSIBLE_BYTES)?;
+                    index.saved_bytes += block.len().saturating_sub(frame.len()) as u64;
+                    for (at, value) in split_block(block)?.into_iter().enumerate() {
+                        let record = order.decode_next(value)?;
+                        if at == 0 {
+                            index.add_bytes(record.key(), end - frame.len() as u64, &frame, true, &mut hashes);
+                        }
+                        index.add_key(record.key(), &mut hashes);
+                        visit(record);
+                    }
                 }
-                visit(record);
-            } else {
-                other_fields.extend_from_slice(&field);
+                _ => other_fields.extend_from_slice(&field.encoded),
             }
-            offset += field.len() as u64;
+            offset = end;
         }
         drop(body);
         index.finish_filter(&mut hashes);
@@ -163,9 +233,21 @@ impl StoredRecords {
         Ok((index, other_fields.into()))
     }
 
-    /// `hashes` collects the contents of the last block's filter.
-    fn push(&mut self, (kind, partition, name): Key<'_>, offset: u64, field: &[u8], hashes: &mut Vec<u64>) {
-        match self.blocks.last_mut() {
+    /// Extends the last block or starts a new one. `hashes` collects the contents of the last block's filter.
+    fn add_bytes(
+        &mut self,
+        (kind, partition, name): Key<'_>,
+        offset: u64,
+        field: &[u8],
+        is_compressed: bool,
+        hashes: &mut Vec<u64>,
+    ) {
+        self.bytes += field.len() as u64;
+        match self
+            .blocks
+            .last_mut()
+            .filter(|block| !block.is_compressed && !is_compressed)
+        {
             Some(block) if (block.len as usize) < BLOCK_BYTES && block.offset + u64::from(block.len) == offset => {
                 block.len += field.len() as u32;
                 block.crc32c = crc32c::crc32c_append(block.crc32c, field);
@@ -180,15 +262,18 @@ impl StoredRecords {
                     offset,
                     len: field.len() as u32,
                     crc32c: crc32c::crc32c(field),
+                    is_compressed,
                 });
             }
         }
+    }
+
+    fn add_key(&mut self, (kind, partition, name): Key<'_>, hashes: &mut Vec<u64>) {
         hashes.extend([None, Some(name)].map(|name| filter_hash(kind, partition, name)));
         if !self.kinds.contains(kind) {
             self.kinds.insert(kind.into());
         }
         self.count += 1;
-        self.bytes += field.len() as u64;
     }
 
     fn finish_filter(&mut self, hashes: &mut Vec<u64>) {
@@ -222,9 +307,14 @@ impl StoredRecords {
         self.kinds.contains(kind)
     }
 
-    /// The size of the records in the file.
+    /// The size of the records, before compression.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes + self.saved_bytes
+    }
+
+    /// By how much compression has shrunk the file.
+    pub(crate) fn saved_bytes(&self) -> u64 {
+        self.saved_bytes
     }
 
     /// The positions of all records.
@@ -238,22 +328,29 @@ impl StoredRecords {
             stored: self,
             block: None,
             values: BlockValues::default(),
-            uses_cache: false,
+            source: BlockSource::File,
         }
     }
 
     /// A reader for lookups and pages.
-    pub(crate) fn cached_reader(&self) -> RecordReader<'_> {
+    pub(crate) fn reader_from(&self, source: BlockSource) -> RecordReader<'_> {
         RecordReader {
-            uses_cache: true,
+            source,
             ..self.reader()
         }
     }
 
-    fn cached_block(&self, number: usize, block: &Block) -> io::Result<BlockValues> {
+    fn block(&self, number: usize, block: &Block, source: BlockSource) -> io::Result<BlockValues> {
+        if source == BlockSource::File {
+            return self.read_block(block);
+        }
         if let Some(values) = self.cache.0.lock().get(&number) {
             return Ok(values.clone());
         }
+        if source == BlockSource::Cache {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        metrics::snapshot_block_read();
         let values = self.read_block(block)?;
         self.cache.0.lock().insert(number, values.clone());
         Ok(values)
@@ -273,56 +370,56 @@ impl StoredRecords {
                 block.offset
             )));
         }
-        let mut values = Vec::new();
-        while !bytes.is_empty() {
-            decode_key(&mut bytes).map_err(corrupt)?;
-            let len = decode_varint(&mut bytes).map_err(corrupt)?;
-            values.push(bytes.split_to(bytes.len().min(len as usize)));
+        if block.is_compressed {
+            bytes = compression::decompress(&bytes, MAX_COMPRESSIBLE_BYTES)?;
         }
-        Ok(values.into())
+        Ok(split_block(bytes)?.into())
     }
 }
 
-/// Reads a protobuf field. Returns its number, its whole encoding, and the offset of its value in that.
-fn read_field(body: &mut impl BufRead) -> io::Result<(u32, Bytes, usize)> {
-    let mut field = Vec::new();
-    let key = read_varint(body, &mut field)?;
-    let len = match WireType::try_from(key & 7).map_err(corrupt)? {
-        WireType::Varint => read_varint(body, &mut field).map(|_| 0)?,
-        WireType::LengthDelimited => read_varint(body, &mut field)?,
-        WireType::SixtyFourBit => 8,
-        WireType::ThirtyTwoBit => 4,
-        WireType::StartGroup | WireType::EndGroup => return Err(corrupt("the body has a protobuf group")),
-    };
-    let value_start = field.len();
-    field.reserve(len.min(BLOCK_BYTES as u64) as usize);
-    if body.take(len).read_to_end(&mut field)? as u64 != len {
-        return Err(corrupt("the body ends inside a field"));
+fn split_block(mut bytes: Bytes) -> io::Result<Vec<Bytes>> {
+    let mut values = Vec::new();
+    while !bytes.is_empty() {
+        decode_key(&mut bytes).map_err(corrupt)?;
+        let len = decode_varint(&mut bytes).map_err(corrupt)?;
+        values.push(bytes.split_to(bytes.len().min(len as usize)));
     }
-    Ok((u32::try_from(key >> 3).map_err(corrupt)?, field.into(), value_start))
+    Ok(values)
 }
 
-/// Reads a varint, and appends its encoding to `field`.
-fn read_varint(body: &mut impl BufRead, field: &mut Vec<u8>) -> io::Result<u64> {
-    let start = field.len();
-    for byte in body.bytes().take(10) {
-        let byte = byte?;
-        field.push(byte);
-        if byte < 0x80 {
-            break;
-        }
+/// Borrows the key of an encoded record. Its parts are fields 1 to 3, which are written first.
+fn key_of(mut encoded: &[u8]) -> io::Result<Key<'_>> {
+    let mut parts = [""; 3];
+    while !encoded.is_empty()
+        && let (number @ 1..=3, _) = decode_key(&mut encoded).map_err(corrupt)?
+    {
+        let len = decode_varint(&mut encoded).map_err(corrupt)?;
+        let (part, rest) = encoded
+            .split_at_checked(len as usize)
+            .ok_or_else(|| corrupt("a key is truncated"))?;
+        parts[number as usize - 1] = std::str::from_utf8(part).map_err(corrupt)?;
+        encoded = rest;
     }
-    decode_varint(&mut &field[start..]).map_err(corrupt)
+    Ok(parts.into())
 }
 
-/// Reads records by key or position, and keeps the last block that it read. All its methods block. `InvalidData` means
-/// that the file is corrupt.
+/// Where a `RecordReader` gets its blocks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BlockSource {
+    /// A miss fails with `WouldBlock`, so the reader may run on an async thread.
+    Cache,
+    CacheOrFile,
+    File,
+}
+
+/// Reads records by key or position, and keeps the last block that it read. `InvalidData` means that the file is
+/// corrupt.
 pub(crate) struct RecordReader<'a> {
     stored: &'a StoredRecords,
     /// The number of the block in `values`.
     block: Option<usize>,
     values: BlockValues,
-    uses_cache: bool,
+    source: BlockSource,
 }
 
 impl RecordReader<'_> {
@@ -366,7 +463,7 @@ impl RecordReader<'_> {
         let (mut low, mut high) = (1, self.values.len());
         while low < high {
             let middle = low.midpoint(high);
-            if is_before(self.decode(middle)?.key()) {
+            if is_before(key_of(&self.values[middle])?) {
                 low = middle + 1;
             } else {
                 high = middle;
@@ -383,10 +480,7 @@ impl RecordReader<'_> {
             .get(number)
             .ok_or_else(|| corrupt("a block is missing"))?;
         if self.block != Some(number) {
-            self.values = match self.uses_cache {
-                true => self.stored.cached_block(number, block)?,
-                false => self.stored.read_block(block)?,
-            };
+            self.values = self.stored.block(number, block, self.source)?;
             self.block = Some(number);
         }
         Ok(block.position)

@@ -6,7 +6,7 @@ use super::{
     writer::Batch,
 };
 use crate::{
-    storage::{disk::OsDisk, log_store::RecoveredLog},
+    storage::{disk::OsDisk, log_store::replay::LogReplay},
     types::{EncodedPayload, LogPayload},
 };
 use bytes::Bytes;
@@ -45,10 +45,12 @@ pub fn append(dir: &Path, records: &[RawRecord]) -> io::Result<()> {
 
 /// Recovers the WAL in `dir` as a node does at startup. Returns the term and index at which each group's log ends.
 pub fn recover(dir: &Path) -> Result<BTreeMap<u32, (u64, u64)>, WalError> {
-    let mut logs: BTreeMap<u32, RecoveredLog> = BTreeMap::new();
-    Wal::recover_writer(OsDisk, dir, options(), &mut |group, kind, payload| {
-        logs.entry(group).or_default().replay(kind, payload)
-    })?;
+    let mut replay = LogReplay::default();
+    let mut visit = |group, kind, payload| replay.visit(group, kind, payload);
+    Wal::recover_writer(OsDisk, dir, options(), &mut visit)?;
+    let logs = replay
+        .finish()
+        .map_err(|error| super::recover::corruption_error(dir, 0, error.to_string()))?;
     Ok(logs
         .iter()
         .map(|(group, log)| (*group, log.last_term_and_index()))

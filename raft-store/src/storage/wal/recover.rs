@@ -185,7 +185,7 @@ pub(super) fn read(disk: &impl Disk, dir: &Path, visit: &mut RecordVisitor<'_>) 
         result.is_ok_and(|result| result.corrupt.is_empty() && (from == 0 || result.has_tally))
     };
     // Usually all segments form the WAL. If they do not replay cleanly, look for a self-contained suffix.
-    if replays_cleanly(0) {
+    if segments.len() == 1 || replays_cleanly(0) {
         return replay(disk, &segments, visit);
     }
     let from = (1..segments.len()).find(|from| replays_cleanly(*from)).unwrap_or(0);

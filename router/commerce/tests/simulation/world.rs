@@ -5,6 +5,7 @@
 use crate::{
     cards::processor::Processor,
     checkers::Checker,
+    groups::{self, Groups},
     money::Decisions,
     mutants::Mutant,
     node::Node,
@@ -172,7 +173,7 @@ pub(crate) struct NodeSlot {
     tasks: Vec<AbortHandle>,
 }
 
-/// A commit that a shard has applied.
+/// A commit that a shard has applied, or one transaction of a group commit.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Applied {
     pub(crate) at_ms: u64,
@@ -211,6 +212,7 @@ pub(crate) struct State {
     pub(crate) findings: Vec<(Checker, String)>,
     pub(crate) deliveries: Vec<Delivery>,
     pub(crate) log: Vec<Applied>,
+    pub(crate) groups: Groups,
     pub(crate) requests: Vec<Request>,
     /// The auctions that had opened, and closed while their shard's outbox was on.
     pub(crate) closes: Vec<Id>,
@@ -325,6 +327,7 @@ impl World {
             findings: Vec::new(),
             deliveries: Vec::new(),
             log: Vec::new(),
+            groups: Groups::default(),
             requests: Vec::new(),
             closes: Vec::new(),
             stored_states: BTreeMap::new(),
@@ -410,7 +413,7 @@ impl World {
             webhook_retry_ms: 50,
             ..Options::default()
         };
-        self.state().nodes[node].commerce = Some(Arc::new(Commerce::new(options, ports, |_| {})));
+        self.state().nodes[node].commerce = Some(Arc::new(Commerce::new(options, ports, groups::register)));
         self.spawn_on(node, None, |commerce| {
             commerce.run_jobs(admission::Controller::new(1_000))
         });
@@ -474,7 +477,13 @@ impl World {
         let open = backup.auctions.unclosed_views().map(|view| (view.id, view.seq));
         backup.rewound = (self.now_ms(), open.collect());
         outbox::after_recovery(&mut backup.records, shard as u32 + 1);
-        outbox::record_restore(&mut backup.records, &backup.auctions, shard as u32 + 1, self.now_ms());
+        outbox::record_restore(
+            &mut backup.records,
+            &backup.auctions,
+            0,
+            shard as u32 + 1,
+            self.now_ms(),
+        );
         let mut state = self.state();
         (state.shards[shard].replica, state.shards[shard].deposed) = (backup, None);
         let position = state.log.len();
@@ -488,22 +497,28 @@ impl World {
 
     pub(crate) fn commit(&self, commit: RecordCommit, request: Option<usize>) -> bool {
         let (mutant, at_ms) = (self.config.mutant, self.now_ms());
-        let hides_conflict = mutant.is_some_and(|mutant| mutant.hides_conflict(&commit));
-        let parts = match mutant {
-            Some(mutant) => mutant.rewrite(commit),
-            None => vec![commit],
-        };
-        let mut state = self.state();
-        for commit in parts {
-            let apply = |replica: &mut Replica| match mutant {
-                Some(Mutant::ShowJobsDropped) => replica.records.apply(&commit),
-                _ => outbox::apply_commit(&mut replica.records, &commit),
+        let (mut state, partition) = (self.state(), commit.partition.clone());
+        let members = state.groups.split(commit, request);
+        let (size, mut parts, mut hides_conflict) = (members.len(), Vec::new(), true);
+        for (commit, request) in members {
+            hides_conflict &= mutant.is_some_and(|mutant| mutant.hides_conflict(&commit));
+            let rewritten = match mutant {
+                Some(mutant) => mutant.rewrite(commit),
+                None => vec![commit],
             };
-            if !state.change(shard_of(&commit.partition), apply) {
-                return hides_conflict;
-            }
-            state.log.push(Applied { at_ms, request, commit });
+            parts.extend(rewritten.into_iter().map(|commit| Applied { at_ms, request, commit }));
         }
+        let writes = parts.iter().flat_map(|part| part.commit.writes.clone()).collect();
+        let commit = RecordCommit { partition, writes };
+        let apply = |replica: &mut Replica| match mutant {
+            Some(Mutant::ShowJobsDropped) => replica.records.apply(&commit),
+            _ => outbox::apply_commit(&mut replica.records, &commit),
+        };
+        if !state.change(shard_of(&commit.partition), apply) {
+            return hides_conflict;
+        }
+        state.groups.sizes.push(size);
+        state.log.extend(parts);
         true
     }
 

@@ -8,6 +8,7 @@ use api::admin::{
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
 use placement::{NodeId, ShardId};
+use std::{fs::File, io, sync::Arc};
 
 /// An operator's request to change the cluster map.
 #[derive(Clone, Debug)]
@@ -27,12 +28,20 @@ pub struct AdminChange {
 }
 
 /// A backup of one shard.
-#[derive(Clone, Debug)]
 pub struct ShardBackup {
     /// The backup's metadata.
     pub metadata: BackupMetadata,
     /// The shard's state. `None` in a dry run.
-    pub body: Option<bytes::Bytes>,
+    pub body: Option<BoxStream<'static, io::Result<bytes::Bytes>>>,
+}
+
+/// Why a node did not accept an uploaded backup.
+#[derive(Debug)]
+pub enum BackupUploadError {
+    /// It does not fit on the node's disk.
+    TooLarge(String),
+    /// Any other reason.
+    Rejected(Rejection),
 }
 
 /// A request to restore or unsafely recover a shard on this node.
@@ -46,8 +55,8 @@ pub struct RestoreRequest {
     pub force: Option<String>,
     /// Runs the checks only.
     pub dry_run: bool,
-    /// The backup to restore. `None` recovers from this node's replica.
-    pub backup: Option<bytes::Bytes>,
+    /// The result of `Admin::receive_backup`. `None` recovers from this node's replica.
+    pub backup: Option<Arc<File>>,
     /// In an unsafe recovery, accepts the loss of closed auctions whose records are unreadable.
     pub drop_unreadable: bool,
 }
@@ -93,6 +102,8 @@ pub trait Admin: Send + Sync + 'static {
     async fn versions(&self) -> Result<ClusterVersions, Rejection>;
     /// Backs up a shard that this node leads. A dry run returns only the metadata.
     async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Rejection>;
+    /// Stores an uploaded backup in an unlinked file.
+    async fn receive_backup(&self, chunks: BoxStream<'_, bytes::Bytes>) -> Result<Arc<File>, BackupUploadError>;
     /// Restores or recovers a shard on this node. The operation continues if the stream is dropped. The last item is
     /// `Done` or `Refused`.
     fn restore(&self, request: RestoreRequest) -> BoxStream<'static, AdminProgress>;

@@ -11,7 +11,7 @@ mod shards;
 mod streams;
 
 pub use crate::presence::ReactionCounts;
-pub use admin::{Admin, AdminChange, AdminProgress, AdminTransfer, RestoreRequest, ShardBackup};
+pub use admin::{Admin, AdminChange, AdminProgress, AdminTransfer, BackupUploadError, RestoreRequest, ShardBackup};
 /// The types that [`Admin`] returns.
 pub use api::admin as admin_api;
 pub use chat::{ChatCommand, ChatEvent, ChatMessage, Chats, ROOM_MESSAGES_PER_S};

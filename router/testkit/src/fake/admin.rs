@@ -11,7 +11,14 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use placement::{NodeId, ShardId};
-use router::ports::{Admin, AdminChange, AdminProgress, AdminTransfer, PortError, RestoreRequest, ShardBackup};
+use router::ports::{
+    Admin, AdminChange, AdminProgress, AdminTransfer, BackupUploadError, PortError, RestoreRequest, ShardBackup,
+};
+use std::{fs::File, os::unix::fs::FileExt as _, sync::Arc};
+
+const BACKUP: &str = "all of it";
+/// The free disk space for an uploaded backup.
+const FREE_BYTES: u64 = 64;
 
 /// The latest request of each kind.
 #[derive(Default)]
@@ -103,10 +110,23 @@ impl Admin for Fake {
         Ok(ShardBackup {
             metadata: BackupMetadata {
                 shard: 3,
+                bytes: BACKUP.len() as u64,
                 ..BackupMetadata::default()
             },
-            body: (!dry_run).then(|| bytes::Bytes::from_static(b"all of it")),
+            body: (!dry_run).then(|| stream::iter([Ok(BACKUP.into())]).boxed()),
         })
+    }
+
+    async fn receive_backup(&self, mut chunks: BoxStream<'_, bytes::Bytes>) -> Result<Arc<File>, BackupUploadError> {
+        let (file, mut size) = (tempfile::tempfile().unwrap(), 0);
+        while let Some(chunk) = chunks.next().await {
+            file.write_all_at(&chunk, size).unwrap();
+            size += chunk.len() as u64;
+            if size > FREE_BYTES {
+                return Err(BackupUploadError::TooLarge("the disk is full".into()));
+            }
+        }
+        Ok(Arc::new(file))
     }
 
     /// Rejects a request without `force`.

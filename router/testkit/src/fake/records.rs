@@ -45,7 +45,7 @@ impl Fake {
         let mut records = backup.records.clone();
         for shard in 1..=2 {
             outbox::after_recovery(&mut records, shard);
-            outbox::record_restore(&mut records, &backup.shard, shard, inner.wall_ms());
+            outbox::record_restore(&mut records, &backup.shard, 0, shard, inner.wall_ms());
         }
         (inner.shard, inner.records, inner.now) = (backup.shard.clone(), records, backup.now);
         inner.wake_job_runners();

@@ -16,7 +16,6 @@ use super::args::BackupArgs;
 use super::client::{NodeClient, RequestError};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, anyhow};
-use bytes::Bytes;
 use marketplace::outbox::OUTBOX_VERSION;
 use placement::{ClusterMap, ShardId};
 use proto::cluster::v1::{self as pb, update_captures_request::Action};
@@ -206,8 +205,9 @@ impl BackupRun<'_> {
     /// Copies the run's `n`th shard, and returns its line of output and its JSON.
     async fn copy_shard(&self, store: &BackupStore, shard: ShardId, n: usize) -> Result<(String, Value)> {
         let (head, body) = with_retries(|| self.download(shard)).await?;
-        let body = Bytes::from(body);
-        let summary = raft_store::verify_backup(body.clone()).context("the downloaded backup failed verification")?;
+        // Verifying a large shard takes minutes, during which the captures must still be renewed.
+        let (verified, body) = tokio::task::spawn_blocking(|| (raft_store::verify_backup(&body), body)).await?;
+        let summary = verified.context("the downloaded backup failed verification")?;
         anyhow::ensure!(
             summary.digest[..] == head.digest[..] && summary.index == head.index,
             "the downloaded backup does not match the node's digest"
@@ -218,10 +218,11 @@ impl BackupRun<'_> {
     }
 
     /// Downloads a shard from its leader or, if it was captured, from any live replica. Returns the first error.
-    async fn download(&self, shard: ShardId) -> Result<(pb::BackupHeader, Vec<u8>), RequestError> {
+    async fn download(&self, shard: ShardId) -> Result<(pb::BackupHeader, raft_store::BackupFile), RequestError> {
         let request = pb::BackupRequest {
             shard: shard.0,
             dry_run: self.store.is_none(),
+            accepts_zstd: true,
             // The cluster map is not captured, because it is never restored.
             at_ms: self.at_ms.filter(|_| shard != ShardId::META),
         };
@@ -234,8 +235,7 @@ impl BackupRun<'_> {
         }
         let mut failure = None;
         for node in sources.iter().filter_map(|node| overview.map.nodes.get(node)) {
-            let download = async { self.client.connect_to(&node.grpc).await?.download_backup(request).await };
-            match download.await {
+            match self.client.download_backup(&node.grpc, request).await {
                 Ok(backup) => return Ok(backup),
                 Err(error) => failure = failure.or(Some(error)),
             }

@@ -130,7 +130,7 @@ impl Restore<'_> {
         let overview = self.client.overview().await?;
         let node = target_node(&overview, prepared.shard, None)?;
         let head = request_header(prepared.shard, self.request.force.as_deref(), self.args);
-        let reply = send(self.client, &overview, node, head, Some(self.prepared.body(prepared)?)).await?;
+        let reply = send(self.client, &overview, node, head, Some(prepared.body.clone())).await?;
         ensure!(reply.refused.is_empty(), "{}", reply.refused);
         Ok(())
     }

@@ -30,9 +30,9 @@ use super::run::{print_rejection_json, progress_bar};
 use super::{check, payments, tables};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, bail};
-use bytes::Bytes;
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
+use raft_store::BackupFile;
 use router::ports::admin_api::LostAuctions;
 use rushroom_admin::convert::ClusterOverview;
 use rushroom_admin::rejection::{self, RejectionCode};
@@ -112,7 +112,7 @@ pub(super) async fn one_shard(
         mode::begin(client, request, &args.who).await?;
         mode::pause(client, request, &args.who).await?;
     }
-    let reply = send(client, &overview, node, head, Some(prepared.body(backup)?)).await?;
+    let reply = send(client, &overview, node, head, Some(backup.body.clone())).await?;
     if !reply.refused.is_empty() {
         return report(shard, node, &reply, Value::Null, args);
     }
@@ -237,10 +237,10 @@ async fn send(
     overview: &ClusterOverview,
     node: NodeId,
     mut head: pb::RestoreHeader,
-    image: Option<Bytes>,
+    image: Option<BackupFile>,
 ) -> Result<pb::RestoreReply> {
     let address = grpc_address(overview, node)?;
-    head.size = image.as_ref().map(|image| image.len() as u64);
+    head.size = image.as_ref().map(BackupFile::size);
     let (of, sent) = (head.size.unwrap_or_default(), Arc::new(AtomicU64::new(0)));
     let reply = with_progress(
         |took| progress_line(sent.load(Ordering::Relaxed), of, took),

@@ -8,15 +8,12 @@ use super::source::{Catalog, Source};
 use crate::admin::args::RestoreArgs;
 use crate::print_stderr;
 use anyhow::{Context as _, Result};
-use bytes::Bytes;
 use placement::{ClusterMap, ShardId};
-use raft_store::ShardReplay;
 use raft_store::recovery::pause::pause_open_auctions;
 use raft_store::recovery::revocations::{Reapplied, Revocations};
-use rushroom_admin::rejection::RejectionCode;
+use raft_store::{BackupFile, COMPRESSION_VERSION, ShardReplay};
 use rushroom_storage::backup::continuous::LogReader;
 use rushroom_storage::backup::{BackupError, BackupStore, Identities};
-use rushroom_storage::spool::{Spool, SpoolEntry};
 
 /// A shard's state, with the name and the time of its backup.
 struct BackedUpShard {
@@ -34,10 +31,10 @@ pub(super) struct PreparedShard {
     pub(super) taken_ms: u64,
     pub(super) index: u64,
     pub(super) auctions: u64,
-    body: SpoolEntry,
+    pub(super) body: BackupFile,
 }
 
-/// The shards to install. They wait in a temporary file, so that only one is in memory at a time.
+/// The shards to install. Each waits in a temporary file.
 pub(super) struct PreparedRestore {
     pub(super) shards: Vec<PreparedShard>,
     /// The moment of all shards. `None` if they were backed up one after another.
@@ -49,11 +46,12 @@ pub(super) struct PreparedRestore {
     pub(super) reapplied: Reapplied,
     pub(super) paused: u64,
     pub(super) identities: Identities,
-    spool: Spool,
 }
 
 impl PreparedRestore {
     pub(super) async fn new(request: &RestoreArgs, shards: &[ShardId], target: &ClusterMap) -> Result<PreparedRestore> {
+        // Each shard has its own temporary file.
+        rushroom_app::raise_open_file_limit();
         let identities = Identities::load(request.identity.as_deref())?;
         let store = BackupStore::open(&request.from)?.decrypt_with(identities.clone());
         let catalog = Catalog::read(&store, shards, target).await?;
@@ -72,7 +70,6 @@ impl PreparedRestore {
             reapplied: Reapplied::default(),
             paused: 0,
             identities,
-            spool: Spool::new()?,
         };
         let mut reader = SourceReader { store, log: None };
         let mut revocations = Vec::new();
@@ -97,21 +94,19 @@ impl PreparedRestore {
                 mut replay,
             } = reader.state(&source, shard).await?;
             for later in &revocations {
-                prepared.reapplied.add(later[at].apply(&mut replay.state));
+                prepared.reapplied.add(later[at].apply(&mut replay.state)?);
             }
             if request.pause {
                 prepared.paused += pause_open_auctions(&mut replay.state);
             }
-            let finished = replay.finish();
-            let (summary, body) = finished
-                .with_context(|| RejectionCode::BackupCorrupt.because(format!("{name} failed verification")))?;
+            let (summary, body) = encode(replay, &name, target).await?;
             prepared.shards.push(PreparedShard {
                 shard,
                 name,
                 taken_ms,
                 index: summary.index,
                 auctions: summary.auctions,
-                body: prepared.spool.append(&body)?,
+                body,
             });
         }
         print_reapplied(prepared.reapplied);
@@ -120,10 +115,21 @@ impl PreparedRestore {
         }
         Ok(prepared)
     }
+}
 
-    pub(super) fn body(&self, shard: &PreparedShard) -> Result<Bytes> {
-        Ok(self.spool.read(shard.body)?)
+/// Verifies a shard, and encodes it in a format that all nodes of the `target` cluster read.
+async fn encode(
+    replay: ShardReplay,
+    name: &str,
+    target: &ClusterMap,
+) -> Result<(raft_store::VerifiedBackup, BackupFile)> {
+    let finished = tokio::task::spawn_blocking(|| replay.finish()).await?;
+    let (summary, mut body) =
+        finished.map_err(|error| BackupError::from_replay(format!("{name} failed verification"), error))?;
+    if target.cluster_version() < COMPRESSION_VERSION {
+        body = body.uncompressed().await?;
     }
+    Ok((summary, body))
 }
 
 fn print_reapplied(reapplied: Reapplied) {
@@ -206,7 +212,7 @@ impl SourceReader {
         let mut revocations = Vec::new();
         for shard in shards {
             revocations.push(match self.state(latest, *shard).await {
-                Ok(shard) => Revocations::of(&shard.replay.state),
+                Ok(shard) => Revocations::of(&shard.replay.state)?,
                 Err(error)
                     if matches!(
                         error.downcast_ref(),

@@ -37,9 +37,8 @@ pub(crate) use segment::SEGMENT_FORMAT;
 pub use survey::ClusterSurvey;
 pub use window::{Window, of_shard};
 
-use super::store::{MANIFEST, MAX_BACKUP_BYTES};
+use super::store::MANIFEST;
 use super::{BackupError, BackupStore, run_blocking};
-use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use lineage::Lineage;
 use names::{HOUR_MS, LOG, SNAPSHOTS, SegmentName};
@@ -47,7 +46,7 @@ use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt as _};
 use placement::{NodeId, ShardId};
 use proto::log::v1 as pb;
-use raft_store::{LogBatch, VerifiedBackup};
+use raft_store::{BackupFile, LogBatch, VerifiedBackup};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -130,7 +129,7 @@ impl ContinuousStore {
         shard: ShardId,
         shards: u32,
         taken_ms: u64,
-        (summary, body): &(VerifiedBackup, Bytes),
+        (summary, body): &(VerifiedBackup, BackupFile),
     ) -> Result<u64, BackupError> {
         let name = SnapshotName {
             shard,
@@ -243,7 +242,7 @@ fn is_finished(files: &[ObjectMeta]) -> bool {
     files.iter().any(|file| is_manifest(&file.location))
 }
 
-/// Whether a snapshot is finished, has parts without a hole in their numbers, and is not too large to be read.
+/// Whether a snapshot is finished, and has parts without a hole in their numbers.
 fn is_usable(files: &[ObjectMeta]) -> bool {
     let number = |file: &ObjectMeta| file.location.filename()?.strip_prefix("part-")?.parse::<usize>().ok();
     let parts = || files.iter().filter(|file| number(file).is_some());
@@ -252,5 +251,4 @@ fn is_usable(files: &[ObjectMeta]) -> bool {
             .filter_map(number)
             .max()
             .is_some_and(|last| last == parts().count() - 1)
-        && parts().map(|part| part.size).sum::<u64>() <= MAX_BACKUP_BYTES
 }

@@ -1,7 +1,7 @@
 //! Rebuilds shards from a continuous backup: a snapshot, and the log entries after it up to a point in time.
 //!
 //! A segment mixes the entries of many shards. They are downloaded once into an unlinked temporary file, so that only
-//! one shard's state is in memory at a time.
+//! one shard is rebuilt at a time.
 
 use super::chain::Chain;
 use super::segment::{self, MAX_SEGMENT_BYTES};
@@ -136,8 +136,7 @@ impl LogReader {
     async fn state_from(&self, base: SnapshotName, at_ms: u64) -> Result<ShardReplay, BackupError> {
         self.check_no_fork(&base, at_ms)?;
         let directory = self.store.epoch_directory(&base);
-        let (_, body) = directory.read_body(&base.in_epoch()).await?;
-        let mut replay = ShardReplay::new(body).map_err(|error| BackupError::Corrupt(format!("{base}: {error}")))?;
+        let (.., mut replay) = directory.read(&base.in_epoch()).await?;
         // After a clock step, the end of the window stands for the end of the log.
         let end_ms = self.coverage.run_after(&base).map_or(u64::MAX, |run| run.resolved_ms);
         let is_end = self.store.has_unordered_times && at_ms >= end_ms.saturating_sub(CLOCK_MARGIN_MS);
@@ -152,7 +151,7 @@ impl LogReader {
         replay: &mut ShardReplay,
         until: Until,
     ) -> Result<(), BackupError> {
-        let corrupt = |error: String| BackupError::Corrupt(format!("shard {}: {error}", base.shard.0));
+        let failed = |error| BackupError::from_replay(format!("shard {}", base.shard.0), error);
         let chain = self.chains.get(&(base.shard, base.epoch));
         for (first_index, chunk) in chain.into_iter().flat_map(|chain| &chain.chunks) {
             let Some(applied) = replay.next_index().checked_sub(*first_index) else {
@@ -172,11 +171,7 @@ impl LogReader {
                 Until::Index(index) => (u64::MAX, index),
             };
             for payload in chunk.payloads(&self.spool)?.into_iter().skip(applied as usize) {
-                if replay.next_index() > last_index
-                    || !replay
-                        .apply(payload, until_us)
-                        .map_err(|error| corrupt(error.to_string()))?
-                {
+                if replay.next_index() > last_index || !replay.apply(payload, until_us).map_err(failed)? {
                     return Ok(());
                 }
             }

@@ -243,16 +243,14 @@ async fn the_latest_state_includes_segments_that_are_named_before_its_snapshot()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_is_too_large_to_read_is_refused_and_never_replaces_a_readable_one() {
-    use crate::backup::store::{MAX_BACKUP_BYTES, check_readable_size};
-    assert!(check_readable_size(1, MAX_BACKUP_BYTES / 100 * 99).is_ok());
-    assert!(check_readable_size(1, MAX_BACKUP_BYTES).is_err());
-
+async fn a_snapshot_of_any_size_counts_but_one_with_a_missing_part_never_replaces_a_readable_one() {
     let fixture = Fixture::new().await;
     let snapshots = fixture.store.snapshots().await.unwrap();
     let part = format!("backup/continuous/{CLUSTER}/{}/part-00000", snapshots[1]);
-    let sparse = std::fs::File::create(fixture.dir.path().join(part)).unwrap();
-    sparse.set_len(MAX_BACKUP_BYTES + 1).unwrap();
+    let part = fixture.dir.path().join(part);
+    std::fs::File::create(&part).unwrap().set_len(5 << 30).unwrap();
+    assert_eq!(fixture.store.usable_snapshots().await.unwrap(), snapshots);
+    std::fs::remove_file(part).unwrap();
     assert_eq!(fixture.store.usable_snapshots().await.unwrap(), snapshots[..1]);
     fixture.store.expire(u64::MAX).await.unwrap();
     assert_eq!(fixture.restorable().await, [0, 1, 2, 3, 4, 5]);

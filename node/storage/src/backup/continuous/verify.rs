@@ -101,7 +101,7 @@ async fn verify_snapshot(
         if manifest.digest != hex::encode(replay.state.digest()) {
             return Err(BackupError::Corrupt(format!("replaying its log does not give {next}")));
         }
-    } else if let Err(error) = replay.finish() {
+    } else if let Err(error) = replay.verify() {
         return Err(BackupError::Corrupt(format!("after replaying its log: {error}")));
     }
     Ok(entries)
