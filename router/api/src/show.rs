@@ -89,6 +89,9 @@ pub struct Show {
 pub struct Lot {
     /// Auction id.
     pub auction: String,
+    /// The lot's number in its show, which reordering does not change. Absent below cluster version 7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub number: Option<u32>,
     /// The auction's title.
     pub title: String,
     /// URL of the item's first image.
@@ -161,4 +164,10 @@ pub struct ShowCard {
     /// The running lot's title.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_title: Option<String>,
+    /// The running lot's number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub current_number: Option<u32>,
+    /// The first three queued lots of a live show.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub next_lots: Vec<Lot>,
 }

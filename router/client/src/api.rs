@@ -19,14 +19,17 @@ mod session;
 mod shows;
 mod transport;
 
-pub use crate::compat::{api::*, show::Show};
+pub use crate::compat::{
+    api::*,
+    show::{Lot, Show, ShowDetails},
+};
 use crate::{
     bidders::{BidderStatus, Bidders},
     rng::SeededRng,
     wire::{Auction, AuctionDetails, ChatMessage, Cluster, Event, NewAuction, Page, Problem, Verdict},
 };
 pub use api::admin;
-pub use api::{BidderLevel, Lot, LotStatus, Show as ShowDetails, ShowPhase};
+pub use api::{BidderLevel, Lot as LotView, LotStatus, Show as ShowView, ShowPhase};
 pub use api::{ModerationAction, MutedUser, Order, OrderAction, Session};
 pub use cluster::AdminError;
 pub use lists::{MyAuction, Search, SearchResult};

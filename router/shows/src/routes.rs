@@ -30,7 +30,7 @@ fn table() -> RouteTable<RouteState> {
 
 /// Routes for shows and their lots.
 fn show_routes() -> Routes {
-    use crate::shows::{batches, handlers, lot_details, lots, stage};
+    use crate::shows::{batches, handlers, lot_details, lots, pre_bids, removals, stage};
     mount(vec![
         routes!(handlers::list),
         routes!(handlers::create),
@@ -44,9 +44,13 @@ fn show_routes() -> Routes {
         routes!(lots::reorder),
         routes!(lots::remove),
         routes!(lots::next),
+        routes!(lots::start),
         routes!(lots::skip),
         routes!(lots::requeue),
         routes!(lots::relist),
+        routes!(removals::remove),
+        routes!(pre_bids::counts),
+        routes!(pre_bids::own),
         routes!(stage::create_stream_key),
         routes!(stage::encoder_status),
         routes!(stage::chat),

@@ -159,6 +159,50 @@ async fn a_viewer_of_deltas_receives_the_same_lots_however_long_the_queue_is() {
     assert!(sizes[0] == sizes[1] && sizes[1] < 1_500, "{sizes:?}");
 }
 
+/// The bytes of records that are read and written while a lot is added, started and closed. Its jobs are included, and
+/// so are the reads of a second edge, whose cache the requests do not fill.
+async fn bytes_per_lot(version: u32, lots: usize) -> [usize; 2] {
+    let fake = Fake::new();
+    fake.set_version(version);
+    let show = long_show(fake.clone(), lots - 2).await;
+    show.next(None).await;
+    show.close_lot();
+    show.kit.draft(&show.seller, "b").await;
+    fake.finish_jobs().await;
+    let other = TestEdge::over(fake.clone(), options(), |ports| ports).await;
+    let path = format!("/api/v1/shows/{}", show.id);
+    // Jobs run only between requests, so that the count does not depend on how they interleave.
+    let settle = async || {
+        fake.lead_records(true);
+        fake.finish_jobs().await;
+        fake.lead_records(false);
+        other.get(&path).await.1
+    };
+    settle().await;
+    let before = fake.traffic.record_bytes();
+    show.post("/lots", json!({"auction": "b"})).await;
+    assert_eq!(settle().await["lots"][lots - 1]["auction"], "b");
+    show.post("/lots/b/start", json!({})).await;
+    assert_eq!(settle().await["current"], "b");
+    show.close_lot();
+    assert_eq!(settle().await["lots"][1]["status"], "closed");
+    let after = fake.traffic.record_bytes();
+    [after[0] - before[0], after[1] - before[1]]
+}
+
+#[tokio::test]
+#[expect(clippy::print_stdout, reason = "reports the counts")]
+async fn a_lot_costs_the_same_bytes_among_1000_lots_as_among_10() {
+    // Version 6 stores a show as one record, which proves that the count can detect growth.
+    for (version, lots, grows) in [(7, 1_000, false), (6, 100, true)] {
+        let (short, long) = (bytes_per_lot(version, 10).await, bytes_per_lot(version, lots).await);
+        println!("version {version}, bytes read and written per lot: {short:?} among 10, {long:?} among {lots}");
+        for (short, long) in short.into_iter().zip(long) {
+            assert_eq!(long * 10 > short * 12, grows, "version {version}: {short} and {long}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_show_holds_1000_lots_from_cluster_version_6() {
     let show = long_show(Fake::at_version_5(), 0).await;

@@ -1,6 +1,8 @@
 //! Shows: the queue, starting lots exactly once, one socket across lots, and the show's stream and bans.
 
+mod pre_bids;
 mod preparing;
+mod queue;
 
 use auction::{Action, ApprovalStatus, Id, Phase, Reply, Rights};
 use futures_util::future::join_all;

@@ -33,7 +33,8 @@ impl Standing {
     const MAX_EVENTS_SCANNED: usize = 20_000;
 }
 
-/// The users for whom [`Standing::has_bid`] holds. It names pre-bidders, so clients must never see it.
+/// The users for whom [`Standing::has_bid`] holds, or will once the auction opens. It names pre-bidders, so clients
+/// must never see it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BidderList {
     /// The auction's version. 0 if it has not opened or is not in memory.
@@ -188,6 +189,12 @@ impl Shard {
         self.get(auction).map(|a| &a.definition.seller)
     }
 
+    /// The phase of an auction in memory. Replicas page out independently, so `apply` must not use this.
+    #[must_use]
+    pub fn phase_in_memory(&self, auction: &AuctionId) -> Option<crate::Phase> {
+        self.get(auction).map(|a| a.phase)
+    }
+
     /// Whether `bidder` is banned from an auction that is in memory.
     #[must_use]
     pub fn is_banned(&self, auction: &AuctionId, bidder: &Id) -> bool {
@@ -227,7 +234,7 @@ impl Shard {
             .filter(|event| matches!(event.kind, crate::EventKind::Bid { .. }));
         let mut bidders: BTreeSet<&Id> = bids.filter_map(|event| event.actor.as_ref()).collect();
         bidders.extend(&auction.leader);
-        if after == 0 && auction.is_open() {
+        if after == 0 {
             bidders.extend(auction.pre_bids.iter().map(|pre_bid| &pre_bid.bidder.id));
         }
         BidderList {

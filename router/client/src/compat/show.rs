@@ -1,11 +1,11 @@
-//! The show type of release 0.2.0.
+//! The show types of releases 0.2.0 and 0.3.0.
 //!
-//! Callers may construct or destructure it field by field, so it cannot gain fields. [`ShowDetails`] is the server's
+//! Callers may construct or destructure them field by field, so they cannot gain fields. [`ShowView`] is the server's
 //! own type and has all of them.
 //!
-//! [`ShowDetails`]: crate::api::ShowDetails
+//! [`ShowView`]: crate::api::ShowView
 
-use api::{Lot, ShowPhase, StreamLocation};
+use api::{BidderLevel, LotStatus, ShowPhase, StreamLocation};
 use serde::{Deserialize, Serialize};
 
 /// A show and its lots. The show's id also addresses its stream and its chat.
@@ -50,3 +50,94 @@ pub struct Show {
     /// Started lots in the order in which they ran, followed by the queue.
     pub lots: Vec<Lot>,
 }
+
+/// A show with the fields of release 0.3.0.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ShowDetails {
+    /// Show id.
+    pub id: String,
+    /// Orders the versions of a show. It never decreases.
+    pub version: u64,
+    /// The seller's user id.
+    pub seller: String,
+    /// Absent for a guest, whose id contains the name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seller_name: Option<String>,
+    /// Single-line title.
+    pub title: String,
+    /// Free-text description.
+    pub description: String,
+    /// The weakest bidder level of a lot that can be added.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bidder_level: Option<BidderLevel>,
+    /// The id of one of the site's categories. The operator may since have removed it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub category: Option<String>,
+    /// The lifecycle phase.
+    pub phase: ShowPhase,
+    /// The announced start in Unix milliseconds. Nothing starts automatically.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_at_ms: Option<u64>,
+    /// Creation time in Unix milliseconds.
+    pub created_at_ms: u64,
+    /// When the show went live, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub live_at_ms: Option<u64>,
+    /// When the show ended, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended_at_ms: Option<u64>,
+    /// The seller's stream.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stream: Option<StreamLocation>,
+    /// URL of the show's own first image, or else that of the current, next or first lot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cover: Option<String>,
+    /// The running lot's auction id. `null` before and between lots.
+    pub current: Option<String>,
+    /// The lot that was started most recently. Send it as `after` to start the next one.
+    pub last: Option<String>,
+    /// Started lots in the order in which they ran, followed by the queue.
+    pub lots: Vec<Lot>,
+}
+
+/// An auction in a show.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Lot {
+    /// Auction id.
+    pub auction: String,
+    /// The auction's title.
+    pub title: String,
+    /// URL of the item's first image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cover: Option<String>,
+    /// ISO 4217 currency code.
+    pub currency: String,
+    /// Minimum first bid.
+    pub start_price: u64,
+    /// Initial length of the countdown.
+    pub duration_ms: u64,
+    /// The buy-now price.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub buy_now: Option<u64>,
+    /// The lot's progress.
+    pub status: LotStatus,
+    /// `sold`, `unsold` or `cancelled`, once closed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<String>,
+    /// The winning price.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub price: Option<u64>,
+    /// The winner's user id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub winner: Option<String>,
+    /// Absent for a guest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub winner_name: Option<String>,
+    /// The lot that relists this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub relisted_as: Option<String>,
+    /// For a copy or a relisted lot, the auction that has the item's images and videos.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub media_of: Option<String>,
+}
+

@@ -10,13 +10,13 @@
 //! between. The draft can therefore be read together with its claim.
 //!
 //! A pre-bid is an offer for a lot in one show. A draft that has left that show can open only after its claim is taken
-//! over, so the takeover discards the pre-bids first.
+//! over, so the takeover discards the pre-bids first. A job usually has by then, to notify the bidders (`pre_bids`).
 //!
 //! The claim also repeats the lot's `media_of`. A takeover preserves it, so a copy keeps its photos in the next show.
 
 use super::{
     model::{Lot, Show},
-    store::{ONLY, find, get, modify, replace},
+    store::{ONLY, StoredShow, find, get, modify, replace},
 };
 use auction::{Action, AuctionId, AuctionView, Command, Id, Phase, Reason};
 use commerce_core::{
@@ -128,7 +128,7 @@ pub async fn read_draft(cx: &Context, auction: &AuctionId) -> Result<ClaimedDraf
 /// The first attempt uses the caller's reads.
 pub async fn add_lot(
     cx: &Context,
-    mut stored: Stored<Show>,
+    mut stored: StoredShow,
     mut draft: ClaimedDraft,
     add: impl Fn(&mut Show) -> Result<()> + Send + Sync,
 ) -> Result<Show> {
@@ -153,7 +153,7 @@ pub async fn add_lot(
 /// are those that the show lacks.
 pub async fn add_lots(
     cx: &Context,
-    mut stored: Stored<Show>,
+    mut stored: StoredShow,
     lots: &[AuctionId],
     add: impl Fn(&mut Show, &[ClaimedDraft]) -> Result<()> + Send + Sync,
 ) -> Result<Show> {
@@ -224,7 +224,7 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
         }
     }
     if let Some(old) = old.filter(|_| previous_owner.and_then(ShowId::parse).is_some()) {
-        discard_pre_bids(cx, lot, &old.value).await?;
+        discard_pre_bids(cx, lot, &old.value, "discard-pre-bids").await?;
     }
     let claim = LotClaim {
         show: owner.clone(),
@@ -237,15 +237,27 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
         .await
 }
 
+/// Discards the pre-bids of a draft that has left a show, unless it has been claimed again.
+pub(super) async fn discard_after_removal(cx: &Context, show: &ShowId, lot: &AuctionId) -> Result<()> {
+    let claim = cx.records.get::<LotClaim>(lot, ONLY).await?;
+    let Some(claim) = claim.filter(|claim| claim.value.show == *show.as_id()) else {
+        return Ok(());
+    };
+    if find(cx, show).await?.is_some_and(|show| show.value.lot(lot).is_some()) {
+        return Ok(());
+    }
+    discard_pre_bids(cx, lot, &claim.value, "left-show").await
+}
+
 /// The command's id names the claim that ends, so a delayed repeat cannot discard pre-bids for the next show.
-async fn discard_pre_bids(cx: &Context, lot: &AuctionId, ended: &LotClaim) -> Result<()> {
+async fn discard_pre_bids(cx: &Context, lot: &AuctionId, ended: &LotClaim, purpose: &str) -> Result<()> {
     if !cx.has_outbox() {
         return Ok(());
     }
     let command = Command {
         auction: lot.clone(),
         actor: system_actor(),
-        id: Id::parse(&format!("discard-pre-bids-{}", ended.nonce)),
+        id: Id::parse(&format!("{purpose}-{}", ended.nonce)),
         first_sent: None,
         action: Action::DiscardPreBids,
     };

@@ -5,7 +5,10 @@
 //!
 //! | Partition | Record | Purpose |
 //! |---|---|---|
-//! | show id | `Show` | details, queue and results |
+//! | show id | `ShowRecord` | the header; below cluster version 7, also the lots |
+//! | show id | `LotRecord` | a lot, with its place in the queue and its result |
+//! | show id | `LotPreBidders` | the users who have a pre-bid on a lot |
+//! | user id | `PlacedPreBid` | the user's pre-bids |
 //! | show id | `ActiveShow` | exists until the show has ended and its stage is closed |
 //! | lot id | `LotClaim` | names the only show that may list the lot, or marks a direct start |
 //! | seller id | `SellerShow` | the seller's shows |
@@ -23,6 +26,7 @@ mod jobs;
 mod listings;
 mod model;
 mod polling;
+pub mod pre_bids;
 mod quota;
 pub mod reminders;
 pub mod repair;
@@ -34,8 +38,8 @@ pub use listings::listings;
 pub use model::{After, Listing, Lot, LotSummary, Show, ShowDetails, ShowLimits};
 pub use polling::poll_until_upgrade;
 pub use steps::observe_lot;
-pub use steps::{create, end, end_all, read_lot, start_next};
-pub use store::{get, limits, no_such_show, of_seller, update};
+pub use steps::{create, end, end_all, read_lot, start_chosen, start_next};
+pub use store::{StoredShow, find, get, limits, no_such_show, of_seller, update};
 
 use commerce_core::registry::Registry;
 
@@ -46,5 +50,6 @@ pub fn register(registry: &mut Registry) {
     quota::register(registry);
     listings::register(registry);
     reminders::register(registry);
+    pre_bids::register(registry);
     jobs::register(registry);
 }

@@ -17,6 +17,10 @@ use commerce_types::{
 };
 use marketplace::{outbox::OUTBOX_VERSION, record::MAX_VALUE_BYTES};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The cluster version from which lots have their own records and numbers, and pre-bids are indexed.
+pub(super) const LOT_RECORDS_VERSION: u32 = 7;
 
 /// The part of a record that a seller's changes leave free for the show's own fields.
 const SPARE_BYTES: usize = 4 * 1024;
@@ -36,15 +40,17 @@ const UPCOMING_IDLE_MS: u64 = 90 * 24 * HOUR_MS;
 pub struct ShowLimits {
     /// Closed lots are included.
     lots: usize,
-    record_bytes: usize,
+    /// The size of the record that holds all lots, if there is one.
+    record_bytes: Option<usize>,
 }
 
 impl ShowLimits {
     /// Below version 6, nodes of release 0.2.0 must be able to rewrite the record.
     pub fn at_version(cluster_version: u32) -> ShowLimits {
         let (lots, record_bytes) = match cluster_version {
-            ..OUTBOX_VERSION => (100, MAX_VALUE_BYTES),
-            OUTBOX_VERSION.. => (1_000, MAX_LARGE_VALUE_BYTES),
+            ..OUTBOX_VERSION => (100, Some(MAX_VALUE_BYTES)),
+            OUTBOX_VERSION => (1_000, Some(MAX_LARGE_VALUE_BYTES)),
+            LOT_RECORDS_VERSION.. => (1_000, None),
         };
         ShowLimits { lots, record_bytes }
     }
@@ -126,6 +132,9 @@ impl From<&Definition> for LotSummary {
 pub struct Lot {
     /// The auction.
     pub auction: AuctionId,
+    /// What people call it. The write that adds the lot assigns it, from cluster version 7 on, and it never changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub number: Option<u32>,
     /// A copy of its terms.
     pub summary: LotSummary,
     /// How far it has come. It can lag behind the auction.
@@ -156,6 +165,7 @@ impl Lot {
     pub fn queued(auction: AuctionId, definition: &Definition) -> Lot {
         Lot {
             auction,
+            number: None,
             summary: definition.into(),
             status: LotStatus::Queued,
             started_by: None,
@@ -312,9 +322,12 @@ impl Show {
         if self.lots.len() > limits.lots {
             return full(format!("a show has at most {} lots", limits.lots));
         }
+        let Some(record_bytes) = limits.record_bytes else {
+            return Ok(());
+        };
         let unfinished = self.lots.iter().filter(|lot| lot.status != LotStatus::Closed).count();
         let bytes = serde_json::to_vec(self).map_or(0, |json| json.len());
-        if bytes + unfinished * RESULT_BYTES + SPARE_BYTES > limits.record_bytes {
+        if bytes + unfinished * RESULT_BYTES + SPARE_BYTES > record_bytes {
             return full("the show's description and lot titles are too long together".into());
         }
         Ok(())
@@ -343,18 +356,39 @@ impl Show {
         self.check_size(limits)
     }
 
-    /// Checks that the show can take the lots that were appended to it. This encodes the show, so a batch checks once.
+    /// Checks that the show can take the lots that were appended to it. This may encode the show, so call it once.
     pub fn check_additions(&self, limits: ShowLimits) -> Result<()> {
         self.check_not_ended()?;
         self.check_size(limits)
     }
 
+    /// Numbers the new lots, counting on from the highest number. An import that was undone therefore leaves no gap.
+    pub(super) fn number_lots(&mut self) {
+        let highest = self.lots.iter().filter_map(|lot| lot.number).max().unwrap_or(0);
+        for (lot, number) in self
+            .lots
+            .iter_mut()
+            .filter(|lot| lot.number.is_none())
+            .zip(highest + 1..)
+        {
+            lot.number = Some(number);
+        }
+    }
+
     /// Removes a waiting lot, if the show has it.
     pub fn remove(&mut self, auction: &AuctionId) -> Result<()> {
-        if self.lot(auction).is_some_and(|lot| !lot.is_waiting()) {
-            return Err(already_started());
+        self.remove_all(&BTreeSet::from([auction.clone()]))
+    }
+
+    /// Removes those of these lots that the show has, unless one has started.
+    pub fn remove_all(&mut self, auctions: &BTreeSet<AuctionId>) -> Result<()> {
+        if let Some(lot) = self.started().iter().find(|lot| auctions.contains(&lot.auction)) {
+            return Err(Error::WrongState(format!(
+                "the lot {} has already started",
+                lot.auction
+            )));
         }
-        self.lots.retain(|lot| lot.auction != *auction);
+        self.lots.retain(|lot| !auctions.contains(&lot.auction));
         Ok(())
     }
 
@@ -398,8 +432,7 @@ impl Show {
                     .ok_or_else(unknown)?
             }
         };
-        let turn = started.len();
-        if seen < turn {
+        if seen < started.len() {
             return Ok(());
         }
         self.check_not_ended()?;
@@ -411,11 +444,30 @@ impl Show {
             };
         }
         let queued = self.lots.iter().position(|lot| lot.status == LotStatus::Queued);
-        let mut lot = self.lots.remove(queued.ok_or(ShowRefusal::QueueEmpty)?);
-        (lot.status, lot.started_by) = (LotStatus::Starting, Some(key));
+        self.start_at(queued.ok_or(ShowRefusal::QueueEmpty)?, Some(key), now_ms);
+        Ok(())
+    }
+
+    /// Records the intent to start a waiting lot ahead of the queue. A lot that has started changes nothing.
+    pub fn choose(&mut self, auction: &AuctionId, now_ms: u64) -> Result<()> {
+        if self.lot(auction).is_some_and(|lot| !lot.is_waiting()) {
+            return Ok(());
+        }
+        self.check_not_ended()?;
+        let index = self.lots.iter().position(|lot| lot.auction == *auction);
+        let index = index.ok_or_else(no_such_lot)?;
+        if self.running().is_some() {
+            return Err(ShowRefusal::LotRunning.into());
+        }
+        self.start_at(index, None, now_ms);
+        Ok(())
+    }
+
+    fn start_at(&mut self, index: usize, key: Option<u64>, now_ms: u64) {
+        let (turn, mut lot) = (self.started().len(), self.lots.remove(index));
+        (lot.status, lot.started_by) = (LotStatus::Starting, key);
         self.lots.insert(turn, lot);
         self.live_at_ms.get_or_insert(now_ms);
-        Ok(())
     }
 
     /// Advances the running lot to the phase of its auction. `None` means that the auction no longer exists.
@@ -597,7 +649,7 @@ mod tests {
             "created_at_ms": 1, "live_at_ms": 2, "ended_at_ms": null, "active_at_ms": 3, "is_announced": true,
             "stream": {"node": 1, "id": "cam"},
             "lots": [{
-                "auction": "a", "status": "closed", "started_by": 7, "paused_at_seq": 2, "outcome": "sold",
+                "auction": "a", "number": 1, "status": "closed", "started_by": 7, "paused_at_seq": 2, "outcome": "sold",
                 "sale": ["ann", 1_200], "relisted_as": "b", "media_of": "z",
                 "summary": {"title": "Pot", "currency": "KRW", "start_price": 1, "duration_ms": 9, "buy_now": null},
             }],

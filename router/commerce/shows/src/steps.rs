@@ -7,14 +7,14 @@ use super::{
     claims::show_of,
     model::{After, Show},
     quota,
-    store::{self, modify, replace, update},
+    store::{self, StoredShow, modify, replace, update},
 };
 use api::{LotStatus, StreamLocation};
 use auction::{
     Action, Actor, ApprovalStatus, AuctionId, AuctionView, Command, Currency, Definition, EventKind, Id, Phase, Reason,
     Rights, SHOW_COMMAND_PREFIX, Terms, Verdict,
 };
-use commerce_core::{context::Context, ports::Consistency, records::Stored};
+use commerce_core::{context::Context, ports::Consistency};
 use commerce_types::{
     error::{Error, Result, ShowRefusal},
     ids::{stable_hash, system_actor},
@@ -94,9 +94,20 @@ async fn stage(cx: &Context, show: &Show) -> Result<AuctionView> {
 
 /// Starts the first queued lot. `key` identifies the request across retries.
 #[erased::boxed]
-pub async fn start_next(cx: &Context, stored: Stored<Show>, after: &After, key: u64) -> Result<Show> {
+pub async fn start_next(cx: &Context, stored: StoredShow, after: &After, key: u64) -> Result<Show> {
     let now_ms = cx.now_ms();
-    let next = |show: &mut Show| show.next(after, key, now_ms);
+    start(cx, stored, |show: &mut Show| show.next(after, key, now_ms)).await
+}
+
+/// Starts a waiting lot ahead of the queue.
+#[erased::boxed]
+pub async fn start_chosen(cx: &Context, stored: StoredShow, lot: &AuctionId) -> Result<Show> {
+    let now_ms = cx.now_ms();
+    start(cx, stored, |show: &mut Show| show.choose(lot, now_ms)).await
+}
+
+/// Commits the intent that `next` records, and opens the lot.
+async fn start(cx: &Context, stored: StoredShow, next: impl Fn(&mut Show) -> Result<()> + Copy + Send) -> Result<Show> {
     if let Some(show) = try_start(cx, stored.clone(), next).await? {
         return Ok(show);
     }
@@ -118,7 +129,7 @@ fn left_to_job(_: Error) -> Error {
 /// in any other case. The lot's own job records that it has opened.
 async fn try_start(
     cx: &Context,
-    mut stored: Stored<Show>,
+    mut stored: StoredShow,
     next: impl Fn(&mut Show) -> Result<()> + Send,
 ) -> Result<Option<Show>> {
     if stored.value.running().is_some() {
@@ -128,7 +139,7 @@ async fn try_start(
     let Some(lot) = stored.value.running().map(|lot| lot.auction.clone()) else {
         return Ok(None);
     };
-    let id = stored.partition.clone();
+    let id = stored.value.id.as_id().clone();
     let stage = cx.ports.cluster.auction(&id, Consistency::Linearizable);
     let (is_committed, stage) = join(replace(cx, &mut stored), stage).await;
     let (true, Ok(Some(stage))) = (is_committed?, stage) else {

@@ -20,7 +20,7 @@ use commerce_orders::{
     guests::{ClaimedGuest, GuestOwner},
     records::Purchase,
 };
-use commerce_shows::{Listing, Show};
+use commerce_shows::Listing;
 use commerce_types::error::{Error, Result};
 use futures_util::future::{BoxFuture, try_join_all};
 use marketplace::{
@@ -80,7 +80,7 @@ impl Pass {
             Pass::UnclosedAuctions | Pass::ClosedAuctions => return None,
             Pass::ClaimedGuests => ClaimedGuest::KIND,
             Pass::GuestOwners => GuestOwner::KIND,
-            Pass::Shows => Show::KIND,
+            Pass::Shows => marketplace::outbox::SHOW_KIND,
             Pass::Listings => Listing::KIND,
             Pass::PaidOrders => PaidOrders::KIND,
             Pass::Strikes => Strikes::KIND,
@@ -109,7 +109,7 @@ impl Pass {
         let examine: BoxFuture<'_, Result<Vec<Suspect<'a>>>> = match self {
             Pass::ClaimedGuests => Box::pin(users::claimed_guest(reader, id, name)),
             Pass::GuestOwners => Box::pin(users::guest_owner(reader, id, name)),
-            Pass::Shows => Box::pin(shows::show(reader, id, name)),
+            Pass::Shows => Box::pin(shows::show(reader, id)),
             Pass::Listings => Box::pin(shows::listing(reader, name)),
             Pass::UnclosedAuctions => Box::pin(auctions::unclosed(reader, id)),
             Pass::ClosedAuctions => Box::pin(auctions::closed(reader, id)),

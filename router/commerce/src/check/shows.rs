@@ -17,7 +17,7 @@ use commerce_types::{
     ids::ShowId,
 };
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use marketplace::outbox::{SHOW_PUBLISH, SHOW_PUBLISH_QUEUE, SHOW_STEP, SHOW_STEP_QUEUE, job_name};
+use marketplace::outbox::{SHOW_KIND, SHOW_PUBLISH, SHOW_PUBLISH_QUEUE, SHOW_STEP, SHOW_STEP_QUEUE, job_name};
 
 const MAX_CONCURRENT_LOTS: usize = 8;
 
@@ -25,8 +25,9 @@ fn publish_job() -> String {
     job_name(SHOW_PUBLISH_QUEUE, SHOW_PUBLISH, "")
 }
 
-pub(super) async fn show<'a>(reader: &Reader<'a>, id: &Id, name: &str) -> Result<Vec<Suspect<'a>>> {
-    let Some(stored) = reader.records.get::<Show>(id, name).await? else {
+pub(super) async fn show<'a>(reader: &Reader<'a>, id: &Id) -> Result<Vec<Suspect<'a>>> {
+    let id = ShowId::parse(id).ok_or_else(|| Error::Corrupt(SHOW_KIND.into()))?;
+    let Some(stored) = commerce_shows::find(reader.cx, &id).await? else {
         return Ok(Vec::new());
     };
     let mut suspects = lots(reader, &stored.value).await?;
@@ -40,7 +41,7 @@ pub(super) async fn show<'a>(reader: &Reader<'a>, id: &Id, name: &str) -> Result
     }
     // A lot can be ahead of an earlier read of its show. If two examinations end at the same version, the show did not
     // change during the second.
-    let again = reader.records.get::<Show>(id, name).await?;
+    let again = commerce_shows::find(reader.cx, &id).await?;
     let version = again.map_or(0, |again| again.version);
     Ok(suspects.into_iter().map(|one| one.at_version(version)).collect())
 }

@@ -30,6 +30,7 @@ pub(crate) enum ShowRequest {
     Add(Id),
     Remove(Id),
     Next { key: u64 },
+    RunNow(Id),
     StartDirectly(Id),
     End { cancels_lot: bool },
 }
@@ -54,6 +55,7 @@ impl ShowRequest {
             }
             ShowRequest::Remove(lot) => shows::update(&cx, &show, |show| show.remove(&lot)).await,
             ShowRequest::Next { key } => shows::start_next(&cx, read().await?, &After::Any, key).await,
+            ShowRequest::RunNow(lot) => shows::start_chosen(&cx, read().await?, &lot).await,
             ShowRequest::End { cancels_lot } => shows::end(&cx, read().await?.value, cancels_lot).await,
             ShowRequest::StartDirectly(lot) => {
                 shows::claim_for_start(&cx, shows::read_draft(&cx, &lot).await?).await?;
@@ -104,6 +106,7 @@ fn choose_request(world: &World, draft: &Id) -> ShowRequest {
         6..=15 => ShowRequest::Create,
         16..=30 => ShowRequest::Remove(draft.clone()),
         31..=65 => ShowRequest::Add(draft.clone()),
+        66..=72 => ShowRequest::RunNow(draft.clone()),
         _ => ShowRequest::Next {
             key: world.random(0..=u64::MAX),
         },

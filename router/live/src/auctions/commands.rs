@@ -16,6 +16,7 @@ use axum::{
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use commerce::shows::pre_bids;
 use router_auth::{AuthUser, Bidder, User};
 use router_core::{
     dto::{Amount, AuctionBody, VerdictBody},
@@ -225,6 +226,11 @@ pub(crate) async fn submit_action(
     state.limits.check_command(user)?;
     show_rules::check(&state.commerce, &auction, &action).await?;
     Box::pin(show_rules::claim_for_start(state, user, &auction, &action)).await?;
+    // An edit can discard pre-bids, whose bidders must be notified.
+    let show_to_review = match action {
+        Action::Edit { .. } => pre_bids::before_change(&state.commerce, &auction).await?,
+        _ => None,
+    };
     // Generate a key if the client sent none, so that the edge's own retries are idempotent.
     let id = key
         .0
@@ -241,6 +247,9 @@ pub(crate) async fn submit_action(
         .await?;
     if verdict.outcome.is_err() {
         return Err(Problem::from(&verdict));
+    }
+    if let Some(show) = show_to_review {
+        pre_bids::after_change(&state.commerce, &show, &auction).await;
     }
     Ok(verdict)
 }

@@ -9,7 +9,11 @@ use auction::{
     rules::pre_bid::PRE_BIDS_MAX,
 };
 use axum::{extract::State, http::StatusCode};
-use commerce::orders::{guests::party_ids, terms::CapFees};
+use commerce::{
+    ids::ShowId,
+    orders::{guests::party_ids, terms::CapFees},
+    shows::pre_bids,
+};
 use router_auth::{AuthUser, Bidder};
 use router_core::{
     dto::Amount,
@@ -77,7 +81,7 @@ pub(crate) async fn place(
     state.limits.check_command(&user)?;
     require_support(&state)?;
     let view = state.routes.read(&auction, Freshness::Linearizable).await?;
-    Box::pin(check_show(&state, &view, &user.id)).await?;
+    let show = Box::pin(check_show(&state, &view, &user.id)).await?;
     Box::pin(check_card(&state, &view, &user.id)).await?;
     // The token has the bidder's standing, but only the account knows whether they may still bid.
     let actor = if user.rights.has(Rights::BIDDER) {
@@ -103,7 +107,11 @@ pub(crate) async fn place(
     // The pre-bid stands, so a failure from here on must make the client retry, and not read as a rejection.
     let capped = Box::pin(state.commerce.call(&cap)).await;
     let replaced = Box::pin(withdraw_as_guest(&state, &auction, &user.id)).await;
-    if capped.is_err() || replaced.is_err() {
+    let indexed = match show {
+        Some(show) => pre_bids::after_placing(&state.commerce, &user.id, &show, &auction, &view.definition.title).await,
+        None => Ok(()),
+    };
+    if capped.is_err() || replaced.is_err() || indexed.is_err() {
         return Err(Problem::edge(EdgeCode::Timeout));
     }
     Ok(axum::Json(PreBidBody { amount: Some(maximum) }))
@@ -122,8 +130,8 @@ pub(crate) async fn withdraw(
     state.limits.check_command(&user)?;
     require_support(&state)?;
     Box::pin(withdraw_as_guest(&state, &auction, &user.id)).await?;
-    let verdict = submit(&state, &auction, user.actor(), key, Action::WithdrawPreBid).await?;
-    check_withdrawn(&verdict).map(|()| StatusCode::NO_CONTENT)
+    Box::pin(withdraw_as(&state, &auction, user.actor(), key)).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// A replica of an earlier release would stop at the command.
@@ -133,10 +141,10 @@ fn require_support(state: &AuctionsState) -> Result<(), Problem> {
 }
 
 /// Refuses a draft that is in no show, or whose show has banned the bidder. Any other phase is left to the shard, so
-/// that a retry gets its first verdict.
-async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> Result<(), Problem> {
+/// that a retry gets its first verdict. Returns a draft's show.
+async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> Result<Option<ShowId>, Problem> {
     if view.phase != Phase::Draft {
-        return Ok(());
+        return Ok(None);
     }
     let Some(show) = commerce::shows::show_of(&state.commerce, &view.id).await? else {
         return Err(Problem::reason(Reason::NotOpen).with_detail("the auction is neither scheduled nor in a show"));
@@ -147,7 +155,7 @@ async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> R
     if statuses.any(|(user, status)| user == bidder && matches!(status, ApprovalStatus::Banned { .. })) {
         return Err(Problem::reason(Reason::Barred));
     }
-    Ok(())
+    Ok(Some(show.id))
 }
 
 /// Refuses an account that shares a card with the seller. The lot bans it only when it opens, which keeps its pre-bid.
@@ -178,15 +186,19 @@ async fn placed_as_guest(state: &AuctionsState, auction: &AuctionId, user: &Id) 
 async fn withdraw_as_guest(state: &AuctionsState, auction: &AuctionId, user: &Id) -> Result<(), Problem> {
     for (id, _) in placed_as_guest(state, auction, user).await? {
         let rights = Rights::default();
-        let verdict = submit(state, auction, Actor { id, rights }, None, Action::WithdrawPreBid).await?;
-        check_withdrawn(&verdict)?;
+        withdraw_as(state, auction, Actor { id, rights }, None).await?;
     }
     Ok(())
 }
 
-/// `stale` means that there was nothing to withdraw.
-fn check_withdrawn(verdict: &Verdict) -> Result<(), Problem> {
+async fn withdraw_as(state: &AuctionsState, auction: &AuctionId, actor: Actor, key: Option<Id>) -> Result<(), Problem> {
+    let show = pre_bids::before_withdrawal(&state.commerce, &actor.id, auction).await?;
+    let verdict = submit(state, auction, actor, key, Action::WithdrawPreBid).await?;
+    if let Some(show) = show {
+        pre_bids::after_change(&state.commerce, &show, auction).await;
+    }
     match verdict.outcome {
+        // `stale` means that there was nothing to withdraw.
         Ok(()) | Err(Reason::Stale) => Ok(()),
         Err(reason) => Err(Problem::reason(reason)),
     }

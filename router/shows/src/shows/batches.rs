@@ -1,6 +1,6 @@
 //! The endpoint that queues many drafts at once.
 //!
-//! Every change replicates the whole show and returns it, so importing lots one at a time would cost quadratic traffic.
+//! Every change returns the whole show, so importing lots one at a time would cost quadratic traffic.
 
 use super::{
     ShowPath, ShowsState,

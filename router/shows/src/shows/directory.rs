@@ -32,6 +32,10 @@ const SELLER_SHOWS_MAX: usize = 50;
 const SECTION_MAX: usize = 36;
 /// Covers are cached this many times longer than public pages, because each costs a read.
 const COVER_TTL_FACTOR: u32 = 5;
+/// The covers of a show that expire in that time. A longer queue keeps them longer, so that its reads do not grow.
+const COVERS_PER_TTL: usize = 100;
+/// Queued lots on a live show's card.
+const NEXT_LOTS: usize = 3;
 
 /// The results of best-effort lookups for a show, by id. An id is absent if its lookup failed.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -58,10 +62,11 @@ impl Lookups {
         self.covers.get(id).cloned().flatten()
     }
 
-    fn lot(&self, lot: &Lot) -> api::Lot {
+    pub(super) fn lot(&self, lot: &Lot) -> api::Lot {
         let winner = lot.sale.as_ref().map(|(winner, _)| winner);
         api::Lot {
             auction: String::from(&lot.auction),
+            number: lot.number,
             title: lot.summary.title.clone(),
             cover: self
                 .cover(lot.auction.as_str())
@@ -184,10 +189,13 @@ impl ShowDirectory {
         users.extend(lots.iter().filter_map(|lot| Id::parse(&lot.sale.as_ref()?.0)));
         let accounts = self.accounts.clone();
         let names = optional(async move { accounts.names_of(users).await });
-        let max_age = self.options.public_cache_ttl() * COVER_TTL_FACTOR;
+        let ttl = self.options.public_cache_ttl() * COVER_TTL_FACTOR;
+        let queue_ttl = ttl * lots.len().div_ceil(COVERS_PER_TTL) as u32;
+        let prominent = media_sources(show, featured(show));
         let mut covers = Vec::new();
         for id in media_sources(show, lots) {
             let media = self.item_media.clone();
+            let max_age = if prominent.contains(&id) { ttl } else { queue_ttl };
             covers.push(optional(async move {
                 let items = gallery::public(&media, &Id::parse(&id)?, max_age).await.ok()?;
                 Some((id, gallery::cover_url(&items, "webp")))
@@ -227,7 +235,10 @@ impl ShowDirectory {
         let show = optional_uncached(&roster, read);
         let (show, viewers) = join(show, optional(async move { rooms.audience(&stage).await })).await;
         let show = show?.ok().filter(|show| show.ended_at_ms.is_none())?;
-        let body = self.look_up(&show, featured(&show)).await.body(&show);
+        let is_next = |lot: &&Lot| show.phase() == ShowPhase::Live && lot.status == LotStatus::Queued;
+        let next: Vec<Lot> = show.lots.iter().filter(is_next).take(NEXT_LOTS).cloned().collect();
+        let lookups = self.look_up(&show, &[featured(&show), &next].concat()).await;
+        let (body, current) = (lookups.body(&show), show.first_with(LotStatus::Live));
         Some(ShowCard {
             id: body.id,
             title: body.title,
@@ -241,7 +252,9 @@ impl ShowDirectory {
             viewers: viewers.unwrap_or(0),
             lots: body.lots.len() as u64,
             current: body.current,
-            current_title: show.first_with(LotStatus::Live).map(|lot| lot.summary.title.clone()),
+            current_title: current.map(|lot| lot.summary.title.clone()),
+            current_number: current.and_then(|lot| lot.number),
+            next_lots: next.iter().map(|lot| lookups.lot(lot)).collect(),
         })
     }
 }

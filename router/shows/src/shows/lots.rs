@@ -2,7 +2,7 @@
 
 use super::{ShowPath, ShowsState};
 use api::LotStatus;
-use auction::{Action, Actor, AuctionId, AuctionView, Command, Definition, Id, Phase, Reason, Rights};
+use auction::{Action, Actor, AuctionId, AuctionView, Command, Definition, Id, Outcome, Phase, Reason, Rights};
 use axum::{
     extract::{FromRequestParts, Path, State},
     http::request::Parts,
@@ -120,10 +120,13 @@ pub(crate) struct LotOrder {
 }
 
 fn order_schema() -> ArrayBuilder {
+    auction_ids_schema("These lots move to the front in this order, and the others follow. Started lots are ignored.")
+}
+
+pub(super) fn auction_ids_schema(description: &str) -> ArrayBuilder {
     let id = ObjectBuilder::new()
         .schema_type(Type::String)
         .pattern(Some("^[A-Za-z0-9_-]{1,64}$"));
-    let description = "These lots move to the front in this order, and the others follow. Started lots are ignored.";
     ArrayBuilder::new().items(id).description(Some(description))
 }
 
@@ -202,8 +205,11 @@ pub(crate) async fn relist(
     require_seller(&user)?;
     gate::require_approval(&state.commerce, &user).await?;
     let mut show = state.authorize(&id, &user, "relist a lot of").await?.value;
-    let media_of = show.lot_mut(&lot)?.media_of.clone();
-    let mut definition = relisted(state.auctions.routes.read(&lot, Freshness::Linearizable).await?)?;
+    let Lot { media_of, number, .. } = show.lot_mut(&lot)?.clone();
+    let view = state.auctions.routes.read(&lot, Freshness::Linearizable).await?;
+    // An item that did not sell still has its label. After a sale, that number belongs to an order.
+    let number = number.filter(|_| view.phase != Phase::Closed(Outcome::Sold));
+    let mut definition = relisted(view)?;
     // The show's level and the operator's policy may have changed since the lot was listed.
     levels::raise(
         &state.auctions.options,
@@ -216,6 +222,7 @@ pub(crate) async fn relist(
     let add = |show: &mut Show| {
         show.lot_mut(&lot)?.relisted_as = Some(String::from(&copy));
         let queued = Lot {
+            number,
             media_of: Some(media_of.clone().unwrap_or_else(|| String::from(&lot))),
             ..Lot::queued(copy.clone(), &definition)
         };
@@ -311,5 +318,21 @@ pub(crate) async fn next(
     let stored = state.authorize(&id, &user, "start the next lot of").await?;
     let key = key.map_or_else(rand::random, |key| stable_hash(key.as_str()));
     let show = Box::pin(shows::start_next(&state.commerce, stored, &input.after, key)).await?;
+    Ok(axum::Json(state.show_directory.describe_observed(&show).await))
+}
+
+/// Start a queued or skipped lot now, ahead of the queue. Does nothing if that lot has already started.
+#[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/start", tag = "shows",
+    params(("id" = String, Path), ("lot" = String, Path)),
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 504>))]
+pub(crate) async fn start(
+    State(state): State<Arc<ShowsState>>,
+    LotPath(id, lot): LotPath,
+    AuthUser(user): AuthUser,
+) -> ShowResponse {
+    require_seller(&user)?;
+    gate::require_approval(&state.commerce, &user).await?;
+    let stored = state.authorize(&id, &user, "start a lot of").await?;
+    let show = shows::start_chosen(&state.commerce, stored, &lot).await?;
     Ok(axum::Json(state.show_directory.describe_observed(&show).await))
 }

@@ -10,6 +10,8 @@ pub mod feed;
 pub(crate) mod handlers;
 pub(crate) mod lot_details;
 pub(crate) mod lots;
+pub(crate) mod pre_bids;
+pub(crate) mod removals;
 pub(crate) mod stage;
 
 use auction::{Reason, Rights};
@@ -17,14 +19,11 @@ use axum::{extract::FromRequestParts, http::request::Parts};
 use commerce::{
     Commerce,
     ids::ShowId,
-    shows::{self, Show},
+    shows::{self, Show, StoredShow},
 };
 pub use directory::ShowDirectory;
 use router_auth::User;
-use router_core::{
-    http::{AuctionPath, problem::Problem},
-    record_store::Stored,
-};
+use router_core::http::{AuctionPath, problem::Problem};
 use router_live::auctions::AuctionsState;
 use std::sync::Arc;
 
@@ -49,7 +48,7 @@ pub struct ShowsState {
 
 impl ShowsState {
     /// Reads a show that the user may change.
-    async fn authorize(&self, id: &ShowId, user: &User, action: &str) -> Result<Stored<Show>, Problem> {
+    async fn authorize(&self, id: &ShowId, user: &User, action: &str) -> Result<StoredShow, Problem> {
         self.auctions.limits.check_command(user)?;
         let stored = shows::get(&self.commerce, id).await?;
         self.check_access(&stored.value, user, action).await?;

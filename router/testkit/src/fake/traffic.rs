@@ -1,5 +1,6 @@
 //! Counts an edge's requests to the fake cluster, and the length of their longest sequential chain.
 
+use marketplace::record::{Change, RecordCommit, RecordReply};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 
 #[derive(Default)]
@@ -8,6 +9,8 @@ pub struct Traffic {
     watches: AtomicUsize,
     quorum_reads: AtomicUsize,
     operations: AtomicUsize,
+    bytes_read: AtomicUsize,
+    bytes_written: AtomicUsize,
     is_tracing: AtomicBool,
     chain: AtomicUsize,
 }
@@ -28,6 +31,11 @@ impl Traffic {
         self.operations.load(SeqCst)
     }
 
+    /// The bytes of the records that were read so far, and of the commits. Names count too.
+    pub fn record_bytes(&self) -> [usize; 2] {
+        [self.bytes_read.load(SeqCst), self.bytes_written.load(SeqCst)]
+    }
+
     /// Watches opened so far.
     pub fn watches(&self) -> usize {
         self.watches.load(SeqCst)
@@ -40,6 +48,23 @@ impl Traffic {
         work.await;
         self.is_tracing.store(false, SeqCst);
         self.chain.load(SeqCst)
+    }
+
+    pub(super) fn count_reply(&self, reply: &RecordReply) {
+        for record in &reply.records {
+            self.bytes_read
+                .fetch_add(record.name.len() + record.value.len(), SeqCst);
+        }
+    }
+
+    pub(super) fn count_commit(&self, commit: &RecordCommit) {
+        for write in &commit.writes {
+            let value_bytes = match &write.change {
+                Change::Put(value) => value.len(),
+                Change::Delete | Change::Clear => 0,
+            };
+            self.bytes_written.fetch_add(write.name.len() + value_bytes, SeqCst);
+        }
     }
 
     pub(super) fn count_watch(&self) {

@@ -1,6 +1,6 @@
 //! G18: a show runs its lots one at a time, and whatever it has begun is completed.
 
-use super::{decode, decode_put};
+use super::decode;
 use crate::{
     shows::FOLLOWERS,
     world::{State, id, shard_of},
@@ -11,11 +11,31 @@ use commerce::{
     orders::model::Order,
     shows::{Lot, Show},
 };
+use marketplace::record::{Change, Record};
+use serde_json::Value;
 use std::{collections::BTreeMap, sync::Arc};
+
+/// Every show, with the lots in its header or in their own records.
+pub(crate) fn stored_shows(state: &State) -> Vec<Show> {
+    let assemble = |header: &Record| {
+        let records = state
+            .of_kind("show_lot")
+            .filter(|lot| lot.partition == header.partition);
+        let mut records: Vec<Value> = records.map(decode).collect();
+        let (mut show, mut previous) = (decode::<Show>(header), Value::Null);
+        while let Some(next) = records.iter().position(|record| record["after"] == previous) {
+            let lot = records.swap_remove(next)["lot"].take();
+            previous = lot["auction"].clone();
+            show.lots.push(serde_json::from_value(lot).unwrap());
+        }
+        show
+    };
+    state.of_kind("show").map(assemble).collect()
+}
 
 pub(super) fn check(state: &State, _: &[Order], found: &mut Vec<String>) {
     check_membership(state, found);
-    for show in state.of_kind("show").map(decode::<Show>) {
+    for show in stored_shows(state) {
         let mut report = |what: String| found.push(format!("{} {what}", show.id));
         let has = |kind, partition: &Id| state.of_kind(kind).any(|record| record.partition == *partition);
         // The order workload stores its shows directly, without a stage.
@@ -25,6 +45,12 @@ pub(super) fn check(state: &State, _: &[Order], found: &mut Vec<String>) {
             }
             continue;
         };
+        let records = state
+            .of_kind("show_lot")
+            .filter(|lot| lot.partition == *show.id.as_id());
+        if records.count() > show.lots.len() {
+            report("has records of lots that are not in its queue".into());
+        }
         check_lots(state, &show, &stage, &mut report);
         let (has_ended, is_running) = (
             show.ended_at_ms.is_some(),
@@ -74,16 +100,24 @@ fn events<'a>(state: &'a State, auction: &Id) -> &'a [Arc<Event>] {
 
 /// No write gives a show a lot that another show has.
 fn check_membership(state: &State, found: &mut Vec<String>) {
-    let mut owners = BTreeMap::new();
-    let writes = state.log.iter().flat_map(|applied| &applied.commit.writes);
-    for show in writes
-        .filter(|write| write.kind == "show")
-        .filter_map(decode_put::<Show>)
-    {
-        owners.retain(|_, owner| *owner != show.id);
-        for lot in show.lots {
-            if let Some(other) = owners.insert(lot.auction.clone(), show.id.clone()) {
-                found.push(format!("{} is in two shows: {other} and {}", lot.auction, show.id));
+    let mut lots_by_record = BTreeMap::new();
+    for commit in state.log.iter().map(|applied| &applied.commit) {
+        let show = &commit.partition;
+        for write in &commit.writes {
+            let lots = match (write.kind.as_str(), &write.change) {
+                ("show", Change::Put(value)) => serde_json::from_slice::<Show>(value).unwrap().lots,
+                ("show_lot", Change::Put(value)) => {
+                    let mut record: Value = serde_json::from_slice(value).unwrap();
+                    vec![serde_json::from_value(record["lot"].take()).unwrap()]
+                }
+                ("show_lot", _) => Vec::new(),
+                _ => continue,
+            };
+            let lots: Vec<Id> = lots.into_iter().map(|lot| lot.auction).collect();
+            lots_by_record.insert((show, &write.name), lots.clone());
+            for ((other, _), held) in lots_by_record.iter().filter(|((other, _), _)| *other != show) {
+                let shared = lots.iter().filter(|lot| held.contains(lot));
+                found.extend(shared.map(|lot| format!("{lot} is in two shows: {other} and {show}")));
             }
         }
     }

@@ -5,7 +5,7 @@ use super::{
     on_edge, open, pay, register_users, repair, trade,
 };
 use crate::{
-    checkers::{Checker, decode, violations},
+    checkers::{Checker, decode, stored_shows, violations},
     clients::{CLAIM, OPERATOR, checkout, ship},
     world::{Config, Replica, SHARDS, World, id, shard_of, simulate, sleep_ms},
 };
@@ -18,7 +18,6 @@ use commerce::{
         guests::party_ids,
         model::{Action, LineState, Order},
     },
-    shows::Show,
 };
 use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc};
@@ -32,7 +31,7 @@ fn phase(world: &World, lot: &Id) -> Phase {
 }
 
 fn statuses(world: &World) -> Vec<LotStatus> {
-    let show: Show = decode(world.state().of_kind("show").next().unwrap());
+    let show = stored_shows(&world.state()).remove(0);
     show.lots.iter().map(|lot| lot.status).collect()
 }
 

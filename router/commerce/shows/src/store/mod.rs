@@ -1,15 +1,33 @@
-//! Reads and writes the record of a show. Every read is linearizable.
+//! Reads and writes the records of a show. Every read is linearizable.
+//!
+//! From cluster version 7, a show is a small header and one record for each lot (`chain`). Every commit is conditional
+//! on the header, so callers still see one value that changes by compare-and-swap. Earlier versions keep the lots in
+//! the header, and the show's next write moves them out.
 
-use super::model::{Show, ShowLimits};
+mod chain;
+mod read;
+#[cfg(test)]
+mod tests;
+
+pub use read::find;
+
+use super::model::{LOT_RECORDS_VERSION, Show, ShowLimits};
 use auction::Id;
+use chain::{ChainDigest, LotChain, LotRecord};
 use commerce_core::{
     context::Context,
-    records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Stored, put_at},
+    records::{
+        Erasure, Export, MAX_ATTEMPTS, Page, RecordKind, RecordStore, Retention, back_off, contention, put_at, write,
+    },
     registry::Registry,
 };
 use commerce_types::{
     error::{Error, Result},
     ids::ShowId,
+};
+use marketplace::{
+    outbox::{JOB_KIND, job_name, job_value},
+    record::Change,
 };
 use serde::{Deserialize, Serialize};
 
@@ -17,15 +35,52 @@ use serde::{Deserialize, Serialize};
 pub(super) const ONLY: &str = "show";
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.kind::<Show>().kind::<ActiveShow>().kind::<SellerShow>();
+    registry.kind::<ShowRecord>().kind::<LotRecord>();
+    registry.kind::<ActiveShow>().kind::<SellerShow>();
 }
 
-impl RecordKind for Show {
+/// A show's header.
+#[derive(Serialize, Deserialize)]
+struct ShowRecord {
+    /// Without its lots, if there is a `chain`.
+    #[serde(flatten)]
+    show: Show,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    chain: Option<ChainDigest>,
+}
+
+impl RecordKind for ShowRecord {
     const KIND: &'static str = "show";
-    const FORMAT: u32 = 1;
+    const FORMAT: u32 = 2;
     const EXPORT: Export = Export::Omitted("public, and served at its own route");
     const ERASURE: Erasure = Erasure::Keep("public, like an auction; erasure ends the show");
     const RETENTION: Retention = Retention::Permanent;
+
+    fn format(&self) -> u32 {
+        self.chain.map_or(1, |_| Self::FORMAT)
+    }
+}
+
+/// A show as it was read, which a write can be conditional on.
+#[derive(Clone)]
+pub struct StoredShow {
+    /// The show with all of its lots.
+    pub value: Show,
+    /// The version of its header.
+    pub version: u64,
+    /// The records of its lots. `None` if the header holds them.
+    chain: Option<LotChain>,
+    /// The number of lots that were read.
+    lot_count: usize,
+}
+
+/// The job that reviews the pre-bids of the lots that no longer wait. It commits with a removal or the show's end.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SweepPreBids {}
+
+impl SweepPreBids {
+    pub(super) const NAME: &str = "pre_bids.sweep";
+    pub(super) const QUEUE: &str = "indexes";
 }
 
 /// While it exists, the show's shard schedules its jobs.
@@ -66,19 +121,23 @@ pub fn limits(cx: &Context) -> ShowLimits {
     ShowLimits::at_version(cx.ports.cluster.version())
 }
 
-pub(super) async fn find(cx: &Context, id: &ShowId) -> Result<Option<Stored<Show>>> {
-    cx.records.get(id.as_id(), ONLY).await
+pub(super) fn has_lot_records(cx: &Context) -> bool {
+    cx.ports.cluster.version() >= LOT_RECORDS_VERSION
 }
 
 /// Reads a show that must exist.
 #[erased::boxed]
-pub async fn get(cx: &Context, id: &ShowId) -> Result<Stored<Show>> {
+pub async fn get(cx: &Context, id: &ShowId) -> Result<StoredShow> {
     find(cx, id).await?.ok_or_else(no_such_show)
 }
 
 /// Stores a new show. If its id exists, returns that show instead.
 pub(super) async fn insert(cx: &Context, show: Show) -> Result<Show> {
-    let writes = vec![put_at(ONLY, &show, 0)?, put_at(ONLY, &ActiveShow {}, 0)?];
+    let header = ShowRecord {
+        show: show.clone(),
+        chain: None,
+    };
+    let writes = vec![put_at(ONLY, &header, 0)?, put_at(ONLY, &ActiveShow {}, 0)?];
     let is_new = cx.records.commit(show.id.as_id(), writes).await?;
     let show = if is_new { show } else { get(cx, &show.id).await?.value };
     add_to_account(cx, &show).await?;
@@ -105,14 +164,16 @@ pub async fn is_in_account(records: &RecordStore, show: &Show) -> Result<bool> {
 
 /// Changes a show by compare-and-swap. `change` must be idempotent. A failed one writes nothing.
 pub async fn update(cx: &Context, id: &ShowId, mut change: impl FnMut(&mut Show) -> Result<()> + Send) -> Result<Show> {
-    let apply = move |old: Option<Show>| {
-        let old = old.ok_or_else(no_such_show)?;
-        let mut show = old.clone();
-        change(&mut show)?;
-        show.revision += u64::from(show != old);
-        Ok(show)
-    };
-    cx.records.update(id.as_id(), ONLY, apply).await
+    for attempt in 0..MAX_ATTEMPTS {
+        let mut stored = get(cx, id).await?;
+        let old = stored.value.clone();
+        change(&mut stored.value)?;
+        if stored.value == old || replace(cx, &mut stored).await? {
+            return Ok(stored.value);
+        }
+        back_off(&*cx.ports.cluster, attempt).await;
+    }
+    Err(contention())
 }
 
 /// Like [`update`], for a change that cannot fail.
@@ -125,11 +186,36 @@ pub(super) async fn modify(cx: &Context, id: &ShowId, change: impl Fn(&mut Show)
 }
 
 /// Writes the next revision, unless the show has changed since it was read.
-pub(super) async fn replace(cx: &Context, stored: &mut Stored<Show>) -> Result<bool> {
-    stored.value.revision += 1;
-    cx.records
-        .put_if(&stored.partition, ONLY, &stored.value, stored.version)
-        .await
+#[erased::boxed]
+pub(super) async fn replace(cx: &Context, stored: &mut StoredShow) -> Result<bool> {
+    let show = &mut stored.value;
+    show.revision += 1;
+    if stored.chain.is_none() && !has_lot_records(cx) {
+        let header = ShowRecord {
+            show: show.clone(),
+            chain: None,
+        };
+        return cx.records.put_if(show.id.as_id(), ONLY, &header, stored.version).await;
+    }
+    show.number_lots();
+    let old = stored.chain.clone().unwrap_or_default();
+    let (chain, mut writes) = old.rewrite(&show.lots, show.revision)?;
+    let lots = std::mem::take(&mut show.lots);
+    let header = ShowRecord {
+        show: show.clone(),
+        chain: Some(chain.digest),
+    };
+    show.lots = lots;
+    writes.push(put_at(ONLY, &header, stored.version)?);
+    if show.lots.len() < stored.lot_count || show.ended_at_ms.is_some() {
+        let sweep = job_name(SweepPreBids::QUEUE, SweepPreBids::NAME, "");
+        writes.push(write(JOB_KIND, &sweep, None, Change::Put(job_value(0, &[]))));
+    }
+    let is_committed = cx.records.commit(show.id.as_id(), writes).await?;
+    if is_committed {
+        read::cache(cx, &show.id, chain);
+    }
+    Ok(is_committed)
 }
 
 /// The ids of a seller's shows, newest first.

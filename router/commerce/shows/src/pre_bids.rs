@@ -1,0 +1,322 @@
+//! Two indexes of the pre-bids on shows' lots, and the notice to a bidder whose pre-bid was discarded.
+//!
+//! The auction has the truth, and discards pre-bids without an event. A *review* compares its pre-bidders with the
+//! show's `LotPreBidders`, and notifies those who are gone without having withdrawn. Every change of that record
+//! schedules another review, so concurrent reviews converge. The indexes hold no amounts.
+
+use super::{
+    claims::{discard_after_removal, show_of},
+    model::Lot,
+    store::{SweepPreBids, find, has_lot_records},
+};
+use api::LotStatus;
+use async_trait::async_trait;
+use auction::{AuctionId, Id};
+use commerce_core::{
+    context::{Context, Operation, Transaction},
+    inbox::{self, Activity, ActivityKind},
+    jobs::{Job, JobAttempt, JobOutcome},
+    records::{Erasure, Export, Page, RecordKind, Retention, contention},
+    registry::Registry,
+};
+use commerce_types::{error::Result, ids::ShowId};
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The delay of the review that covers a crash during a request. It must exceed the time that a command can be in flight.
+const FALLBACK_DELAY_MS: u64 = 60_000;
+/// Bidders whose records are changed concurrently.
+const BATCH_SIZE: usize = 32;
+
+pub(super) fn register(registry: &mut Registry) {
+    registry.kind::<PlacedPreBid>().kind::<LotPreBidders>();
+    registry.operation::<UpdatePreBidders>();
+    registry.job::<ReviewPreBids>().job::<SweepPreBids>();
+}
+
+/// In the bidder's partition, named after the lot. The pre-bid may no longer stand.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct PlacedPreBid {
+    /// The lot's show.
+    pub show: ShowId,
+    /// The lot's title as the bidder knew it.
+    title: String,
+    placed_at_ms: u64,
+    /// The bidder has asked to withdraw it, and needs no notice.
+    is_withdrawn: bool,
+}
+
+impl PlacedPreBid {
+    fn new(show: &ShowId, title: &str, now_ms: u64) -> PlacedPreBid {
+        PlacedPreBid {
+            show: show.clone(),
+            title: title.into(),
+            placed_at_ms: now_ms,
+            is_withdrawn: false,
+        }
+    }
+}
+
+impl RecordKind for PlacedPreBid {
+    const KIND: &'static str = "placed_pre_bid";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("an index of the pre-bids");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::Until("the pre-bid is withdrawn or discarded, or its show ends");
+}
+
+/// In the show's partition, named after the lot.
+#[derive(Default, Serialize, Deserialize)]
+struct LotPreBidders {
+    bidders: BTreeSet<Id>,
+}
+
+impl RecordKind for LotPreBidders {
+    const KIND: &'static str = "lot_pre_bidders";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("an index of the pre-bids");
+    const ERASURE: Erasure = Erasure::Keep("only anonymous ids, like bids");
+    const RETENTION: Retention = Retention::Until("the lot has no pre-bids, or its show ends");
+}
+
+/// The number of pre-bids by lot. It can include lots that no longer wait.
+#[erased::boxed]
+pub async fn counts(cx: &Context, show: &ShowId) -> Result<BTreeMap<AuctionId, usize>> {
+    let all = Page::first(usize::MAX);
+    let lots = cx.records.list::<LotPreBidders>(show.as_id(), all).await?.into_iter();
+    let counts = lots.filter_map(|lot| Some((Id::parse(&lot.name)?, lot.value.bidders.len())));
+    Ok(counts.collect())
+}
+
+/// Indexes a pre-bid that the lot has accepted.
+#[erased::boxed]
+pub async fn after_placing(cx: &Context, bidder: &Id, show: &ShowId, lot: &AuctionId, title: &str) -> Result<()> {
+    if !has_lot_records(cx) {
+        return Ok(());
+    }
+    let placed = PlacedPreBid::new(show, title, cx.now_ms());
+    cx.records.put(bidder, lot.as_str(), &placed).await?;
+    let mut update = UpdatePreBidders::review(show, lot, 0);
+    update.added.push(bidder.clone());
+    cx.call(&update).await
+}
+
+/// Marks a pre-bid that is about to be withdrawn. If this returns a show, call [`after_change`] afterwards.
+#[erased::boxed]
+pub async fn before_withdrawal(cx: &Context, bidder: &Id, lot: &AuctionId) -> Result<Option<ShowId>> {
+    let Some(mut placed) = cx.records.get::<PlacedPreBid>(bidder, lot.as_str()).await? else {
+        return Ok(None);
+    };
+    placed.value.is_withdrawn = true;
+    // After a conflict, the record is gone or stands for a newer pre-bid.
+    cx.records
+        .put_if(bidder, &placed.name, &placed.value, placed.version)
+        .await?;
+    let show = placed.value.show;
+    cx.call(&UpdatePreBidders::review(&show, lot, FALLBACK_DELAY_MS))
+        .await?;
+    Ok(Some(show))
+}
+
+/// Indexes a lot's pre-bids before a command that can discard them. If this returns a show, call [`after_change`]
+/// afterwards.
+#[erased::boxed]
+pub async fn before_change(cx: &Context, lot: &AuctionId) -> Result<Option<ShowId>> {
+    if !has_lot_records(cx) {
+        return Ok(None);
+    }
+    let show = show_of(cx, lot).await?;
+    let Some(show) = show.filter(|show| show.lot(lot).is_some_and(Lot::is_waiting)) else {
+        return Ok(None);
+    };
+    if review(cx, &show.id, lot).await? > 0 {
+        cx.call(&UpdatePreBidders::review(&show.id, lot, FALLBACK_DELAY_MS))
+            .await?;
+    }
+    Ok(Some(show.id))
+}
+
+/// Schedules a review. A failure only delays it until the fallback.
+#[erased::boxed]
+pub async fn after_change(cx: &Context, show: &ShowId, lot: &AuctionId) {
+    if let Err(error) = cx.call(&UpdatePreBidders::review(show, lot, 0)).await {
+        tracing::debug!(%show, %lot, %error, "failed to schedule a review of pre-bids");
+    }
+}
+
+/// Makes the indexes agree with the lot, and returns the number of pre-bids that wait for it.
+async fn review(cx: &Context, id: &ShowId, auction: &AuctionId) -> Result<usize> {
+    // Read before the auction, so that a bidder who is added meanwhile does not seem to be gone.
+    let indexed = cx.records.get::<LotPreBidders>(id.as_id(), auction.as_str()).await?;
+    let indexed = indexed.map(|stored| stored.value.bidders).unwrap_or_default();
+    let show = find(cx, id).await?;
+    let lot = show.as_ref().and_then(|show| show.value.lot(auction));
+    let (mut update, mut waiting) = (UpdatePreBidders::review(id, auction, 0), BTreeSet::new());
+    match lot {
+        Some(lot) if lot.is_waiting() => {
+            waiting.extend(cx.ports.cluster.pre_bidders(auction).await?);
+            update.added.extend(waiting.difference(&indexed).cloned());
+            let placed = PlacedPreBid::new(id, &lot.summary.title, cx.now_ms());
+            for bidder in &update.added {
+                cx.records.put_if(bidder, auction.as_str(), &placed, 0).await?;
+            }
+        }
+        None if !indexed.is_empty() => discard_after_removal(cx, id, auction).await?,
+        _ => {}
+    }
+    update.removed.extend(indexed.difference(&waiting).cloned());
+    // A closed auction may have left memory, and then lists no bidders.
+    let is_closed = lot.is_some_and(|lot| lot.status == LotStatus::Closed);
+    let mut result = Ok(());
+    for batch in update.removed.chunks(BATCH_SIZE) {
+        let mut removals = Vec::new();
+        for bidder in batch {
+            removals.push(unindex(cx, id, auction, bidder, is_closed));
+        }
+        // One bidder's unavailable shard must not delay the others' notices.
+        result = result.and(join_all(removals).await.into_iter().collect::<Result<()>>());
+    }
+    result?;
+    if !update.added.is_empty() || !update.removed.is_empty() {
+        cx.call(&update).await?;
+    }
+    Ok(waiting.len())
+}
+
+/// Deletes a bidder's record, after a notice if the pre-bid was discarded.
+async fn unindex(cx: &Context, show: &ShowId, lot: &AuctionId, bidder: &Id, is_closed: bool) -> Result<()> {
+    let placed = cx.records.get::<PlacedPreBid>(bidder, lot.as_str()).await?;
+    let Some(placed) = placed.filter(|placed| placed.value.show == *show) else {
+        return Ok(());
+    };
+    // The auction is read again, because the record may be that of a pre-bid placed since the review read it.
+    if !is_closed && !placed.value.is_withdrawn && !cx.ports.cluster.pre_bidders(lot).await?.contains(bidder) {
+        let key = format!("{lot}.{}", placed.value.placed_at_ms);
+        let notice = Activity::new(ActivityKind::PreBidDiscarded, key, cx.now_ms());
+        let notice = notice.titled(&placed.value.title).in_show(show.as_id().as_str());
+        inbox::deliver(cx, bidder, notice).await?;
+    }
+    let is_deleted = cx.records.delete_unchanged(&placed).await?;
+    is_deleted.then_some(()).ok_or_else(contention)
+}
+
+/// Changes a lot's indexed pre-bidders, and schedules a review.
+#[derive(Serialize, Deserialize)]
+struct UpdatePreBidders {
+    show: ShowId,
+    lot: AuctionId,
+    added: Vec<Id>,
+    removed: Vec<Id>,
+    delay_ms: u64,
+}
+
+impl UpdatePreBidders {
+    fn review(show: &ShowId, lot: &AuctionId, delay_ms: u64) -> UpdatePreBidders {
+        UpdatePreBidders {
+            show: show.clone(),
+            lot: lot.clone(),
+            added: Vec::new(),
+            removed: Vec::new(),
+            delay_ms,
+        }
+    }
+}
+
+#[async_trait]
+impl Operation for UpdatePreBidders {
+    const NAME: &'static str = "pre_bids.update";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        self.show.as_id()
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let name = self.lot.as_str();
+        let mut index = tx.get::<LotPreBidders>(name).await?.unwrap_or_default();
+        index.bidders.extend(self.added.iter().cloned());
+        if index.bidders.is_empty() {
+            return Ok(());
+        }
+        index.bidders.retain(|bidder| !self.removed.contains(bidder));
+        match index.bidders.is_empty() {
+            true => tx.delete::<LotPreBidders>(name).await?,
+            false => tx.put(name, &index).await?,
+        }
+        let (lot, is_fallback) = (self.lot.clone(), self.delay_ms > 0);
+        let due_ms = tx.now_ms() + self.delay_ms;
+        tx.schedule_at(&ReviewPreBids { lot, is_fallback }, due_ms)
+    }
+}
+
+/// In the show's partition: reviews one lot.
+#[derive(Serialize, Deserialize)]
+struct ReviewPreBids {
+    lot: AuctionId,
+    /// A fallback has its own key, so that an earlier review does not replace it.
+    is_fallback: bool,
+}
+
+#[async_trait]
+impl Job for ReviewPreBids {
+    const TYPE: &'static str = "pre_bids.review";
+
+    fn queue(&self) -> String {
+        SweepPreBids::QUEUE.into()
+    }
+
+    fn key(&self) -> String {
+        format!("{}.{}", self.lot, u8::from(self.is_fallback))
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        if let Some(show) = ShowId::parse(attempt.partition) {
+            review(cx, &show, &self.lot).await?;
+        }
+        Ok(JobOutcome::Done)
+    }
+}
+
+#[async_trait]
+impl Job for SweepPreBids {
+    const TYPE: &'static str = SweepPreBids::NAME;
+
+    fn queue(&self) -> String {
+        SweepPreBids::QUEUE.into()
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let Some(id) = ShowId::parse(attempt.partition) else {
+            return Ok(JobOutcome::Done);
+        };
+        let (show, counts) = tokio::try_join!(find(cx, &id), counts(cx, &id))?;
+        for auction in counts.keys() {
+            let lot = show.as_ref().and_then(|show| show.value.lot(auction));
+            if !lot.is_some_and(Lot::is_waiting) {
+                cx.call(&UpdatePreBidders::review(&id, auction, 0)).await?;
+            }
+        }
+        Ok(JobOutcome::Done)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde::de::DeserializeOwned;
+
+    #[track_caller]
+    fn assert_format<T: Serialize + DeserializeOwned>(json: &str) {
+        let value: T = serde_json::from_str(json).unwrap();
+        assert_eq!(serde_json::to_string(&value).unwrap(), json);
+    }
+
+    #[test]
+    fn stored_formats_do_not_change() {
+        let placed = r#"{"show":"show-012345678944ph","title":"t","placed_at_ms":1,"is_withdrawn":false}"#;
+        assert_format::<PlacedPreBid>(placed);
+        assert_format::<LotPreBidders>(r#"{"bidders":["ann"]}"#);
+        assert_format::<ReviewPreBids>(r#"{"lot":"tea","is_fallback":true}"#);
+    }
+}
