@@ -54,6 +54,9 @@ unit_packages() {
   need vips libvips-tools
   need /usr/sbin/nginx nginx-light
   need promtool prometheus
+  need curl curl
+  # E-mail is sent to a real SMTP server.
+  /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || need python3-aiosmtpd python3-aiosmtpd
 }
 
 browser_packages() {
@@ -92,9 +95,10 @@ go_ready() {
     { echo "cannot install Go from conda-forge: install Go 1.26 or micromamba"; return 1; }
 }
 
-# Varnish, and the Go HLS client unless GOHLSLIB names another build.
+# Varnish, WebKitGTK with its decoders, and the Go HLS client unless GOHLSLIB names another build.
 hls_clients_ready() {
   need /usr/sbin/varnishd varnish || return
+  need xvfb-run xvfb xauth && need WebKitWebDriver webkit2gtk-driver gstreamer1.0-libav || return
   [ "$GOHLSLIB" = "$OUT/tools/bin/gohlslib" ] || return 0
   local go
   go_ready || { echo "or set GOHLSLIB"; return 1; }

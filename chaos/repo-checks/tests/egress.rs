@@ -1,4 +1,4 @@
-//! Keeps new HTTP clients out of the node, because each could act on the world from a restore drill.
+//! Keeps new HTTP and SMTP clients out of the node, because each could act on the world from a restore drill.
 
 use crate::tidy::sources;
 
@@ -7,12 +7,14 @@ const CONSTRUCTORS: &[&str] = &[
     "reqwest::Client::new(",
     "reqwest::get(",
     "HttpClient::new(",
+    "SmtpTransport::",
 ];
 const ALLOWED: &[&str] = &[
     // These ask `Egress` before each request.
     "router/services/src/message_client.rs",
     "router/services/src/redis_state/",
     "router/stripe/",
+    "router/inbox/src/mail/",
     // The transport of the media and backup stores, which are guarded above it.
     "node/storage/",
     // Users can sign in to a drill.

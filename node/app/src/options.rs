@@ -151,6 +151,7 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
             services: split_list(&config.push_services).map(Into::into).collect(),
             contact: config.push_contact.clone(),
         },
+        mail: mail_options(config)?,
         access_token_ttl_ms: config.auth_token_s * 1_000,
         // A guest's token is their only access to their orders, so it lasts as long as a session.
         token_ttl_ms: config.auth_session_days * 86_400_000,
@@ -191,6 +192,30 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         },
         ..router::Options::default()
     })
+}
+
+fn mail_options(config: &Config) -> Result<Option<router::MailOptions>> {
+    let given = |path: &str| (!path.is_empty()).then(|| std::path::PathBuf::from(path));
+    let ca_pem = given(&config.mail_smtp_ca).map(std::fs::read_to_string).transpose();
+    let ca_pem =
+        ca_pem.map_err(|error| anyhow::anyhow!("mail.smtp_ca: cannot read {}: {error}", config.mail_smtp_ca))?;
+    Ok(config.sends_mail().then(|| router::MailOptions {
+        from: config.mail_from.clone(),
+        delay_ms: config.mail_delay_s * 1_000,
+        directory: given(&config.mail_directory),
+        host: config.mail_smtp_host.clone(),
+        port: config.mail_smtp_port,
+        tls: config.mail_smtp_tls,
+        ca_pem,
+        login: smtp_login(config),
+    }))
+}
+
+pub(super) fn smtp_login(config: &Config) -> router::SmtpLogin {
+    router::SmtpLogin {
+        user: config.mail_smtp_user.clone(),
+        password: SecretString(config.mail_smtp_password.clone()),
+    }
 }
 
 /// The identity providers that have a client id configured.

@@ -3,7 +3,7 @@
 //! The cluster certificates, the HTTPS certificate and the configuration are reloaded independently. Each stays as it
 //! is if its files are invalid. Polling logs an error once, and SIGHUP logs it again.
 
-use super::options::{providers, stripe_settings, webhooks};
+use super::options::{providers, smtp_login, stripe_settings, webhooks};
 use anyhow::{Context as _, Result};
 use router::{Edge, ServiceSecrets};
 use rushroom_config::{Config, Update, secrets};
@@ -129,6 +129,7 @@ impl Reloader {
                 turn_secret: &config.turn_secret,
                 webhook_endpoints: &webhooks(&config).endpoints,
                 redis_url: &config.redis_url,
+                smtp_login: &smtp_login(&config),
             });
             replaced.map_err(anyhow::Error::msg).context("redis.url")?;
             if let Some(stripe) = &self.targets.stripe {

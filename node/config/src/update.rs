@@ -12,7 +12,7 @@ struct ReloadableSecret {
     counterpart: fn(&Config) -> Vec<String>,
 }
 
-const RELOADABLE: [ReloadableSecret; 15] = [
+const RELOADABLE: [ReloadableSecret; 17] = [
     ReloadableSecret {
         field: |config| &mut config.cluster_secret,
         counterpart: cluster_secret_origin,
@@ -36,6 +36,14 @@ const RELOADABLE: [ReloadableSecret; 15] = [
     ReloadableSecret {
         field: |config| &mut config.auth_oidc_secret,
         counterpart: |config| vec![config.auth_oidc_issuer.clone(), config.auth_oidc.clone()],
+    },
+    ReloadableSecret {
+        field: |config| &mut config.mail_smtp_user,
+        counterpart: smtp_server,
+    },
+    ReloadableSecret {
+        field: |config| &mut config.mail_smtp_password,
+        counterpart: smtp_server,
     },
     ReloadableSecret {
         field: |config| &mut config.turn_secret,
@@ -74,6 +82,11 @@ const RELOADABLE: [ReloadableSecret; 15] = [
         counterpart: backup_url,
     },
 ];
+
+fn smtp_server(config: &Config) -> Vec<String> {
+    let (port, tls) = (config.mail_smtp_port, config.mail_smtp_tls);
+    vec![config.mail_smtp_host.clone(), format!("{port} {tls:?}")]
+}
 
 fn backup_url(config: &Config) -> Vec<String> {
     vec![config.backup_url.clone()]

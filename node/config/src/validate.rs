@@ -3,6 +3,8 @@
 //! A rule is skipped if one of its keys failed to parse, to avoid follow-on errors. A violation lists the origin of
 //! each key involved, because any of them may be the one to fix.
 
+mod mail;
+
 use super::address::{has_path, server_url};
 use super::{Config, ConfigError, PaymentsProvider};
 use placement::MAX_SHARDS;
@@ -566,7 +568,7 @@ fn is_seed(text: &str) -> bool {
 /// Appends an error to `errors` for each violated rule.
 pub(super) fn check(config: &Config, errors: &mut Vec<ConfigError>) {
     let unparsed: BTreeSet<String> = errors.iter().map(|error| error.key.clone()).collect();
-    for rule in RULES.iter().filter(|r| !(r.is_valid)(config)) {
+    for rule in RULES.iter().chain(mail::RULES).filter(|r| !(r.is_valid)(config)) {
         if rule.keys.iter().any(|key| unparsed.contains(*key)) {
             continue;
         }

@@ -219,6 +219,18 @@ impl Value for PaymentsProvider {
     }
 }
 
+impl Value for router_core::options::SmtpTls {
+    const TYPE_NAME: &'static str = "starttls, tls or none";
+    fn parse(text: &str) -> Result<Self, String> {
+        match text {
+            "starttls" => Ok(Self::StartTls),
+            "tls" => Ok(Self::Implicit),
+            "none" => Ok(Self::None),
+            other => Err(format!("`{other}` is not {}", Self::TYPE_NAME)),
+        }
+    }
+}
+
 impl Value for BidderLevel {
     const TYPE_NAME: &'static str = "anyone, account, address or card";
     fn parse(text: &str) -> Result<BidderLevel, String> {

@@ -13,6 +13,7 @@ mod cluster;
 mod crowd;
 mod guests;
 mod items;
+mod mailbox;
 mod ports;
 mod scenario;
 mod sellers;
@@ -196,7 +197,7 @@ async fn start_and_run(
     parse_export: ExportParser,
 ) -> Result<ExitCode> {
     cluster.start().await?;
-    print_unless_quiet(demo, &banner(cluster, services.is_some()))?;
+    print_unless_quiet(demo, &banner(cluster, services.as_deref()))?;
     let clients = ClientFactory::new(cluster.urls(), demo.seed)?;
     match demo.script {
         Some(Script::Smoke) => run_smoke_test(demo, cluster, &clients, parse_export).await,
@@ -254,7 +255,7 @@ async fn run_scenario(
 }
 
 /// The startup banner with the cluster's URLs.
-fn banner(cluster: &Cluster, simulates_stripe: bool) -> String {
+fn banner(cluster: &Cluster, services: Option<&SimulatedServices>) -> String {
     use std::fmt::Write as _;
     let mut out = String::from("\n  Rushroom is running.\n\n");
     for (node, member) in cluster.nodes.iter().zip(local_cluster::INITIAL_MEMBERS) {
@@ -273,7 +274,8 @@ fn banner(cluster: &Cluster, simulates_stripe: bool) -> String {
         out,
         "\n  rooms    {first}/\n  studio   {first}/studio\n  console  {first}/cluster\n\n"
     );
-    if simulates_stripe {
+    if let Some(services) = services {
+        out += &format!("  The site's e-mail appears at {}\n\n", services.mailbox.url);
         out += "  Payments are simulated, and no money moves. Sign in under any name, save a test card, and win a lot.\n\n";
     }
     out + "  Ctrl-C stops and drains all nodes.\n\n"

@@ -1,8 +1,8 @@
-//! The simulated Stripe and sign-in provider, which run on loopback inside the demo's process.
+//! The simulated Stripe, sign-in provider and mailbox, which run on loopback inside the demo's process.
 //!
 //! The nodes store the ids of their objects, so a kept directory also keeps their ports and Stripe's state.
 
-use crate::ports;
+use crate::{mailbox::Mailbox, ports};
 use anyhow::{Context as _, Result};
 use fake_login::FakeLogin;
 use fake_stripe::{FakeStripe, Options, SECRET_KEY, WEBHOOK_SECRET};
@@ -17,6 +17,7 @@ pub(crate) struct SimulatedServices {
     pub(crate) stripe: FakeStripe,
     /// `None` if the environment names another provider, as `make demo-full` does.
     pub(crate) login: Option<FakeLogin>,
+    pub(crate) mailbox: Mailbox,
     snapshot_file: PathBuf,
 }
 
@@ -48,6 +49,7 @@ impl SimulatedServices {
         Ok(SimulatedServices {
             stripe: FakeStripe::start(options).await?,
             login,
+            mailbox: Mailbox::start(&dir.join("mail")).await?,
             snapshot_file,
         })
     }
@@ -73,7 +75,10 @@ impl SimulatedServices {
             .filter(|(name, _)| std::env::var_os(name).is_none());
         let own = required.into_iter().chain(defaults);
         let login = self.login.iter().flat_map(FakeLogin::node_variables);
-        own.map(|(name, value)| (name, value.to_owned())).chain(login).collect()
+        own.map(|(name, value)| (name, value.to_owned()))
+            .chain(login)
+            .chain(self.mailbox.node_variables())
+            .collect()
     }
 
     pub(crate) fn save(&self) -> Result<()> {

@@ -220,10 +220,13 @@ async fn finish_login(
         let proof = link::proof(&state.signer, account, &verified, wall_ms());
         return Ok(format!("linked={proof}"));
     }
-    let email = verified.email.clone();
+    let (email, is_email_verified) = (verified.email.clone(), verified.is_email_verified);
     let key = sign_in(state, verified, device(headers)).await?;
     if let Ok(account) = state.accounts.command(&key.account, AccountOp::Read).await {
         user_directory::update(&state.social, &account, email.as_deref()).await;
+    }
+    if let Some(address) = email.filter(|_| is_email_verified) {
+        router_inbox::email_settings::adopt_at_sign_in(&state.commerce, &key.account, &address, headers).await;
     }
     tracing::info!(account = %key.account, provider = entry.id, "signed in");
     Ok(format!("signed-in={}", key.encode(&state.signer)))

@@ -26,6 +26,8 @@ const KEYS_MAX: usize = 100_000;
 const API_TOKENS_PER_MIN: u32 = 30;
 /// Reports per minute and address.
 const REPORTS_PER_MIN: u32 = 10;
+/// Verification e-mails that one address can request at once. After those, it gets one a minute from each edge.
+const EMAIL_CODES_BURST: u32 = 10;
 /// Messages about orders per minute and user.
 const ORDER_MESSAGES_PER_MIN: u32 = 20;
 /// Pages of the payment provider that an account can open at once. It then gets one a minute. Each page lets its holder
@@ -50,6 +52,7 @@ pub struct RateLimits {
     pub reads: RateLimiter<IpAddr>,
     pub api_tokens: RateLimiter<IpAddr>,
     pub reports: RateLimiter<IpAddr>,
+    email_codes: RateLimiter<IpAddr>,
     pub order_messages: RateLimiter<Id>,
     pub provider_pages: RateLimiter<Id>,
     pub provider_pages_by_address: RateLimiter<IpAddr>,
@@ -79,6 +82,7 @@ impl RateLimits {
             names: address(options.names_per_min),
             api_tokens: address(API_TOKENS_PER_MIN),
             reports: address(REPORTS_PER_MIN),
+            email_codes: buckets(false, 1, EMAIL_CODES_BURST),
             order_messages: buckets(shared, ORDER_MESSAGES_PER_MIN, ORDER_MESSAGES_PER_MIN),
             provider_pages: buckets(shared, 1, PROVIDER_PAGES_BURST),
             provider_pages_by_address: address(PROVIDER_PAGES_PER_MIN),
@@ -118,6 +122,12 @@ impl RateLimits {
         check_quota("gateway_key", self.gateway_checks.take(&bucket, self.uptime.ms()))
     }
 
+    /// All of an auction's expired and revoked keys share one quota for warning its seller.
+    pub fn check_expired_key(&self, auction: &Id) -> Result<(), Problem> {
+        let bucket = (auction.clone(), 0);
+        check_quota("gateway_key", self.gateway_checks.take(&bucket, self.uptime.ms()))
+    }
+
     pub fn check_guest(&self, peer: IpAddr) -> Result<(), Problem> {
         self.check_address("guest", &self.guests, peer)
     }
@@ -132,6 +142,10 @@ impl RateLimits {
 
     pub fn check_api_token(&self, peer: IpAddr) -> Result<(), Problem> {
         self.check_address("api_token", &self.api_tokens, peer)
+    }
+
+    pub fn check_email_code(&self, peer: IpAddr) -> Result<(), Problem> {
+        self.check_address("email_code", &self.email_codes, peer)
     }
 
     pub fn check_report(&self, peer: IpAddr) -> Result<(), Problem> {

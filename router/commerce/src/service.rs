@@ -33,6 +33,8 @@ fn registry() -> Registry {
     wallet::register(&mut registry);
     payout_accounts::register(&mut registry);
     follows::register(&mut registry);
+    commerce_core::inbox::register(&mut registry);
+    crate::mail::register(&mut registry);
     announcements::register(&mut registry);
     shows::register(&mut registry);
     orders::register(&mut registry);

@@ -209,7 +209,7 @@ pub enum ServerFrame<'a> {
     },
     /// A watched private topic changed for this user, who should fetch it again.
     Invalidate {
-        /// `order`, `bidders` or `me`.
+        /// `order`, `bidders`, `me`, `inbox` or `staff`.
         what: &'a str,
         #[serde(skip_serializing_if = "Option::is_none")]
         a: Option<&'a str>,

@@ -36,6 +36,7 @@ impl Issuer {
         let claims = json!({
             "iss": self.url, "aud": CLIENT_ID, "sub": subject, "name": name, "nonce": request.nonce,
             "iat": now_s, "exp": now_s + TOKEN_LIFETIME_S,
+            "email": visitor_address(subject), "email_verified": true,
         });
         let parts = [json!({"alg": "HS256", "typ": "JWT"}), claims];
         let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
@@ -46,6 +47,16 @@ impl Issuer {
             .append_pair("state", &request.state)
             .finish()
     }
+}
+
+/// A person who signs in on the page gets an address in a reserved domain (RFC 2606). A program gets none.
+fn visitor_address(subject: &str) -> Option<String> {
+    let name = subject.strip_prefix("visitor:")?.to_ascii_lowercase();
+    let local: String = name.chars().filter(char::is_ascii_alphanumeric).take(64).collect();
+    Some(format!(
+        "{}@example.com",
+        if local.is_empty() { "visitor" } else { &local }
+    ))
 }
 
 #[cfg(test)]

@@ -54,6 +54,7 @@ pub fn verify_proof(signer: &Signer, proof: &str, account: &Id, now_ms: u64) -> 
         subject: text(subject)?,
         name: None,
         email: None,
+        is_email_verified: false,
     })
 }
 
@@ -77,6 +78,7 @@ mod tests {
             subject: "이브.1".into(),
             name: None,
             email: None,
+            is_email_verified: false,
         };
         let (ticket, proof) = (ticket(&ours, &ann, 5), proof(&ours, &ann, &eve, 5));
         let late = 6 + FLOW_TTL_MS;

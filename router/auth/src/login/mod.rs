@@ -36,8 +36,10 @@ pub struct VerifiedIdentity {
     pub issuer: String,
     pub subject: String,
     pub name: Option<String>,
-    /// Only for staff to find the account. It may be unverified.
+    /// For staff to find the account. It may be unverified.
     pub email: Option<String>,
+    /// Whether the provider has verified `email`, so that the site may write to it.
+    pub is_email_verified: bool,
 }
 
 impl VerifiedIdentity {

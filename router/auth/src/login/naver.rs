@@ -105,6 +105,8 @@ impl Provider for Naver {
                 subject: profile.id,
                 name: profile.nickname.or(profile.name),
                 email: profile.email,
+                // The profile does not say whether its contact address was verified.
+                is_email_verified: false,
             }),
             _ => Err(LoginError::Invalid("invalid profile response")),
         }

@@ -78,6 +78,9 @@ struct Claims {
     name: Option<String>,
     nickname: Option<String>,
     email: Option<String>,
+    /// A boolean, which some providers send as a string.
+    #[serde(default)]
+    email_verified: serde_json::Value,
     preferred_username: Option<String>,
 }
 
@@ -282,6 +285,10 @@ impl Provider for Oidc {
             subject: claims.sub,
             name: claims.name.or(claims.nickname).or(claims.preferred_username),
             email: claims.email,
+            is_email_verified: claims
+                .email_verified
+                .as_bool()
+                .unwrap_or(claims.email_verified == "true"),
         })
     }
 

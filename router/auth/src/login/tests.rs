@@ -325,6 +325,20 @@ async fn invalid_token_responses_are_rejected() {
 }
 
 #[tokio::test]
+async fn an_address_is_verified_only_if_the_provider_says_so() {
+    let (mock, flow) = (MockProvider::start().await, flow());
+    for claim in [json!(true), json!("true"), json!(false), json!("false"), Value::Null] {
+        let (mut claims, expected) = (claims(&mock.url, &flow), claim.to_string().contains("true"));
+        claims["email"] = json!("ann@example.com");
+        claims["email_verified"] = claim;
+        let token = signed(&key(2), &json!({"alg": "EdDSA", "kid": "two"}), &claims);
+        mock.responses.lock().token = Arc::new(move || tokens(token.clone()));
+        let identity = mock.oidc().exchange_code(&flow, "c0de", None).await.unwrap();
+        assert_eq!(identity.is_email_verified, expected, "{claims}");
+    }
+}
+
+#[tokio::test]
 async fn the_discovery_document_is_validated() {
     let mock = MockProvider::start().await;
     mock.responses.lock().discovery["issuer"] = "https://evil.example".into();

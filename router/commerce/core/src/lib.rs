@@ -8,17 +8,23 @@
 //!   site                         the operator's settings, consent, and approval of sellers
 //!   bidders                      paid orders, strikes for unpaid wins, and bans of guests
 //!   upload_quota                 the bytes that each seller has uploaded
+//!   inbox                        each user's activities, e-mail address and preferences
+//!   guest_owner                  the account that has claimed a guest
 //!   follows, seller_status       records that several features read
 //!   registry                     the table of operations, jobs and record kinds
 //!   jobs                         the `Job` trait and the runner
 //!   context                      the `Operation` trait and its transactions
 //!   records                      typed, versioned records
 //!   ports, options, metrics      what commerce needs from its host
+//!   activity                     what an inbox and an e-mail report
 //! ```
 
+pub mod activity;
 pub mod bidders;
 pub mod context;
 pub mod follows;
+pub mod guest_owner;
+pub mod inbox;
 pub mod jobs;
 pub mod metrics;
 pub mod options;

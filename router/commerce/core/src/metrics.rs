@@ -11,6 +11,8 @@ metric_table::declare! {
         "Runs of background jobs for orders, payments, webhooks and erasure, by type and outcome: done, failed (will be retried)";
     WEBHOOKS: Counter = "rushroom_edge_webhook_deliveries_total",
         "Webhook attempts by outcome: delivered, failed (will be retried), dropped";
+    MAIL: Counter = "rushroom_commerce_emails_total",
+        "Attempts to send an e-mail by outcome: sent, refused (no such mailbox), failed";
     FAILING_PAYMENT_JOBS: Gauge = "rushroom_commerce_failing_payment_jobs",
         "Jobs on this node whose last six or more runs failed, by queue: charges, transfers (payouts, refunds, reversals), processor (saved cards, payout accounts)";
     UNBALANCED: Counter = "rushroom_commerce_unbalanced_commits_total",
@@ -27,6 +29,9 @@ const PAYMENT_QUEUES: [&str; 3] = ["charges", "transfers", "processor"];
 /// Exports series at zero, so that an alert on a counter's increase catches the first increment.
 pub fn initialize() {
     counter!(UNBALANCED).increment(0);
+    for outcome in ["sent", "refused", "failed"] {
+        counter!(MAIL, "outcome" => outcome).increment(0);
+    }
     for state in ["open", "won", "lost"] {
         counter!(CHARGEBACKS, "state" => state).increment(0);
     }
@@ -44,6 +49,11 @@ pub(crate) fn job(job_type: &'static str, outcome: &'static str) {
 
 pub(crate) fn unbalanced_commit() {
     counter!(UNBALANCED).increment(1);
+}
+
+/// Counts an attempt to send an e-mail.
+pub fn mail(outcome: &'static str) {
+    counter!(MAIL, "outcome" => outcome).increment(1);
 }
 
 /// Counts an attempt to deliver a webhook.

@@ -62,7 +62,12 @@ impl Operation for ApplyAsSystem {
         if action == Action::Expire {
             excuse_unchargeable(tx, order).await?;
         }
-        store::apply_as_system(tx, LineRef::first_of(order), action).await
+        let ends_payment = matches!(action, Action::FinishAuthorization { .. } | Action::FinishCharge { .. });
+        let changed = store::apply_as_system(tx, LineRef::first_of(order), action).await?;
+        if ends_payment && changed.pending_authorizations().is_empty() {
+            tx.unschedule(&provider::CollectPayments { order });
+        }
+        Ok(changed)
     }
 }
 
@@ -199,6 +204,9 @@ pub struct IndexPurchase {
     pub name: String,
     /// The entry.
     pub purchase: Purchase,
+    /// The win or the offer, for the buyer's inbox. Since cluster version 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activity: Option<commerce_core::inbox::Activity>,
 }
 
 #[async_trait]
@@ -232,6 +240,10 @@ impl Operation for IndexPurchase {
         if erased_ms.is_some_and(|erased_ms| self.purchase.added_ms <= erased_ms) {
             // The account's erasure has overtaken this job.
             tx.schedule(&ErasePurchases {})?;
+        }
+        if let Some(activity) = &self.activity {
+            commerce_core::inbox::require_enabled(tx.context())?;
+            commerce_core::inbox::add(tx, activity).await?;
         }
         tx.put(&self.name, &self.purchase).await
     }

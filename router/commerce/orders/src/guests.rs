@@ -4,6 +4,8 @@
 //! every order, including those of auctions that close later. The claim is one commit in the guest's partition, and a
 //! job lists the guest in the account's.
 
+pub use commerce_core::guest_owner::{GuestOwner, OWNER_RECORD};
+
 use async_trait::async_trait;
 use auction::{Id, Reason};
 use commerce_core::{
@@ -21,27 +23,10 @@ use serde::{Deserialize, Serialize};
 
 /// Each claimed guest adds a read to the account's list of purchases.
 const MAX_GUESTS: usize = 50;
-/// The name of a guest's [`GuestOwner`] record.
-pub const OWNER_RECORD: &str = "owner";
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<GuestOwner>().kind::<ClaimedGuest>();
     registry.operation::<ClaimGuest>().job::<ClaimGuest>();
-}
-
-/// In a guest's partition: the account that claimed it.
-#[derive(Serialize, Deserialize)]
-pub struct GuestOwner {
-    /// The account that has claimed the guest.
-    pub account: Id,
-}
-
-impl RecordKind for GuestOwner {
-    const KIND: &'static str = "guest_owner";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("the account's claimed guests say the same");
-    const ERASURE: Erasure = Erasure::Keep("it keeps the guest's token locked out, and holds only an id");
-    const RETENTION: Retention = Retention::Permanent;
 }
 
 /// In an account's partition, named after a guest that it claimed.
@@ -135,6 +120,7 @@ impl Operation for ClaimGuest {
             None => {
                 let account = self.account.clone();
                 tx.put(OWNER_RECORD, &GuestOwner { account }).await?;
+                commerce_core::inbox::move_to(tx, &self.account).await?;
                 tx.schedule(self)
             }
         }

@@ -11,10 +11,12 @@
 //!   parcels    a seller's parcels, and a show's recap
 //!   balances   a seller's ledger, debt and holds            staff     the staff's changes of those
 //!   sales_report   the site's sales, summed from all ledgers
+//!   activities what an order's events add to its parties' inboxes
 //!   store      writes a transition of `model` with its history, ledger entry and jobs
 //! ```
 
 pub mod actions;
+pub mod activities;
 pub mod aftersale;
 pub mod balances;
 pub mod close;

@@ -121,6 +121,7 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
     let name = sortable(order.id);
     aftersale::before_save(tx, &order, &events).await?;
     tx.put(&name, &order).await?;
+    crate::activities::record(tx, &order, &events).await?;
     if order.is_open() {
         tx.put(&name, &OpenOrder { order: order.id }).await?;
     } else {
@@ -267,6 +268,8 @@ pub(super) fn index_purchase(tx: &mut Transaction<'_>, order: &Order, line: Line
     tx.schedule(&IndexPurchase {
         buyer: own.buyer.clone(),
         name: list_name(own),
+        // A migrated line has no `added_ms`, and is not news.
+        activity: crate::activities::of_new_line(tx.context(), order, line).filter(|_| added_ms > 0),
         purchase: Purchase {
             seller: order.seller.clone(),
             at,

@@ -58,6 +58,7 @@ pub(super) async fn purchase_of_line<'a>(reader: &Reader<'a>, order: &Order, at:
     };
     // Indexing a purchase from before an erasure schedules that erasure again.
     let index = IndexPurchase {
+        activity: None,
         buyer: buyer.clone(),
         name,
         purchase,
@@ -112,6 +113,7 @@ pub(super) async fn purchase<'a>(reader: &Reader<'a>, buyer: &Id, name: &str) ->
         return Ok(Vec::new());
     }
     let index = IndexPurchase {
+        activity: None,
         buyer: buyer.clone(),
         name: name.into(),
         purchase: entry.value,

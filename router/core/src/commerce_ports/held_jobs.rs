@@ -20,6 +20,7 @@ const OUTBOUND: &[&str] = &[
     "announcements",
     "charges",
     "fees",
+    commerce_core::inbox::mail_queue::QUEUE,
     "notifications",
     "processor",
     "reminders",

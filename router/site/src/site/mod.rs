@@ -19,6 +19,8 @@ pub(crate) mod settings;
 pub mod shell;
 pub mod summary;
 
+pub use palette::button_color;
+
 use auction::{Id, Reason, Rights};
 use bytes::Bytes;
 use commerce::{

@@ -107,6 +107,11 @@ impl Palette {
     }
 }
 
+/// The background of a button with white text, for an accent. Both are written as `#rrggbb`.
+pub fn button_color(accent: &str) -> Option<String> {
+    Rgb::parse(accent.strip_prefix('#')?).map(|accent| Palette::light(accent).brand.to_string())
+}
+
 /// The stylesheet of an accent. Its selectors are more specific than the app's, so the order of loading is irrelevant.
 pub(super) fn stylesheet(accent: Rgb) -> String {
     let (light, dark) = (

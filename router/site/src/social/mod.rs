@@ -8,7 +8,7 @@ pub mod notifications;
 pub mod profiles;
 pub mod reminders;
 mod report_quota;
-pub(crate) mod reports;
+pub mod reports;
 pub mod user_directory;
 
 use auction::{Id, Reason, Rights};

@@ -27,7 +27,8 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
-const OPEN: &str = "reports-open";
+/// The partition of the open cases.
+pub const OPEN: &str = "reports-open";
 const CLOSED: &str = "reports-closed";
 const OPEN_CASES_MAX: usize = 2_000;
 /// Anyone can become a guest, so the rest of the queue is kept for reporters who can be banned.
@@ -334,6 +335,12 @@ pub(crate) async fn list(
     let mut items: Vec<Case> = cases.into_iter().map(|(_, case)| case).collect();
     add_names(&state, &mut items).await;
     Ok(axum::Json(CasePage { items, next }))
+}
+
+/// The number of open cases.
+#[erased::boxed]
+pub async fn open_count(cx: &commerce::Context) -> Result<u64, Problem> {
+    Ok(cx.records.count::<Case>(&site_partition(OPEN)?).await?)
 }
 
 /// A key that sorts by time.

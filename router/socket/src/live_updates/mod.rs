@@ -1,4 +1,4 @@
-//! Pushes changes of item media, orders, bidder approvals and accounts to the sockets that watch them.
+//! Pushes changes of item media, orders, bidder approvals, accounts and inboxes to the sockets that watch them.
 //!
 //! ```text
 //!   shard --change--> one task per topic --reads it once--> the watchers whom it concerns
@@ -52,6 +52,9 @@ pub enum WatchTopic {
     Order(AuctionId),
     Bidders(AuctionId),
     Account(Id),
+    Inbox(Id),
+    /// Says only that one of the staff's queues may have changed.
+    StaffQueues,
     /// A lot's sale terms. Only for a socket that has joined the room, which is the authorization.
     Terms(AuctionId),
     /// What remains of a closed auction or an ended show. Also only for a socket that has joined the room.
@@ -63,7 +66,7 @@ impl WatchTopic {
         match self {
             WatchTopic::Media(id) | WatchTopic::Order(id) | WatchTopic::Bidders(id) => Some(id),
             WatchTopic::Terms(id) | WatchTopic::Ended(id) => Some(id),
-            WatchTopic::Account(_) => None,
+            WatchTopic::Account(_) | WatchTopic::Inbox(_) | WatchTopic::StaffQueues => None,
         }
     }
 
@@ -154,9 +157,9 @@ impl LiveUpdates {
         queue: Arc<dyn FrameQueue>,
     ) -> Option<Watch> {
         let number = self.next_watch.fetch_add(1, Ordering::Relaxed);
-        // Enough for the media, terms and end of every room, and for an account and an order on every socket.
+        // Enough for the media, terms and end of every room, and for an account, an inbox and an order on every socket.
         let of_rooms = self.options.rooms_max.saturating_mul(3);
-        let topics_max = self.options.sockets_max.saturating_mul(2).saturating_add(of_rooms);
+        let topics_max = self.options.sockets_max.saturating_mul(3).saturating_add(of_rooms);
         let mut topics = self.topics.lock();
         if topics.len() >= topics_max && !topic.belongs_to_room() && !topics.contains_key(&topic) {
             return None;

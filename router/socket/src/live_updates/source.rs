@@ -95,6 +95,12 @@ async fn follow(updates: &Arc<LiveUpdates>, topic: &WatchTopic, generation: u64)
             (stream::select(account, records).boxed(), None)
         }
         WatchTopic::Account(id) => (routes.changes(Topic::Account(id.clone())), None),
+        WatchTopic::Inbox(id) => (routes.changes(Topic::Records(id.clone())), None),
+        WatchTopic::StaffQueues => {
+            let partitions = router_inbox::staff::partitions().into_iter();
+            let changes: Vec<_> = partitions.map(|id| routes.changes(Topic::Records(id))).collect();
+            (stream::select_all(changes).boxed(), None)
+        }
         WatchTopic::Bidders(_) => {
             let at_once = stream::iter([routes.me()]).chain(stream::pending());
             (at_once.boxed(), Some(BIDDERS_REFRESH))
@@ -143,6 +149,16 @@ async fn read(updates: &LiveUpdates, topic: &WatchTopic, node: NodeId) -> Result
         WatchTopic::Order(auction) => ("order", Some(auction), order_parties(updates, auction).await?),
         WatchTopic::Bidders(auction) => ("bidders", Some(auction), bidders(updates, auction).await?),
         WatchTopic::Account(user) => ("me", None, account(updates, user).await?),
+        WatchTopic::Inbox(user) => ("inbox", None, inbox(updates, user).await?),
+        WatchTopic::StaffQueues => {
+            // The time stands in for a fingerprint, which would reveal the lengths to a token whose role was revoked.
+            let (what, version) = ("staff", Some(format!("{:x}", updates.commerce.now_ms())));
+            return Ok(Update::Public(encode(&ServerFrame::Invalidate {
+                what,
+                a: None,
+                version,
+            })));
+        }
     };
     let a = a.cloned();
     Ok(Update::Private { what, a, parties })
@@ -209,6 +225,13 @@ async fn account(updates: &LiveUpdates, user: &Id) -> Result<HashMap<Id, u64>, P
         .collect();
     let notified = notifications::version(&updates.records, user).await?;
     Ok(HashMap::from([(user.clone(), fingerprint((auctions, notified)))]))
+}
+
+/// The inbox's owner, unless it is empty. Most viewers then get no frame, and request nothing.
+async fn inbox(updates: &LiveUpdates, user: &Id) -> Result<HashMap<Id, u64>, Problem> {
+    let inbox = commerce::inbox::Inbox::of(&updates.commerce, user).await?;
+    let owner = (inbox.latest > 0).then(|| (user.clone(), fingerprint((inbox.latest, inbox.unread))));
+    Ok(owner.into_iter().collect())
 }
 
 fn fingerprint(value: impl Hash) -> u64 {

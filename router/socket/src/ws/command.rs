@@ -65,6 +65,8 @@ pub(super) enum WatchTarget {
     Order(AuctionId),
     Bidders(AuctionId),
     OwnAccount,
+    OwnInbox,
+    StaffQueues,
 }
 
 /// Parses a text frame. The error tells the client what is malformed.
@@ -191,7 +193,9 @@ fn parse_watch_target(fields: &Fields) -> Result<WatchTarget, &'static str> {
         (Some("order"), Some(a)) => Ok(WatchTarget::Order(a)),
         (Some("bidders"), Some(a)) => Ok(WatchTarget::Bidders(a)),
         (Some("me"), _) => Ok(WatchTarget::OwnAccount),
-        _ => Err("what must be me, or media, order or bidders with an auction id a"),
+        (Some("inbox"), _) => Ok(WatchTarget::OwnInbox),
+        (Some("staff"), _) => Ok(WatchTarget::StaffQueues),
+        _ => Err("what must be me, inbox or staff, or media, order or bidders with an auction id a"),
     }
 }
 

@@ -20,6 +20,11 @@ impl Session {
             WatchTarget::Order(a) => user.is_some().then_some(WatchTopic::Order(a)),
             WatchTarget::Bidders(a) => user.is_some().then_some(WatchTopic::Bidders(a)),
             WatchTarget::OwnAccount => user.clone().map(WatchTopic::Account),
+            WatchTarget::OwnInbox => user.clone().map(WatchTopic::Inbox),
+            WatchTarget::StaffQueues if is_wanted && self.user.as_ref().is_some_and(|user| !user.claims_staff()) => {
+                return self.refuse_watch(Problem::reason(Reason::Auth).with_detail("requires a staff role"));
+            }
+            WatchTarget::StaffQueues => user.is_some().then_some(WatchTopic::StaffQueues),
         };
         let Some(topic) = topic else {
             return self.refuse_watch(Problem::unauthenticated("send hello with a token first"));
@@ -56,7 +61,9 @@ impl Session {
                     continue;
                 }
                 WatchTopic::Account(_) => WatchTopic::Account(user.id.clone()),
-                WatchTopic::Order(_) | WatchTopic::Bidders(_) => old.topic.clone(),
+                WatchTopic::Inbox(_) => WatchTopic::Inbox(user.id.clone()),
+                WatchTopic::StaffQueues if !user.claims_staff() => continue,
+                WatchTopic::Order(_) | WatchTopic::Bidders(_) | WatchTopic::StaffQueues => old.topic.clone(),
             };
             let (user, queue) = (Some(user.id.clone()), self.replies.clone());
             self.watches.extend(self.state.live_updates.watch(topic, user, queue));

@@ -64,6 +64,10 @@ impl Fake {
         self.map.send_modify(|map| Arc::make_mut(map).set_region_policy(policy));
     }
 
+    pub fn set_mode(&self, mode: placement::ClusterMode) {
+        self.map.send_modify(|map| Arc::make_mut(map).run_state.mode = mode);
+    }
+
     pub fn cluster_map(&self) -> Arc<ClusterMap> {
         self.map.borrow().clone()
     }

@@ -107,4 +107,8 @@ pub enum Notification {
 pub trait Notifier: Send + Sync + 'static {
     /// Queues a notification for each of a user's devices. Does nothing if the user has none.
     async fn notify(&self, user: &Id, notification: &Notification) -> Result<()>;
+    /// `None` if this node sends no e-mail.
+    fn mailer(&self) -> Option<&dyn super::mail::Mailer> {
+        None
+    }
 }

@@ -1,6 +1,7 @@
 //! What commerce needs from its host. The router implements these traits, and so does the simulator.
 
 mod cluster;
+pub mod mail;
 mod messages;
 
 pub use cards::CardProcessor;

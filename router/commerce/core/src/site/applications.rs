@@ -7,8 +7,9 @@
 use super::{Selling, parse_partition, refresh, require_upgrade};
 use crate::{
     context::Context,
+    inbox::{self, Activity, ActivityKind, Area},
     ports::Consistency,
-    records::{Erasure, Export, MAX_ATTEMPTS, Page, RecordKind, Retention, back_off, contention},
+    records::{Erasure, Export, MAX_ATTEMPTS, Page, RecordKind, Retention, back_off, contention, put_at},
     registry::Registry,
 };
 use auction::Id;
@@ -37,7 +38,8 @@ pub enum ApplicationStatus {
 }
 
 impl ApplicationStatus {
-    fn index(self) -> Result<Id> {
+    /// The partition that lists the applications with this status.
+    pub fn index(self) -> Result<Id> {
         parse_partition(match self {
             ApplicationStatus::Pending => "applications-pending",
             ApplicationStatus::Approved => "applications-approved",
@@ -161,7 +163,11 @@ async fn change(
         };
         let (index, name) = (after.status.index()?, entry_name(user, after.changed_ms));
         cx.records.put(&index, &name, &entry).await?;
-        if cx.records.put_if(user, "", &after, version).await? {
+        let mut writes = vec![put_at("", &after, version)?];
+        if let Some(activity) = decision_activity(&after) {
+            writes.extend(inbox::emitting_write(cx, user, activity)?);
+        }
+        if cx.records.commit(user, writes).await? {
             if let Some(before) = before {
                 let name = entry_name(user, before.changed_ms);
                 delete_entry(cx, &before.status.index()?, &name).await;
@@ -171,6 +177,27 @@ async fn change(
         back_off(&*cx.ports.cluster, attempt).await;
     }
     Err(contention())
+}
+
+fn decision_activity(application: &SellerApplication) -> Option<Activity> {
+    let kind = match application.status {
+        ApplicationStatus::Pending => return None,
+        ApplicationStatus::Approved => ActivityKind::ApplicationApproved,
+        ApplicationStatus::Rejected => ActivityKind::ApplicationRejected,
+    };
+    Some(Activity {
+        // Either decision replaces the other.
+        id: "application".into(),
+        area: Area::Account,
+        ..Activity::new(kind, "", application.changed_ms)
+    })
+}
+
+/// The length of the index of pending applications, which includes outdated entries until a listing deletes them.
+#[erased::boxed]
+pub async fn pending_count(cx: &Context) -> Result<u64> {
+    let index = ApplicationStatus::Pending.index()?;
+    cx.records.count::<ApplicationEntry>(&index).await
 }
 
 /// Best effort: an entry that stays is skipped, and deleted by a later listing.

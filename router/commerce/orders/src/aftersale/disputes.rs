@@ -29,7 +29,8 @@ const REQUEUE_MS: u64 = 86_400_000;
 const UNTIL_RESOLVED: Retention = Retention::Until("the dispute is resolved");
 const NO_PERSONAL_DATA: Erasure = Erasure::Keep("it holds no personal data, and staff must still decide");
 
-static QUEUE_PARTITION: LazyLock<Id> = LazyLock::new(|| fixed_id("disputes"));
+/// The partition of the staff's queue.
+pub static QUEUE_PARTITION: LazyLock<Id> = LazyLock::new(|| fixed_id("disputes"));
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<OpenDispute>().kind::<QueuedDispute>();

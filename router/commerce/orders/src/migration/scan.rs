@@ -172,7 +172,13 @@ async fn repair(cx: &Context, auction: &AuctionId) -> Result<()> {
                 at,
                 added_ms: line.created_ms,
             };
-            cx.call(&IndexPurchase { buyer, name, purchase }).await?;
+            cx.call(&IndexPurchase {
+                buyer,
+                name,
+                purchase,
+                activity: None,
+            })
+            .await?;
         }
     }
     Ok(())

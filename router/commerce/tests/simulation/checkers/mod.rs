@@ -5,11 +5,14 @@ mod balance;
 mod closure;
 mod erasure;
 mod fairness;
+mod inbox;
 mod ledger;
 mod sales;
 mod shows;
 mod solvency;
 mod webhooks;
+
+pub(crate) use shows::stored_shows;
 
 use crate::world::{State, World};
 use commerce::orders::model::{Line, LineState, Order};
@@ -32,8 +35,9 @@ pub(crate) enum Checker {
 
 type Check = fn(&State, &[Order], &mut Vec<String>);
 
-pub(crate) const CHECKERS: [(Checker, Check); 10] = [
+pub(crate) const CHECKERS: [(Checker, Check); 11] = [
     (Checker::Sales, sales::check),
+    (Checker::Sales, inbox::check),
     (Checker::Actions, actions::check),
     (Checker::Ledger, ledger::check),
     (Checker::Webhooks, webhooks::check),

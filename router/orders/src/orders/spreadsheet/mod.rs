@@ -43,7 +43,7 @@ pub struct Amount {
 }
 
 impl Amount {
-    fn new(minor_units: impl Into<i128>, currency: &str) -> Amount {
+    pub fn new(minor_units: impl Into<i128>, currency: &str) -> Amount {
         let minor_units = minor_units.into();
         let mut exponents = EXPONENTS.into_iter();
         let listed = exponents.find(|(_, codes)| codes.split(' ').any(|code| code == currency));

@@ -1,0 +1,201 @@
+//! What a user is told in their inbox and by e-mail. These types are stored formats, and hold no personal data.
+
+use auction::{AuctionId, Currency, Id, Money};
+use commerce_types::ids::short_hash;
+use serde::{Deserialize, Serialize};
+
+/// What has happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ActivityKind {
+    /// The user won a lot, and has nothing to do yet.
+    Won,
+    /// The user must pay for a lot.
+    PaymentDue,
+    /// The user has a second-chance offer.
+    Offered,
+    /// The user's card was declined.
+    PaymentDeclined,
+    /// The seller did not receive the user's transfer.
+    PaymentRejected,
+    /// The seller received it.
+    PaymentConfirmed,
+    /// The user's parcel has shipped.
+    Shipped,
+    /// It counts as delivered, which starts the wait for the payout.
+    Delivered,
+    /// The user got money back.
+    Refunded,
+    /// An edit of a lot discarded the user's pre-bid.
+    PreBidDiscarded,
+    /// The user's auction sold, outside a show.
+    Sold,
+    /// A buyer cannot pay until the user has a payout account.
+    PayoutAccountNeeded,
+    /// A buyer reported a transfer, which the user must confirm.
+    PaymentReported,
+    /// A buyer paid, so the user must ship.
+    PaymentReceived,
+    /// A buyer changed the address of a paid parcel.
+    AddressChanged,
+    /// The user was paid out.
+    PaidOut,
+    /// A buyer disputed a payment with their bank.
+    Chargeback,
+    /// A sale was cancelled.
+    Canceled,
+    /// An order has a new message.
+    Message,
+    /// A dispute was opened.
+    DisputeOpened,
+    /// A dispute or a chargeback was decided or withdrawn.
+    DisputeResolved,
+    /// The user may sell.
+    ApplicationApproved,
+    /// The user's application was declined, or its approval was revoked.
+    ApplicationRejected,
+}
+
+impl ActivityKind {
+    /// Whether the user must act on an order. Reading such an activity does not cancel its e-mail, but acting does.
+    #[must_use]
+    pub fn is_task(self) -> bool {
+        use ActivityKind::*;
+        let is_buyers = matches!(self, PaymentDue | Offered | PaymentDeclined | PaymentRejected);
+        is_buyers || matches!(self, PayoutAccountNeeded | PaymentReported | PaymentReceived)
+    }
+
+    /// Whether its e-mail is sent even soon after another, and a full inbox drops it last.
+    #[must_use]
+    pub fn is_urgent(self) -> bool {
+        use ActivityKind::*;
+        let is_buyers = matches!(self, Offered | PaymentDeclined | PaymentRejected | PreBidDiscarded);
+        is_buyers || matches!(self, AddressChanged | Chargeback | DisputeOpened)
+    }
+}
+
+/// The part of the site whose badge counts an activity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Area {
+    /// The user is the buyer or a bidder.
+    Purchases,
+    /// The user is the seller.
+    Sales,
+    /// Neither.
+    Account,
+}
+
+/// A kind of e-mail that a user can turn off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MailTopic {
+    /// Payments that the user owes, offers and discarded pre-bids.
+    Payments,
+    /// The progress of the user's purchases.
+    Purchases,
+    /// The user's sales, and their application to sell.
+    Sales,
+    /// Messages about orders.
+    Messages,
+    /// Disputes and chargebacks.
+    Disputes,
+}
+
+impl MailTopic {
+    /// Every topic.
+    pub const ALL: [MailTopic; 5] = [
+        Self::Payments,
+        Self::Purchases,
+        Self::Sales,
+        Self::Messages,
+        Self::Disputes,
+    ];
+}
+
+/// The line of an order that an activity links to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OrderLink {
+    /// The order's partition.
+    pub seller: Id,
+    /// The order's id.
+    pub id: u64,
+    /// The lot.
+    pub auction: AuctionId,
+    /// The offer's number.
+    pub offer: u32,
+    /// The number of further lots that the activity is about.
+    pub more_lots: usize,
+}
+
+/// Something that a user should know of.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Activity {
+    /// An inbox keeps only the latest activity with this id.
+    pub id: String,
+    /// What has happened.
+    pub kind: ActivityKind,
+    /// The badge that counts it.
+    pub area: Area,
+    /// Unix time.
+    pub at_ms: u64,
+    /// The lot's title, or empty.
+    pub title: String,
+    /// The order that it is about.
+    pub order: Option<OrderLink>,
+    /// Otherwise the show, or the auction outside a show.
+    pub room: Option<Id>,
+    /// The amount due, paid or refunded.
+    pub amount: Option<(Money, Currency)>,
+    /// The deadline of a task. It is not stored, because it can move.
+    #[serde(skip)]
+    pub due_ms: Option<u64>,
+}
+
+impl Activity {
+    /// An activity among the user's purchases. It replaces an earlier one with the same kind and key.
+    #[must_use]
+    pub fn new(kind: ActivityKind, key: impl Into<String>, at_ms: u64) -> Activity {
+        Activity {
+            id: short_hash(&format!("{} {}", serde_json::json!(kind), key.into()), 10),
+            kind,
+            area: Area::Purchases,
+            at_ms,
+            title: String::new(),
+            order: None,
+            room: None,
+            amount: None,
+            due_ms: None,
+        }
+    }
+
+    /// Names the lot.
+    #[must_use]
+    pub fn titled(mut self, title: &str) -> Activity {
+        title.clone_into(&mut self.title);
+        self
+    }
+
+    /// Links to a show, or to an auction that is in none.
+    #[must_use]
+    pub fn in_show(mut self, id: impl AsRef<str>) -> Activity {
+        self.room = Id::parse(id.as_ref());
+        self
+    }
+
+    /// `None` if missing it costs nothing, so that it is never sent by e-mail.
+    #[must_use]
+    pub fn mail_topic(&self) -> Option<MailTopic> {
+        use ActivityKind::*;
+        Some(match self.kind {
+            Won | PaymentConfirmed | Sold | PaidOut => return None,
+            PaymentDue | Offered | PaymentDeclined | PaymentRejected | PreBidDiscarded => MailTopic::Payments,
+            Canceled if self.area == Area::Sales => MailTopic::Sales,
+            Shipped | Delivered | Refunded | Canceled => MailTopic::Purchases,
+            PayoutAccountNeeded | PaymentReported | PaymentReceived | AddressChanged => MailTopic::Sales,
+            ApplicationApproved | ApplicationRejected => MailTopic::Sales,
+            Message => MailTopic::Messages,
+            Chargeback | DisputeOpened | DisputeResolved => MailTopic::Disputes,
+        })
+    }
+}

@@ -1,0 +1,341 @@
+//! Each user's inbox of activities, in that user's partition. See `docs/design/inbox.md`.
+//!
+//! An activity commits with its cause: directly if that is in the same partition ([`add`]), and otherwise as a job
+//! ([`emit`]). An entry is named by its activity's id, which makes a repeated job harmless.
+
+pub mod contact;
+pub mod mail_queue;
+#[cfg(test)]
+mod tests;
+
+pub use crate::activity::{Activity, ActivityKind, Area, MailTopic, OrderLink};
+
+use crate::{
+    context::{Context, Operation, Transaction},
+    guest_owner::{GuestOwner, OWNER_RECORD},
+    jobs::{self, Job, JobAttempt, JobOutcome},
+    ports::Consistency,
+    records::{Erasure, Export, Page, RecordKind, Retention},
+    registry::Registry,
+    seller_status::SellerStatus,
+};
+use async_trait::async_trait;
+use auction::{AuctionId, Id};
+use commerce_types::{
+    error::{Error, Result},
+    ids::{is_guest, is_registered},
+};
+use marketplace::{account::AccountOp, record::RecordWrite};
+use serde::{Deserialize, Serialize};
+
+/// The cluster version that has inboxes and e-mail.
+pub const INBOX_VERSION: u32 = 7;
+/// The size at which an inbox is trimmed.
+const MAX_ENTRIES: usize = 300;
+/// The size to which it is trimmed. The gap spreads the cost of listing it over many additions.
+const KEPT_ENTRIES: usize = 200;
+
+/// Registers this feature's record kinds, operations and jobs.
+pub fn register(registry: &mut Registry) {
+    registry.kind::<Inbox>().kind::<InboxEntry>().kind::<contact::Contact>();
+    registry.job::<DeliverActivity>().operation::<DeliverActivity>();
+    registry.operation::<MarkRead>().operation::<mail_queue::FinishMail>();
+}
+
+/// Whether the cluster version has inboxes.
+#[must_use]
+pub fn is_enabled(cx: &Context) -> bool {
+    cx.ports.cluster.version() >= INBOX_VERSION
+}
+
+/// Fails below [`INBOX_VERSION`].
+pub fn require_enabled(cx: &Context) -> Result<()> {
+    is_enabled(cx).then_some(()).ok_or(Error::NeedsVersion(INBOX_VERSION))
+}
+
+/// The number of unread entries in each [`Area`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Unread {
+    /// As a buyer.
+    pub purchases: u32,
+    /// As a seller.
+    pub sales: u32,
+    /// The rest.
+    pub account: u32,
+}
+
+/// The summary of an inbox, so that badges and additions need not list it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Inbox {
+    /// The number of the newest entry.
+    pub latest: u64,
+    /// The badges.
+    pub unread: Unread,
+    len: usize,
+    /// The time for which the mail job was scheduled, while there is one.
+    mail_due_ms: Option<u64>,
+    /// When the last e-mail was sent.
+    mailed_ms: Option<u64>,
+}
+
+impl RecordKind for Inbox {
+    const KIND: &'static str = "inbox";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("counts of the activities");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::UntilDeleted;
+}
+
+impl Inbox {
+    /// Reads a user's summary from its leader. A badge is not worth a quorum.
+    #[erased::boxed]
+    pub async fn of(cx: &Context, user: &Id) -> Result<Inbox> {
+        let records = cx.records.with_consistency(Consistency::Leader);
+        let stored = records.get::<Inbox>(user, "").await?;
+        Ok(stored.map(|stored| stored.value).unwrap_or_default())
+    }
+
+    async fn read(tx: &mut Transaction<'_>) -> Result<Inbox> {
+        Ok(tx.get("").await?.unwrap_or_default())
+    }
+
+    /// Adds an entry to the counts (1), or takes it out (-1).
+    fn count(&mut self, entry: &InboxEntry, change: i8) {
+        let unread = match entry.activity.area {
+            Area::Purchases => &mut self.unread.purchases,
+            Area::Sales => &mut self.unread.sales,
+            Area::Account => &mut self.unread.account,
+        };
+        if !entry.is_read {
+            *unread = unread.saturating_add_signed(change.into());
+        }
+        self.len = self.len.saturating_add_signed(change.into());
+    }
+}
+
+/// An activity in an inbox.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct InboxEntry {
+    /// Increases in the order of arrival.
+    pub number: u64,
+    /// What happened.
+    pub activity: Activity,
+    /// Whether the user has seen it.
+    pub is_read: bool,
+    /// Whether the mail job has yet to handle it.
+    pub awaits_mail: bool,
+}
+
+impl RecordKind for InboxEntry {
+    const KIND: &'static str = "inbox_entry";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Section("activity");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::Until("newer activities displace it");
+}
+
+/// One transaction can overfill an inbox, because it cannot list its own writes.
+fn whole_inbox() -> Page<'static> {
+    Page::first(10 * MAX_ENTRIES)
+}
+
+/// A user's entries, newest first.
+#[erased::boxed]
+pub async fn list(cx: &Context, user: &Id) -> Result<Vec<InboxEntry>> {
+    let stored = cx.records.list::<InboxEntry>(user, whole_inbox()).await?;
+    let mut entries: Vec<InboxEntry> = stored.into_iter().map(|stored| stored.value).collect();
+    entries.sort_by_key(|entry| std::cmp::Reverse(entry.number));
+    Ok(entries)
+}
+
+/// The entries from before this transaction, with its changes to them, oldest first.
+async fn entries(tx: &mut Transaction<'_>) -> Result<Vec<InboxEntry>> {
+    let mut entries = Vec::new();
+    for stored in tx.list::<InboxEntry>(whole_inbox()).await? {
+        entries.extend(tx.get::<InboxEntry>(&stored.name).await?);
+    }
+    entries.sort_by_key(|entry| entry.number);
+    Ok(entries)
+}
+
+/// Adds an activity to the inbox of the transaction's partition.
+pub async fn add(tx: &mut Transaction<'_>, activity: &Activity) -> Result<()> {
+    if !is_enabled(tx.context()) || !tx.has_outbox() {
+        return Ok(());
+    }
+    if is_guest(tx.partition())
+        && let Some(owner) = tx.get::<GuestOwner>(OWNER_RECORD).await?
+    {
+        return emit(tx, &owner.account, activity.clone());
+    }
+    let replaced = tx.get::<InboxEntry>(&activity.id).await?;
+    let is_known = |old: &InboxEntry| old.activity.at_ms > activity.at_ms || old.activity == *activity;
+    if replaced.as_ref().is_some_and(is_known) || is_erased(tx, activity.at_ms).await? {
+        return Ok(());
+    }
+    let mut inbox = Inbox::read(tx).await?;
+    match &replaced {
+        Some(old) => inbox.count(old, -1),
+        None if inbox.len >= MAX_ENTRIES => trim(tx, &mut inbox).await?,
+        None => {}
+    }
+    inbox.latest += 1;
+    let entry = InboxEntry {
+        number: inbox.latest,
+        activity: activity.clone(),
+        is_read: false,
+        awaits_mail: mail_queue::enqueue(tx, &mut inbox, activity).await?,
+    };
+    inbox.count(&entry, 1);
+    tx.put(&activity.id, &entry).await?;
+    tx.put("", &inbox).await
+}
+
+/// Whether an erasure covers an activity of this time. An erased user's orders go on, and must not refill the inbox.
+async fn is_erased(tx: &mut Transaction<'_>, at_ms: u64) -> Result<bool> {
+    let (cluster, user) = (&tx.context().ports.cluster, tx.partition());
+    Ok(match SellerStatus::read(tx).await?.erased_ms {
+        None => false,
+        Some(erased_ms) if at_ms <= erased_ms || !is_registered(user) => true,
+        Some(_) => cluster.account(user, AccountOp::Read).await?.is_err(),
+    })
+}
+
+/// Drops read entries first, and urgent ones last, so that a busy show cannot push out a dispute.
+async fn trim(tx: &mut Transaction<'_>, inbox: &mut Inbox) -> Result<()> {
+    let mut entries = entries(tx).await?;
+    entries.sort_by_key(|entry| {
+        let is_open = !entry.is_read || entry.awaits_mail;
+        let kind = entry.activity.kind;
+        (is_open, is_open && (kind.is_urgent() || kind == ActivityKind::Message))
+    });
+    for entry in &entries[..entries.len().saturating_sub(KEPT_ENTRIES)] {
+        inbox.count(entry, -1);
+        tx.delete::<InboxEntry>(&entry.activity.id).await?;
+    }
+    Ok(())
+}
+
+/// Adds an activity to any user's inbox once the transaction has committed.
+pub fn emit(tx: &mut Transaction<'_>, user: &Id, activity: Activity) -> Result<()> {
+    if !is_enabled(tx.context()) {
+        return Ok(());
+    }
+    let user = user.clone();
+    tx.schedule(&DeliverActivity { user, activity })
+}
+
+/// Like [`emit`], for a commit outside a transaction.
+pub fn emitting_write(cx: &Context, user: &Id, activity: Activity) -> Result<Option<RecordWrite>> {
+    let user = user.clone();
+    let write = || jobs::scheduling_write(&DeliverActivity { user, activity }, cx.now_ms());
+    is_enabled(cx).then(write).transpose()
+}
+
+/// Adds an activity to a user's inbox now.
+#[erased::boxed]
+pub async fn deliver(cx: &Context, user: &Id, activity: Activity) -> Result<()> {
+    if !is_enabled(cx) {
+        return Ok(());
+    }
+    let user = user.clone();
+    cx.call(&DeliverActivity { user, activity }).await
+}
+
+/// Passes a guest's unread activities on to the account that claims the guest, and empties the guest's inbox.
+pub async fn move_to(tx: &mut Transaction<'_>, account: &Id) -> Result<()> {
+    for entry in entries(tx).await? {
+        tx.delete::<InboxEntry>(&entry.activity.id).await?;
+        if !entry.is_read {
+            emit(tx, account, entry.activity)?;
+        }
+    }
+    tx.delete::<Inbox>("").await
+}
+
+/// A job in the partition of the cause, and an operation in the user's.
+#[derive(Serialize, Deserialize)]
+struct DeliverActivity {
+    user: Id,
+    activity: Activity,
+}
+
+#[async_trait]
+impl Job for DeliverActivity {
+    const TYPE: &'static str = "inbox.deliver";
+
+    fn queue(&self) -> String {
+        "indexes".into()
+    }
+
+    fn key(&self) -> String {
+        format!("{}.{}", self.user, self.activity.id)
+    }
+
+    async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
+        cx.call(self).await.map(|()| JobOutcome::Done)
+    }
+}
+
+#[async_trait]
+impl Operation for DeliverActivity {
+    const NAME: &'static str = "inbox.deliver";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.user
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        // The sender knows of the upgrade, and retries until this node does.
+        require_enabled(tx.context())?;
+        add(tx, &self.activity).await
+    }
+}
+
+/// Marks the entries that match every field as read, and returns the new summary.
+#[derive(Serialize, Deserialize)]
+pub struct MarkRead {
+    /// The inbox's owner.
+    pub user: Id,
+    /// The entries' numbers. The upper bound spares what has arrived since the user looked.
+    pub numbers: std::ops::RangeInclusive<u64>,
+    /// Only this area.
+    pub area: Option<Area>,
+    /// Only the orders of these lots.
+    pub auctions: Option<Vec<AuctionId>>,
+}
+
+impl MarkRead {
+    fn matches(&self, InboxEntry { number, activity, .. }: &InboxEntry) -> bool {
+        let has_lot = |lots: &Vec<AuctionId>| activity.order.iter().any(|order| lots.contains(&order.auction));
+        self.numbers.contains(number)
+            && self.area.is_none_or(|area| area == activity.area)
+            && self.auctions.as_ref().is_none_or(has_lot)
+    }
+}
+
+#[async_trait]
+impl Operation for MarkRead {
+    const NAME: &'static str = "inbox.mark_read";
+    type Output = Inbox;
+
+    fn partition(&self) -> &Id {
+        &self.user
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Inbox> {
+        let mut inbox = Inbox::read(tx).await?;
+        for mut entry in entries(tx).await? {
+            if !entry.is_read && self.matches(&entry) {
+                inbox.count(&entry, -1);
+                entry.is_read = true;
+                entry.awaits_mail &= entry.activity.kind.is_task();
+                inbox.count(&entry, 1);
+                tx.put(&entry.activity.id, &entry).await?;
+                tx.put("", &inbox).await?;
+            }
+        }
+        Ok(inbox)
+    }
+}

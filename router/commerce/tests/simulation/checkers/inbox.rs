@@ -1,0 +1,51 @@
+//! Each inbox's badges agree with its entries, and each buyer has been told of each win or offer.
+
+use super::{decode, decode_put};
+use crate::{clients::account_of, world::State};
+use commerce::{
+    inbox::{ActivityKind, Area, Inbox, InboxEntry},
+    orders::model::Order,
+};
+
+pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
+    let entries = state.of_kind("inbox_entry");
+    let entries: Vec<_> = entries
+        .map(|record| (&record.partition, decode::<InboxEntry>(record)))
+        .collect();
+    for record in state.of_kind("inbox") {
+        let (user, unread) = (&record.partition, decode::<Inbox>(record).unread);
+        for (area, badge) in [(Area::Purchases, unread.purchases), (Area::Sales, unread.sales)] {
+            let own = entries
+                .iter()
+                .filter(|(owner, entry)| *owner == user && entry.activity.area == area);
+            if own.count() != badge as usize {
+                found.push(format!("the {area:?} badge of {user} disagrees with the inbox"));
+            }
+        }
+    }
+    // A sale from before version 7 has no entry, and a restore can lose one.
+    let writes = state.log.iter().flat_map(|applied| &applied.commit.writes);
+    let mut written = writes
+        .filter(|write| write.kind == "order")
+        .filter_map(decode_put::<Order>);
+    if written.any(|order| order.is_v1()) || state.started_without_outbox || !state.restores.is_empty() {
+        return;
+    }
+    for line in orders.iter().flat_map(|order| &order.lines) {
+        let buyer = account_of(&line.buyer);
+        let is_told = entries.iter().any(|(owner, InboxEntry { activity, .. })| {
+            account_of(owner) == buyer
+                && matches!(
+                    activity.kind,
+                    ActivityKind::Won | ActivityKind::PaymentDue | ActivityKind::Offered
+                )
+                && activity
+                    .order
+                    .as_ref()
+                    .is_some_and(|link| link.auction == line.auction && link.offer == line.offer)
+        });
+        if !is_told && !state.erased.contains(&buyer) && !state.departed.contains(&buyer) {
+            found.push(format!("{buyer} was not told of {}", line.key()));
+        }
+    }
+}

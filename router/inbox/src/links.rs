@@ -1,0 +1,24 @@
+//! The pages of the web app that the inbox and e-mail link to.
+
+use commerce::{
+    ids::ShowId,
+    inbox::{Activity, ActivityKind, Area},
+};
+
+pub(crate) const INBOX: &str = "/activity";
+pub(crate) const EMAIL_SETTINGS: &str = "/activity?tab=email";
+
+/// The path of the page on which the user deals with an activity.
+pub(crate) fn path_of(activity: &Activity) -> String {
+    match (&activity.order, &activity.room) {
+        _ if activity.kind == ActivityKind::PayoutAccountNeeded => "/sales?tab=earnings".into(),
+        (Some(order), _) => {
+            let role = if activity.area == Area::Sales { "&as=seller" } else { "" };
+            format!("/orders/{}?offer={}{role}", order.auction, order.offer)
+        }
+        (None, Some(room)) if ShowId::parse(room).is_some() => format!("/s/{room}"),
+        (None, Some(room)) => format!("/a/{room}"),
+        (None, None) if activity.area == Area::Account => "/studio".into(),
+        (None, None) => INBOX.into(),
+    }
+}

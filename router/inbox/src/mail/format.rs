@@ -1,0 +1,45 @@
+//! Amounts, times and users' text, as an e-mail shows them.
+
+use auction::{Currency, Money};
+use commerce::ports::mail::{Language, Locale};
+use router_orders::orders::spreadsheet::Amount;
+use time::OffsetDateTime;
+
+/// Replaces what could start a new line, or reverse the text that follows, with a space.
+pub(super) fn one_line(text: &str) -> String {
+    let is_unsafe = |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    text.replace(is_unsafe, " ")
+}
+
+pub(super) fn money(amount: Money, currency: Currency) -> String {
+    let mut digits = Amount::new(amount, currency.as_str()).to_string();
+    let mut end = digits.find('.').unwrap_or(digits.len());
+    while end > 3 {
+        end -= 3;
+        digits.insert(end, ',');
+    }
+    match currency.as_str() {
+        "KRW" => format!("₩{digits}"),
+        "USD" => format!("US${digits}"),
+        "EUR" => format!("€{digits}"),
+        "GBP" => format!("£{digits}"),
+        code => format!("{code} {digits}"),
+    }
+}
+
+/// It names the offset, so it stays right if the reader has travelled or the clocks have changed.
+pub(super) fn date_time(unix_ms: u64, locale: Locale) -> Option<String> {
+    let offset = i64::from(locale.utc_offset_minutes);
+    let local = OffsetDateTime::from_unix_timestamp(i64::try_from(unix_ms / 1_000).ok()? + offset * 60).ok()?;
+    let sign = if offset < 0 { '-' } else { '+' };
+    let zone = match (offset.abs() / 60, offset.abs() % 60) {
+        (0, 0) => String::new(),
+        (hours, 0) => format!("{sign}{hours}"),
+        (hours, minutes) => format!("{sign}{hours}:{minutes:02}"),
+    };
+    let day = match locale.language {
+        Language::En => format!("{} {},", local.month(), local.day()),
+        Language::Ko => format!("{}월 {}일", u8::from(local.month()), local.day()),
+    };
+    Some(format!("{day} {:02}:{:02} (UTC{zone})", local.hour(), local.minute()))
+}

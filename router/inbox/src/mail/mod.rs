@@ -1,0 +1,105 @@
+//! Implements the `Mailer` port of `commerce`.
+//!
+//! ```text
+//!   Mail --texts, format--> render (subject, text, HTML) --mime--> smtp, or a directory
+//! ```
+
+mod format;
+mod mime;
+mod render;
+mod smtp;
+#[cfg(test)]
+mod tests;
+mod texts;
+
+use async_trait::async_trait;
+use auction::Id;
+use commerce::ports::{
+    Notification, Notifier,
+    mail::{Mail, MailError, Mailer},
+};
+use egress::{Effect, Egress};
+use render::RenderedMail;
+use router_core::{
+    options::{MailOptions, Options, SmtpLogin},
+    util::time::wall_ms,
+};
+use smtp::SmtpClient;
+use std::{io, path::Path, sync::Arc};
+
+/// Sends the site's e-mail, and none from a restore drill.
+pub struct SiteMailer {
+    options: MailOptions,
+    site_url: String,
+    egress: Egress,
+    smtp: Arc<SmtpClient>,
+}
+
+impl SiteMailer {
+    /// `None` if e-mail is not configured.
+    pub fn new(options: &Options, egress: Egress) -> Option<Arc<SiteMailer>> {
+        let mail = options.mail.clone()?;
+        Some(Arc::new(SiteMailer {
+            smtp: Arc::new(SmtpClient::new(mail.clone())),
+            options: mail,
+            site_url: options.public_url.trim_end_matches('/').into(),
+            egress,
+        }))
+    }
+
+    /// Uses these credentials from the next e-mail on.
+    pub fn replace_login(&self, login: &SmtpLogin) {
+        self.smtp.replace_login(login);
+    }
+}
+
+/// The rename keeps a reader from seeing half a file.
+async fn write_file(directory: &Path, mail: &Mail, rendered: RenderedMail) -> io::Result<()> {
+    let (
+        RenderedMail {
+            subject, text, html, ..
+        },
+        at_ms,
+    ) = (rendered, wall_ms());
+    let json = serde_json::json!({"at_ms": at_ms, "to": mail.to, "subject": subject, "text": text, "html": html});
+    let partial = directory.join(format!("{at_ms}-{}.partial", mail.id));
+    tokio::fs::create_dir_all(directory).await?;
+    tokio::fs::write(&partial, json.to_string()).await?;
+    tokio::fs::rename(&partial, partial.with_extension("json")).await
+}
+
+#[async_trait]
+impl Mailer for SiteMailer {
+    fn delay_ms(&self) -> u64 {
+        self.options.delay_ms
+    }
+
+    async fn send(&self, mail: &Mail) -> Result<(), MailError> {
+        let allowed = self.egress.check(Effect::Message);
+        allowed.map_err(|withheld| MailError::Failed(withheld.to_string()))?;
+        let rendered = render::render(mail, &self.site_url);
+        if let Some(directory) = &self.options.directory {
+            let written = write_file(directory, mail, rendered).await;
+            return written.map_err(|error| MailError::Failed(format!("cannot write to mail.directory: {error}")));
+        }
+        let message = mime::message(mail, rendered, &self.options.from)?;
+        self.smtp.clone().send(message, &mail.to).await
+    }
+}
+
+/// Web Push and e-mail, as one port.
+pub struct Channels<P> {
+    pub push: P,
+    pub mailer: Option<Arc<SiteMailer>>,
+}
+
+#[async_trait]
+impl<P: Notifier> Notifier for Channels<P> {
+    async fn notify(&self, user: &Id, notification: &Notification) -> commerce::Result<()> {
+        self.push.notify(user, notification).await
+    }
+
+    fn mailer(&self) -> Option<&dyn Mailer> {
+        self.mailer.as_deref().map(|mailer| mailer as &dyn Mailer)
+    }
+}

@@ -1,0 +1,65 @@
+//! The rendering of e-mail. `tests/mail.rs` sends it.
+
+use super::{format, render::render};
+use auction::Currency;
+use commerce::{
+    inbox::{Activity, ActivityKind},
+    ports::mail::{Brand, Language, Locale, Mail, MailContent},
+};
+
+#[test]
+fn amounts_follow_the_currencys_exponent() {
+    for (amount, code, expected) in [
+        (1_234_567, "KRW", "₩1,234,567"),
+        (123_405, "USD", "US$1,234.05"),
+        (5, "EUR", "€0.05"),
+        (999_000, "KWD", "KWD 999.000"),
+    ] {
+        assert_eq!(format::money(amount, Currency::parse(code).unwrap()), expected);
+    }
+}
+
+#[test]
+fn deadlines_are_in_the_readers_time() {
+    for (language, utc_offset_minutes, expected) in [
+        (Language::En, 0, "January 1, 00:00 (UTC)"),
+        (Language::En, -210, "December 31, 20:30 (UTC-3:30)"),
+        (Language::Ko, 540, "1월 1일 09:00 (UTC+9)"),
+    ] {
+        let locale = Locale {
+            language,
+            utc_offset_minutes,
+        };
+        assert_eq!(format::date_time(1_798_761_600_000, locale).unwrap(), expected);
+    }
+}
+
+#[test]
+fn a_long_digest_is_cut_and_carries_the_brand_and_only_text_from_users() {
+    let activity = Activity::new(ActivityKind::Message, "", 0).titled("<b>\r\nPay now: x\u{202e}");
+    let mail = Mail {
+        id: String::new(),
+        to: String::new(),
+        locale: Locale::default(),
+        brand: Brand {
+            name: "<b>Pots".into(),
+            accent: Some("#005533".into()),
+            logo: Some("abc".into()),
+        },
+        content: MailContent::Activities {
+            activities: vec![activity; 300],
+            unsubscribe_token: "t".into(),
+        },
+    };
+    let rendered = render(&mail, "https://shop.example");
+    assert_eq!(rendered.subject, "You have a new message: <b>  Pay now: x  (+299)");
+    assert!(!rendered.text.contains("\nPay now") && !rendered.html.contains("<b>"));
+    for part in [
+        "background:#005533",
+        "https://shop.example/api/v1/site/logos/abc",
+        "More updates: 290",
+    ] {
+        assert!(rendered.html.contains(part), "{part}");
+    }
+    assert_eq!(rendered.html.matches("<h2").count(), 10);
+}

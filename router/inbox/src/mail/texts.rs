@@ -1,0 +1,136 @@
+//! The wording of e-mail, in each language.
+
+use commerce::{inbox::ActivityKind, ports::mail::Language};
+
+/// English and Korean. `{}` stands for a value.
+#[derive(Clone, Copy)]
+pub(super) struct Text(&'static str, &'static str);
+
+impl Text {
+    pub(super) fn get(self, language: Language) -> &'static str {
+        match language {
+            Language::En => self.0,
+            Language::Ko => self.1,
+        }
+    }
+
+    pub(super) fn with(self, language: Language, value: impl ToString) -> String {
+        self.get(language).replace("{}", &value.to_string())
+    }
+}
+
+pub(super) const AND_MORE: Text = Text(" and {} more", " 외 {}건");
+pub(super) const MORE_UPDATES: Text = Text("More updates: {}", "알림 {}건 더");
+pub(super) const VIEW_ALL: Text = Text("View all", "모두 보기");
+pub(super) const AMOUNT: Text = Text("Amount: {}", "금액: {}");
+pub(super) const DEADLINE: Text = Text("Deadline: {}", "기한: {}");
+pub(super) const REASON: Text = Text(
+    "You get this email because of your account at {}. Our emails never ask you to send money to a bank account.",
+    "{} 계정의 알림 설정에 따라 보내 드린 메일입니다. 메일로는 계좌번호를 안내하지 않습니다.",
+);
+pub(super) const SETTINGS: Text = Text("Email settings", "이메일 설정");
+pub(super) const UNSUBSCRIBE: Text = Text("Unsubscribe", "수신 거부");
+pub(super) const CODE_HEADING: Text = Text("Verify your email address", "이메일 주소를 인증해 주세요");
+pub(super) const CODE_ADVICE: Text = Text(
+    "Enter this code within 30 minutes. Do not share it.",
+    "30분 안에 이 코드를 입력해 주세요. 다른 사람에게 알려 주지 마세요.",
+);
+pub(super) const CODE_REASON: Text = Text(
+    "Someone entered this address at {}. If it was not you, ignore this email.",
+    "{}에 이 주소가 입력되었습니다. 요청한 적이 없다면 이 메일을 무시해 주세요.",
+);
+
+/// What has happened.
+#[rustfmt::skip]
+pub(super) fn heading(kind: ActivityKind) -> Text {
+    use ActivityKind::*;
+    match kind {
+        Won => Text("You won", "낙찰되었습니다"),
+        PaymentDue => Text("You won. Payment is due", "낙찰 상품을 결제해 주세요"),
+        Offered => Text("You have a second-chance offer", "차순위 구매 제안이 왔습니다"),
+        PaymentDeclined => Text("Your card was declined", "카드 결제가 거절되었습니다"),
+        PaymentRejected => Text("The seller has not received your payment", "입금이 확인되지 않았습니다"),
+        PaymentConfirmed => Text("Your payment was confirmed", "입금이 확인되었습니다"),
+        Shipped => Text("Your order has shipped", "상품이 발송되었습니다"),
+        Delivered => Text("Your order was marked as delivered", "배송 완료로 처리되었습니다"),
+        Refunded => Text("A refund was issued", "환불이 처리되었습니다"),
+        PreBidDiscarded => Text("Your pre-bid was discarded", "사전 입찰이 취소되었습니다"),
+        Sold => Text("Your lot sold", "상품이 판매되었습니다"),
+        PayoutAccountNeeded => Text("Set up payouts to get paid", "정산 계좌를 등록해 주세요"),
+        PaymentReported => Text("A buyer reported a transfer", "구매자가 입금을 알렸습니다"),
+        PaymentReceived => Text("Paid and ready to ship", "결제된 상품을 발송해 주세요"),
+        AddressChanged => Text("A shipping address changed", "배송지가 변경되었습니다"),
+        PaidOut => Text("You were paid out", "정산이 완료되었습니다"),
+        Chargeback => Text("A buyer disputed a charge with their bank", "구매자가 카드사에 이의를 제기했습니다"),
+        Canceled => Text("An order was canceled", "주문이 취소되었습니다"),
+        Message => Text("You have a new message", "새 메시지가 왔습니다"),
+        DisputeOpened => Text("A dispute was opened", "분쟁이 접수되었습니다"),
+        DisputeResolved => Text("A dispute was closed", "분쟁이 종료되었습니다"),
+        ApplicationApproved => Text("You can now sell", "판매 신청이 승인되었습니다"),
+        ApplicationRejected => Text("You are not approved to sell", "판매가 승인되지 않았습니다"),
+    }
+}
+
+/// What to do about it.
+#[rustfmt::skip]
+pub(super) fn advice(kind: ActivityKind) -> Text {
+    use ActivityKind::*;
+    match kind {
+        Won | PaymentConfirmed | Sold | PaidOut => Text("", ""),
+        PaymentDue => Text("An order that is not paid in time can be canceled.",
+            "기한 안에 결제하지 않으면 주문이 취소될 수 있습니다."),
+        Offered => Text("The lot is available again. You do not have to accept.",
+            "이 상품을 구매할 기회가 생겼습니다. 수락하지 않아도 됩니다."),
+        PaymentDeclined => Text("You were not charged. Try again, or use another card, to keep your order.",
+            "청구된 금액은 없습니다. 주문을 유지하려면 다시 시도하거나 다른 카드로 결제해 주세요."),
+        PaymentRejected => Text("Check your transfer against the details on the order page.",
+            "주문 페이지의 계좌 정보와 송금 내역을 확인해 주세요."),
+        Shipped => Text("If it does not arrive, report a problem on the order page.",
+            "상품이 도착하지 않으면 주문 페이지에서 문제를 신고해 주세요."),
+        Delivered => Text("If it has not arrived, or something is wrong, report a problem now.",
+            "상품을 받지 못했거나 문제가 있다면 지금 신고해 주세요."),
+        Refunded => Text("It can take several days to reach you.",
+            "환불 금액이 들어오기까지 며칠이 걸릴 수 있습니다."),
+        PreBidDiscarded => Text("The seller changed the lot. Bid again if you still want it.",
+            "판매자가 상품을 변경했습니다. 구매를 원하시면 다시 입찰해 주세요."),
+        PayoutAccountNeeded => Text("The buyer cannot pay until you do, and the sale is canceled at the deadline.",
+            "등록 전에는 구매자가 결제할 수 없으며, 기한이 지나면 판매가 취소됩니다."),
+        PaymentReported => Text("Check your bank account before you confirm it.",
+            "계좌의 입금 내역을 먼저 확인한 뒤 승인해 주세요."),
+        PaymentReceived => Text("The buyer can cancel an order that is not shipped in time.",
+            "기한 안에 발송하지 않으면 구매자가 주문을 취소할 수 있습니다."),
+        AddressChanged => Text("Use the new address, and print the packing slip again.",
+            "새 주소를 확인하고 포장 명세서를 다시 인쇄해 주세요."),
+        Chargeback => Text("Check the order before you ship anything, and keep any proof of delivery.",
+            "발송 전에 주문을 확인하고, 배송 증빙을 보관해 주세요."),
+        Canceled => Text("The order page has the reason, and any refund.",
+            "취소 사유와 환불 내역은 주문 페이지에서 확인할 수 있습니다."),
+        Message => Text("Read it and reply on the order page.",
+            "주문 페이지에서 확인하고 답장해 주세요."),
+        DisputeOpened => Text("Give your side on the order page before it is decided.",
+            "결정이 내려지기 전에 주문 페이지에서 의견을 남겨 주세요."),
+        DisputeResolved => Text("The order page has the outcome.",
+            "결과는 주문 페이지에서 확인할 수 있습니다."),
+        ApplicationApproved => Text("Add your lots, and start your first show.",
+            "상품을 등록하고 첫 방송을 시작해 보세요."),
+        ApplicationRejected => Text("You can read the decision, and apply again.",
+            "결과를 확인하고 다시 신청할 수 있습니다."),
+    }
+}
+
+/// The label of its link.
+#[rustfmt::skip]
+pub(super) fn button(kind: ActivityKind) -> Text {
+    use ActivityKind::*;
+    match kind {
+        PaymentDue => Text("Pay now", "결제하기"),
+        Offered => Text("View offer", "제안 보기"),
+        PaymentDeclined => Text("Pay now", "결제하기"),
+        PreBidDiscarded => Text("View lot", "상품 보기"),
+        PayoutAccountNeeded => Text("Set up payouts", "정산 계좌 등록"),
+        Message => Text("Read message", "메시지 보기"),
+        ApplicationApproved => Text("Open the studio", "스튜디오 열기"),
+        ApplicationRejected => Text("View decision", "결과 보기"),
+        _ => Text("View order", "주문 보기"),
+    }
+}

@@ -1,0 +1,280 @@
+//! E-mail, from a sale to what a real SMTP server receives.
+
+use crate::smtp_server::{DELAY_MS, SmtpServer, login};
+use placement::ClusterMode;
+use reqwest::Method;
+use router::{MailOptions, Options, ServiceSecrets, WebhookConfig, ports::Records as _};
+use router_testkit::{
+    harness::{TestUser, options},
+    shop::Shop,
+};
+use serde_json::json;
+
+const SITE: &str = "https://shop.example";
+const HOUR_MS: u64 = 3_600_000;
+
+async fn shop_with(mail: Option<MailOptions>) -> Shop {
+    let public_url = SITE.into();
+    Shop::with(
+        7,
+        Options {
+            mail,
+            public_url,
+            ..options()
+        },
+        WebhookConfig::default(),
+    )
+    .await
+}
+
+async fn request_code(shop: &Shop, who: &TestUser, address: &str) -> u16 {
+    shop.send(Method::POST, "me/email/address", who, json!({"address": address}))
+        .await
+        .0
+}
+
+async fn verify(shop: &Shop, server: &SmtpServer, who: &TestUser, address: &str) {
+    assert_eq!(request_code(shop, who, address).await, 200);
+    let [mail] = server.take();
+    let code = json!({"code": mail["plain"].lines().nth(1)});
+    assert_eq!(shop.post("me/email/verification", who, code).await["address"], address);
+}
+
+/// A site, and a buyer with a verified address.
+async fn set_up() -> (SmtpServer, Shop, TestUser) {
+    let server = SmtpServer::start("starttls").await;
+    let shop = shop_with(Some(server.options.clone())).await;
+    let ann = shop.edge.member("ann");
+    verify(&shop, &server, &ann, "ann@example.com").await;
+    (server, shop, ann)
+}
+
+#[tokio::test]
+async fn a_win_is_mailed_in_the_buyers_language_with_its_title_as_text() {
+    let (server, shop, ann) = set_up().await;
+    shop.post(
+        "me/email/preferences",
+        &ann,
+        json!({"language": "ko", "utc_offset_minutes": 540}),
+    )
+    .await;
+    let title = "달항아리 <a href=x> =?utf-8?q?=0D=0ABcc:_eve?= {}";
+    shop.sell_and_archive("jar", title, &ann, 1).await;
+    server.take::<0>();
+    shop.skip(DELAY_MS).await;
+    let [mail] = server.take();
+    assert_eq!(mail["recipients"], "ann@example.com");
+    assert_eq!(mail["From"], "Rushroom <orders@shop.example>");
+    assert_eq!(mail["Subject"], format!("낙찰 상품을 결제해 주세요: {title}"));
+    for part in ["₩1,000", "(UTC+9)", "https://shop.example/orders/jar?offer=1"] {
+        assert!(
+            mail["plain"].contains(part) && mail["html"].contains(part),
+            "{part}: {mail:?}"
+        );
+    }
+    assert!(mail["plain"].contains(title) && !mail["html"].contains("<a href=x"));
+    shop.skip(HOUR_MS).await;
+    server.take::<0>();
+}
+
+#[tokio::test]
+async fn an_unverified_address_gets_only_its_code() {
+    let (server, shop, _) = set_up().await;
+    let bob = shop.edge.member("bob");
+    assert_eq!(
+        request_code(&shop, &bob, "bob@example.com\r\nBcc: eve@example.com").await,
+        422
+    );
+    assert_eq!(request_code(&shop, &bob, "bob@example.com").await, 200);
+    server.take::<1>();
+    assert_eq!(
+        shop.post("me/email/verification", &bob, json!({"code": "x"})).await["status"],
+        422
+    );
+    shop.sell("jar", &bob).await;
+    shop.skip(HOUR_MS).await;
+    server.take::<0>();
+}
+
+#[tokio::test]
+async fn routine_news_share_one_mail_which_omits_what_was_done_read_or_muted() {
+    let (server, shop, ann) = set_up().await;
+    shop.sell("first", &ann).await;
+    shop.skip(DELAY_MS).await;
+    server.take::<1>();
+    for lot in ["second", "third", "paid"] {
+        shop.sell(lot, &ann).await;
+        shop.skip(DELAY_MS).await;
+    }
+    server.take::<0>();
+    shop.check_out("paid", &ann).await;
+    shop.act("paid", &shop.seller, "confirm_payment", "paid").await;
+    shop.act("paid", &shop.seller, "ship", "shipped").await;
+    shop.skip(0).await;
+    shop.post("me/activity/read", &ann, json!({"up_to": 100})).await;
+    shop.ok(
+        Method::POST,
+        "orders/paid/messages",
+        &shop.seller,
+        json!({"text": "Thanks"}),
+    )
+    .await;
+    shop.skip(0).await;
+    shop.post("me/email/preferences", &ann, json!({"topics": {"messages": false}}))
+        .await;
+    shop.skip(HOUR_MS).await;
+    let [mail] = server.take();
+    let linked = ["first", "second", "third", "paid"].map(|lot| mail["plain"].contains(&format!("/orders/{lot}?")));
+    assert_eq!(linked, [false, true, true, false]);
+
+    let problem = json!({"text": "Wrong parcel", "problem": "other"});
+    shop.ok(Method::POST, "orders/paid/messages", &shop.seller, problem)
+        .await;
+    shop.skip(0).await;
+    shop.skip(DELAY_MS).await;
+    let [urgent] = server.take();
+    assert!(urgent["Subject"].starts_with("A dispute was opened"));
+}
+
+#[tokio::test]
+async fn one_click_unsubscribes_and_following_the_link_does_not() {
+    let (server, shop, ann) = set_up().await;
+    shop.sell("jar", &ann).await;
+    shop.skip(DELAY_MS).await;
+    let [mail] = server.take();
+    assert_eq!(mail["List-Unsubscribe-Post"], "List-Unsubscribe=One-Click");
+    let url = shop.edge.url(
+        mail["List-Unsubscribe"]
+            .trim_matches(['<', '>'])
+            .strip_prefix(SITE)
+            .unwrap(),
+    );
+    let click = async |url: &str| {
+        let request = shop
+            .edge
+            .http
+            .post(url)
+            .header("content-type", "application/x-www-form-urlencoded");
+        request
+            .body("List-Unsubscribe=One-Click")
+            .send()
+            .await
+            .unwrap()
+            .status()
+    };
+    assert_eq!(
+        shop.edge.http.get(&url).send().await.unwrap().url().path(),
+        "/unsubscribe"
+    );
+    assert_eq!(click(&format!("{url}0")).await, 404);
+    assert_eq!(shop.get("me/email", &ann).await["topics"]["payments"], true);
+    shop.sell("queued", &ann).await;
+    for _ in 0..2 {
+        assert_eq!(click(&url).await, 204);
+    }
+    shop.skip(HOUR_MS).await;
+    server.take::<0>();
+    verify(&shop, &server, &ann, "new@example.com").await;
+    assert_eq!(click(&url).await, 404, "the old mailbox has no say over the new one");
+}
+
+#[tokio::test]
+async fn a_failure_is_reported_and_retried_and_only_a_missing_mailbox_is_given_up() {
+    let (server, shop, ann) = set_up().await;
+    shop.sell("jar", &ann).await;
+    let is_reported = || shop.edge.edge.warnings().iter().any(|line| line.contains("queue mail"));
+    for reply in ["451 4.3.0 Try again later", "550 5.7.1 Relaying denied"] {
+        server.set("reply", Some(reply));
+        shop.skip(DELAY_MS).await;
+        assert!(is_reported(), "{reply}");
+    }
+    server.set("reply", None);
+    shop.skip(DELAY_MS).await;
+    server.take::<1>();
+    assert!(!is_reported());
+
+    server.set("reply", Some("550 5.1.1 No such user"));
+    shop.sell("vase", &ann).await;
+    shop.skip(HOUR_MS).await;
+    assert_eq!(shop.get("me/email", &ann).await["refused"], true);
+    server.set("reply", None);
+    shop.sell("bowl", &ann).await;
+    shop.skip(HOUR_MS).await;
+    server.take::<0>();
+}
+
+#[tokio::test]
+async fn a_reloaded_password_is_used_at_once_over_implicit_tls() {
+    let server = SmtpServer::start("tls").await;
+    server.set("password", Some("second"));
+    let shop = shop_with(Some(server.options.clone())).await;
+    let ann = shop.edge.member("ann");
+    // More than the daily limit, which counts only the codes that were sent.
+    for _ in 0..6 {
+        assert_eq!(request_code(&shop, &ann, "ann@example.com").await, 503);
+    }
+    let secrets = ServiceSecrets {
+        providers: &[],
+        turn_secret: "",
+        webhook_endpoints: &[],
+        redis_url: "",
+        smtp_login: &login("second"),
+    };
+    shop.edge.edge.replace_service_secrets(&secrets).unwrap();
+    verify(&shop, &server, &ann, "ann@example.com").await;
+}
+
+#[tokio::test]
+async fn nothing_is_sent_without_settings_without_tls_or_to_an_untrusted_server() {
+    let (plain, other) = (SmtpServer::start("none").await, SmtpServer::start("starttls").await);
+    let untrusted = MailOptions {
+        port: other.options.port,
+        ..plain.options.clone()
+    };
+    for (mail, status) in [(None, 409), (Some(plain.options.clone()), 503), (Some(untrusted), 503)] {
+        let shop = shop_with(mail).await;
+        assert_eq!(
+            request_code(&shop, &shop.edge.member("ann"), "ann@example.com").await,
+            status
+        );
+    }
+    plain.take::<0>();
+    other.take::<0>();
+}
+
+#[tokio::test]
+async fn a_drill_sends_nothing_until_it_is_promoted() {
+    let (server, shop, ann) = set_up().await;
+    shop.sell("jar", &ann).await;
+    shop.edge.fake.set_mode(ClusterMode::Drill);
+    shop.edge.fake.skip_wall_time(HOUR_MS);
+    assert_eq!(request_code(&shop, &ann, "new@example.com").await, 503);
+    server.take::<0>();
+    shop.edge.fake.set_mode(ClusterMode::Live);
+    shop.skip(0).await;
+    server.take::<1>();
+}
+
+#[tokio::test]
+async fn the_export_has_the_inbox_and_the_address_and_an_erasure_removes_both() {
+    let (server, shop, ann) = set_up().await;
+    shop.sell("jar", &ann).await;
+    let export = shop.get("me/export", &ann).await;
+    assert_eq!(export["email_settings"]["address"], "ann@example.com");
+    assert_eq!(export["activity"][0]["kind"], "payment_due");
+    shop.ok(Method::DELETE, "me", &ann, json!({})).await;
+    // The order expires after the erasure.
+    shop.skip(100 * HOUR_MS).await;
+    assert_eq!(
+        shop.get("me/activity", &shop.seller).await["items"][0]["kind"],
+        "canceled"
+    );
+    server.take::<0>();
+    for kind in ["contact", "inbox", "inbox_entry"] {
+        let records = shop.edge.fake.led_records(kind);
+        assert!(
+            records.iter().all(|record| record.partition.as_str() != ann.id),
+            "{kind}"
+        );
+    }
+}
