@@ -15,6 +15,8 @@ export type Route =
   | { page: 'seller'; id: string }
   | { page: 'cluster' }
   | { page: 'me' }
+  | { page: 'activity' }
+  | { page: 'unsubscribe' }
   | { page: 'staff' }
   | { page: 'terms' }
   | { page: 'privacy' }
@@ -26,7 +28,7 @@ const ID = /^[A-Za-z0-9_-]{1,64}$/;
 
 /** The path of each page that takes an id, without the id. */
 const PREFIXES = { room: 'a', show: 's', seller: 'u', studio: 'studio', studioShow: 'studio/shows', prepare: 'studio/prepare', checkout: 'checkout', order: 'orders', problem: 'problems' } as const;
-const PLAIN = ['studio', 'search', 'purchases', 'sales', 'cluster', 'me', 'staff', 'terms', 'privacy', 'developers'] as const;
+const PLAIN = ['studio', 'search', 'purchases', 'sales', 'cluster', 'me', 'activity', 'unsubscribe', 'staff', 'terms', 'privacy', 'developers'] as const;
 
 /** The query parameter that marks a return from saving a card. Its value is `tab` if that was done in a tab of its own. */
 export const CARD_RETURN = 'card-setup';

@@ -3,11 +3,13 @@ import type { VNode } from 'preact';
 import { t } from '../i18n';
 import { arriving, hasAccount, users } from '../net/session';
 import { useTitle } from '../state/chrome';
+import { UnreadSummary } from '../ui/inbox/summary';
 import { currentTab, Tabs } from '../ui/kit/tabs';
 import { MyAuctions } from '../ui/mine';
 import { UnreadOrders } from '../ui/orders/aftersale/unread';
 import { OrderList } from '../ui/orders/list';
 import { GuestWarning, SignInFirst } from '../ui/orders/parts';
+import { PreBidList } from '../ui/orders/prebids';
 
 const TABS = ['orders', 'bids', 'watching', 'history'] as const;
 
@@ -19,8 +21,10 @@ export default function Purchases(): VNode {
     <div class="list-page">
       <h1 tabIndex={-1}>{t('nav.purchases')}</h1>
       <GuestWarning />
+      <UnreadSummary area="purchases" />
       {me && <UnreadOrders key={`unread ${me}`} side="buyer" />}
       {hasAccount.value && <Tabs tabs={TABS} label={t('nav.purchases')} name={(one) => t(`purchases.tab.${one}`)} />}
+      {me && !hasAccount.value && <PreBidList key={`pre-bids ${me}`} />}
       {me &&
         (tab === 'orders' ? (
           <OrderList key={me} side="purchases" />

@@ -10,6 +10,7 @@ import { useLooks } from '../state/looks';
 import { BalancePanel } from '../ui/books/balance';
 import { SellerStatement } from '../ui/books/statement';
 import { Download } from '../ui/icons';
+import { UnreadSummary } from '../ui/inbox/summary';
 import { saveFile } from '../ui/kit/forms';
 import { ErrorLine, SkeletonRows } from '../ui/kit/states';
 import { currentTab, Tabs } from '../ui/kit/tabs';
@@ -64,6 +65,7 @@ export default function Sales(): VNode {
         )}
       </div>
       <ErrorLine problem={problem} />
+      <UnreadSummary area="sales" />
       {me && <UnreadOrders key={`unread ${me}`} side="seller" />}
       {me && <Tabs tabs={TABS} label={t('nav.sales')} name={tabName} />}
       {me && shown === 'earnings' && <BalancePanel key={`balance ${me}`} />}

@@ -4,7 +4,15 @@ import type { components } from '../core/openapi';
 
 export type Site = components['schemas']['SiteLinks'];
 
-const DEFAULTS: Site = { name: 'Rushroom', currencies: [], categories: [], selling: 'open', documents: [] };
+const DEFAULTS: Site = {
+  name: 'Rushroom',
+  currencies: [],
+  categories: [],
+  selling: 'open',
+  documents: [],
+  has_inbox: false,
+  has_email: false,
+};
 
 /** Fills in the fields that a node of an older release does not send. */
 export const withDefaults = (known: Partial<Site>): Site => ({ ...DEFAULTS, ...known });

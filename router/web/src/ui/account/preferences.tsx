@@ -4,7 +4,9 @@ import { t } from '../../i18n';
 import { keepQuiet, speaksUp, speakUp } from '../../net/push';
 import { hasAccount } from '../../net/session';
 import { useSingleAction } from '../../state/action';
+import { site } from '../../state/branding';
 import { setTheme, themeChoice } from '../../state/theme';
+import { Forward } from '../icons';
 import { ErrorLine } from '../kit/states';
 import { LanguageSwitch } from '../shell/footer';
 
@@ -33,6 +35,15 @@ export function Preferences(): VNode {
         </div>
       )}
       <ErrorLine problem={problem} />
+      {hasAccount.value && site.value.has_email && (
+        <div class="setting">
+          <a class="setting-text" href="/activity?tab=email">
+            <span>{t('email.title')}</span>
+            <span class="hint">{t('email.hint')}</span>
+          </a>
+          <Forward />
+        </div>
+      )}
       <div class="setting">
         <p class="setting-text" id="me-theme">
           {t('theme.title')}

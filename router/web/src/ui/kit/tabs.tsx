@@ -11,10 +11,12 @@ export function Tabs<T extends string>({
   tabs,
   label,
   name,
+  badge,
 }: {
   tabs: readonly [T, ...T[]];
   label: string;
   name: (tab: T) => string;
+  badge?: (tab: T) => string | undefined;
 }): VNode {
   const current = currentTab(tabs);
   return (
@@ -25,6 +27,7 @@ export function Tabs<T extends string>({
           type="button"
           aria-pressed={tab === current}
           data-list={tab}
+          data-badge={badge?.(tab)}
           onClick={() => navigate(tab === tabs[0] ? path.value : `${path.value}?tab=${tab}`, { replace: true })}
         >
           {name(tab)}

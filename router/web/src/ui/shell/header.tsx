@@ -5,18 +5,24 @@ import type { Route } from '../../core/routes';
 import type { User } from '../../core/types';
 import { t } from '../../i18n';
 import { hasAccount, isModerator, oversees, users } from '../../net/session';
+import { badges, badgeText } from '../../state/badges';
 import { site } from '../../state/branding';
 import { openSignIn } from '../../state/chrome';
 import { navigate, path, query } from '../../state/navigation';
 import { isDark, setTheme } from '../../state/theme';
 import { Bag, Box, Brand, Camera, Exit, Home, Moon, Person, Search, Server, Shield, Sliders, Sun } from '../icons';
 import { Avatar } from '../kit/avatar';
+import { lazy } from '../kit/lazy';
 import { SignOutButton } from '../signin';
+
+const InboxBell = lazy(async () => (await import('../inbox/bell')).InboxBell);
 
 export function Header({ route }: { route: Route }): VNode {
   const current = (...pages: Route['page'][]) => (pages.includes(route.page) ? ('page' as const) : undefined);
   const user = users.bidder.value ?? users.seller.value;
   const isStaffPage = route.page === 'staff' || route.page === 'cluster';
+  // A room renders the header for a moment, which must not download the inbox.
+  const hasBell = user && site.value.has_inbox && !current('room', 'show');
   return (
     <header class="top">
       <a class="skip" href="#main">
@@ -37,7 +43,11 @@ export function Header({ route }: { route: Route }): VNode {
             <Home />
             {t('nav.home')}
           </a>
-          <a href="/purchases" aria-current={current('purchases', 'checkout')}>
+          <a
+            href="/purchases"
+            data-badge={badgeText(badges.value.purchases)}
+            aria-current={current('purchases', 'checkout')}
+          >
             <Bag />
             {t('nav.purchases')}
           </a>
@@ -45,7 +55,7 @@ export function Header({ route }: { route: Route }): VNode {
             <Camera />
             {t('nav.sell')}
           </a>
-          <a href="/sales" aria-current={current('sales')}>
+          <a href="/sales" data-badge={badgeText(badges.value.sales)} aria-current={current('sales')}>
             <Box />
             {t('nav.sales')}
           </a>
@@ -63,6 +73,7 @@ export function Header({ route }: { route: Route }): VNode {
         >
           {isDark.value ? <Sun /> : <Moon />}
         </button>
+        {hasBell && <InboxBell />}
         {user ? (
           <AccountMenu user={user} />
         ) : (
@@ -148,7 +159,7 @@ function AccountMenu({ user }: { user: User }): VNode {
           {t('nav.settings')}
         </a>
         {(oversees.value || isModerator.value) && (
-          <a href="/staff">
+          <a href="/staff" data-badge={badgeText(badges.value.staff)}>
             <Shield />
             {t('nav.staff')}
           </a>

@@ -1,0 +1,98 @@
+/** The user's unread counts and the staff's queues. Each is fetched when the socket reports a change. */
+import { computed, effect, signal } from '@preact/signals';
+import { useEffect, useRef } from 'preact/hooks';
+import { type Refetcher, refetcher } from '../core/refetch';
+import {
+  getStaffQueues,
+  getUnread,
+  type InboxSelection,
+  postRead,
+  type StaffQueues,
+  type UnreadCounts,
+} from '../net/inbox';
+import { hasAccount, type Hat, users } from '../net/session';
+import { watch } from '../net/watch';
+import { badges } from './badges';
+
+/** Only for a node without watches, which no cluster with an inbox has. */
+const POLL_MS = 60_000;
+/** For this long after opening a page, the user is taken to be looking at it. */
+const JUST_OPENED_MS = 10_000;
+
+export type InboxArea = 'purchases' | 'sales' | 'account';
+
+/** An account has one inbox. A guest's buyer and seller identities have one each. */
+export const inboxHats = computed<Hat[]>(() =>
+  hasAccount.value ? ['bidder'] : (['bidder', 'seller'] as const).filter((hat) => users[hat].value),
+);
+/** An empty inbox has no entry. */
+export const unread = signal<{ [H in Hat]?: UnreadCounts | undefined }>({});
+export const staffQueues = signal<StaffQueues | undefined>(undefined);
+const fetchers = new Map<Hat, Refetcher>();
+
+const sumOf = (area: InboxArea): number => (unread.value.bidder?.[area] ?? 0) + (unread.value.seller?.[area] ?? 0);
+
+effect(() => {
+  const [purchases, sales] = [sumOf('purchases'), sumOf('sales')];
+  const staff = Object.values(staffQueues.value ?? {}).reduce((sum: number, count) => sum + Number(count), 0);
+  badges.value = { purchases, sales, staff, total: purchases + sales + sumOf('account') + staff };
+});
+
+/** Returns the function that stops following. */
+export function followInbox(hat: Hat): () => void {
+  const store = (counts: UnreadCounts | undefined): void => void (unread.value = { ...unread.peek(), [hat]: counts });
+  const fetcher = refetcher(async (stopped) => {
+    const counts = await getUnread(hat, stopped);
+    if (!stopped.aborted) store(counts);
+  });
+  fetchers.set(hat, fetcher);
+  const unwatch = watch(hat, { what: 'inbox' }, POLL_MS, (change) => change.t !== 'reconnected' && fetcher.run());
+  return () => {
+    unwatch();
+    fetcher.stop();
+    store(undefined);
+  };
+}
+
+/** Returns the function that stops following. */
+export function followStaffQueues(): () => void {
+  const fetcher = refetcher(async (stopped) => {
+    const queues = await getStaffQueues(stopped);
+    if (!stopped.aborted) staffQueues.value = queues;
+  });
+  const unwatch = watch('bidder', { what: 'staff' }, POLL_MS, (change) => change.t !== 'reconnected' && fetcher.run());
+  return () => {
+    unwatch();
+    fetcher.stop();
+    staffQueues.value = undefined;
+  };
+}
+
+/** The counts are fetched again, because the response could overwrite newer ones. */
+export async function markRead(hat: Hat, selection: InboxSelection): Promise<void> {
+  await postRead(hat, selection);
+  fetchers.get(hat)?.run();
+}
+
+/**
+ * Marks the activities about an open order as read, and reloads it when more arrive. Reading cancels an e-mail, so the
+ * page's being open is not enough for those: the user must touch it.
+ */
+export function useOrderActivity(orderHat: Hat, area: InboxArea, auctions: string[], reload: () => void): void {
+  const hat = hasAccount.value ? 'bidder' : orderHat;
+  const counts = unread.value[hat];
+  const { current: openedAt } = useRef(performance.now());
+  useEffect(() => {
+    if (!counts?.[area]) return undefined;
+    const listeners = new AbortController();
+    const read = (): void => {
+      listeners.abort();
+      // After a failure the activities stay unread.
+      markRead(hat, { up_to: counts.latest, auctions }).catch(() => undefined);
+    };
+    if (performance.now() - openedAt < JUST_OPENED_MS && !document.hidden) read();
+    else reload();
+    for (const type of ['pointerdown', 'keydown']) addEventListener(type, read, { signal: listeners.signal });
+    return () => listeners.abort();
+  }, [hat, counts?.latest, auctions.join()]);
+}

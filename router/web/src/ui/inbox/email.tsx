@@ -1,0 +1,186 @@
+/** An account's e-mail address, its verification, and the topics that are sent to it. */
+import type { InputHTMLAttributes, VNode } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { isKey, t } from '../../i18n';
+import {
+  type EmailSettings,
+  getEmailSettings,
+  removeEmail,
+  sendEmailCode,
+  setEmailPreferences,
+  verifyEmail,
+} from '../../net/inbox';
+import { useAction, useSingleAction } from '../../state/action';
+import { GuardedButton } from '../kit/guarded';
+import { ErrorLine, SkeletonRows } from '../kit/states';
+import '../../styles/account.css';
+
+const TOPICS = ['payments', 'purchases', 'sales', 'messages', 'disputes'] as const;
+
+type Step = 'address' | 'code';
+interface PanelProps {
+  settings: EmailSettings;
+  onChange: (settings: EmailSettings) => void;
+}
+
+const INPUTS = {
+  address: { type: 'email', autocomplete: 'email', maxLength: 254 },
+  code: { type: 'text', autocomplete: 'one-time-code', inputMode: 'numeric' },
+} as const satisfies Record<Step, InputHTMLAttributes>;
+
+export function EmailPanels(): VNode {
+  const [settings, setSettings] = useState<EmailSettings>();
+  const { problem, run } = useSingleAction();
+  const load = (): void => run(async () => setSettings(await getEmailSettings()));
+  useEffect(load, []);
+  if (problem) {
+    return (
+      <div class="page-end">
+        <ErrorLine problem={problem} />
+        <button type="button" class="button soft" onClick={load}>
+          {t('ui.retry')}
+        </button>
+      </div>
+    );
+  }
+  if (!settings) return <SkeletonRows />;
+  return (
+    <>
+      <AddressPanel settings={settings} onChange={setSettings} />
+      {settings.address && <TopicsPanel settings={settings} onChange={setSettings} />}
+    </>
+  );
+}
+
+function AddressPanel({ settings, onChange }: PanelProps): VNode {
+  const { address, refused, unverified_address: unverified } = settings;
+  const [chosen, setStep] = useState<Step | undefined>(unverified ? 'code' : undefined);
+  const step = chosen ?? (address ? undefined : 'address');
+  const { problem, run } = useSingleAction();
+  const submit = async (value: string): Promise<void> => {
+    onChange(await (step === 'code' ? verifyEmail(value) : sendEmailCode(value)));
+    setStep(step === 'code' ? undefined : 'code');
+  };
+  return (
+    <section class="panel stack" data-testid="email-settings">
+      <div>
+        <h2>{t('email.title')}</h2>
+        <p class="muted small">{t('email.intro')}</p>
+      </div>
+      {address && (
+        <p class="email-address">
+          <strong data-testid="email-address">{address}</strong>
+          {!refused && <span class="badge good">{t('email.verified')}</span>}
+        </p>
+      )}
+      {refused && <p class="banner bad">{t('email.refused')}</p>}
+      {step ? (
+        <StepForm
+          key={step}
+          step={step}
+          unverified={unverified ?? ''}
+          onSubmit={submit}
+          onBack={
+            chosen && (address || step === 'code') ? () => setStep(step === 'code' ? 'address' : undefined) : undefined
+          }
+        />
+      ) : (
+        <div class="row">
+          <button type="button" class="button soft small" data-testid="email-change" onClick={() => setStep('address')}>
+            {t('email.change')}
+          </button>
+          <GuardedButton
+            class="button ghost small"
+            data-testid="email-remove"
+            onClick={() => run(async () => onChange(await removeEmail()))}
+          >
+            {t('email.remove')}
+          </GuardedButton>
+        </div>
+      )}
+      <ErrorLine problem={problem} />
+    </section>
+  );
+}
+
+interface StepProps {
+  step: Step;
+  unverified: string;
+  onSubmit: (value: string) => Promise<void>;
+  onBack: (() => void) | undefined;
+}
+
+function StepForm({ step, unverified, onSubmit, onBack }: StepProps): VNode {
+  const field = useRef<HTMLInputElement>(null);
+  const { isBusy, error, problem, run } = useSingleAction();
+  useEffect(() => void (onBack && field.current?.focus()), []);
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    run(() => onSubmit(field.current?.value ?? ''));
+  };
+  const ownError = `email.${step}.${problem?.code}`;
+  return (
+    <form class="stack" onSubmit={submit}>
+      <div class="field">
+        <label for={`email-${step}`}>{t(`email.${step}.label`, { address: unverified })}</label>
+        <input
+          ref={field}
+          id={`email-${step}`}
+          required
+          defaultValue={step === 'address' ? unverified : ''}
+          aria-invalid={Boolean(error)}
+          {...INPUTS[step]}
+        />
+        {error && (
+          <p class="field-error" role="alert">
+            {isKey(ownError) ? t(ownError) : error}
+          </p>
+        )}
+      </div>
+      <div class="row">
+        <button type="submit" class="button small" aria-disabled={isBusy}>
+          {t(`email.${step}.submit`)}
+        </button>
+        {onBack && (
+          <button type="button" class="button ghost small" onClick={onBack}>
+            {t(`email.${step}.back`)}
+          </button>
+        )}
+      </div>
+    </form>
+  );
+}
+
+function TopicsPanel({ settings: { topics }, onChange }: PanelProps): VNode {
+  const { problem, run } = useAction();
+  // Changes are sent in turn, so that the last response has all of them.
+  const last = useRef<Promise<unknown>>(Promise.resolve());
+  const toggle = (topic: (typeof TOPICS)[number]): void => {
+    const send = async (): Promise<void> =>
+      onChange(await setEmailPreferences({ topics: { [topic]: !topics[topic] } }));
+    run(() => (last.current = last.current.then(send, send)));
+  };
+  return (
+    <section class="panel">
+      <h2>{t('email.topics')}</h2>
+      {TOPICS.map((topic) => (
+        <div key={topic} class="setting">
+          <p class="setting-text">
+            <span id={`topic-${topic}`}>{t(`email.topic.${topic}`)}</span>
+            <span class="hint">{t(`email.topic.${topic}.hint`)}</span>
+          </p>
+          <button
+            type="button"
+            class="switch"
+            role="switch"
+            aria-checked={Boolean(topics[topic])}
+            aria-labelledby={`topic-${topic}`}
+            data-topic={topic}
+            onClick={() => toggle(topic)}
+          />
+        </div>
+      ))}
+      <ErrorLine problem={problem} />
+    </section>
+  );
+}

@@ -1,0 +1,29 @@
+/** Explains the badge of Purchases or Sales on that page, and clears it. */
+import type { VNode } from 'preact';
+import { t } from '../../i18n';
+import { hasAccount } from '../../net/session';
+import { useSingleAction } from '../../state/action';
+import { markRead, unread } from '../../state/inbox';
+import { ErrorLine } from '../kit/states';
+
+export function UnreadSummary({ area }: { area: 'purchases' | 'sales' }): VNode | null {
+  const hat = area === 'sales' && !hasAccount.value ? 'seller' : 'bidder';
+  const counts = unread.value[hat];
+  const { problem, run } = useSingleAction();
+  if (!counts?.[area]) return null;
+  return (
+    <div class="inbox-summary" data-testid="inbox-summary">
+      <a class="link" href="/activity">
+        {t('inbox.summary', { n: counts[area] })}
+      </a>
+      <button
+        type="button"
+        class="button ghost small"
+        onClick={() => run(() => markRead(hat, { up_to: counts.latest, area }))}
+      >
+        {t('inbox.markAll')}
+      </button>
+      <ErrorLine problem={problem} />
+    </div>
+  );
+}

@@ -1,0 +1,174 @@
+// From a declined card through its e-mail to the payment, and the inbox and e-mail settings around that.
+import assert from 'node:assert/strict';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import * as b from './browser.mjs';
+import { startCluster } from './cluster.mjs';
+import { eventually } from './eventually.mjs';
+import { accountOf, signInAs } from './oidc.mjs';
+import { ADDRESS, awaitStatus } from './orders.mjs';
+import { DESKTOP, PHONE } from './screens.mjs';
+import { leave, shopOf } from './shop.mjs';
+
+const TITLE = '백자 달항아리 <b>Moon jar</b>';
+const BELL = b.at('bell');
+const SUBMIT = `${b.at('email-settings')} button[type=submit]`;
+/** Longer than the quiet period between two routine e-mails of the demo. */
+const MAIL_TIMEOUT_MS = 60_000;
+
+/** Opens the first e-mail to this address with such a subject, as a mail client would show it, and photographs it. */
+async function openMail({ directory, chrome }, name, to, subject) {
+  const find = () =>
+    readdirSync(directory)
+      .filter((file) => file.endsWith('.json'))
+      .map((file) => JSON.parse(readFileSync(join(directory, file), 'utf8')))
+      .find((mail) => mail.to === to && mail.subject.includes(subject));
+  await eventually(`${to} gets "${subject}"`, find, Boolean, MAIL_TIMEOUT_MS);
+  const reader = await b.person(chrome, PHONE);
+  await reader.page.route('http://localhost/mail', (route) =>
+    route.fulfill({ contentType: 'text/html', body: find().html }),
+  );
+  await reader.page.goto('http://localhost/mail');
+  await b.fits(reader.page);
+  await b.shot(reader.page, `mail-${name}`, { fullPage: true });
+  return reader;
+}
+
+async function verifyAddress(site, { page }, name, subject) {
+  const address = `${name}@shop.example`;
+  await page.goto(site.url('/activity?tab=email'));
+  await page.fill('#email-address', address);
+  await page.click(SUBMIT);
+  await page.fill('#email-code', '1');
+  await page.press('#email-code', 'Enter');
+  await site.capture(page, `email-code-${name}`, '#email-code[aria-invalid=true]');
+  const reader = await openMail(site, `code-${name}`, address, subject);
+  await page.fill('#email-code', await reader.page.getByText(/^\d{6}$/).textContent());
+  await page.press('#email-code', 'Enter');
+  assert.equal(await page.textContent(b.at('email-address')), address);
+  await reader.context.close();
+}
+
+/** Goes through one of the simulated Stripe's pages, which returns to the home page. */
+async function visitStripe({ post }, person, path, body, button) {
+  await person.page.goto((await post(person, path, { ...body, return_path: '/' })).url);
+  await person.page.click(button);
+  await person.page.waitForSelector(BELL);
+}
+
+async function winWithDeclinedCard(site, seller, buyer) {
+  const { post } = site;
+  const account = { country: 'US', email: 'sora@shop.example' };
+  await visitStripe(site, seller, '/me/payout-account/onboarding', account, '[data-action=complete]');
+  await post(seller, '/me/payout-account', {}, 'GET');
+  await post(
+    seller,
+    '/me/seller-settings',
+    { shipping: [{ currency: 'KRW', fee: 3_000, additional_fee: 0 }], payment_instructions: '' },
+    'PUT',
+  );
+  await post(buyer, '/me/wallet/address', { ...ADDRESS, country: 'KR' }, 'PUT');
+  await visitStripe(site, buyer, '/me/wallet/card-setup', {}, '[data-card=declined]');
+  await eventually(
+    'the card is saved',
+    () => post(buyer, '/me/wallet', {}, 'GET'),
+    ({ card }) => card,
+  );
+  const { id } = await post(seller, '/auctions', {
+    title: TITLE,
+    currency: 'KRW',
+    start_price: 10_000,
+    buy_now: 20_000,
+    duration_ms: 600_000,
+  });
+  await post(seller, `/auctions/${id}/start`);
+  await post(buyer, `/auctions/${id}/bids`, { amount: 20_000 });
+  // Both pages have stayed on Home.
+  await buyer.page.waitForSelector('.main-nav [href="/purchases"][data-badge="2"]');
+  await seller.page.waitForSelector('.main-nav [href="/sales"][data-badge="1"]');
+  return id;
+}
+
+/** The mail client's browser is not signed in. */
+async function payFromMail(site, buyer) {
+  const reader = await openMail(site, 'declined-ko', 'mina@shop.example', `카드 결제가 거절되었습니다: ${TITLE}`);
+  await buyer.page.click(BELL);
+  await site.capture(buyer.page, 'activity-buyer', '[data-kind=payment_declined][data-read=false]');
+  const { page } = reader;
+  assert.match(await page.textContent('body'), /Kiln.*<b>Moon jar<\/b>.*₩23,000.*기한/s);
+  await page.getByRole('link', { name: '결제하기' }).click();
+  await page.click('main .empty-state button');
+  await signInAs(page, 'mina');
+  await page.click(`${b.at('charge-failure')}[data-reason=declined]`);
+  await buyer.page.waitForSelector(`${BELL}:not([data-badge])`);
+  await page.click('[data-action=pay_page]');
+  await page.click('[data-card=success]');
+  await awaitStatus(page, 'paid');
+  await leave(reader);
+}
+
+async function reportProblem(site, { buyer, seller, operator }, lot) {
+  await operator.page.goto(site.url('/staff?tab=disputes'));
+  await operator.page.waitForSelector('main .empty-state');
+  await site.post(buyer, `/orders/${lot}/messages`, { text: 'Where is it?', problem: 'not_received' });
+  await operator.page.waitForSelector(`[data-dispute="${lot}"]`);
+  await site.capture(operator.page, 'activity-staff-tabs', '[data-list=disputes][data-badge="1"]');
+  await operator.page.click(BELL);
+  await site.capture(operator.page, 'activity-staff', '[data-queue=disputes]');
+  await seller.page.click('.main-nav [href="/sales"][data-badge="4"]');
+  await site.capture(seller.page, 'activity-summary', b.at('inbox-summary'));
+  await seller.page.click(`${b.at('inbox-summary')} a`);
+  await seller.page.click(b.at('mark-all'));
+  await seller.page.waitForSelector('[data-kind=dispute_opened][data-read=true]');
+  await seller.page.waitForSelector(`${BELL}:not([data-badge])`);
+}
+
+async function unsubscribe(site, reader, { page }) {
+  await reader.page.getByRole('link', { name: 'Unsubscribe' }).click();
+  await site.capture(reader.page, 'email-unsubscribe', b.at('unsubscribe'));
+  await reader.page.click(`${b.at('unsubscribe')} button`);
+  await reader.page.waitForSelector(`${b.at('unsubscribe')}[data-done=true]`);
+  await page.goto(site.url('/activity?tab=email'));
+  await page.click('[data-topic=disputes][aria-checked=false]');
+  await site.capture(page, 'email-settings', '[data-topic=disputes][aria-checked=true]');
+  assert.equal(await page.locator('[data-topic][aria-checked=false]').count(), 4);
+}
+
+/** Cards need the demo's simulated Stripe, so this runs its own cluster with the stage's browser and identity provider. */
+export async function followDeclinedCardMail({ chrome, provider }, capture) {
+  const directory = mkdtempSync(join(tmpdir(), 'rushroom-mail-'));
+  const operators = accountOf(provider.env.RUSHROOM_AUTH_OIDC_ISSUER, 'olga');
+  const cluster = await startCluster(
+    'mail',
+    { ...provider.env, RUSHROOM_AUTH_OPERATORS: operators, RUSHROOM_MAIL_DIRECTORY: directory },
+    'stripe',
+  );
+  try {
+    const site = { ...shopOf({ chrome, cluster }, 'mail'), chrome, directory, capture };
+    const operator = await site.member('olga', DESKTOP);
+    await site.post(
+      operator,
+      '/admin/site',
+      { name: 'Kiln', accent: '#0a8048', currencies: [], categories: [], selling: 'open' },
+      'PUT',
+    );
+    const [seller, buyer] = [await site.member('sora', DESKTOP), await site.member('mina', { lang: 'ko', ...PHONE })];
+    await verifyAddress(site, buyer, 'mina', '인증');
+    await verifyAddress(
+      { ...site, capture: (page, _, ready) => page.waitForSelector(ready) },
+      seller,
+      'sora',
+      'Verify',
+    );
+    const lot = await winWithDeclinedCard(site, seller, buyer);
+    await payFromMail(site, buyer);
+    const reader = await openMail(site, 'paid-en', 'sora@shop.example', 'Paid and ready to ship');
+    await reportProblem(site, { buyer, seller, operator }, lot);
+    await unsubscribe(site, reader, seller);
+    await leave(operator, seller, buyer, reader);
+  } finally {
+    await cluster.stop();
+    rmSync(directory, { recursive: true });
+  }
+}
