@@ -462,6 +462,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/admin/queues": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Count the open reports, disputes and applications to sell. For staff. Watch `staff` to learn of changes. */
+        get: operations["getAdminQueues"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/admin/reports": {
         parameters: {
             query?: never;
@@ -956,6 +973,40 @@ export interface paths {
         get: operations["getAdminVersions"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/webhooks/failed": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the webhook events that an endpoint has not accepted. For operators and auditors. */
+        get: operations["getAdminWebhooksFailed"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/webhooks/replay": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Send failed webhook events again, with their original ids. For operators. Repeat the request with each `next`. */
+        post: operations["postAdminWebhooksReplay"];
         delete?: never;
         options?: never;
         head?: never;
@@ -1803,6 +1854,24 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/email/unsubscribe": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Redirect (303) to the page with the unsubscribe button. It changes nothing, because mail scanners follow links. */
+        get: operations["getEmailUnsubscribe"];
+        put?: never;
+        /** Turn off all e-mail to one address (RFC 8058). It needs no sign-in, and ignores the body. */
+        post: operations["postEmailUnsubscribe"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/gateway/authorize": {
         parameters: {
             query?: never;
@@ -1893,6 +1962,57 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/me/activity": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the caller's activities, newest first. An inbox keeps 200 to 300 of them. */
+        get: operations["getMeActivity"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/activity/read": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Mark activities as read. */
+        post: operations["postMeActivityRead"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/activity/unread": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Count the caller's unread activities. Watch `inbox` to learn of changes. */
+        get: operations["getMeActivityUnread"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/me/auctions": {
         parameters: {
             query?: never;
@@ -1956,6 +2076,75 @@ export interface paths {
         put?: never;
         /** Accept the hosted documents. Fails with `stale` if a version is not the one in force. A repeat changes nothing. */
         post: operations["postMeConsents"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/email": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the caller's e-mail address and preferences. */
+        get: operations["getMeEmail"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/email/address": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Send a six-digit code to an address, which gets nothing else until it is verified. At most five a day. */
+        post: operations["postMeEmailAddress"];
+        /** Remove the caller's e-mail address. A later sign-in does not restore it. */
+        delete: operations["deleteMeEmailAddress"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/email/preferences": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Change which e-mail the caller gets, and its language. */
+        post: operations["postMeEmailPreferences"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/email/verification": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Verify the new address. A code expires after 30 minutes or five wrong guesses. */
+        post: operations["postMeEmailVerification"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2254,6 +2443,26 @@ export interface paths {
          *     former sellers who have an account.
          */
         post: operations["postMePayoutAccountOnboarding"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/me/pre-bids": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the caller's pre-bids on the waiting lots of shows, including those placed as a guest. Empty below cluster
+         *     version 7.
+         */
+        get: operations["getMePreBids"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -2708,6 +2917,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/orders/{id}/photos/{photo}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get a photo of an order's messages. For its buyer, its seller and operators, whose reads are recorded in the audit
+         *     log.
+         */
+        get: operations["getOrderPhoto"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/orders/{id}/problems": {
         parameters: {
             query?: never;
@@ -3117,6 +3346,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/shows/{id}/lot-removals": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Remove up to 1,000 waiting lots from a show: all of them, or none if one has started. */
+        post: operations["postShowLotRemovals"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/shows/{id}/lots": {
         parameters: {
             query?: never;
@@ -3204,6 +3450,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/shows/{id}/lots/{lot}/start": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Start a queued or skipped lot now, ahead of the queue. Does nothing if that lot has already started. */
+        post: operations["postShowLotStart"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/shows/{id}/next": {
         parameters: {
             query?: never;
@@ -3215,6 +3478,23 @@ export interface paths {
         put?: never;
         /** Start the first queued lot. While a lot is running, a request with `after` is refused and one without does nothing. */
         post: operations["postShowNext"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/shows/{id}/pre-bids": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Count the pre-bids on a show's waiting lots. For the seller, who learns neither the bidders nor the amounts. */
+        get: operations["getShowPreBids"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -3560,10 +3840,31 @@ export interface paths {
         };
         /**
          * Get the multivariant playlist of a show's or an auction's live stream (Low-Latency HLS).
-         * @description Credentials are ignored, so a draft is refused even to its seller. Load this playlist again when one of its URLs
-         *     returns 404.
+         * @description Credentials are ignored, so a draft is refused even to its seller. Playback continues through the seller's
+         *     reconnections and a node's failure, and ends with `EXT-X-ENDLIST`.
          */
         get: operations["getHlsIndexM3u8"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/hls/{id}/preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get a recent frame of a show's or an auction's live stream, normally at most 40 s old.
+         * @description It is a keyframe as the seller sent it: a WebP image for VP8, and an MP4 of one frame for H.264 and VP9. Credentials
+         *     are ignored.
+         */
+        get: operations["getHlsPreview"];
         put?: never;
         post?: never;
         delete?: never;
@@ -4106,6 +4407,8 @@ export interface components {
         };
         /** @description An account and all of its data. */
         AccountExport: components["schemas"]["Account"] & {
+            /** @description The inbox, newest first. */
+            activity: components["schemas"]["InboxItem"][];
             auctions: components["schemas"]["RelatedAuction"][];
             bidding: components["schemas"]["BidderRecord"];
             /** @description Grouped by auction, oldest first within each. */
@@ -4116,6 +4419,7 @@ export interface components {
             consents: components["schemas"]["AcceptedDocument"][];
             /** @description The address that the identity provider reported, if any. */
             email?: string | null;
+            email_settings: components["schemas"]["EmailSettings"];
             following: components["schemas"]["FollowedSeller"][];
             /** @description The `photo` and the `banner`, as `data:` URLs. */
             images: {
@@ -4125,6 +4429,8 @@ export interface components {
             messages?: components["schemas"]["OwnChatRecord"][];
             /** @description The threads of the user's purchases and sales, each oldest first. */
             order_messages: components["schemas"]["OrderMessage"][];
+            /** @description The photos of those messages. */
+            order_photos: components["schemas"]["ExportedPhoto"][];
             /** @description Newest first. */
             orders: components["schemas"]["SaleRecord"][];
             payout_account: components["schemas"]["PayoutAccount"];
@@ -5397,6 +5703,53 @@ export interface components {
             /** Format: int64 */
             version: number;
         };
+        /** @description The code from the e-mail. */
+        EmailCode: {
+            code: string;
+        };
+        /** @description An absent field stays as it is. */
+        EmailPreferences: {
+            language?: string | null;
+            topics?: components["schemas"]["EmailTopics"];
+            /**
+             * Format: int32
+             * @description Positive east of Greenwich.
+             */
+            utc_offset_minutes?: number | null;
+        };
+        /** @description An account's e-mail address and preferences. */
+        EmailSettings: {
+            /** @description The verified address. */
+            address?: string | null;
+            /** @description `en` or `ko`. */
+            language: string;
+            /** @description The mail server has refused `address`, which gets no e-mail until it is verified again. */
+            refused: boolean;
+            topics: components["schemas"]["EmailTopics"];
+            /** @description The address to which a code was sent. */
+            unverified_address?: string | null;
+            /**
+             * Format: int32
+             * @description Of the deadlines in e-mail.
+             */
+            utc_offset_minutes: number;
+        };
+        /** @description Whether each kind of e-mail is sent. In a change, an absent topic stays as it is. */
+        EmailTopics: {
+            disputes?: boolean | null;
+            messages?: boolean | null;
+            /** @description Payments that the user owes, second-chance offers and discarded pre-bids. */
+            payments?: boolean | null;
+            /** @description Shipments, deliveries, cancellations and refunds. */
+            purchases?: boolean | null;
+            /** @description Orders to confirm or ship, and the application to sell. */
+            sales?: boolean | null;
+        };
+        /**
+         * @description Why an encoder's stream does not reach viewers intact. Later releases may add values.
+         * @enum {string}
+         */
+        EncoderProblem: "unsupported_codec" | "b_frames" | "no_video" | "no_keyframe" | "overloaded" | "undecodable_audio" | "media_blocked" | "key_expired" | "server_unavailable" | "other";
         /** @description Measurements of the seller's video encoder. */
         EncoderStatus: {
             /** @description Whether the video is not H.264, so that the stream cannot be served as HLS. */
@@ -5408,6 +5761,7 @@ export interface components {
              * @description The time between the last two keyframes, or since the last one if that is longer. 0 without video.
              */
             keyframe_interval_ms: number;
+            problem?: components["schemas"]["EncoderProblem"] | null;
             /**
              * Format: int32
              * @description A bit mask of the simulcast layers that nobody watches, which the encoder may pause. Bit 0 is the lowest layer.
@@ -5544,6 +5898,13 @@ export interface components {
              */
             next?: number | null;
         };
+        /** @description A photo of an order's message. */
+        ExportedPhoto: {
+            auction: string;
+            number: number;
+            /** @description A `data:` URL. */
+            url: string;
+        };
         /** @description The length of an extension. */
         ExtendInput: {
             /**
@@ -5581,6 +5942,38 @@ export interface components {
             offer?: number | null;
             /** @description The refund's id in that system. A repeat with the same id changes nothing. */
             reference: string;
+        };
+        /** @description An event that one endpoint has not accepted. */
+        FailedWebhook: {
+            /** @description The auction that the event is about. */
+            auction: string;
+            /** @description The id of the endpoint for which it was queued. */
+            endpoint: string;
+            /** @description Why the last attempt failed. */
+            error: string;
+            /** @description The event's `webhook-id`. */
+            event: string;
+            /** @description The event's type, such as `order.paid`. */
+            event_type: string;
+            /**
+             * Format: int64
+             * @description Unix time of the last attempt.
+             */
+            failed_ms: number;
+            /**
+             * Format: int64
+             * @description Unix time of the next attempt, or `null` if only a replay sends it again.
+             */
+            retry_ms?: number | null;
+        };
+        /** @description One page of failed events, in no particular order. A page can be empty even if more follow. */
+        FailedWebhookPage: {
+            /** @description The ids of the configured endpoints, in the order of `webhooks.endpoints`. */
+            endpoints: string[];
+            /** @description The events. */
+            items: components["schemas"]["FailedWebhook"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
         };
         /** @description A replica move that has completed or was rolled back. */
         FinishedMove: components["schemas"]["ReplicaMove"] & {
@@ -5715,6 +6108,10 @@ export interface components {
             /** @description Whether the show or auction has a publisher, which may be this gateway. */
             live: boolean;
         };
+        /** @description What the gateway knows about a connected encoder, for its seller's studio. */
+        GatewayReport: {
+            problem?: components["schemas"]["EncoderProblem"] | null;
+        };
         /** @description A client's attempt to use the gateway. Other fields are ignored. */
         GatewayRequest: {
             /** @description `publish` for an encoder, or `read` for the process that republishes its stream by WHIP. */
@@ -5725,6 +6122,7 @@ export interface components {
             path?: string;
             /** @description The query of the client's URL, which contains `key=`. */
             query?: string;
+            report?: components["schemas"]["GatewayReport"] | null;
         };
         /**
          * @deprecated
@@ -5817,6 +6215,60 @@ export interface components {
             since_ms: number;
             /** @description The user's id at that provider. */
             subject: string;
+        };
+        /** @description Something that happened to the caller's purchases, sales or account. */
+        InboxItem: {
+            /**
+             * Format: int64
+             * @description In minor units.
+             */
+            amount?: number | null;
+            /** @description `purchases`, `sales` or `account`. */
+            area: string;
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            at_ms: number;
+            /** @description The lot whose order it is about. */
+            auction?: string | null;
+            currency?: string | null;
+            /** @description Such as `won`, `payment_declined` or `message`. Later releases may add kinds. */
+            kind: string;
+            /** @description The number of further lots that it is about. */
+            more_lots: number;
+            /**
+             * Format: int64
+             * @description Increases in the order of arrival.
+             */
+            number: number;
+            /** @description Its page in the web app. */
+            path: string;
+            read: boolean;
+            /** @description The lot's title, or empty. */
+            title: string;
+        };
+        /** @description A page of an inbox. */
+        InboxPage: {
+            items: components["schemas"]["InboxItem"][];
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+        };
+        /** @description Selects the activities that match every given field. */
+        InboxSelection: {
+            area?: string | null;
+            /** @description Only the activities about these lots' orders. */
+            auctions?: string[] | null;
+            /**
+             * Format: int64
+             * @description The lowest number.
+             */
+            from?: number;
+            /**
+             * Format: int64
+             * @description The highest number. Pass the newest that the user has seen, so that a later activity stays unread.
+             */
+            up_to: number;
         };
         /** @description An image or video of an item. */
         ItemMedia: {
@@ -6083,6 +6535,11 @@ export interface components {
             /** @description For a copy or a relisted lot, the auction that has the item's images and videos. */
             media_of?: string | null;
             /**
+             * Format: int32
+             * @description The lot's number in its show, which reordering does not change. Absent below cluster version 7.
+             */
+            number?: number | null;
+            /**
              * @description `sold`, `unsold` or `cancelled`, once closed.
              * @enum {string|null}
              */
@@ -6150,6 +6607,13 @@ export interface components {
         /** @description The caller's reminders, most recently set first. */
         LotReminders: {
             items: components["schemas"]["LotReminder"][];
+        };
+        /** @description Waiting lots to remove from a show. */
+        LotRemoval: {
+            /** @description Also delete the caller's drafts among them, unless another show has one or a remaining lot shares its media. */
+            delete_drafts?: boolean;
+            /** @description Auction ids. One that the show lacks is no error, so a retry is safe. */
+            lots: string[];
         };
         /**
          * @description A lot's progress in its show.
@@ -6670,6 +7134,11 @@ export interface components {
             /** @description A correction, which users who accepted the previous version need not accept again. */
             minor?: boolean;
         };
+        /** @description An address to verify. */
+        NewEmailAddress: {
+            /** Format: email */
+            address: string;
+        };
         /** @description A new logo. */
         NewLogo: {
             /** @description A square PNG of 192 to 1,024 pixels and at most 256 KiB, in Base64. */
@@ -6697,12 +7166,46 @@ export interface components {
         };
         /** @description A message to the other party. */
         NewOrderMessage: {
+            /** @description JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. They need cluster version 7. */
+            photos?: [
+            ] | [
+                string
+            ] | [
+                string,
+                string
+            ] | [
+                string,
+                string,
+                string
+            ] | [
+                string,
+                string,
+                string,
+                string
+            ];
             text: string;
         };
         /** @description A problem with an order. */
         NewOrderProblem: {
             /** @description What happened. It is added to the order's messages, so the other party reads it too. */
             description: string;
+            /** @description JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. They need cluster version 7. */
+            photos?: [
+            ] | [
+                string
+            ] | [
+                string,
+                string
+            ] | [
+                string,
+                string,
+                string
+            ] | [
+                string,
+                string,
+                string,
+                string
+            ];
             reason: components["schemas"]["OrderProblemReason"];
         };
         /** @description A pre-bid to place. */
@@ -7006,6 +7509,11 @@ export interface components {
              * @description The payment deadline.
              */
             due_ms?: number | null;
+            /**
+             * Format: int32
+             * @description The lot's number in its show.
+             */
+            lot_number?: number | null;
             /** @description The order number to quote. A second-chance offer has a new one. */
             number: string;
             /**
@@ -7166,6 +7674,11 @@ export interface components {
             /** Format: int64 */
             amount: number;
             auction: string;
+            /**
+             * Format: int32
+             * @description The lot's number in its show.
+             */
+            lot_number?: number | null;
             /** Format: int64 */
             shipping_fee: number;
             status: components["schemas"]["OrderStatus"];
@@ -7186,6 +7699,8 @@ export interface components {
              * @description Its position in the thread, from 1.
              */
             number: number;
+            /** @description The numbers of its photos, for `GET /api/v1/orders/{id}/photos/{photo}`. */
+            photos?: number[];
             problem?: components["schemas"]["OrderProblemReason"] | null;
             text: string;
         };
@@ -7366,6 +7881,23 @@ export interface components {
          * @description Use `OwnChatRecord`.
          */
         OwnLine: components["schemas"]["OwnChatRecord"];
+        /** @description A pre-bid that waits for its lot. */
+        OwnPreBid: {
+            /**
+             * Format: int64
+             * @description The hidden maximum, in minor units.
+             */
+            amount: number;
+            lot: components["schemas"]["Lot"];
+            /** @description The show's id. */
+            show: string;
+            show_title: string;
+        };
+        /** @description The caller's pre-bids. */
+        OwnPreBids: {
+            /** @description Grouped by show, in the order of its queue. */
+            items: components["schemas"]["OwnPreBid"][];
+        };
         /** @description The caller's position in an auction. */
         OwnStanding: {
             /**
@@ -7401,6 +7933,10 @@ export interface components {
              *     that are ready to ship, and stays the same when they ship.
              */
             reference: string;
+            /** @description The transfers that await the seller's confirmation, oldest first. */
+            reported_payments?: components["schemas"]["ReportedPayment"][];
+            /** @description The show in which its lots were won. Absent for a second-chance offer. */
+            show?: string | null;
             tracking_number?: string | null;
             /**
              * Format: int64
@@ -7425,6 +7961,11 @@ export interface components {
              * @description When the auction closed, in Unix milliseconds.
              */
             created_ms: number;
+            /**
+             * Format: int32
+             * @description The lot's number in its show.
+             */
+            lot_number?: number | null;
             /** @description The lot's order number. */
             number: string;
             /**
@@ -7658,6 +8199,13 @@ export interface components {
              * @description The hidden maximum, in minor units. `null` if there is none, or once the auction has opened.
              */
             amount: number | null;
+        };
+        /** @description The demand for a show's waiting lots. */
+        PreBidCounts: {
+            /** @description The number of pre-bids by auction id. Lots without any are absent. */
+            counts: {
+                [key: string]: number;
+            };
         };
         /** @description A presigned upload URL. */
         PresignedUrl: {
@@ -8303,6 +8851,25 @@ export interface components {
             start_ms: number;
             totals: components["schemas"]["ReportedTotals"];
         };
+        /** @description A transfer that the buyer has reported. Send `confirm_payment` with its `amount` to the order of `auction`. */
+        ReportedPayment: {
+            /**
+             * Format: int64
+             * @description In minor units, for all lots that it covers.
+             */
+            amount: number;
+            /** @description The first lot that it covers. */
+            auction: string;
+            /** @description What the buyer wrote, such as the sender's name. */
+            note?: string | null;
+            /** Format: int32 */
+            offer: number;
+            /**
+             * Format: int64
+             * @description Unix milliseconds.
+             */
+            reported_ms?: number | null;
+        };
         /** @description One seller's sales. */
         ReportedSeller: {
             /**
@@ -8666,6 +9233,8 @@ export interface components {
             capped_shipping?: components["schemas"]["ShippingRate"][] | null;
             /** @description How to pay the seller directly, such as a bank account. Buyers see it after checkout. */
             payment_instructions: string;
+            /** @description The sender on packing slips. A request without it keeps it, and an empty one removes it. Needs cluster version 7. */
+            return_address?: string | null;
             /** @description At most one rate per currency. Shipping is free in other currencies. */
             shipping: components["schemas"]["ShippingRate"][];
         };
@@ -8913,7 +9482,7 @@ export interface components {
             t: "invalidate";
             /** @description Opaque. If it equals that of the previous frame, even one from another edge, nothing has changed. */
             version?: string | null;
-            /** @description `order`, `bidders` or `me`. */
+            /** @description `order`, `bidders`, `me`, `inbox` or `staff`. */
             what: string;
         } | {
             /** Format: double */
@@ -9174,6 +9743,11 @@ export interface components {
             cover?: string | null;
             /** @description The running lot's auction id. */
             current?: string | null;
+            /**
+             * Format: int32
+             * @description The running lot's number.
+             */
+            current_number?: number | null;
             /** @description The running lot's title. */
             current_title?: string | null;
             /** @description The seller is streaming. */
@@ -9185,6 +9759,8 @@ export interface components {
              * @description Number of lots.
              */
             lots: number;
+            /** @description The first three queued lots of a live show. */
+            next_lots?: components["schemas"]["Lot"][];
             /** @description The lifecycle phase. */
             phase: components["schemas"]["ShowPhase"];
             /** @description The seller's user id. */
@@ -9309,6 +9885,11 @@ export interface components {
              */
             processing_bps: number;
         };
+        /** @description The home page's headline. Readers of a language whose text is empty see the other one. */
+        SiteHeadline: {
+            en: string;
+            ko: string;
+        };
         /** @description The site's name, branding, rules and links. */
         SiteLinks: {
             categories: components["schemas"]["SiteCategory"][];
@@ -9317,6 +9898,11 @@ export interface components {
             currencies: string[];
             /** @description The hosted documents, with the versions in force. */
             documents: components["schemas"]["DocumentRef"][];
+            /** @description Whether the site sends e-mail. */
+            has_email: boolean;
+            /** @description Whether the cluster version has the activity inbox. */
+            has_inbox: boolean;
+            headline?: components["schemas"]["SiteHeadline"] | null;
             /** @description The path of the logo, a square PNG. */
             logo_url?: string | null;
             name: string;
@@ -9341,6 +9927,7 @@ export interface components {
             /** @description The ISO 4217 codes of new lots, with the studio's default first. Empty allows any. */
             currencies: string[];
             fees?: components["schemas"]["SiteFees"] | null;
+            headline?: components["schemas"]["SiteHeadline"] | null;
             name: string;
             /**
              * Format: int64
@@ -9418,6 +10005,15 @@ export interface components {
             /** @description The provider's id of the account. */
             account?: string | null;
             status: components["schemas"]["PayoutReadiness"];
+        };
+        /** @description What waits for staff. A queue that the caller may not list counts as 0. */
+        StaffQueues: {
+            /** Format: int64 */
+            applications: number;
+            /** Format: int64 */
+            disputes: number;
+            /** Format: int64 */
+            reports: number;
         };
         /** @description One ledger entry. */
         StatementEntry: {
@@ -9677,6 +10273,20 @@ export interface components {
          * @enum {string}
          */
         SurvivalGoal: "zone" | "region";
+        /** @description The number of unread activities in each area. */
+        UnreadCounts: {
+            /** Format: int32 */
+            account: number;
+            /**
+             * Format: int64
+             * @description The number of the newest activity, or 0.
+             */
+            latest: number;
+            /** Format: int32 */
+            purchases: number;
+            /** Format: int32 */
+            sales: number;
+        };
         /** @description An order with messages that the caller has not read. */
         UnreadOrder: {
             lot: components["schemas"]["OrderLink"];
@@ -9779,6 +10389,32 @@ export interface components {
         /** @description Whether to watch an auction. */
         Watch: {
             watching: boolean;
+        };
+        /** @description Selects the failed events to send again. The default is all of them. */
+        WebhookReplay: {
+            /** @description The previous page's `next`. */
+            cursor?: string | null;
+            /** @description Only the events that were queued for the endpoint with this id. */
+            endpoint?: string | null;
+            /** @description Only the event with this `webhook-id`. */
+            event?: string | null;
+            /** @description Send them to the configured endpoint with this id instead of their own. */
+            to?: string | null;
+        };
+        /** @description The result of replaying one page of failed events. */
+        WebhookReplayPage: {
+            /** @description Cursor of the next page, or `null` on the last page. */
+            next?: string | null;
+            /**
+             * Format: int64
+             * @description The number of events that were queued. Each stays in the list until it is delivered.
+             */
+            queued: number;
+            /**
+             * Format: int64
+             * @description The number of events whose endpoint is no longer configured. They need `to`.
+             */
+            skipped: number;
         };
     };
     responses: never;
@@ -11491,6 +12127,53 @@ export interface operations {
             };
             /** @description Unprocessable Entity */
             422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminQueues: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StaffQueues"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -13580,6 +14263,161 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminWebhooksFailed: {
+        parameters: {
+            query?: {
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FailedWebhookPage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAdminWebhooksReplay: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["WebhookReplay"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WebhookReplayPage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -17393,6 +18231,102 @@ export interface operations {
             };
         };
     };
+    getEmailUnsubscribe: {
+        parameters: {
+            query: {
+                /** @description From an e-mail's `List-Unsubscribe` header. */
+                token: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description See Other */
+            303: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postEmailUnsubscribe: {
+        parameters: {
+            query: {
+                /** @description From an e-mail's `List-Unsubscribe` header. */
+                token: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     postGatewayAuthorize: {
         parameters: {
             query?: never;
@@ -17809,6 +18743,154 @@ export interface operations {
             };
         };
     };
+    getMeActivity: {
+        parameters: {
+            query?: {
+                /** @description The previous page's `next`. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["InboxPage"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postMeActivityRead: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["InboxSelection"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UnreadCounts"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getMeActivityUnread: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["UnreadCounts"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     getMeAuctions: {
         parameters: {
             query?: {
@@ -18064,6 +19146,307 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ConsentRecord"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getMeEmail: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["EmailSettings"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postMeEmailAddress: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["NewEmailAddress"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["EmailSettings"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    deleteMeEmailAddress: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["EmailSettings"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postMeEmailPreferences: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["EmailPreferences"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["EmailSettings"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postMeEmailVerification: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["EmailCode"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["EmailSettings"];
                 };
             };
             /** @description Unauthorized */
@@ -19309,6 +20692,74 @@ export interface operations {
             };
             /** @description Service Unavailable */
             503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getMePreBids: {
+        parameters: {
+            query?: {
+                /** @description Only those in this show. */
+                show?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["OwnPreBids"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -21063,6 +22514,15 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
+            /** @description Payload Too Large */
+            413: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
             /** @description Unprocessable Entity */
             422: {
                 headers: {
@@ -21356,6 +22816,95 @@ export interface operations {
             };
         };
     };
+    getOrderPhoto: {
+        parameters: {
+            query?: {
+                /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
+                offer?: number;
+            };
+            header?: never;
+            path: {
+                id: string;
+                photo: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "image/webp": string;
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     postOrderProblems: {
         parameters: {
             query?: {
@@ -21414,6 +22963,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Payload Too Large */
+            413: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -23044,6 +24602,95 @@ export interface operations {
             };
         };
     };
+    postShowLotRemovals: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["LotRemoval"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Show"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Gateway Timeout */
+            504: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     putShowLots: {
         parameters: {
             query?: never;
@@ -23539,6 +25186,83 @@ export interface operations {
             };
         };
     };
+    postShowLotStart: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                lot: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Show"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Gateway Timeout */
+            504: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     postShowNext: {
         parameters: {
             query?: never;
@@ -23612,6 +25336,94 @@ export interface operations {
             };
             /** @description Gateway Timeout */
             504: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getShowPreBids: {
+        parameters: {
+            query?: {
+                /** @description Count only this lot, at its auction instead of in the show's index. */
+                lot?: string;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PreBidCounts"];
+                };
+            };
+            /** @description Bad Request */
+            400: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -25026,6 +26838,65 @@ export interface operations {
                 };
                 content: {
                     "application/vnd.apple.mpegurl": string;
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getHlsPreview: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "image/webp": string;
+                    "video/mp4": string;
                 };
             };
             /** @description Not Found */
