@@ -66,6 +66,14 @@ export const hasOpenParcel = (
     orders.findLast((order) => order?.currency === currency && order.state !== 'canceled')?.state ?? '',
   );
 
+const LONG_SHOW_MS = 12 * 3_600_000;
+
+/** Whether a bank transfer can wait for the end of the show, without a risk of missing its deadline. */
+export const canPayAfterShow = (order: Pick<OrderPage, 'state' | 'payment_mode' | 'due_ms'>, nowMs: number): boolean =>
+  order.payment_mode === 'direct' &&
+  order.state.startsWith('awaiting_') &&
+  (order.due_ms ?? Infinity) > nowMs + LONG_SHOW_MS;
+
 const CHARGING_POLL_MS = { least: 1_000, most: 15_000 };
 const UNPAID_POLL_MS = 30_000;
 

@@ -25,7 +25,7 @@ export async function listMessages(order: OrderRef, hat: Hat, before?: number): 
 
 /** A node of release 0.3.0 refuses the field `photos`, so an empty list is left out. */
 const withPhotos = <B>(body: B, photos: string[], key: string) => ({
-  body: { ...body, ...(photos.length > 0 && { photos }) },
+  body: { ...body, ...(photos.length > 0 && { photos: photos as NonNullable<Schemas['NewOrderMessage']['photos']> }) },
   headers: { 'Idempotency-Key': key },
   ...(photos.length > 0 && { ms: PHOTO_TIMEOUT_MS }),
 });

@@ -3,6 +3,7 @@ import { blankAddress } from '../address';
 import type { OrderPage, SellerSettings } from '../order';
 import { availableSteps, stepRequest } from '../ordersteps';
 import {
+  canPayAfterShow,
   cardLabel,
   hasOpenParcel,
   missingItem,
@@ -150,4 +151,12 @@ it.each([
       currency,
     ),
   ).toBe(expected);
+});
+
+it('suggests paying after the show only for an unpaid transfer whose deadline is far', () => {
+  const order = { state: 'awaiting_payment', payment_mode: 'direct', due_ms: 48 * 3_600_000 } as const;
+  expect(canPayAfterShow(order, 0)).toBe(true);
+  expect(canPayAfterShow(order, order.due_ms - 3_600_000)).toBe(false);
+  expect(canPayAfterShow({ ...order, state: 'payment_reported' }, 0)).toBe(false);
+  expect(canPayAfterShow({ ...order, payment_mode: 'provider' }, 0)).toBe(false);
 });

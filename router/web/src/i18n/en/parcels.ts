@@ -6,7 +6,7 @@ export const parcels = {
   'parcels.scope.all': 'All orders',
   'parcels.scope.show': 'One show',
   'parcels.search': 'Search parcels',
-  'parcels.searchHint': 'Buyer, item, or lot, order or tracking number',
+  'parcels.searchHint': 'Buyer, item, lot or tracking number',
   'parcels.paid': 'Paid',
   'parcels.unpaid': 'Unpaid',
   'parcels.buyers': 'Buyers',

@@ -1,6 +1,6 @@
 /** What the room tells a winner about paying: charged, still charging, or what to do and by when. */
 import type { VNode } from 'preact';
-import { type PaymentProgress, paymentProgress } from '../../core/payments';
+import { canPayAfterShow, type PaymentProgress, paymentProgress } from '../../core/payments';
 import { href } from '../../core/routes';
 import type { Lot } from '../../core/show';
 import { money, t, when } from '../../i18n';
@@ -19,8 +19,7 @@ export function WinStatus({ lot, isShowRunning = false }: { lot: Lot; isShowRunn
   const isSimulated = usePaymentSetup()?.simulated;
   const order = winOrders.value[lot.auction];
   const progress = progressOf(lot);
-  const canWait =
-    isShowRunning && order?.payment_mode === 'direct' && (progress === 'checkout' || progress === 'unpaid');
+  const canWait = isShowRunning && order && canPayAfterShow(order, Date.now());
   const isShown = order && progress && progress !== 'checkout' && !canWait;
   const isOwed = progress === 'failed' || progress === 'unpaid';
   // The live region exists before its text does, so that screen readers announce it.
@@ -33,12 +32,7 @@ export function WinStatus({ lot, isShowRunning = false }: { lot: Lot; isShowRunn
       ) : (
         progress === 'failed' && <Warning />
       )}
-      {canWait && (
-        <span>
-          {t('win.payOnce')}
-          {order.due_ms != null && ` ${t('order.due', { when: when(order.due_ms) })}`}
-        </span>
-      )}
+      {canWait && <span>{t('win.payOnce')}</span>}
       {isShown && (
         <span>
           {t(

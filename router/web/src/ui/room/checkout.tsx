@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { isUnpaid, type OrderPage } from '../../core/order';
+import { canPayAfterShow } from '../../core/payments';
 import { href } from '../../core/routes';
 import { money, t, when } from '../../i18n';
 import { closeSheet } from '../../state/sheets';
@@ -55,7 +56,7 @@ function Payment({ order }: { order: OrderPage }): VNode {
       )}
       {order.payment_mode === 'direct' && isOwed && (
         <>
-          <p class="banner">{t('win.payOnce')}</p>
+          {canPayAfterShow(order, Date.now()) && <p class="banner">{t('win.payOnce')}</p>}
           <OrderActions order={order} hat="bidder" onChange={change} reload={refreshWinOrders} />
         </>
       )}
