@@ -65,7 +65,8 @@ test('lots are reordered, skipped, edited, removed and relisted', OPTIONS, async
   for (const title of ['A', 'B', 'C']) await studio.quickAdd(seller, { title, seconds: 600 });
   /** Runs `change`, and checks the queue on the server and on the page. */
   const expectQueue = async (titles, change) => {
-    await Promise.all([page.waitForResponse((response) => response.url().includes(`/shows/${show}/`)), change()]);
+    const isChange = (response) => response.request().method() !== 'GET' && response.url().includes(`/shows/${show}/`);
+    await Promise.all([page.waitForResponse(isChange), change()]);
     const { lots } = await cluster.api(act.node(cluster, 3), `/api/v1/shows/${show}`);
     assert.deepEqual(
       lots.filter(({ status }) => status === 'queued').map(({ title }) => title),
@@ -82,7 +83,8 @@ test('lots are reordered, skipped, edited, removed and relisted', OPTIONS, async
   await expectQueue(['B', 'A', 'C'], () => page.keyboard.press('ArrowDown'));
   await expectQueue(['B', 'C', 'A'], () => page.keyboard.press('ArrowDown'));
   await expectQueue(['C', 'B', 'A'], () => page.dragAndDrop(`${studio.row('C')} .grip`, studio.row('B')));
-  await expectQueue(['B', 'A'], () => page.click(`${studio.row('C')} [data-action=skip]`));
+  await page.click(`${studio.row('C')} [data-action=edit]`);
+  await expectQueue(['B', 'A'], () => page.click('[data-action=skip]'));
   await expectQueue(['A'], () => act.start(seller, 'next-lot'));
   await page.click('[data-verb=pause]');
   await page.waitForSelector(`${b.at('console')}[data-phase=paused]`);

@@ -20,8 +20,15 @@ export const upcoming = (show: Show): Lot[] => show.lots.filter((lot) => lot.sta
 
 export const lastClosed = (show: Show): Lot | undefined => show.lots.findLast((lot) => lot.status === 'closed');
 
-/** The lots that shoppers see. A lot's number is its position in this list. */
-export const listedLots = (show: Show): Lot[] => show.lots.filter((lot) => lot.status !== 'skipped');
+/** The lots, each with a number. Below cluster version 7 the server assigns none, so the position stands in. */
+export const numberedLots = (show: Show): Lot[] =>
+  show.lots.map((lot, index) => (lot.number == null ? { ...lot, number: index + 1 } : lot));
+
+export const lotNumber = (show: Show, auction: string): number | undefined =>
+  numberedLots(show).find((lot) => lot.auction === auction)?.number ?? undefined;
+
+/** The lots that shoppers see. */
+export const listedLots = (show: Show): Lot[] => numberedLots(show).filter((lot) => lot.status !== 'skipped');
 
 /** An auction in the form of a lot, so that stand-alone auctions and shows share one result view. */
 export function asLot(auction: Auction): Lot {

@@ -4,6 +4,7 @@ import { ask } from './api';
 import { claimGuest } from './orders';
 
 export type LotDetails = components['schemas']['LotDetails'];
+export type OwnPreBid = components['schemas']['OwnPreBid'];
 export type PreBid = components['schemas']['PreBid'];
 
 const PRE_BID = '/api/v1/auctions/{id}/pre-bid';
@@ -18,3 +19,8 @@ export const getPreBid = (id: string, signal: AbortSignal): Promise<PreBid> =>
 export const placePreBid = (id: string, amount: number, version: number): Promise<PreBid> =>
   ask('put', PRE_BID, { at: { id }, body: { amount, version }, hat });
 export const withdrawPreBid = (id: string): Promise<unknown> => ask('delete', PRE_BID, { at: { id }, hat });
+/** The user's pre-bids in one show, or in all. */
+export async function listOwnPreBids(signal: AbortSignal, show?: string): Promise<OwnPreBid[]> {
+  await claimGuest();
+  return (await ask('get', '/api/v1/me/pre-bids', { query: { ...(show && { show }) }, hat, signal })).items;
+}

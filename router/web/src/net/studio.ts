@@ -5,7 +5,7 @@ import type { QueuedLot } from '../core/import/submit';
 import type { components } from '../core/openapi';
 import type { Show } from '../core/show';
 import type { Auction } from '../core/types';
-import { ask, listAuctions } from './api';
+import { ask, listAuctions, problemOf } from './api';
 
 export interface ShowDetails {
   title: string;
@@ -28,6 +28,8 @@ export const showOfLot = (id: string, signal: AbortSignal): Promise<Show> =>
 /** Naming the previous lot makes a repeated request harmless. */
 export const startNextLot = ({ id, last }: Show): Promise<Show> =>
   ask('post', '/api/v1/shows/{id}/next', { at: { id }, body: { after: last ?? null }, hat });
+export const startLot = (id: string, lot: string): Promise<Show> =>
+  ask('post', '/api/v1/shows/{id}/lots/{lot}/start', { at: { id, lot }, hat });
 export const addLot = (id: string, auction: string): Promise<Show> =>
   ask('post', '/api/v1/shows/{id}/lots', { at: { id }, body: { auction }, hat });
 export const addLots = (id: string, lots: QueuedLot[]): Promise<Show> =>
@@ -37,11 +39,28 @@ export const createDraft = (body: Body, key: string): Promise<Auction> =>
   ask('post', '/api/v1/auctions', { body, headers: { 'Idempotency-Key': key }, hat });
 export const removeLot = (id: string, lot: string): Promise<Show> =>
   ask('delete', '/api/v1/shows/{id}/lots/{lot}', { at: { id, lot }, hat });
+/** Removes all of these lots, or none. They become drafts, unless those are deleted too. */
+export const removeLots = (id: string, lots: string[], deleteDrafts = false): Promise<Show> =>
+  ask('post', '/api/v1/shows/{id}/lot-removals', { at: { id }, body: { lots, delete_drafts: deleteDrafts }, hat });
 /** Moves these lots to the front of the queue, in this order. */
 export const reorderLots = (id: string, order: string[]): Promise<Show> =>
   ask('put', '/api/v1/shows/{id}/lots', { at: { id }, body: { order }, hat });
 export const changeLot = (id: string, lot: string, action: 'skip' | 'requeue' | 'relist'): Promise<Show> =>
   ask('post', `/api/v1/shows/{id}/lots/{lot}/${action}`, { at: { id, lot }, hat });
+
+/** The number of pre-bids by lot. A node of release 0.3.0 cannot count them, which must not block an edit. */
+export async function countPreBids(
+  id: string,
+  { lot, ...options }: { lot?: string; signal?: AbortSignal } = {},
+): Promise<Record<string, number>> {
+  const query = { ...(lot && { lot }) };
+  try {
+    return (await ask('get', '/api/v1/shows/{id}/pre-bids', { at: { id }, query, hat, ...options })).counts;
+  } catch (caught) {
+    if (problemOf(caught).code === 'no_such_path') return {};
+    throw caught;
+  }
+}
 
 /** The currency of each of the seller's recent listings, or of none if they cannot be listed. */
 export const listCurrencies = (seller: string, signal: AbortSignal): Promise<string[]> =>

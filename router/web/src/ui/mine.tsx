@@ -10,17 +10,19 @@ import { useLooks } from '../state/looks';
 import { Cover } from './cover';
 import { Bookmark, Forward, Gavel } from './icons';
 import { EmptyState, SkeletonRows } from './kit/states';
+import { PreBidList } from './orders/prebids';
 
 const POLL_MS = 10_000;
 
 export function MyAuctions({ which, me }: { which: 'bids' | 'watching' | 'history'; me: string }): VNode {
   const [items, , failed] = useLooks<{ auction: Auction }[]>(POLL_MS, (signal) => (which === 'history' ? listHistory(signal) : listMine(which, signal)), []);
+  const empty = items?.length === 0 ? (
+    <EmptyState icon={which === 'watching' ? <Bookmark /> : <Gavel />} title={t(`purchases.empty.${which}`)}><a class="button" href="/">{t('purchases.browse')}</a></EmptyState>
+  ) : null;
   return (
     <div data-testid="mine" data-which={which}>
       {failed ? <p class="banner warn" role="status">{t('ui.loadFailed')}</p> : !items && <SkeletonRows />}
-      {items?.length === 0 && (
-        <EmptyState icon={which === 'watching' ? <Bookmark /> : <Gavel />} title={t(`purchases.empty.${which}`)}><a class="button" href="/">{t('purchases.browse')}</a></EmptyState>
-      )}
+      {which === 'bids' ? <PreBidList empty={empty} /> : empty}
       <ul class="rows">
         {items?.map(({ auction }) => (
           <li key={auction.id} class="item-row" data-auction={auction.id}>

@@ -112,7 +112,6 @@ export const studio = {
   'studio.chat': 'Chat',
   'studio.details': 'Details',
   'studio.lots': 'Lots',
-  'studio.queue': 'Queue',
   'studio.requests.one': '{n} bidder is waiting for your approval.',
   'studio.requests.other': '{n} bidders are waiting for your approval.',
   'studio.leave.title': 'Leave and stop streaming?',
@@ -170,6 +169,26 @@ export const studio = {
   'studio.encoder.gatewayHint':
     'WHIP has the least delay, so use it if your encoder supports it. With RTMP or SRT, send H.264 video and AAC audio.',
   'studio.encoder.hint': 'Keep your token and keys private: anyone who has one can stream here. Expires {when}.',
+  'studio.problem.unsupported_codec':
+    'Viewers get no video, because this site cannot convert your encoder’s video format right now. Set the video codec to H.264 (8-bit, 4:2:0, progressive) and restart the stream.',
+  'studio.problem.b_frames':
+    'Viewers get no video, because your encoder sends B-frames and this site has no capacity to convert them. Set B-frames to 0 (for x264, choose the baseline profile) and restart the stream.',
+  'studio.problem.no_video':
+    'Your encoder is connected, but no video arrives. Check its camera and its network, and set the video codec to H.264.',
+  'studio.problem.no_keyframe':
+    'The video starts at your encoder’s next keyframe. Set the keyframe interval to 1 second to start sooner.',
+  'studio.problem.overloaded':
+    'The video freezes, because this site cannot convert it fast enough. Lower it to 1280×720 at 30 fps, or send H.264 with B-frames set to 0.',
+  'studio.problem.undecodable_audio':
+    'Viewers hear no sound, because your encoder’s audio cannot be decoded. Set the audio codec to AAC and restart the stream.',
+  'studio.problem.media_blocked':
+    'Your encoder reached the site, but its video does not arrive. Allow outgoing UDP in your firewall or VPN, or use another network.',
+  'studio.problem.key_expired':
+    'Your encoder’s stream key is no longer valid. Open Stream settings and paste the new key into the encoder.',
+  'studio.problem.server_unavailable':
+    'The site’s video servers cannot take your stream right now. Keep your encoder’s settings, and contact the site if this lasts.',
+  'studio.problem.other':
+    'Your encoder’s stream cannot be read. Set the video codec to H.264 and the audio codec to AAC (Opus for WHIP), and restart the stream.',
   'studio.warning.b_frames':
     'Your encoder sends B-frames, so the video stutters for viewers. Set B-frames to 0 (for x264, choose the baseline profile) and restart the stream.',
   'studio.warning.long_keyframe_interval':
@@ -232,14 +251,49 @@ export const studio = {
   'studio.add.noDrafts': 'You have no drafts to add.',
   'studio.lot.none': 'Lots run in the order they appear here. You can add and reorder them while you’re live.',
   'studio.lot.move': 'Reorder {title}: drag, or use the up and down arrow keys',
-  'studio.lot.moved': '{title} is now number {n} of {count}.',
+  'studio.lot.moved': '{title} is now in position {n} of {count}.',
   'studio.lot.first': 'Move {title} to the top',
-  'studio.lot.skip': 'Skip {title}',
   'studio.lot.requeue': 'Put {title} back in the queue',
   'studio.lot.skipped': 'Skipped',
   'studio.lot.remove': 'Remove from show',
   'studio.lot.results': 'Current and past lots',
   'studio.lot.relisted': 'Relisted',
+  'studio.tab.queue': 'Queue',
+  'studio.tab.sold': 'Sold',
+  'studio.tab.bids': 'Bids',
+  'studio.lot.noResults': 'Lots appear here once they have run, sold or not.',
+  'studio.lot.run': 'Run now',
+  'studio.lot.runTitle': 'Run lot {n} now?',
+  'studio.preBids.one': '{n} pre-bid',
+  'studio.preBids.other': '{n} pre-bids',
+  'studio.preBids.title.one': 'This lot has {n} pre-bid',
+  'studio.preBids.title.other': 'This lot has {n} pre-bids',
+  'studio.preBids.all': 'A new title, description or currency discards every pre-bid. The bidders will be notified.',
+  'studio.preBids.some': 'Pre-bids that don’t meet the new terms are discarded. Those bidders will be notified.',
+  'studio.preBids.remove': 'Removing a lot discards its pre-bids. The bidders will be notified.',
+  'studio.preBids.save': 'Save anyway',
+  'studio.bulk.select': 'Select',
+  'studio.bulk.all': 'Select all {n}',
+  'studio.bulk.selected': '{n} selected',
+  'studio.bulk.edit': 'Edit',
+  'studio.bulk.first': 'To top',
+  'studio.bulk.skip': 'Skip',
+  'studio.bulk.requeue': 'Unskip',
+  'studio.bulk.remove': 'Remove',
+  'studio.bulk.removeTitle.one': 'Remove {n} lot?',
+  'studio.bulk.removeTitle.other': 'Remove {n} lots?',
+  'studio.bulk.removeText': 'Removed lots stay in your drafts.',
+  'studio.bulk.editTitle.one': 'Edit {n} lot',
+  'studio.bulk.editTitle.other': 'Edit {n} lots',
+  'studio.bulk.editHint': 'Leave a field empty to keep each lot’s own value.',
+  'studio.bulk.currencies': 'To change prices, select lots in one currency.',
+  'studio.bulk.format': 'Format',
+  'studio.bulk.keep': 'No change',
+  'studio.bulk.saving': 'Saving {n} of {total}…',
+  'studio.bulk.failed': '{n} of {total} could not be changed.',
+  'studio.bulk.refused.reserve': 'It has a hidden reserve. Edit it on its own.',
+  'studio.bulk.refused.buyNow': 'Its buy-now price is below the new start price.',
+  'studio.bulk.refused.invalid': 'The change doesn’t fit its other terms.',
 
   'goods.title': 'Photos and videos',
   'goods.cover': 'Cover',

@@ -113,7 +113,6 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.chat': '채팅',
   'studio.details': '상세',
   'studio.lots': '상품',
-  'studio.queue': '대기 상품',
   'studio.requests.one': '{n}명이 입찰 승인을 기다리고 있어요.',
   'studio.requests.other': '{n}명이 입찰 승인을 기다리고 있어요.',
   'studio.leave.title': '방송을 끄고 나갈까요?',
@@ -171,6 +170,26 @@ export const studio: Record<keyof typeof english, string> = {
     '인코더가 지원한다면 지연이 가장 짧은 WHIP을 사용하세요. RTMP나 SRT로 보낼 때는 영상을 H.264, 오디오를 AAC로 설정하세요.',
   'studio.encoder.hint':
     '토큰이나 키가 있으면 누구나 여기에 영상을 송출할 수 있으니 공유하지 마세요. {when}에 만료돼요.',
+  'studio.problem.unsupported_codec':
+    '지금은 인코더의 영상 형식을 변환할 수 없어 영상이 나오지 않아요. 영상 코덱을 H.264(8비트, 4:2:0, 프로그레시브)로 설정하고 방송을 다시 시작해 주세요.',
+  'studio.problem.b_frames':
+    '인코더가 보내는 B-프레임을 변환할 서버 여유가 없어 영상이 나오지 않아요. B-프레임을 0으로 설정하고(x264는 baseline 프로파일) 방송을 다시 시작해 주세요.',
+  'studio.problem.no_video':
+    '인코더는 연결됐지만 영상이 들어오지 않아요. 카메라와 네트워크를 확인하고 영상 코덱을 H.264로 설정해 주세요.',
+  'studio.problem.no_keyframe':
+    '인코더의 다음 키프레임부터 영상이 나와요. 키프레임 간격을 1초로 설정하면 더 빨리 시작돼요.',
+  'studio.problem.overloaded':
+    '영상 변환이 밀려 화면이 멈춰요. 1280×720, 30 fps로 낮추거나 B-프레임을 0으로 설정한 H.264로 보내 주세요.',
+  'studio.problem.undecodable_audio':
+    '인코더의 오디오를 해석할 수 없어 소리가 들리지 않아요. 오디오 코덱을 AAC로 설정하고 방송을 다시 시작해 주세요.',
+  'studio.problem.media_blocked':
+    '인코더가 접속했지만 영상이 도착하지 않아요. 방화벽이나 VPN에서 UDP 송신을 허용하거나 다른 네트워크를 사용해 주세요.',
+  'studio.problem.key_expired':
+    '인코더의 스트림 키가 더 이상 유효하지 않아요. 방송 설정에서 새 키를 복사해 인코더에 붙여 넣어 주세요.',
+  'studio.problem.server_unavailable':
+    '지금은 영상 서버가 방송을 받을 수 없어요. 인코더 설정은 그대로 두고, 계속되면 운영자에게 문의해 주세요.',
+  'studio.problem.other':
+    '인코더의 스트림을 읽을 수 없어요. 영상 코덱을 H.264, 오디오 코덱을 AAC(WHIP은 Opus)로 설정하고 방송을 다시 시작해 주세요.',
   'studio.warning.b_frames':
     '인코더가 B-프레임을 보내고 있어 시청자 화면이 끊겨요. B-프레임을 0으로 설정하고(x264는 baseline 프로파일) 방송을 다시 시작해 주세요.',
   'studio.warning.long_keyframe_interval':
@@ -235,12 +254,47 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.lot.move': '{title} 순서 변경: 드래그하거나 위아래 방향키를 누르세요',
   'studio.lot.moved': '{title}{을/를} {count}개 중 {n}번째로 옮겼어요.',
   'studio.lot.first': '{title} 맨 위로 옮기기',
-  'studio.lot.skip': '{title} 건너뛰기',
   'studio.lot.requeue': '{title} 건너뛰기 취소',
   'studio.lot.skipped': '건너뜀',
   'studio.lot.remove': '라이브에서 빼기',
   'studio.lot.results': '진행 내역',
   'studio.lot.relisted': '재등록됨',
+  'studio.tab.queue': '대기',
+  'studio.tab.sold': '판매',
+  'studio.tab.bids': '입찰',
+  'studio.lot.noResults': '진행한 상품과 결과가 여기에 표시돼요.',
+  'studio.lot.run': '바로 시작',
+  'studio.lot.runTitle': '{n}번 상품을 바로 시작할까요?',
+  'studio.preBids.one': '사전 입찰 {n}건',
+  'studio.preBids.other': '사전 입찰 {n}건',
+  'studio.preBids.title.one': '사전 입찰이 {n}건 있어요',
+  'studio.preBids.title.other': '사전 입찰이 {n}건 있어요',
+  'studio.preBids.all': '상품명, 설명, 통화를 바꾸면 사전 입찰이 모두 취소되고 입찰자에게 알림이 가요.',
+  'studio.preBids.some': '바뀐 조건에 맞지 않는 사전 입찰은 취소되고 입찰자에게 알림이 가요.',
+  'studio.preBids.remove': '라이브에서 빼면 사전 입찰이 취소되고 입찰자에게 알림이 가요.',
+  'studio.preBids.save': '그래도 저장',
+  'studio.bulk.select': '선택',
+  'studio.bulk.all': '{n}개 모두 선택',
+  'studio.bulk.selected': '{n}개 선택됨',
+  'studio.bulk.edit': '수정',
+  'studio.bulk.first': '맨 위로',
+  'studio.bulk.skip': '건너뛰기',
+  'studio.bulk.requeue': '되돌리기',
+  'studio.bulk.remove': '빼기',
+  'studio.bulk.removeTitle.one': '상품 {n}개를 뺄까요?',
+  'studio.bulk.removeTitle.other': '상품 {n}개를 뺄까요?',
+  'studio.bulk.removeText': '뺀 상품은 임시 저장 목록에 남아요.',
+  'studio.bulk.editTitle.one': '상품 {n}개 수정',
+  'studio.bulk.editTitle.other': '상품 {n}개 수정',
+  'studio.bulk.editHint': '비워 둔 항목은 바뀌지 않아요.',
+  'studio.bulk.currencies': '가격을 바꾸려면 통화가 같은 상품만 선택하세요.',
+  'studio.bulk.format': '경매 방식',
+  'studio.bulk.keep': '변경 안 함',
+  'studio.bulk.saving': '{total}개 중 {n}개째 저장 중…',
+  'studio.bulk.failed': '{total}개 중 {n}개를 수정하지 못했어요.',
+  'studio.bulk.refused.reserve': '비공개 최저 낙찰가가 있어요. 따로 수정해 주세요.',
+  'studio.bulk.refused.buyNow': '즉시 구매가가 새 시작가보다 낮아요.',
+  'studio.bulk.refused.invalid': '이 상품의 다른 조건과 맞지 않아요.',
 
   'goods.title': '사진·동영상',
   'goods.cover': '대표 사진',

@@ -1,44 +1,57 @@
 /** A show's lots: the running one, those to come, and the results so far. */
 import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { searchLots } from '../../core/lotsearch';
 import { href } from '../../core/routes';
-import { listedLots, type Lot, type Show } from '../../core/show';
+import { listedLots, type Lot, type Show, wonBy } from '../../core/show';
 import { money, t } from '../../i18n';
+import { useOwnPreBids } from '../../state/prebids';
 import { openSheet } from '../../state/sheets';
 import { Cover } from '../cover';
 import { Forward } from '../icons';
+import { LotSearch, NoMatch, SEARCHABLE_LOTS } from '../kit/lotsearch';
 import { personName } from '../log';
 import { WinLink, WinStatus } from '../payments/win';
 
 export function LotList({ show, me }: { show: Show; me: string | undefined }): VNode {
   const isRunning = show.phase !== 'ended';
-  const numbered = listedLots(show).map((lot, index) => ({ lot, number: index + 1 }));
-  const open = numbered.filter(({ lot }) => lot.status !== 'closed');
-  const closed = numbered.filter(({ lot }) => lot.status === 'closed');
-  if (numbered.length === 0) return <p class="empty">{t('show.noLots')}</p>;
-  const wins = closed.filter(({ lot }) => me !== undefined && lot.winner === me);
-  const current = open.filter(({ lot }) => lot.status !== 'queued');
+  const [query, setQuery] = useState('');
+  const preBids = useOwnPreBids(show, me);
+  const listed = listedLots(show);
+  const open = listed.filter((lot) => lot.status !== 'closed');
+  if (listed.length === 0) return <p class="empty">{t('show.noLots')}</p>;
+  const current = open.filter((lot) => lot.status !== 'queued');
   // The user's wins come before the queue, which can be a hundred lots long.
-  const ordered = [...new Set([...current, ...wins, ...open, ...closed])];
+  const shown = searchLots([...new Set([...current, ...wonBy(listed, me), ...open, ...listed])], query);
   return (
-    <ol class="show-lots" data-testid="lots">
-      {ordered.map(({ lot, number }) => (
-        <li key={lot.auction} data-lot={lot.auction} data-status={lot.status}>
-          <span class="thumb">
-            <Cover id={lot.auction} known={lot.cover ?? null} />
-            <span class="show-lot-number">{number}</span>
-          </span>
-          <div>
-            <LotTitle lot={lot} isRunning={isRunning} />
-            <LotState lot={lot} me={me} />
-            {me !== undefined && lot.winner === me && <WinStatus lot={lot} />}
-          </div>
-          {me !== undefined && lot.winner === me && (
-            <WinLink lot={lot} isShowRunning={isRunning} class="button small" />
-          )}
-          {lot.status === 'queued' && isRunning && <Forward />}
-        </li>
-      ))}
-    </ol>
+    <div class="show-lot-list">
+      {(listed.length >= SEARCHABLE_LOTS || query !== '') && <LotSearch query={query} onInput={setQuery} />}
+      {shown.length === 0 && <NoMatch />}
+      <ol class="show-lots" data-testid="lots">
+        {shown.map((lot) => (
+          <li key={lot.auction} data-lot={lot.auction} data-status={lot.status}>
+            <span class="thumb">
+              <Cover id={lot.auction} known={lot.cover ?? null} />
+              <span class="lot-number">{lot.number}</span>
+            </span>
+            <div>
+              <LotTitle lot={lot} isRunning={isRunning} />
+              <LotState lot={lot} me={me} />
+              {lot.status === 'queued' && preBids.has(lot.auction) && (
+                <span class="badge accent" data-testid="has-pre-bid">
+                  {t('show.ownPreBid', { amount: money(preBids.get(lot.auction) ?? 0, lot.currency) })}
+                </span>
+              )}
+              {me !== undefined && lot.winner === me && <WinStatus lot={lot} />}
+            </div>
+            {me !== undefined && lot.winner === me && (
+              <WinLink lot={lot} isShowRunning={isRunning} class="button small" />
+            )}
+            {lot.status === 'queued' && isRunning && <Forward />}
+          </li>
+        ))}
+      </ol>
+    </div>
   );
 }
 
@@ -84,6 +97,7 @@ export function UpNext({ lot, isFirst }: { lot: Lot; isFirst: boolean }): VNode 
     <button type="button" class="dock-item up-next" data-testid="up-next" data-lot={lot.auction} onClick={open}>
       <span class="thumb">
         <Cover id={lot.auction} known={lot.cover ?? null} />
+        {lot.number != null && <span class="lot-number">{lot.number}</span>}
       </span>
       <span class="dock-item-text">
         <span class="up-next-label">{t(isFirst ? 'show.upFirst' : 'show.upNext')}</span>

@@ -1,6 +1,6 @@
 /** The sheet of a lot that is waiting in a show's queue: its photos and terms, a reminder and a pre-bid. */
 import type { VNode } from 'preact';
-import { listedLots, type Lot, type Show, upcoming } from '../../core/show';
+import { type Lot, lotNumber, type Show, upcoming } from '../../core/show';
 import { money, t, tn } from '../../i18n';
 import { getLotDetails } from '../../net/prebids';
 import { users } from '../../net/session';
@@ -34,7 +34,6 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
   }
   const { auction, media, shipping_fee, additional_shipping_fee } = details;
   const terms = { currency, shipping_fee, additional_shipping_fee, commission_bps: 0, frozen: false };
-  const listed = listedLots(show);
   const ahead = upcoming(show).indexOf(lot);
   return (
     <>
@@ -43,7 +42,7 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
         <div class="queued-lot-facts">
           <div>
             <p class="dock-facts">
-              {t('show.lotOf', { n: listed.indexOf(lot) + 1, total: listed.length })}
+              {t('show.lot', { n: lotNumber(show, id) ?? '' })}
               {` · ${ahead === 0 ? t('show.upNext') : tn('lot.ahead', ahead)}`}
             </p>
             <p class="queued-lot-price money">{t('show.startsAt', { amount: money(auction.start_price, currency) })}</p>

@@ -19,7 +19,17 @@ import { durationLabel, ErrorBanner } from './fields';
 /** Lots up to this long are extended in smaller steps. */
 const SHORT_LOT_MS = 60_000;
 
-export function RunningLot({ room, auction, cover }: { room: Room; auction: Auction; cover?: string | null }): VNode {
+export function RunningLot({
+  room,
+  auction,
+  cover,
+  number,
+}: {
+  room: Room;
+  auction: Auction;
+  cover?: string | null;
+  number?: number | undefined;
+}): VNode {
   const action = useAction();
   const { id, phase, leader, bids } = auction;
   const extendMs = auction.duration_ms <= SHORT_LOT_MS ? 10_000 : 30_000;
@@ -30,6 +40,7 @@ export function RunningLot({ room, auction, cover }: { room: Room; auction: Auct
         <div class="desk-lot">
           <span class="thumb">
             <Cover id={id} known={cover} />
+            {number !== undefined && <span class="lot-number">{number}</span>}
           </span>
           <div>
             <h2 class="truncate">{auction.title}</h2>

@@ -22,31 +22,40 @@ interface ListingEditorProps {
   auction: Auction;
   onSaved: (auction: Auction) => void;
   onClose: () => void;
-  note?: VNode;
+  title?: string;
+  /** Resolves to whether to save. */
+  confirm?: (body: Body) => Promise<boolean>;
+  /** Shown above the form. */
   children?: ComponentChildren;
 }
 
-export function ListingEditor({ auction, onSaved, onClose, note, children }: ListingEditorProps): VNode {
+export function ListingEditor({
+  auction,
+  onSaved,
+  onClose,
+  title = t('studio.edit'),
+  confirm,
+  children,
+}: ListingEditorProps): VNode {
   // Saving replaces the version that was opened, so a change from another device is never overwritten.
   const [original] = useState(auction);
   const [form, setForm] = useState(() => formOf(original));
   const save = async (body: Body) => {
+    if (confirm && !(await confirm(body))) return;
     onSaved(await editAuction(original.id, original.version, { ...body, again_of: original.again_of ?? null }));
     onClose();
   };
   return (
-    <Sheet title={t('studio.edit')} class="form-sheet" onClose={onClose}>
+    <Sheet title={title} class="form-sheet" onClose={onClose}>
+      {children}
       <ListingForm
         form={form}
         onChange={setForm}
         original={original}
         media={<MediaEditor owner={original.id} />}
-        extra={note}
         submitLabel="studio.save"
         onSubmit={save}
-      >
-        {children}
-      </ListingForm>
+      />
     </Sheet>
   );
 }

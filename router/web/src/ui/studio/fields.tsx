@@ -7,7 +7,9 @@ import { AmountInput } from '../amount';
 
 /** The default for a lot of a show. */
 export const LOT_DURATION_MS = 30_000;
-const DURATIONS_MS = [10_000, 15_000, 20_000, 30_000, 45_000, 60_000, 120_000, 300_000, 600_000, 1_800_000, 3_600_000];
+export const DURATIONS_MS = [
+  10_000, 15_000, 20_000, 30_000, 45_000, 60_000, 120_000, 300_000, 600_000, 1_800_000, 3_600_000,
+];
 
 export function durationLabel(ms: number): string {
   if (ms < 60_000) return t('studio.sec', { n: ms / 1000 });

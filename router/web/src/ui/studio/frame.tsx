@@ -8,6 +8,7 @@ import { compact, locale, t } from '../../i18n';
 import type { Room } from '../../state/room';
 import { useImmersive, useTitle } from '../../state/chrome';
 import { guardNavigation } from '../../state/navigation';
+import { closeSheet, openSheet, sheetValue } from '../../state/sheets';
 import type { ShowRoom } from '../../state/show';
 import { Chat } from '../chat';
 import { Back, Eye, List } from '../icons';
@@ -78,7 +79,7 @@ export function StudioFrame({
   const root = useRef<HTMLDivElement>(null);
   useVisualViewport(root);
   const isWide = useMediaQuery(WIDE);
-  const [isPanelOpen, setIsPanelOpen] = useState(false);
+  const isPanelOpen = sheetValue('panel') !== null;
   const { viewers } = room.feed.value;
   return (
     <div
@@ -125,7 +126,7 @@ export function StudioFrame({
           {panel.content}
         </section>
       ) : (
-        <button type="button" class="console-open" data-testid="open-panel" onClick={() => setIsPanelOpen(true)}>
+        <button type="button" class="console-open" data-testid="open-panel" onClick={() => openSheet('panel', 'open')}>
           <List />
           {panel.title}
           {panel.count > 0 && <span class="count">{panel.count}</span>}
@@ -136,7 +137,7 @@ export function StudioFrame({
         <Chat room={room} overlay={!isWide} />
       </div>
       {!isWide && isPanelOpen && (
-        <Sheet title={panel.title} class="console-sheet" onClose={() => setIsPanelOpen(false)}>
+        <Sheet title={panel.title} class="console-sheet" onClose={closeSheet}>
           {panel.content}
         </Sheet>
       )}

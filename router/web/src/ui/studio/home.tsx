@@ -1,12 +1,13 @@
 /** The studio's home page: the seller's shows and listings. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { searchLots } from '../../core/lotsearch';
 import type { OrderDetails } from '../../core/order';
 import { href } from '../../core/routes';
-import type { Show } from '../../core/show';
+import { lotNumber, type Show } from '../../core/show';
 import { groupOf, type ListingGroup, listingStatus, type ListingStatus, salesTotals } from '../../core/studio';
 import type { Auction } from '../../core/types';
-import { money, t, tn, when, withStrings } from '../../i18n';
+import { locale, money, t, tn, when, withStrings } from '../../i18n';
 import { listAuctions, listEnded } from '../../net/api';
 import { listOwnShows, listRecentSales } from '../../net/studio';
 import { adoptCurrency } from '../../state/currency';
@@ -15,6 +16,7 @@ import { go } from '../../state/navigation';
 import { Cover } from '../cover';
 import { Camera, Plus, Tag } from '../icons';
 import { lazy } from '../kit/lazy';
+import { LotSearch, NoMatch, SEARCHABLE_LOTS } from '../kit/lotsearch';
 import { EmptyState, SkeletonRows } from '../kit/states';
 import { SetupChecklist } from '../payments/checklist';
 
@@ -41,6 +43,21 @@ interface Listing {
   auction: Auction;
   status: ListingStatus;
   show: Show | undefined;
+  title: string;
+  number: number | null;
+}
+
+/** Drafts have no time to sort by, so they go by show, lot number and title. The other listings keep their places. */
+function withSortedDrafts(listings: Listing[]): Listing[] {
+  const { compare } = new Intl.Collator(locale.value, { numeric: true });
+  const isDraft = ({ auction }: Listing) => auction.phase === 'draft';
+  const drafts = listings
+    .filter(isDraft)
+    .toSorted(
+      (a, b) =>
+        compare(a.show?.id ?? '', b.show?.id ?? '') || (a.number ?? 0) - (b.number ?? 0) || compare(a.title, b.title),
+    );
+  return listings.map((listing) => (isDraft(listing) && drafts.shift()) || listing);
 }
 
 const latestOffer = (sales: OrderDetails[], lot: string): OrderDetails | undefined =>
@@ -73,6 +90,8 @@ export function StudioHome({ seller }: { seller: string }): VNode {
       return {
         auction,
         show,
+        title: auction.title,
+        number: (show && lotNumber(show, auction.id)) ?? null,
         status: listingStatus(auction, show !== undefined, latestOffer(sales, auction.id)?.status),
       };
     });
@@ -155,7 +174,7 @@ function Shows({ shows }: { shows: Show[] }): VNode {
 
 function ShowCard({ show }: { show: Show }): VNode {
   const { id, phase, lots } = show;
-  const atMs = phase === 'upcoming' ? show.start_at_ms : (show.live_at_ms ?? show.ended_at_ms);
+  const atMs = phase === 'upcoming' ? show.start_at_ms : (show.ended_at_ms ?? show.live_at_ms);
   const totals = salesTotals(lots).map(([currency, minor]) => money(minor, currency));
   return (
     <li class="studio-row" data-show={id} data-phase={phase}>
@@ -180,16 +199,19 @@ function ShowCard({ show }: { show: Show }): VNode {
 
 function Listings({ listings }: { listings: Listing[] }): VNode {
   const [filter, setFilter] = useState<ListingGroup | 'all'>('all');
+  const [query, setQuery] = useState('');
   if (listings.length === 0)
     return (
       <div class="panel">
         <EmptyState icon={<Tag />} title={t('studio.listings.none')} text={t('studio.listings.noneText')} />
       </div>
     );
+  const found = searchLots(withSortedDrafts(listings), query);
   const matching = (name: ListingGroup | 'all') =>
-    listings.filter(({ status }) => name === 'all' || groupOf(status) === name);
+    found.filter(({ status }) => name === 'all' || groupOf(status) === name);
   return (
     <>
+      {(listings.length >= SEARCHABLE_LOTS || query !== '') && <LotSearch query={query} onInput={setQuery} />}
       <div class="chips">
         {FILTERS.map((name) => (
           <button
@@ -205,6 +227,7 @@ function Listings({ listings }: { listings: Listing[] }): VNode {
           </button>
         ))}
       </div>
+      {found.length === 0 && <NoMatch />}
       <ul class="studio-listings" data-testid="listings">
         {matching(filter).map((listing) => (
           <ListingRow key={listing.auction.id} {...listing} />
@@ -214,7 +237,7 @@ function Listings({ listings }: { listings: Listing[] }): VNode {
   );
 }
 
-function ListingRow({ auction, status, show }: Listing): VNode {
+function ListingRow({ auction, status, show, number }: Listing): VNode {
   const { id, phase, bids } = auction;
   const target =
     groupOf(status) === 'sold'
@@ -225,6 +248,7 @@ function ListingRow({ auction, status, show }: Listing): VNode {
   const facts = [
     money(bids > 0 ? auction.price : auction.start_price, auction.currency),
     bids > 0 && tn('studio.bidCount', bids),
+    number !== null && t('show.lot', { n: number }),
     show?.title,
   ];
   return (

@@ -47,8 +47,6 @@ interface ListingFormProps {
   submitLabel: Key;
   /** Rejects with the server's error. */
   onSubmit: (body: Body) => Promise<void>;
-  /** More buttons, next to the submit button. */
-  children?: ComponentChildren;
 }
 
 export function ListingForm({
@@ -60,7 +58,6 @@ export function ListingForm({
   extra,
   submitLabel,
   onSubmit,
-  children,
 }: ListingFormProps): VNode {
   const [wrong, setWrong] = useState<Wrong>({});
   const action = useAction();
@@ -92,7 +89,6 @@ export function ListingForm({
       </div>
       <div class="form-footer">
         <ErrorBanner text={action.error} />
-        {children}
         <button type="submit" class="button" disabled={action.isBusy}>
           {t(submitLabel)}
         </button>

@@ -1,0 +1,63 @@
+import { expect, test } from 'vitest';
+import type { Body } from '../draft';
+import { discardedPreBids, withChange } from '../lotedits';
+import { searchLots } from '../lotsearch';
+import type { Auction } from '../types';
+
+const LOTS = [
+  { number: 5, title: 'Café cup, 1957' },
+  { number: 57, title: '백자 달 항아리'.normalize('NFD') },
+  { number: 157, title: 'Tea cup (blue)', winner_name: 'Mina' },
+];
+
+test.each<[string, number[]]>([
+  [' ', [5, 57, 157]],
+  ['57', [57, 5]],
+  ['#057', [57]],
+  ['Lot 57', [57]],
+  ['５７번', [57]],
+  ['CUP cafe', [5]],
+  ['달항아리', [57]],
+  ['(blue', [157]],
+  ['mina', [157]],
+  ['jug', []],
+])('a search for "%s" finds %j', (query, numbers) => {
+  expect(searchLots(LOTS, query).map(({ number }) => number)).toEqual(numbers);
+});
+
+const TERMS = {
+  title: 'Cup ',
+  description: 'Blue\n',
+  currency: 'USD',
+  start_price: 1_000,
+  increments: [
+    [0, 100],
+    [5_000, 500],
+  ],
+  duration_ms: 30_000,
+  buy_now: 9_000,
+  guests: true,
+  pause_without_stream: true,
+} satisfies Body;
+const CUP = { ...TERMS, approval: false } as Auction;
+
+test('a bulk change replaces its fields and nothing else', () => {
+  expect(withChange(CUP, { start: '12.50', durationMs: 60_000 })).toEqual({
+    ...TERMS,
+    start_price: 1_250,
+    duration_ms: 60_000,
+  });
+  expect(withChange(CUP, { start: '91' })).toBe('buyNow');
+  expect(withChange({ ...CUP, reserve_met: false }, { durationMs: 60_000 })).toBe('reserve');
+});
+
+test.each<[Partial<Body>, string]>([
+  [{ duration_ms: 60_000, start_price: 900, buy_now: 9_500 }, 'none'],
+  [{ title: 'Cup.' }, 'all'],
+  [{ start_price: 1_001 }, 'some'],
+  [{ buy_now: 8_000 }, 'some'],
+  [{ guests: false }, 'some'],
+  [{ approval: true }, 'some'],
+])('the edit %j discards %s of the pre-bids', (edit, expected) => {
+  expect(discardedPreBids(CUP, { ...TERMS, ...edit })).toBe(expected);
+});

@@ -1,0 +1,71 @@
+/** The actions on the lots that are selected in the queue. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Lot } from '../../../core/show';
+import { t, tn } from '../../../i18n';
+import { changeLot, countPreBids, removeLots, reorderLots } from '../../../net/studio';
+import { useAction } from '../../../state/action';
+import { withinRateLimit } from '../../../state/addlots';
+import type { ShowRoom } from '../../../state/show';
+import { Confirm } from '../../kit/dialog';
+import { ErrorBanner } from '../fields';
+import { BulkEditDialog } from './bulkedit';
+
+export function BulkActions({ room, lots, onDone }: { room: ShowRoom; lots: Lot[]; onDone: () => void }): VNode {
+  const action = useAction();
+  const [open, setOpen] = useState<{ dialog: 'edit' | 'remove'; preBids: number } | undefined>(undefined);
+  const ids = lots.map(({ auction }) => auction);
+  const toggle = lots.length > 0 && lots.every(({ status }) => status === 'skipped') ? 'requeue' : 'skip';
+  const ask = async (dialog: 'edit' | 'remove') => {
+    const counts = await countPreBids(room.id);
+    setOpen({ dialog, preBids: ids.reduce((sum, id) => sum + (counts[id] ?? 0), 0) });
+  };
+  const close = () => setOpen(undefined);
+  const moveToTop = async () => room.changed(await reorderLots(room.id, ids));
+  const remove = async () => room.changed(await removeLots(room.id, ids));
+  const skip = async () => {
+    for (const id of ids) room.changed(await withinRateLimit(() => changeLot(room.id, id, toggle)));
+  };
+  const buttons = [
+    ['edit', () => ask('edit')],
+    ['first', () => moveToTop().then(onDone)],
+    [toggle, () => skip().then(onDone)],
+    ['remove', () => ask('remove')],
+  ] as const;
+  return (
+    <div class="queue-bulk">
+      <div class="lever-row">
+        {buttons.map(([name, request]) => (
+          <button
+            key={name}
+            type="button"
+            class="button small soft"
+            disabled={lots.length === 0}
+            aria-disabled={action.isBusy}
+            data-bulk={name}
+            onClick={() => action.isBusy || action.run(request)}
+          >
+            {t(`studio.bulk.${name}`)}
+          </button>
+        ))}
+      </div>
+      {!open && <ErrorBanner text={action.error} />}
+      {open?.dialog === 'edit' && <BulkEditDialog lots={lots} preBids={open.preBids} onDone={onDone} onClose={close} />}
+      {open?.dialog === 'remove' && (
+        <Confirm
+          danger
+          title={tn('studio.bulk.removeTitle', lots.length)}
+          text={t('studio.bulk.removeText')}
+          yes={t('studio.lot.remove')}
+          onYes={() => action.run(() => remove().then(onDone))}
+          onNo={close}
+        >
+          {open.preBids > 0 && (
+            <p class="banner warn">{`${tn('studio.preBids', open.preBids)}. ${t('studio.preBids.remove')}`}</p>
+          )}
+          <ErrorBanner text={action.error} />
+        </Confirm>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,107 @@
+/** The lots that have run, newest first. */
+import type { ComponentChildren, VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { searchLots } from '../../../core/lotsearch';
+import { type Lot, numberedLots, type Show } from '../../../core/show';
+import { isWaiting } from '../../../core/studio';
+import { money, t } from '../../../i18n';
+import { changeLot, listRecentSales } from '../../../net/studio';
+import { useAction } from '../../../state/action';
+import { useLooks } from '../../../state/looks';
+import type { ShowRoom } from '../../../state/show';
+import { GuardedButton } from '../../kit/guarded';
+import { LotSearch, NoMatch } from '../../kit/lotsearch';
+import { personName } from '../../log';
+import { termsLine } from '../desk';
+import { ErrorBanner } from '../fields';
+import { isAwaitingBuyer, UnpaidLot } from '../unpaid';
+import { LotSummary } from './summary';
+
+const SALES_POLL_MS = 5_000;
+
+const startedLots = (show: Show): Lot[] =>
+  numberedLots(show)
+    .filter((lot) => !isWaiting(lot))
+    .toReversed();
+
+export function SoldLots({ room, show }: { room: ShowRoom; show: Show }): VNode {
+  const action = useAction();
+  const [query, setQuery] = useState('');
+  const started = startedLots(show).map((lot) =>
+    lot.winner && !lot.winner_name ? { ...lot, winner_name: personName(lot.winner, undefined) } : lot,
+  );
+  const hasSales = started.some(({ winner }) => winner);
+  const [sales = []] = useLooks(SALES_POLL_MS, hasSales ? listRecentSales : undefined, [hasSales]);
+  if (started.length === 0) return <p class="empty">{t('studio.lot.noResults')}</p>;
+  const shown = searchLots(started, query);
+  return (
+    <div class="queue" data-testid="queue">
+      <div class="queue-tools">
+        <LotSearch query={query} onInput={setQuery} />
+      </div>
+      <ErrorBanner text={action.error} />
+      {shown.length === 0 && <NoMatch />}
+      <ol data-testid="started">
+        {shown.map((lot, index) => {
+          const relist = async () => room.changed(await changeLot(show.id, lot.auction, 'relist'));
+          const unpaid = sales.find((sale) => sale.auction === lot.auction && isAwaitingBuyer(sale));
+          return (
+            <StartedLot key={lot.auction} lot={lot} index={index} onRelist={() => action.run(relist)}>
+              {unpaid && !lot.relisted_as && <UnpaidLot sale={unpaid} position={index} relist={relist} />}
+            </StartedLot>
+          );
+        })}
+      </ol>
+    </div>
+  );
+}
+
+/** The started lots that match a search of the queue, so that the seller learns where a lot has gone. */
+export const searchStarted = (show: Show, query: string): Lot[] =>
+  query.trim() === '' ? [] : searchLots(startedLots(show), query);
+
+export function StartedLot({
+  lot,
+  index,
+  onRelist,
+  children,
+}: {
+  lot: Lot;
+  index: number;
+  onRelist?: () => void;
+  children?: ComponentChildren;
+}): VNode {
+  const { outcome, winner } = lot;
+  return (
+    <li class="queue-row" data-lot={lot.auction} data-status={lot.status}>
+      <div class="queue-lot">
+        <LotSummary lot={lot}>
+          {winner ? (
+            <>
+              <b class="queue-sold">{money(lot.price ?? 0, lot.currency)}</b> ·{' '}
+              {lot.winner_name ?? personName(winner, undefined)}
+            </>
+          ) : outcome ? (
+            t(`outcome.${outcome}`)
+          ) : (
+            termsLine(lot)
+          )}
+        </LotSummary>
+      </div>
+      {!outcome && <span class="badge live">{t('phase.live')}</span>}
+      {outcome && lot.relisted_as && <span class="badge">{t('studio.lot.relisted')}</span>}
+      {outcome && !lot.relisted_as && onRelist && (
+        <GuardedButton
+          meaning={index}
+          class="button small soft"
+          aria-label={`${t('studio.again')}: ${lot.title}`}
+          data-action="relist"
+          onClick={onRelist}
+        >
+          {t('studio.again')}
+        </GuardedButton>
+      )}
+      {children}
+    </li>
+  );
+}
