@@ -308,8 +308,8 @@ impl ShowHost {
             .map(|(bidder, rng)| self.bid(a, bidder, rng));
         try_join_all(bids).await?;
         let closed = || async {
-            Some(self.api.auction(a).await?)
-                .filter(|lot| lot.is_closed())
+            Some(self.api.auction_details(a).await?)
+                .filter(|lot| lot.outcome.is_some())
                 .context("no close")
         };
         let lot = retry(TIMEOUT, POLL_INTERVAL, closed).await?;
@@ -319,6 +319,7 @@ impl ShowHost {
             a: a.into(),
             winner: lot.leader.unwrap_or_default(),
             price: lot.price,
+            rules: lot.rules,
         };
         self.recorder.write(&Record::Sale(sale.clone()));
         Ok(sale)

@@ -9,8 +9,8 @@
 //! ```
 //!
 //! In the `roll` plan the two builds are one tree, with and without the `next` feature of `node`. Their rules differ in
-//! one thing: from rules 3 on, a bid of more than a thousand times the minimum is rejected. The `from-release` plans
-//! start from a build of a release and end at cluster version 7, which keeps the rules and migrates the orders.
+//! one thing: under the next rules, a bid of more than a thousand times the minimum is rejected. The `from-release` plans
+//! start from a build of a release and end at cluster version 7, which sorts pre-bids and migrates the orders.
 //!
 //! What clients observe meanwhile is recorded in the history and left to the checkers.
 

@@ -38,6 +38,8 @@ use tokio::sync::watch;
 pub(crate) const ACCOUNTS_VERSION: u32 = 3;
 /// The first cluster version with orders, and in which accounts track their auctions.
 pub(crate) const ORDERS_VERSION: u32 = 4;
+/// The first cluster version with `Payload::Batch`.
+pub(crate) const BATCH_VERSION: u32 = 7;
 /// This build's version string.
 pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
     concat!(env!("CARGO_PKG_VERSION"), "-next")
@@ -58,7 +60,8 @@ pub(crate) fn rules_of(version: u32) -> u32 {
     match version {
         0..2 => 1,
         2..4 => 2,
-        4..8 => auction::rules::RULES_V3,
+        4..7 => auction::rules::RULES_V3,
+        7 => auction::rules::RULES_V4,
         8.. => auction::RULES_VERSION,
     }
 }
@@ -196,10 +199,10 @@ mod tests {
     }
 
     #[test]
-    fn versions_6_and_7_keep_the_rules_and_the_entry_format() {
-        for version in [6, 7] {
+    fn each_cluster_version_has_fixed_rules_and_a_fixed_entry_format() {
+        for (version, rules) in [(4, 3), (5, 3), (6, 3), (7, 4)] {
             assert!(version <= MAX_CLUSTER_VERSION);
-            assert_eq!((rules_of(version), format_of(version)), (rules_of(5), format_of(5)));
+            assert_eq!((rules_of(version), format_of(version)), (rules, 1));
         }
     }
 

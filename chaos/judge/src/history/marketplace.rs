@@ -30,6 +30,8 @@ pub struct Sale {
     pub winner: String,
     /// The final price.
     pub price: u64,
+    /// The rules version that the lot opened with.
+    pub rules: u32,
 }
 
 /// A show as its seller read it.

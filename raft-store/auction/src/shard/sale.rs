@@ -1,8 +1,9 @@
 //! The result of a sold auction: the winner, the price and the runners-up. `marketplace::order` starts from it.
 
 use super::{Shard, finalized::FinalizedAuction};
-use crate::{AuctionId, Currency, EventKind, Id, Money, Outcome, Phase, state::auction::Auction};
+use crate::{AuctionId, Currency, EventKind, Id, Money, Outcome, Phase, rules::RULES_V4, state::auction::Auction};
 use alloc::{collections::BTreeMap, vec::Vec};
+use core::cmp::Reverse;
 
 /// Maximum number of runners-up who can get a second-chance offer.
 const RUNNERS_UP_MAX: usize = 10;
@@ -29,7 +30,7 @@ impl Auction {
             .leader
             .as_ref()
             .filter(|_| self.phase == Phase::Closed(Outcome::Sold))?;
-        let mut highest_bids: BTreeMap<&Id, Money> = BTreeMap::new();
+        let mut highest_bids: BTreeMap<&Id, (Reverse<Money>, u64)> = BTreeMap::new();
         for event in &self.events {
             let visible = match event.kind {
                 EventKind::Bid { amount, .. } => amount,
@@ -40,16 +41,19 @@ impl Auction {
             let maximum = self.proxy_bids.binary_search_by_key(&event.seq, |maximum| maximum.seq);
             let bid = maximum.map_or(visible, |at| self.proxy_bids[at].amount);
             if let Some(user) = event.actor.as_ref().filter(|user| *user != buyer) {
-                let best = highest_bids.entry(user).or_default();
-                *best = (*best).max(bid);
+                // Before rules version 4, the bidder's id breaks a tie.
+                let rank = (Reverse(bid), if self.rules >= RULES_V4 { event.seq } else { 0 });
+                let best = highest_bids.entry(user).or_insert(rank);
+                *best = (*best).min(rank);
             }
         }
-        let mut runners_up: Vec<(Id, Money)> = highest_bids
+        let mut ranked: Vec<_> = highest_bids.into_iter().map(|(user, rank)| (rank, user)).collect();
+        ranked.sort_unstable();
+        let mut runners_up: Vec<(Id, Money)> = ranked
             .into_iter()
-            .map(|(user, amount)| (user.clone(), amount))
+            .take(RUNNERS_UP_MAX)
+            .map(|((Reverse(amount), _), user)| (user.clone(), amount))
             .collect();
-        runners_up.sort_by(|a, b| b.1.cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
-        runners_up.truncate(RUNNERS_UP_MAX);
         // An order keeps this allocation permanently.
         runners_up.shrink_to_fit();
         Some(Sale {

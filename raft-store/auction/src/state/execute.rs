@@ -22,7 +22,7 @@ use crate::{
     money::MONEY_MAX,
     protocol::body_hash::definition_hash,
     rules::{
-        RULES_V3,
+        RULES_V3, RULES_V4,
         bidders::BidderApprovals,
         deadline::deadline_after_bid,
         phase::{CommandKind, check_command},
@@ -338,7 +338,7 @@ impl Auction {
         if requested < minimum {
             return Err(Reason::Low);
         }
-        if cfg!(feature = "next") && self.rules >= 4 && requested > minimum.saturating_mul(1_000) {
+        if cfg!(feature = "next") && self.rules > RULES_V4 && requested > minimum.saturating_mul(1_000) {
             return Err(Reason::TooBig);
         }
         let before = self.price;
@@ -366,7 +366,7 @@ impl Auction {
         Ok(())
     }
 
-    /// Sets the leading bidder and the price. The bid must raise the price, and must not be the leading bidder's.
+    /// Sets the leading bidder and the price. The bid must reach the price, and must not be the leading bidder's.
     fn resolve_bid(
         &mut self,
         actor: &Actor,

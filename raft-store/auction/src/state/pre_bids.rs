@@ -2,24 +2,26 @@
 //!
 //! ```text
 //!   draft, scheduled   PreBid, WithdrawPreBid, DiscardPreBids   no event, and no change to any view
-//!   Start              open, bid, bid, …                        proxy bids in the order placed, all at the start time
+//!   Start              open, bid, bid, …                        proxy bids from the lowest up, all at the start time
 //! ```
 //!
 //! Every stored pre-bid would be accepted now: an edit or a ban drops those that no longer would. The opening therefore
-//! checks nothing but the price. A pre-bid differs from a live proxy bid in three ways:
+//! checks nothing. A pre-bid differs from a live proxy bid in three ways:
 //!
 //! - It does not move the deadline. For the same reason, it must be below the buy-now price.
-//! - It needs only to exceed the price, not to reach the minimum next bid, because its bidder could not see the price.
+//! - It needs only to reach the price, not the minimum next bid, because its bidder could not see the price.
 //!   Otherwise the highest maximum could lose to a lower one.
 //! - Its event has no command id. Every live bid has one, so the hash chain tells a verifier which rule applies.
 //!
-//! No log from before cluster version 6 has these commands, so they need no rules version of their own.
+//! The price never exceeds the leading maximum, so in ascending order every pre-bid reaches it and gets an event. The
+//! order placed only breaks ties. Rules version 3 applies them in the order placed, and skips those that do not exceed
+//! the price.
 
 use super::auction::{Auction, Effects, EventCause};
 use crate::{
     Actor, Definition, Id, Money, PreBid, Reason, ShardTime,
     money::MONEY_MAX,
-    rules::{RULES_V3, phase::CommandKind, pre_bid::PRE_BIDS_MAX},
+    rules::{RULES_V3, RULES_V4, phase::CommandKind, pre_bid::PRE_BIDS_MAX},
 };
 
 impl Auction {
@@ -106,11 +108,16 @@ impl Auction {
         }
     }
 
-    /// Turns the pre-bids into proxy bids, right after the `open` event. One that the price has reached emits nothing.
+    /// Turns the pre-bids into proxy bids, right after the `open` event.
     pub(super) fn apply_pre_bids(&mut self, opened_at: ShardTime, out: &mut Effects) {
-        let pre_bids = core::mem::take(&mut self.pre_bids);
+        let mut pre_bids = core::mem::take(&mut self.pre_bids);
+        let is_ascending = self.rules >= RULES_V4;
+        if is_ascending {
+            // The sort is stable, so the earlier of two equal maximums leads.
+            pre_bids.sort_by_key(|pre_bid| pre_bid.maximum);
+        }
         for pre_bid in &pre_bids {
-            if self.leader.is_none() || pre_bid.maximum > self.price {
+            if is_ascending || self.leader.is_none() || pre_bid.maximum > self.price {
                 let cause = EventCause {
                     actor: Some(&pre_bid.bidder.id),
                     ..EventCause::automatic(opened_at)

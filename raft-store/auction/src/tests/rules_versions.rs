@@ -32,7 +32,7 @@ fn an_auction_keeps_the_rules_that_it_went_live_with() {
         before,
         "raising to the current version changes nothing"
     );
-    fixture.shard.raise_rules(4);
+    fixture.shard.raise_rules(RULES_VERSION + 1);
     assert_eq!(
         fixture.shard.rules(),
         RULES_VERSION,
@@ -46,7 +46,7 @@ fn an_auction_keeps_the_rules_that_it_went_live_with() {
         Ok(()),
         "went live under rules version 1"
     );
-    let newest = if RULES_VERSION >= 4 {
+    let newest = if cfg!(feature = "next") {
         Err(Reason::TooBig)
     } else {
         Ok(())

@@ -9,7 +9,7 @@ use crate::{
     Money, ShardTime,
     event_log::chain::{self, Hash},
     rules::{
-        RULES_V3,
+        RULES_V3, RULES_V4,
         deadline::deadline_after_bid,
         terms::{EXTEND_MS_MAX, PAUSE_MS},
     },
@@ -199,15 +199,25 @@ impl<'a> Replay<'a> {
         line.seal.is_some() && line.id.is_none() && is_at_opening && keeps_deadline
     }
 
+    /// The lowest amount that a pre-bid can have. From rules version 4, one that ties with the leader keeps the price.
+    fn min_pre_bid(&self) -> Money {
+        match self.leader {
+            None => self.header.terms.min_next_bid(self.price, false),
+            Some(_) if self.header.rules >= RULES_V4 => self.price,
+            Some(_) => self.price.saturating_add(1),
+        }
+    }
+
     /// Checks a pre-bid's revealed maximum, which the visible amount can exceed if it was outbid.
-    fn check_pre_bid_maximum(&self, maximum: Money, minimum: Money) -> CheckResult {
+    fn check_pre_bid_maximum(&self, maximum: Money, leading_maximum: Money) -> CheckResult {
+        let is_in_order = self.header.rules < RULES_V4 || maximum >= leading_maximum;
+        require(is_in_order, "maximum", || {
+            format!("a pre-bid of {maximum} follows a higher one, of {leading_maximum}")
+        })?;
         let is_below_buy_now = self.header.terms.buy_now.is_none_or(|now| maximum < now);
-        let is_in_range = (maximum >= minimum || maximum > self.price) && is_below_buy_now;
-        require(is_in_range, "maximum", || {
-            format!(
-                "a pre-bid of {maximum} must exceed the price, {}, and be below the buy-now price",
-                self.price
-            )
+        let minimum = self.min_pre_bid();
+        require(maximum >= minimum && is_below_buy_now, "maximum", || {
+            format!("a pre-bid of {maximum} must be at least {minimum}, and below the buy-now price")
         })
     }
 
@@ -219,7 +229,7 @@ impl<'a> Replay<'a> {
         let is_buy_now = terms.buy_now.is_some_and(|now| amount >= now);
         let is_pre_bid = self.is_pre_bid(line);
         require(
-            amount >= minimum || (is_pre_bid && amount > self.price),
+            amount >= minimum || (is_pre_bid && amount >= self.min_pre_bid()),
             "amount",
             || format!("{amount} is below the minimum next bid, {minimum}"),
         )?;
@@ -249,10 +259,10 @@ impl<'a> Replay<'a> {
         if is_buy_now {
             self.check_buy_now(line)?;
         } else {
-            let revealed = self.revealed_maximum(line)?;
+            let (revealed, leading_maximum) = (self.revealed_maximum(line)?, self.maximum);
             self.check_proxy_resolution(line, revealed, minimum)?;
             if is_pre_bid {
-                revealed.map_or(Ok(()), |maximum| self.check_pre_bid_maximum(maximum, minimum))?;
+                revealed.map_or(Ok(()), |maximum| self.check_pre_bid_maximum(maximum, leading_maximum))?;
                 self.pre_bids += 1;
             } else {
                 self.check_deadline_change(line)?;

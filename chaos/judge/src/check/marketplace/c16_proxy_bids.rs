@@ -3,7 +3,8 @@
 //! The highest maximum leads, at one increment above the runner-up's or at the maximum itself if that is lower. The
 //! earlier maximum wins a tie, and a leader who raises its maximum does not change the price.
 //!
-//! Pre-bids come first, in the order placed. Only each bidder's latest amount counts, and only if it exceeds the price.
+//! Pre-bids come first, in the order placed. Only each bidder's latest amount counts. Before rules version 4, it
+//! must also exceed the price at its turn. This check does not sort them, so that it is independent of the auction's method.
 
 use crate::{
     check::CheckResult,
@@ -23,7 +24,7 @@ pub(in crate::check) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         out.judged += 1;
         let bids = by_lot.entry(&sale.a).or_default();
         bids.sort_by_key(|(bid, _)| bid.seq);
-        let (winner, price) = replay(&meta, in_force(bids.iter().map(|(bid, _)| *bid)));
+        let (winner, price) = replay(&meta, sale.rules, in_force(bids.iter().map(|(bid, _)| *bid)));
         if (winner, price) != (sale.winner.as_str(), sale.price) {
             let (a, actual) = (&sale.a, (&sale.winner, sale.price));
             let lines = bids.iter().map(|(_, at)| *at).chain([*location]).collect();
@@ -55,14 +56,14 @@ fn in_force<'h>(bids: impl Iterator<Item = &'h ProxyBid>) -> Vec<&'h ProxyBid> {
 }
 
 /// The leader, or "", and the price after `bids`.
-fn replay<'h>(meta: &Meta, bids: Vec<&'h ProxyBid>) -> (&'h str, u64) {
+fn replay<'h>(meta: &Meta, rules: u32, bids: Vec<&'h ProxyBid>) -> (&'h str, u64) {
     let (mut leader, mut highest, mut price) = ("", 0, meta.start_price);
     for bid in bids {
-        if bid.seq == 0 && !leader.is_empty() && bid.max <= price {
+        if rules < 4 && bid.seq == 0 && !leader.is_empty() && bid.max <= price {
             continue;
         }
         if !leader.is_empty() && leader != bid.bidder {
-            price = highest.max(bid.max).min(highest.min(bid.max) + meta.min_inc);
+            price = price.max(highest.max(bid.max).min(highest.min(bid.max) + meta.min_inc));
         }
         if bid.max > highest {
             (leader, highest) = (&bid.bidder, bid.max);

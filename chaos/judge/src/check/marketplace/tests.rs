@@ -83,6 +83,17 @@ fn pre_bids_are_replayed_first_and_in_the_order_placed() {
     }
 }
 
+#[test]
+fn from_rules_4_the_second_highest_pre_bid_sets_the_price() {
+    for (rules, price, is_caught) in [(3, 2100, false), (3, 2150, true), (4, 2100, true), (4, 2150, false)] {
+        let mut records = correct();
+        let pre_bids = [("ada", 3000), ("bo", 2000), ("cy", 2050), ("dee", 1500)];
+        records.extend(pre_bids.map(|(bidder, max)| json!({"k": "max", "a": "l2", "bidder": bidder, "max": max})));
+        records.push(json!({"k": "sale", "a": "l2", "winner": "ada", "price": price, "rules": rules}));
+        assert_eq!(failed(&records).contains(&"C16"), is_caught, "rules {rules}, {price}");
+    }
+}
+
 /// A parcel of `l1` and `l2` is paid, and the buyer of `l3` wins a race to cancel it.
 fn correct_orders() -> Vec<Value> {
     let sale = |a| json!({"a": a, "winner": "bo", "price": 1000});

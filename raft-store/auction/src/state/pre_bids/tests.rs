@@ -3,7 +3,7 @@
 use crate::{
     Action, ApprovalStatus, Currency, Definition, Money, Reason, RejectionLimits, Shard, ShardTime, Terms, Vetting,
     event_log::chain,
-    rules::{RULES_V3, pre_bid::PRE_BIDS_MAX},
+    rules::{RULES_V3, RULES_V4, pre_bid::PRE_BIDS_MAX},
     tests::{
         Box, Rng, TestShard, Vec, command, definition, format, id, pre_bid, replay_hint, reserve_of, rush_terms, seeds,
         soft_close, vec,
@@ -27,8 +27,12 @@ fn send(fixture: &mut TestShard, user: &str, action: Action) -> Result<(), Reaso
 }
 
 fn draft(terms: Terms, pre_bids: &[(&str, Money)]) -> TestShard {
+    draft_with_rules(RULES_V4, terms, pre_bids)
+}
+
+fn draft_with_rules(rules: u32, terms: Terms, pre_bids: &[(&str, Money)]) -> TestShard {
     let mut fixture = TestShard::new();
-    fixture.shard.raise_rules(RULES_V3);
+    fixture.shard.raise_rules(rules);
     send(&mut fixture, "seller", Action::Create(Box::new(definition(terms)))).unwrap();
     for (user, maximum) in pre_bids {
         send(&mut fixture, user, pre_bid(*maximum)).unwrap();
@@ -51,8 +55,125 @@ fn export(fixture: &TestShard) -> (ExportHeader, Vec<ExportedEvent>) {
     (ExportHeader::from(&fixture.view()), lines.collect())
 }
 
+/// Recomputes the hash chain, as a dishonest operator would after changing a history.
+fn rehash(lines: &mut [ExportedEvent]) {
+    let mut previous = None;
+    for line in lines {
+        line.h = chain::hash_line("a", previous.as_ref(), &chain_line(line).unwrap());
+        previous = Some(line.h);
+    }
+}
+
+/// The `number`th permutation of `items`, by its Lehmer code.
+fn permutation<T: Copy>(items: &[T], mut number: usize) -> Vec<T> {
+    let mut left = items.to_vec();
+    let pick = |count| {
+        let item = left.remove(number % count);
+        number /= count;
+        item
+    };
+    (1..=items.len()).rev().map(pick).collect()
+}
+
+/// The amounts are close together, so that they often equal each other, the start price or the reserve.
 #[test]
-fn pre_bids_set_the_opening_price_in_the_order_placed() {
+fn every_order_of_pre_bids_gives_the_second_price_and_all_runners_up() {
+    for seed in seeds(60) {
+        let (mut rng, hint) = (Rng::new(seed), replay_hint(seed, "every_order_of_pre_bids"));
+        let amounts = 1 + rng.below(12);
+        let bids = ["ann", "bob", "cyd", "dee"].map(|user| (user, 100 + 5 * rng.below(amounts)));
+        let reserve = rng.one_in(2).then_some(bids[0].1);
+        let terms = Terms {
+            increments: vec![(0, 10), (120, 20)],
+            reserve: reserve.map(reserve_of),
+            ..terms()
+        };
+        for number in 0..24 {
+            let mut placed = permutation(&bids, number);
+            let mut fixture = draft(terms.clone(), &placed);
+            open(&mut fixture);
+            for now in [OPENS_AT, OPENS_AT + 60_000] {
+                fixture.tick(now);
+                let (header, lines) = export(&fixture);
+                assert_eq!(verify(&header, lines).map(|summary| summary.pre_bids), Ok(4), "{hint}");
+            }
+            placed.sort_by_key(|(_, maximum)| core::cmp::Reverse(*maximum));
+            let ((winner, highest), second) = (placed[0], placed[1].1);
+            let price = highest.min(second + if second < 120 { 10 } else { 20 });
+            let runners_up: Vec<_> = placed[1..].iter().map(|(user, amount)| (id(user), *amount)).collect();
+            let sale = fixture.shard.sale(&id("a")).unwrap();
+            assert_eq!(
+                (sale.buyer, sale.price, sale.runners_up),
+                (id(winner), price.max(reserve.unwrap_or(0)), runners_up),
+                "{hint}"
+            );
+            for (user, _) in placed {
+                assert!(fixture.shard.standing(&id("a"), &id(user)).has_bid, "{user}, {hint}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_rules_at_the_opening_decide_the_price_and_the_second_chance() {
+    type Outcome = (Money, Option<Money>);
+    type Row = (&'static [Money], Option<Money>, Outcome, Outcome);
+    // pre-bids | reserve | price and first runner-up under rules 3 | under rules 4
+    let table: [Row; 4] = [
+        (
+            &[15_000, 12_000, 12_300],
+            None,
+            (12_500, Some(12_000)),
+            (12_800, Some(12_300)),
+        ),
+        (&[15_000, 10_000], None, (10_000, None), (10_500, Some(10_000))),
+        (&[30_000, 20_000], Some(20_000), (20_000, None), (20_500, Some(20_000))),
+        (&[30_000, 18_000], Some(20_000), (20_000, None), (20_000, Some(18_000))),
+    ];
+    for (amounts, reserve, under_v3, under_v4) in table {
+        for (rules, want) in [(RULES_V3, under_v3), (RULES_V4, under_v4)] {
+            let terms = Terms {
+                start_price: 10_000,
+                increments: vec![(0, 500)],
+                reserve: reserve.map(reserve_of),
+                ..terms()
+            };
+            let placed: Vec<_> = ["ann", "bob", "cyd"].into_iter().zip(amounts.iter().copied()).collect();
+            let mut fixture = draft_with_rules(RULES_V3, terms, &placed);
+            fixture.shard.raise_rules(rules);
+            open(&mut fixture);
+            fixture.shard.raise_rules(RULES_V4);
+            fixture.tick(OPENS_AT + 60_000);
+            let sale = fixture.shard.sale(&id("a")).unwrap();
+            let runner_up = sale.runners_up.first().map(|(_, amount)| *amount);
+            assert_eq!((sale.price, runner_up), want, "{amounts:?} under rules {rules}");
+            let (header, lines) = export(&fixture);
+            assert_eq!(verify(&header, lines).map(|summary| summary.price), Ok(want.0));
+        }
+    }
+}
+
+#[test]
+fn the_verifier_rejects_pre_bids_that_follow_another_rules_version() {
+    for (claimed, applied, placed, code) in [
+        (RULES_V4, RULES_V3, [("ann", 500), ("bob", 300)], "maximum"),
+        (RULES_V3, RULES_V4, [("ann", 100), ("bob", 100)], "amount"),
+    ] {
+        let [(_, honest), (mut header, mut lines)] = [claimed, applied].map(|rules| {
+            let mut fixture = draft_with_rules(rules, terms(), &placed);
+            open(&mut fixture);
+            fixture.tick(OPENS_AT + 60_000);
+            export(&fixture)
+        });
+        (header.rules, lines[0]) = (claimed, honest[0].clone());
+        rehash(&mut lines);
+        let error = verify(&header, lines).unwrap_err();
+        assert_eq!((error.seq, error.code), (Some(3), code), "{error:?}");
+    }
+}
+
+#[test]
+fn rules_3_apply_pre_bids_in_the_order_placed() {
     type Row = (&'static [(&'static str, Money)], &'static str, Money, u64);
     // pre-bids | leader | price | bid events
     let table: [Row; 8] = [
@@ -68,7 +189,7 @@ fn pre_bids_set_the_opening_price_in_the_order_placed() {
         (&[("ann", 500), ("bob", 300), ("cyd", 310)], "ann", 310, 2),
     ];
     for (pre_bids, leader, price, bids) in table {
-        let mut fixture = draft(terms(), pre_bids);
+        let mut fixture = draft_with_rules(RULES_V3, terms(), pre_bids);
         open(&mut fixture);
         let view = fixture.view();
         assert_eq!(
@@ -276,7 +397,7 @@ fn the_first_highest_pre_bid_wins_on_time_and_the_export_verifies() {
         };
         terms.time.soft_close = Some(soft_close());
         let mut placed = ["ann", "bob", "cyd", "dee", "eve"].map(|user| (user, 100 + 5 * rng.below(12)));
-        let mut fixture = draft(terms, &placed);
+        let mut fixture = draft_with_rules(RULES_V3 + (seed % 2) as u32, terms, &placed);
         open(&mut fixture);
         placed.sort_by_key(|(_, maximum)| core::cmp::Reverse(*maximum));
         let view = fixture.view();
@@ -294,7 +415,7 @@ fn the_first_highest_pre_bid_wins_on_time_and_the_export_verifies() {
 
 #[test]
 fn the_verifier_rejects_a_forged_pre_bid() {
-    let mut fixture = draft(terms(), &[("ann", 500), ("bob", 300)]);
+    let mut fixture = draft_with_rules(RULES_V3, terms(), &[("ann", 500), ("bob", 300)]);
     open(&mut fixture);
     fixture.tick(OPENS_AT + 60_000);
     type Change = fn(&mut ExportHeader, &mut Vec<ExportedEvent>);
@@ -320,11 +441,7 @@ fn the_verifier_rejects_a_forged_pre_bid() {
     for (row, (code, change)) in table.into_iter().enumerate() {
         let (mut header, mut lines) = export(&fixture);
         change(&mut header, &mut lines);
-        let mut previous = None;
-        for line in &mut lines {
-            line.h = chain::hash_line("a", previous.as_ref(), &chain_line(line).unwrap());
-            previous = Some(line.h);
-        }
+        rehash(&mut lines);
         let error = verify(&header, lines).unwrap_err();
         assert_eq!((error.seq, error.code), (Some(3), code), "row {row}: {error:?}");
     }
