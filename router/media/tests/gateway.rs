@@ -120,6 +120,34 @@ async fn the_gateway_learns_of_a_publisher_a_close_and_a_ban() {
     assert_eq!((status, &body["code"]), (403, &json!("blocked")));
 }
 
+async fn encoder_problem(kit: &TestEdge, seller: &TestUser, auction: &str) -> Value {
+    let path = format!("/api/v1/auctions/{auction}/encoder");
+    let (status, body) = kit.call(Method::GET, &path, Some(seller), json!({})).await;
+    assert_eq!(status, 200, "{body}");
+    body["problem"].clone()
+}
+
+#[tokio::test]
+async fn only_a_report_with_the_key_reaches_the_seller() {
+    let (kit, seller) = with_gateway().await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    let key = gateway_key(&body);
+    // key | report | what the seller then reads
+    let table = [
+        ("guessed", json!({"problem": "no_video"}), Value::Null),
+        (key, json!({"problem": "b_frames"}), json!("b_frames")),
+        (key, Value::Null, json!("b_frames")),
+        (key, json!({"problem": "<b>from a later release"}), json!("other")),
+        (key, json!({}), Value::Null),
+    ];
+    for (key, report, want) in table {
+        let poll = json!({"action": "publish", "path": "live/tea", "query": format!("key={key}"), "report": report});
+        kit.call(Method::POST, "/api/v1/gateway/authorize", None, poll).await;
+        assert_eq!(encoder_problem(&kit, &seller, "tea").await, want, "{report}");
+        assert_eq!(encoder_problem(&kit, &seller, "cup").await, Value::Null);
+    }
+}
+
 #[tokio::test]
 async fn signing_out_everywhere_revokes_a_gateway_key_for_good() {
     let (kit, seller) = with_gateway().await;
@@ -134,6 +162,7 @@ async fn signing_out_everywhere_revokes_a_gateway_key_for_good() {
         let (status, reply) = send_json(offer.header("content-type", "application/sdp").body("v=0")).await;
         assert_eq!(status, 401, "{reply}");
     }
+    assert_eq!(encoder_problem(&kit, &seller, "tea").await, "key_expired");
 }
 
 #[tokio::test]

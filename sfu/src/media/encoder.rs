@@ -1,5 +1,6 @@
 //! Reports on the encoder of a publisher that is connected to this node.
 
+use super::ingest_reports::IngestReports;
 use crate::Media;
 use crate::stream::{LiveStream, StreamHub, Track};
 use forward::Codec;
@@ -7,6 +8,11 @@ use forward::stream::encoder::EncoderReport;
 use std::sync::Arc;
 
 impl Media {
+    /// The reports that this node keeps for the edges.
+    pub fn ingest_reports(&self) -> &IngestReports {
+        &self.inner.ingest_reports
+    }
+
     /// The auction's hub and stream, if this node is the stream's origin.
     fn ingested_stream(&self, auction: &str) -> Option<(Arc<StreamHub>, Arc<LiveStream>)> {
         let hub = self.inner.hubs.lock().get(auction).cloned()?;

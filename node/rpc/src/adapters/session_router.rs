@@ -5,6 +5,7 @@
 //! offer cannot loop. The id that clients see is `NODE-ID`, where `ID` is the SFU's own. An id without a known node is
 //! looked up locally.
 
+use super::hls_peers::HlsStandbys;
 use super::sfu_ranking::{Observed, SessionKind, SessionRequest};
 use super::spare_capacity::{self, SfuLoad};
 use super::streams::StreamAdapter;
@@ -58,6 +59,7 @@ pub struct SessionRouter {
     peers: Arc<PeerPool>,
     map: watch::Receiver<Arc<ClusterMap>>,
     roster: watch::Receiver<Arc<Roster>>,
+    standbys: Arc<HlsStandbys>,
     refusals: ExpiringSet<NodeId>,
     placements: ExpiringSet<(AuctionId, NodeId)>,
     capture_fetches: Arc<Semaphore>,
@@ -96,8 +98,18 @@ impl SessionRouter {
         roster: watch::Receiver<Arc<Roster>>,
         reserve_percent: u32,
     ) -> SessionRouter {
+        let standbys = Arc::new(HlsStandbys {
+            me,
+            peers: peers.clone(),
+            map: map.clone(),
+            roster: roster.clone(),
+        });
+        if let Some(media) = &media {
+            media.set_hls_peers(standbys.clone());
+        }
         SessionRouter {
             me,
+            standbys,
             local: media.map(|media| StreamAdapter { media }),
             peers,
             map,
@@ -180,6 +192,17 @@ impl SessionRouter {
         }
     }
 
+    /// The SFU that keeps an auction's ingest report, chosen by rendezvous hashing so that all edges agree.
+    fn report_keeper(&self, auction: &AuctionId) -> NodeId {
+        let shard = self.map.borrow().shard_of(auction.as_str());
+        let score = |node: &NodeId| placement::rank::score(shard, *node, 1);
+        let roster = self.roster.borrow().clone();
+        let reachable = roster.sfus().map(|sfu| sfu.id).filter(|id| !self.peers.is_down(*id));
+        reachable
+            .max_by(|a, b| score(a).total_cmp(&score(b)))
+            .unwrap_or(self.me)
+    }
+
     /// The session's owner if it is another node, and the id to look up there.
     fn locate<'a>(&self, session: &'a str) -> (Option<NodeId>, &'a str) {
         let is_sfu = |node| self.roster.borrow().get(node).is_some_and(|member| member.roles.sfu);
@@ -233,11 +256,36 @@ impl Streams for SessionRouter {
         }
     }
 
+    async fn put_ingest_report(&self, auction: &AuctionId, report: String) {
+        let keeper = self.report_keeper(auction);
+        if let Some(local) = self.local.as_ref().filter(|_| keeper == self.me) {
+            local.put_ingest_report(auction, report).await;
+        } else if let Ok(peer) = self.peers.get(keeper) {
+            peer.put_ingest_report(auction, report).await;
+        }
+    }
+
+    async fn ingest_report(&self, auction: &AuctionId) -> Option<(String, Duration)> {
+        let keeper = self.report_keeper(auction);
+        if keeper == self.me {
+            return self.local.as_ref()?.ingest_report(auction).await;
+        }
+        self.peers.get(keeper).ok()?.ingest_report(auction).await
+    }
+
     async fn encoder_status(&self, auction: &AuctionId, origin: NodeId) -> Result<EncoderStatus, PortError> {
         if origin == self.me {
             return self.local()?.encoder_status(auction, origin).await;
         }
         self.peers.get(origin)?.encoder_status(auction, origin).await
+    }
+
+    fn hls_node(&self, auction: &AuctionId, origin: Option<NodeId>) -> Option<NodeId> {
+        let standby = || self.standbys.ranked(auction.as_str()).first().copied();
+        origin
+            .filter(|node| self.standbys.is_reachable(*node))
+            .or_else(standby)
+            .or(origin)
     }
 
     async fn hls(&self, auction: &AuctionId, origin: NodeId, request: HlsRequest) -> Result<HlsFile, HlsError> {

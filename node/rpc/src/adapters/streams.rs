@@ -4,11 +4,13 @@ use crate::grpc::SfuBackend;
 use async_trait::async_trait;
 use auction::AuctionId;
 use placement::NodeId;
+use proto::shard::v1 as pb;
 use router_core::ports::{
     CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, MediaRefusal, PortError,
     Streams,
 };
 use sfu::{LayerPreference, Media, MediaError};
+use std::time::{Duration, Instant};
 
 /// The adapter for this node's media plane.
 pub struct StreamAdapter {
@@ -33,6 +35,7 @@ fn hls_error(error: sfu::hls::HlsError) -> HlsError {
         sfu::hls::HlsError::BadRequest(why) => HlsError::BadRequest(why),
         sfu::hls::HlsError::Timeout => HlsError::Timeout,
         sfu::hls::HlsError::Busy => HlsError::Busy,
+        sfu::hls::HlsError::Moving => HlsError::Unavailable,
         codec @ sfu::hls::HlsError::UnsupportedCodec(_) => HlsError::UnsupportedCodec(codec.to_string()),
     }
 }
@@ -48,6 +51,14 @@ impl StreamAdapter {
 }
 
 impl SfuBackend for StreamAdapter {
+    fn save_hls(&self, timeline: pb::HlsTimeline) -> pb::SaveHlsTimelineReply {
+        self.media.save_hls(timeline)
+    }
+
+    fn claim_hls(&self, request: &pb::ClaimHlsTimelineRequest) -> pb::ClaimHlsTimelineReply {
+        self.media.claim_hls(request)
+    }
+
     fn origin_streams(&self) -> Vec<String> {
         self.media.origin_streams()
     }
@@ -100,6 +111,16 @@ impl Streams for StreamAdapter {
         self.media.end(session).await.map_err(port_error)
     }
 
+    async fn put_ingest_report(&self, auction: &AuctionId, report: String) {
+        self.media
+            .ingest_reports()
+            .put(auction.as_str(), report, Instant::now());
+    }
+
+    async fn ingest_report(&self, auction: &AuctionId) -> Option<(String, Duration)> {
+        self.media.ingest_reports().get(auction.as_str(), Instant::now())
+    }
+
     async fn encoder_status(&self, auction: &AuctionId, _origin: NodeId) -> Result<EncoderStatus, PortError> {
         let report = self.media.encoder_report(auction.as_str()).unwrap_or_default();
         Ok(EncoderStatus {
@@ -115,8 +136,18 @@ impl Streams for StreamAdapter {
     }
 
     async fn hls(&self, auction: &AuctionId, _origin: NodeId, request: HlsRequest) -> Result<HlsFile, HlsError> {
-        let HlsRequest { file, msn, part } = request;
-        let request = sfu::hls::HlsRequest { file, msn, part };
+        let HlsRequest {
+            file,
+            msn,
+            part,
+            is_closed,
+        } = request;
+        let request = sfu::hls::HlsRequest {
+            file,
+            msn,
+            part,
+            is_closed,
+        };
         let file = self.media.hls(auction.as_str(), &request).await.map_err(hls_error)?;
         Ok(HlsFile {
             body: file.body,

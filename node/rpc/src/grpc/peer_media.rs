@@ -17,7 +17,7 @@ use rushroom_storage::recordings::RecordingStorage;
 use sfu::record::manifest::{FORMAT, Manifest};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use tracing::Instrument as _;
@@ -140,6 +140,23 @@ impl PeerClient {
         })
     }
 
+    /// See [`Streams::put_ingest_report`]. A node of release 0.3.0 or earlier keeps none.
+    pub(crate) async fn put_ingest_report(&self, auction: &AuctionId, report: String) {
+        let auction = auction.into();
+        let request = self.request(pb::PutIngestReportRequest { auction, report });
+        if let Err(status) = self.media().put_ingest_report(request).await {
+            tracing::debug!(%status, "an SFU did not store an ingest report");
+        }
+    }
+
+    /// See [`Streams::ingest_report`].
+    pub(crate) async fn ingest_report(&self, auction: &AuctionId) -> Option<(String, Duration)> {
+        let auction = auction.into();
+        let request = self.request(pb::GetIngestReportRequest { auction });
+        let reply = self.media().get_ingest_report(request).await.ok()?.into_inner();
+        Some((reply.report, Duration::from_millis(reply.age_ms)))
+    }
+
     /// The manifests of an auction's recordings on this peer, except those in an unknown format.
     pub(crate) async fn list_recordings(&self, auction: &str) -> Result<Vec<Manifest>, PortError> {
         let request = self.request(pb::ListRecordingsRequest {
@@ -176,6 +193,10 @@ impl PeerClient {
 pub trait SfuBackend: Streams {
     /// The ids of the streams that are published to this node.
     fn origin_streams(&self) -> Vec<String>;
+    /// See `sfu::Media::save_hls`.
+    fn save_hls(&self, timeline: pb::HlsTimeline) -> pb::SaveHlsTimelineReply;
+    /// See `sfu::Media::claim_hls`.
+    fn claim_hls(&self, request: &pb::ClaimHlsTimelineRequest) -> pb::ClaimHlsTimelineReply;
 }
 
 /// Serves this node's sessions and recordings to its peers.
@@ -312,6 +333,41 @@ impl PeerMedia for PeerMediaService {
         }))
     }
 
+    async fn put_ingest_report(
+        &self,
+        request: Request<pb::PutIngestReportRequest>,
+    ) -> Result<Response<pb::PutIngestReportReply>, Status> {
+        let pb::PutIngestReportRequest { auction, report } = request.into_inner();
+        let (sfu, auction) = (self.sfu()?, parse_auction(&auction)?);
+        sfu.put_ingest_report(&auction, report).await;
+        Ok(Response::new(pb::PutIngestReportReply {}))
+    }
+
+    async fn get_ingest_report(
+        &self,
+        request: Request<pb::GetIngestReportRequest>,
+    ) -> Result<Response<pb::GetIngestReportReply>, Status> {
+        let (sfu, auction) = (self.sfu()?, parse_auction(&request.get_ref().auction)?);
+        let found = sfu.ingest_report(&auction).await;
+        let (report, age) = found.ok_or_else(|| Status::not_found("the auction has no ingest report"))?;
+        let age_ms = age.as_millis() as u64;
+        Ok(Response::new(pb::GetIngestReportReply { report, age_ms }))
+    }
+
+    async fn save_hls_timeline(
+        &self,
+        request: Request<pb::HlsTimeline>,
+    ) -> Result<Response<pb::SaveHlsTimelineReply>, Status> {
+        Ok(Response::new(self.sfu()?.save_hls(request.into_inner())))
+    }
+
+    async fn claim_hls_timeline(
+        &self,
+        request: Request<pb::ClaimHlsTimelineRequest>,
+    ) -> Result<Response<pb::ClaimHlsTimelineReply>, Status> {
+        Ok(Response::new(self.sfu()?.claim_hls(request.get_ref())))
+    }
+
     async fn get_hls_file(
         &self,
         request: Request<pb::GetHlsFileRequest>,
@@ -322,9 +378,16 @@ impl PeerMedia for PeerMediaService {
             file,
             msn,
             part,
+            is_closed,
         } = request.into_inner();
         let (sfu, auction) = (self.sfu()?, parse_auction(&auction)?);
-        let file = sfu.hls(&auction, NodeId(origin), HlsRequest { file, msn, part }).await;
+        let request = HlsRequest {
+            file,
+            msn,
+            part,
+            is_closed,
+        };
+        let file = sfu.hls(&auction, NodeId(origin), request).await;
         let file = file.map_err(hls::encode_error)?;
         Ok(Response::new(pb::GetHlsFileReply {
             body: file.body,

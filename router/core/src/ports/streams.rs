@@ -50,14 +50,16 @@ pub struct EncoderStatus {
 }
 
 /// A request for one file of a live stream's HLS presentation.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct HlsRequest {
-    /// The path after `/hls/{id}/`: `index.m3u8` or `{generation}/{name}`.
+    /// The path after `/hls/{id}/`: `index.m3u8` or `live/{name}`.
     pub file: String,
     /// `_HLS_msn`: the media sequence number that a blocking playlist reload waits for.
     pub msn: Option<u64>,
     /// `_HLS_part`: the part of that segment.
     pub part: Option<u32>,
+    /// The show or auction has closed, so the playlists must end.
+    pub is_closed: bool,
 }
 
 /// A playlist, an initialization segment, a segment or a part.
@@ -72,8 +74,8 @@ pub struct HlsFile {
 /// Why a request got no HLS file. The strings are shown to clients.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HlsError {
-    /// The stream, the generation or the file does not exist, or has expired.
-    #[error("the stream has no such file; reload index.m3u8")]
+    /// The stream or the file does not exist, or has expired.
+    #[error("nobody is publishing a video stream, or the file has expired")]
     NotFound,
     /// The blocking reload parameters are invalid.
     #[error("{0}")]
@@ -87,7 +89,7 @@ pub enum HlsError {
     /// The stream's video codec cannot be packaged.
     #[error("{0}")]
     UnsupportedCodec(String),
-    /// The origin is unreachable, or runs a release without HLS.
+    /// The origin is unreachable or runs a release without HLS, or the timeline is moving to another node.
     #[error("the stream's origin is unreachable or does not support HLS")]
     Unavailable,
 }
@@ -128,6 +130,16 @@ pub trait Streams: Send + Sync + 'static {
     /// Measurements of the auction's publisher, which is connected to `origin`.
     async fn encoder_status(&self, _auction: &AuctionId, _origin: NodeId) -> Result<EncoderStatus, PortError> {
         Ok(EncoderStatus::default())
+    }
+    /// Replaces the report on an auction's encoder, which every edge can read even without a stream. Best effort.
+    async fn put_ingest_report(&self, _auction: &AuctionId, _report: String) {}
+    /// The latest report on an auction's encoder, and its age.
+    async fn ingest_report(&self, _auction: &AuctionId) -> Option<(String, Duration)> {
+        None
+    }
+    /// The node that serves the auction's HLS: its origin, or a standby while that is absent or down. Must not block.
+    fn hls_node(&self, _auction: &AuctionId, origin: Option<NodeId>) -> Option<NodeId> {
+        origin
     }
     /// Fetches an HLS file from `origin`, which may hold the request for up to 10 s until the file exists.
     async fn hls(&self, _auction: &AuctionId, _origin: NodeId, _request: HlsRequest) -> Result<HlsFile, HlsError> {

@@ -1,7 +1,8 @@
-//! The endpoint that tells a seller which encoder settings harm viewers, as measured by the node that ingests the stream.
+//! The endpoint that tells a seller why their encoder produces no video, and which of its settings harm viewers.
 
 use super::{
     VideoState,
+    ingest_report::{EncoderProblem, current_problem},
     whip_whep::{authorize, to_problem},
 };
 use auction::rules::phase::Access;
@@ -37,6 +38,9 @@ pub(crate) enum EncoderWarning {
 #[derive(Serialize, ToSchema)]
 #[schema(as = EncoderStatus)]
 pub struct EncoderBody {
+    /// Why the encoder's stream does not reach viewers intact. Absent if it does, or if no encoder is connected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<EncoderProblem>,
     /// Empty if the settings are fine or no video is live.
     warnings: Vec<EncoderWarning>,
     /// The time between the last two keyframes, or since the last one if that is longer. 0 without video.
@@ -49,8 +53,8 @@ pub struct EncoderBody {
     unwatched_layers: u8,
 }
 
-impl From<EncoderStatus> for EncoderBody {
-    fn from(status: EncoderStatus) -> EncoderBody {
+impl EncoderBody {
+    fn new(status: EncoderStatus, problem: Option<EncoderProblem>) -> EncoderBody {
         let warnings = [
             status.b_frames.then_some(EncoderWarning::BFrames),
             status.delays_viewers.then_some(EncoderWarning::LongKeyframeInterval),
@@ -58,6 +62,7 @@ impl From<EncoderStatus> for EncoderBody {
             status.unsupported_audio.then_some(EncoderWarning::UnsupportedAudio),
         ];
         EncoderBody {
+            problem,
             warnings: warnings.into_iter().flatten().collect(),
             keyframe_interval_ms: status.keyframe_interval_ms,
             ignores_keyframe_requests: status.ignores_keyframe_requests,
@@ -82,5 +87,7 @@ pub async fn status(
         Some((origin, _)) => state.streams.encoder_status(&auction, NodeId(*origin)).await,
         None => Ok(EncoderStatus::default()),
     };
-    Ok(axum::Json(status.map_err(to_problem)?.into()))
+    let status = status.map_err(to_problem)?;
+    let problem = current_problem(&*state.streams, &auction, view.stream.is_some().then_some(status)).await;
+    Ok(axum::Json(EncoderBody::new(status, problem)))
 }

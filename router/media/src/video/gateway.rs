@@ -2,7 +2,11 @@
 //!
 //! The key in the body is the credential. The rate limit is per key, because all sellers share the gateway's address.
 
-use super::{VideoState, whip_whep::authorize};
+use super::{
+    VideoState,
+    ingest_report::{EncoderProblem, IngestReport},
+    whip_whep::authorize,
+};
 use auction::{AuctionView, Id, Reason, rules::phase::Access};
 use axum::{extract::State, http::StatusCode};
 use router_auth::{TokenError, invalid_token, visibility::authorize_read};
@@ -36,6 +40,15 @@ pub(crate) struct GatewayRequest {
     /// The client's address. Only loopback addresses may read.
     #[serde(default)]
     ip: String,
+    /// Present when the gateway polls for an encoder that it has already admitted.
+    report: Option<GatewayReport>,
+}
+
+/// What the gateway knows about a connected encoder, for its seller's studio.
+#[derive(Deserialize, ToSchema)]
+pub(crate) struct GatewayReport {
+    /// Absent if nothing is wrong.
+    problem: Option<EncoderProblem>,
 }
 
 impl GatewayRequest {
@@ -77,6 +90,15 @@ fn key_problem(why: TokenError) -> Problem {
     }
 }
 
+/// Tells the seller that an encoder tried to connect with a key that was once valid. A key that never was is not
+/// reported, because anyone could then put a warning in a seller's studio.
+async fn report_expired_key(state: &VideoState, auction: &Id, request: &GatewayRequest) {
+    if request.report.is_none() && state.limits.check_expired_key(auction).is_ok() {
+        let report = IngestReport::Refused(EncoderProblem::KeyExpired);
+        report.store(&*state.streams, auction).await;
+    }
+}
+
 /// Authorize an RTMP or SRT encoder. For the ingest gateway.
 #[utoipa::path(post, path = "/api/v1/gateway/authorize", tag = "gateway", request_body = GatewayRequest,
     responses((status = 200, body = GatewayGrant), Problems<401, 403, 429, 503>))]
@@ -87,6 +109,9 @@ pub(crate) async fn authorize_client(
     let malformed = || Problem::unauthenticated("the stream's name must be live/ID?key=KEY");
     let (auction, key) = request.auction_and_key().ok_or_else(malformed)?;
     let token = state.tokens.verify_gateway_key(&state.signer, &auction, key);
+    if token == Err(TokenError::Expired) {
+        report_expired_key(&state, &auction, &request).await;
+    }
     let token = token.map_err(key_problem)?;
     state.limits.check_gateway_key(&token)?;
     if !request.is_allowed_action() {
@@ -94,10 +119,16 @@ pub(crate) async fn authorize_client(
     }
     let seller = state.authorizer.confirm_gateway_key(token).await.map_err(refusal)?;
     // Not a refusal, because a seller who signs out of their only browser does not mean to end the stream.
-    let seller = seller.ok_or_else(|| invalid_token(TokenError::Denied))?;
+    let Some(seller) = seller else {
+        report_expired_key(&state, &auction, &request).await;
+        return Err(invalid_token(TokenError::Denied));
+    };
     let check = |view: &AuctionView| authorize(view, Some(&seller), Access::Publish);
     let view = authorize_read(&state.routes, &auction, Freshness::AtLeast(0), check).await;
     let live = view.map_err(refusal)?.stream.is_some();
+    if let Some(GatewayReport { problem }) = request.report {
+        IngestReport::Gateway(problem).store(&*state.streams, &auction).await;
+    }
     Ok(axum::Json(GatewayGrant { live }))
 }
 

@@ -3,6 +3,7 @@
 pub mod encoder;
 pub(crate) mod gateway;
 pub(crate) mod ice_session;
+mod ingest_report;
 pub mod reserve;
 pub mod stream_key;
 pub mod whip_whep;

@@ -6,7 +6,7 @@
 //!
 //! A spectator who can play HLS is refused when the SFUs near capacity, which reserves the rest for bidders.
 
-use super::{VideoState, ice_session, reserve::Client};
+use super::{VideoState, ice_session, ingest_report::IngestReport, reserve::Client};
 use auction::{
     AuctionId, AuctionView, Reason, Rights,
     rules::phase::{Access, check_access},
@@ -154,7 +154,9 @@ async fn negotiate(
     let tag = ice_session::tag(&sdp);
     let streams = &state.streams;
     let result = if action == Access::Publish {
-        streams.publish(auction, region.as_deref(), sdp).await
+        let answer = streams.publish(auction, region.as_deref(), sdp).await;
+        IngestReport::of_offer(&answer).store(&**streams, auction).await;
+        answer
     } else {
         let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
         let is_seller = user.is_some_and(|user| user.id == view.definition.seller);

@@ -9,6 +9,7 @@ use router::ports::{
     CaptureMapping, EncoderStatus, HlsError, HlsFile, HlsRequest, LayerLimit, MediaAnswer, MediaRefusal, PortError,
     Refusal, Streams,
 };
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 pub struct FakeSfu {
     hls_requests: watch::Sender<usize>,
     is_holding_hls: watch::Sender<bool>,
+    ingest_reports: Mutex<BTreeMap<AuctionId, String>>,
     full_region: Mutex<Option<String>>,
 }
 
@@ -103,6 +105,14 @@ impl Streams for Fake {
         }
     }
 
+    async fn put_ingest_report(&self, auction: &AuctionId, report: String) {
+        self.sfu.ingest_reports.lock().insert(auction.clone(), report);
+    }
+
+    async fn ingest_report(&self, auction: &AuctionId) -> Option<(String, Duration)> {
+        Some((self.sfu.ingest_reports.lock().get(auction)?.clone(), Duration::ZERO))
+    }
+
     async fn encoder_status(&self, _: &AuctionId, _: NodeId) -> Result<EncoderStatus, PortError> {
         Ok(EncoderStatus {
             codec_unfit_for_hls: true,
@@ -116,9 +126,16 @@ impl Streams for Fake {
         self.sfu.hls_requests.send_modify(|count| *count += 1);
         let mut is_holding = self.sfu.is_holding_hls.subscribe();
         is_holding.wait_for(|is_holding| !*is_holding).await.unwrap();
-        let HlsRequest { file, msn, part } = request;
+        let HlsRequest {
+            file,
+            msn,
+            part,
+            is_closed,
+        } = request;
         let max_age_s = match (file.as_str(), msn, part) {
-            ("g/expired.m4s", ..) => return Err(HlsError::NotFound),
+            ("live/moving.m4s", ..) if origin == NodeId(2) => return Err(HlsError::Unavailable),
+            ("live/last.m4s", ..) if !is_closed => return Err(HlsError::NotFound),
+            ("g/expired.m4s" | "live/expired.m4s", ..) => return Err(HlsError::NotFound),
             ("g/late.m4s", ..) => return Err(HlsError::Timeout),
             ("g/busy.m4s", ..) => return Err(HlsError::Busy),
             ("g/unreachable.m4s", ..) => return Err(HlsError::Unavailable),

@@ -2,7 +2,22 @@
 import { activeLayers } from '../core/layers';
 import { call } from './api';
 
+export const ENCODER_PROBLEMS = [
+  'unsupported_codec',
+  'b_frames',
+  'no_video',
+  'no_keyframe',
+  'overloaded',
+  'undecodable_audio',
+  'media_blocked',
+  'key_expired',
+  'server_unavailable',
+  'other',
+] as const;
+
 export interface EncoderStatus {
+  /** One of `ENCODER_PROBLEMS`, unless the node is newer than this page. */
+  problem?: string;
   warnings: ('b_frames' | 'long_keyframe_interval' | 'large_packets' | 'unsupported_audio')[];
   /** Older nodes omit this field and the next. */
   codec_unfit_for_hls?: boolean;
@@ -11,11 +26,11 @@ export interface EncoderStatus {
 }
 
 const POLL_MS = 2_000;
-/** While a layer is paused, a viewer may be waiting for it. */
-const PAUSED_POLL_MS = 1_000;
+/** For when a viewer may be waiting for a paused layer, or the seller for a diagnosis. */
+const URGENT_POLL_MS = 1_000;
 const TIMEOUT_MS = 2_000;
 
-/** Polls until the returned function is called. `onStatus` gets `undefined` for a failed poll, and returns whether a layer is paused. */
+/** Polls until the returned function is called. `onStatus` gets `undefined` for a failed poll, and returns whether to poll sooner. */
 export function pollEncoder(
   id: string,
   onStatus: (status: EncoderStatus | undefined) => boolean | Promise<boolean>,
@@ -32,8 +47,8 @@ export function pollEncoder(
       .then((response) => response.json() as Promise<EncoderStatus>)
       .catch(() => undefined);
     if (abort.signal.aborted) return;
-    const isPaused = await onStatus(status);
-    if (!abort.signal.aborted) timer = window.setTimeout(poll, isPaused ? PAUSED_POLL_MS : POLL_MS);
+    const isUrgent = await onStatus(status);
+    if (!abort.signal.aborted) timer = window.setTimeout(poll, isUrgent ? URGENT_POLL_MS : POLL_MS);
   };
   void poll();
   return () => {

@@ -104,7 +104,7 @@ export function CameraStage(props: CameraProps): VNode {
             {t('studio.warning.browserCodec')}
           </p>
         )}
-        {isExternal && <EncoderWarnings id={id} />}
+        {!isSending && !isOver && <EncoderWarnings id={id} />}
       </div>
       {!isOver && !isSending && <GoLive {...props} isExternal={isExternal} />}
       <div class="camera-tools">

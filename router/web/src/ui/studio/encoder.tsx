@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../../core/types';
 import { reason, t, when } from '../../i18n';
 import { call, Refused } from '../../net/api';
-import { type EncoderStatus, pollEncoder } from '../../net/encoder';
+import { ENCODER_PROBLEMS, type EncoderStatus, pollEncoder } from '../../net/encoder';
 import { origin } from '../../net/origins';
 
 /** The RTMP and SRT fields are present only if the operator runs a gateway. `srt_url` contains the key. */
@@ -18,7 +18,7 @@ interface StreamKey {
 
 const OBS_SETTINGS = ['service', 'video', 'keyframes', 'bFrames'] as const;
 
-/** Tells the seller which settings to change. Mount it only while an external encoder is publishing. */
+/** Tells the seller why an external encoder has no video, and which settings to change. Mount it unless this page publishes. */
 export function EncoderWarnings({ id }: { id: string }) {
   const [status, setStatus] = useState<EncoderStatus | undefined>(undefined);
   useEffect(
@@ -26,7 +26,7 @@ export function EncoderWarnings({ id }: { id: string }) {
       pollEncoder(id, (latest) => {
         // After a failed poll, the warnings stay as they are.
         if (latest) setStatus(latest);
-        return false;
+        return latest !== undefined;
       }),
     [id],
   );
@@ -34,8 +34,14 @@ export function EncoderWarnings({ id }: { id: string }) {
     ...(status?.warnings ?? []),
     ...(status?.codec_unfit_for_hls ? ['codec_unfit_for_hls' as const] : []),
   ];
+  const problem = status?.problem && (ENCODER_PROBLEMS.find((known) => known === status.problem) ?? 'other');
   return (
     <>
+      {problem && (
+        <p class="banner warn" role="alert" data-problem={problem}>
+          {t(`studio.problem.${problem}`)}
+        </p>
+      )}
       {warnings.map((warning) => (
         <p key={warning} class="banner warn" role="alert" data-warning={warning}>
           {t(`studio.warning.${warning}`)}

@@ -1,0 +1,170 @@
+//! Works out why an encoder produces no video, from the latest report on it and the state of its stream.
+//!
+//! The edge that handles an encoder's request stores a report, and the edge that the studio polls reads it. Reports are
+//! advisory: if one cannot be stored or read in time, the request continues without it.
+
+use super::ice_session;
+use auction::AuctionId;
+use router_core::ports::{EncoderStatus, MediaAnswer, MediaRefusal, PortError, Refusal, Streams};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use tokio::time::timeout;
+use utoipa::ToSchema;
+
+/// How long a problem is shown after its last report. Encoders retry within this time.
+const PROBLEM_TTL: Duration = Duration::from_secs(15);
+/// How long an accepted encoder may take to send video before its seller is told.
+const CONNECT_GRACE: Duration = Duration::from_secs(3);
+/// The most that a call to an unresponsive SFU delays a request.
+const CALL_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Why an encoder's stream does not reach viewers intact. Later releases may add values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum EncoderProblem {
+    /// The video's codec or profile can be neither forwarded nor transcoded.
+    UnsupportedCodec,
+    /// The video has B-frames, and the gateway has no capacity to transcode it.
+    BFrames,
+    /// The encoder is connected, but sends no video.
+    NoVideo,
+    /// Video arrives, but no keyframe to start from.
+    NoKeyframe,
+    /// The gateway cannot process the video as fast as it arrives.
+    Overloaded,
+    /// The gateway cannot decode the audio, and sends silence.
+    UndecodableAudio,
+    /// A WHIP offer was accepted, but no media followed.
+    MediaBlocked,
+    /// The stream key has expired or was revoked.
+    KeyExpired,
+    /// No SFU takes the stream, through no fault of the encoder.
+    ServerUnavailable,
+    /// The stream or the offer is malformed, or the cause is unknown to this node.
+    #[serde(other)]
+    Other,
+}
+
+/// The latest news of an auction's encoder. Nodes exchange it as JSON, and ignore a report that they cannot parse.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum IngestReport {
+    /// The gateway's own finding, which it repeats every second.
+    Gateway(Option<EncoderProblem>),
+    /// A connection attempt was refused.
+    Refused(EncoderProblem),
+    /// A WHIP offer was accepted.
+    Accepted { session: String },
+}
+
+impl IngestReport {
+    pub(super) fn of_offer(result: &Result<MediaAnswer, PortError>) -> IngestReport {
+        use MediaRefusal::{BadRequest, TooLarge, Unsupported};
+        match result {
+            Ok(answer) => IngestReport::Accepted {
+                session: answer.session.clone(),
+            },
+            // The released protocol between nodes has no separate code for this refusal.
+            Err(PortError::Refused(why)) if why.to_string().contains("no codec in common") => {
+                IngestReport::Refused(EncoderProblem::UnsupportedCodec)
+            }
+            Err(PortError::Refused(
+                Refusal::Other(_)
+                | Refusal::Media {
+                    kind: BadRequest | TooLarge | Unsupported,
+                    ..
+                },
+            )) => IngestReport::Refused(EncoderProblem::Other),
+            Err(_) => IngestReport::Refused(EncoderProblem::ServerUnavailable),
+        }
+    }
+
+    pub(super) async fn store(self, streams: &dyn Streams, auction: &AuctionId) {
+        if let Ok(json) = serde_json::to_string(&self) {
+            let _ = timeout(CALL_TIMEOUT, streams.put_ingest_report(auction, json)).await;
+        }
+    }
+
+    /// `live` has the origin's measurements if the auction has a stream.
+    fn problem(&self, age: Duration, live: Option<EncoderStatus>) -> Option<EncoderProblem> {
+        match (self, live) {
+            (IngestReport::Gateway(problem), _) => problem.filter(|_| age < PROBLEM_TTL),
+            (IngestReport::Refused(problem), _) => (live.is_none() && age < PROBLEM_TTL).then_some(*problem),
+            (IngestReport::Accepted { .. }, _) if age < CONNECT_GRACE => None,
+            (IngestReport::Accepted { .. }, None) => Some(EncoderProblem::MediaBlocked),
+            (IngestReport::Accepted { .. }, Some(status)) => {
+                (status.keyframe_interval_ms == 0).then_some(EncoderProblem::NoVideo)
+            }
+        }
+    }
+}
+
+/// The problem to show to an auction's seller now.
+pub(super) async fn current_problem(
+    streams: &dyn Streams,
+    auction: &AuctionId,
+    live: Option<EncoderStatus>,
+) -> Option<EncoderProblem> {
+    let (json, age) = timeout(CALL_TIMEOUT, streams.ingest_report(auction)).await.ok()??;
+    let report: IngestReport = serde_json::from_str(&json).ok()?;
+    let problem = report.problem(age, live)?;
+    let IngestReport::Accepted { session } = report else {
+        return Some(problem);
+    };
+    // A session that has ended is not expected to send anything.
+    let probe = streams.patch(&session, ice_session::probe_fragment("none"));
+    let is_open = matches!(
+        timeout(CALL_TIMEOUT, probe).await,
+        Ok(Ok(_) | Err(PortError::Refused(_)))
+    );
+    is_open.then_some(problem)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{EncoderProblem::*, IngestReport::*, *};
+
+    #[test]
+    fn a_problem_depends_on_the_reports_age_and_on_the_stream() {
+        let accepted = || Accepted { session: "1-a".into() };
+        // report | age in seconds | the live stream's keyframe interval | problem
+        let table = [
+            (Gateway(Some(BFrames)), 0, None, Some(BFrames)),
+            (Gateway(Some(NoVideo)), 1, Some(1_000), Some(NoVideo)),
+            (Gateway(Some(BFrames)), 15, None, None),
+            (Gateway(None), 5, None, None),
+            (Refused(KeyExpired), 14, None, Some(KeyExpired)),
+            (Refused(KeyExpired), 15, None, None),
+            (Refused(KeyExpired), 0, Some(1_000), None),
+            (accepted(), 2, None, None),
+            (accepted(), 3, None, Some(MediaBlocked)),
+            (accepted(), 600, Some(0), Some(NoVideo)),
+            (accepted(), 600, Some(1_000), None),
+        ];
+        for (report, age_s, interval_ms, want) in table {
+            let live = interval_ms.map(|keyframe_interval_ms| EncoderStatus {
+                keyframe_interval_ms,
+                ..EncoderStatus::default()
+            });
+            assert_eq!(
+                report.problem(Duration::from_secs(age_s), live),
+                want,
+                "{report:?} at {age_s} s"
+            );
+        }
+    }
+
+    #[test]
+    fn a_refused_offer_blames_the_encoder_only_for_its_own_faults() {
+        for (refusal, want) in [
+            (
+                MediaRefusal::BadRequest.because("no codec in common: H265"),
+                UnsupportedCodec,
+            ),
+            (MediaRefusal::BadRequest.because("cannot parse the offer"), Other),
+            (MediaRefusal::Busy.because("no room"), ServerUnavailable),
+        ] {
+            assert_eq!(IngestReport::of_offer(&Err(PortError::Refused(refusal))), Refused(want));
+        }
+    }
+}
