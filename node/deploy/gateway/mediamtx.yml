@@ -1,4 +1,4 @@
-# MediaMTX as Rushroom's RTMP and SRT gateway (docs/operations/encoders.md). Start it with `rushroom-gateway`.
+# MediaMTX as the SRT listener of Rushroom's gateway (docs/operations/encoders.md). Start it with `rushroom-gateway`.
 # Override a setting with an MTX_* environment variable, such as MTX_SRTADDRESS=:9000.
 
 # The debug level logs more of each request, and `dumpPackets` writes stream keys to disk.
@@ -8,8 +8,8 @@ logLevel: info
 authMethod: http
 authHTTPExclude: []
 
+# Only for the gateway to read from, which sets a loopback address.
 rtmp: true
-rtmpAddress: :1935
 srt: true
 srtAddress: :8890
 
@@ -29,3 +29,4 @@ paths:
     overridePublisher: true
     # Never add $MTX_PATH or $MTX_QUERY here: MediaMTX expands variables before it splits the command into arguments.
     runOnReady: ./republish
+    runOnReadyRestart: true

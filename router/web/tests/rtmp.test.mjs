@@ -1,12 +1,13 @@
 // The RTMP and SRT gateway as it ships (node/deploy/gateway), between real encoders and a real cluster.
 import assert from 'node:assert/strict';
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import * as b from './lib/browser.mjs';
 import { ARTIFACTS, runs, startCluster } from './lib/cluster.mjs';
 
@@ -49,7 +50,17 @@ before(
     execFileSync('ip', ['address', 'add', `${ADDRESS}/32`, 'dev', 'lo']);
     balancer = createServer(forward).listen(0, '127.0.0.1');
     await once(balancer, 'listening');
-    const env = { ...process.env, RUSHROOM_URL: `http://127.0.0.1:${balancer.address().port}` };
+    const [cert, key] = ['crt', 'key'].map((type) => join(ARTIFACTS, `rtmps.${type}`));
+    const selfSigned = 'req -x509 -nodes -subj /CN=ingest -newkey ec -pkeyopt ec_paramgen_curve:P-256'.split(' ');
+    execFileSync('openssl', [...selfSigned, '-out', cert, '-keyout', key], { stdio: 'ignore' });
+    const env = {
+      ...process.env,
+      RUSHROOM_URL: `http://127.0.0.1:${balancer.address().port}`,
+      GATEWAY_TRANSCODE_CORES: '1',
+      MTX_RTMPENCRYPTION: 'optional',
+      MTX_RTMPSERVERCERT: cert,
+      MTX_RTMPSERVERKEY: key,
+    };
     gateway = spawn(join(GATEWAY, 'rushroom-gateway'), { env, stdio: ['ignore', 'pipe', 'pipe'] });
     for (const output of [gateway.stdout, gateway.stderr]) output.on('data', (chunk) => (gatewayLog += chunk));
     await until(t.signal, () => {
@@ -70,6 +81,7 @@ after(async () => {
     execFileSync('ip', ['address', 'delete', `${ADDRESS}/32`, 'dev', 'lo']);
   }
   await cluster?.stop();
+  assert.doesNotMatch(gatewayLog, /Traceback/);
 });
 
 /** Viewers and API calls use the last node, which no test kills. */
@@ -86,7 +98,8 @@ function post(path, body, token) {
 
 /** Starts an auction. Returns its seller's access token, the URLs for an encoder, and the secret in those URLs. */
 async function startAuction(id) {
-  const { token } = await post('/auth/guest', { name: 'Sora', role: 'seller' });
+  const seller = await post('/auth/guest', { name: 'Sora', role: 'seller' });
+  const { token } = seller;
   const rush = { cut_per_raise_ppm: 300_000, cut_ppm_max: 200_000, floor_ms: 10_000 };
   await post(
     '/auctions',
@@ -96,7 +109,11 @@ async function startAuction(id) {
   await post(`/auctions/${id}/start`, {}, token);
   const settings = await post(`/auctions/${id}/stream-key`, {}, token);
   return {
+    id,
+    seller,
+    settings,
     token,
+    rtmps: `rtmps://${ADDRESS}:1936/live/${settings.rtmp_key}`,
     rtmp: `${settings.rtmp_url}/${settings.rtmp_key}`,
     srt: settings.srt_url,
     key: settings.rtmp_key.split('?key=')[1],
@@ -106,18 +123,40 @@ async function startAuction(id) {
 /** Runs Debian's ffmpeg, which has SRT, until the test ends. */
 function ffmpeg(t, options, ...more) {
   const child = spawn('ffmpeg', ['-nostdin', ...options.trim().split(/\s+/), ...more], { stdio: 'ignore' });
-  t.after(() => child.kill('SIGKILL'));
+  // An SRT listener would notice a killed encoder only after a timeout.
+  t.after(() => child.kill(more.at(-1).startsWith('srt:') ? 'SIGINT' : 'SIGKILL'));
   return child;
 }
 
 /** Publishes H.264 and a mono AAC tone at 44.1 kHz, which the republisher must resample. */
-const publish = (t, url) =>
+const publish = (t, url, overrides = '') =>
   ffmpeg(
     t,
     `-re -f lavfi -i testsrc2=size=160x120:rate=${FPS} -re -f lavfi -i sine=frequency=${TONE_HZ}:sample_rate=44100
-  -c:v libx264 -preset ultrafast -tune zerolatency -g ${FPS} -c:a aac -f ${url.startsWith('srt:') ? 'mpegts' : 'flv'}`,
+  -c:v libx264 -preset ultrafast -tune zerolatency -g ${FPS} -c:a aac ${overrides} -f ${url.startsWith('srt:') ? 'mpegts' : 'flv'}`,
     url,
   );
+
+/** Sends a recorded stream tag by tag, without its audio between the two times in `mutedSeconds`. */
+function sendFile(t, { settings }, name, ...mutedSeconds) {
+  const file = join(GATEWAY, `tests/rtmp-${name}.flv`);
+  const args = [settings.rtmp_url, settings.rtmp_key, file, ...mutedSeconds];
+  const child = spawn(join(GATEWAY, 'tests/rtmp-send.py'), args, { stdio: 'inherit' });
+  t.after(() => child.kill('SIGKILL'));
+  return child;
+}
+
+async function openStudio(t, { id, seller }) {
+  const { context, page } = await b.person(chromium);
+  t.after(() => context.close());
+  await page.addInitScript(
+    (session) => localStorage.setItem('rushroom.session.seller', session),
+    JSON.stringify(seller),
+  );
+  await page.goto(`${cluster.base(lastNode())}/studio/${id}`);
+  await page.waitForSelector(b.at('console'));
+  return page;
+}
 
 const exitCode = async (child) => (await once(child, 'exit'))[0];
 
@@ -180,8 +219,9 @@ function descendants(pid) {
 }
 
 const countLogged = (text) => gatewayLog.split(text).length - 1;
+const onlyMediaMtxRuns = () => descendants(gateway.pid).length === 1;
 
-for (const protocol of ['rtmp', 'srt']) {
+for (const protocol of ['rtmp', 'rtmps', 'srt']) {
   test(
     `a viewer decodes the video and audio that ffmpeg publishes by ${protocol.toUpperCase()}`,
     OPTIONS,
@@ -191,17 +231,130 @@ for (const protocol of ['rtmp', 'srt']) {
       const { page, errors } = await watch(t, protocol);
       await plays(page);
       assert.equal(countLogged(`republish ${protocol}: publishing`), 1, 'one WHIP session');
+      assert.equal(countLogged(`republish ${protocol}: transcoding`), 0);
       assert.deepEqual(errors, []);
 
       const commands = descendants(gateway.pid).join('\n');
       assert.ok(commands.includes(`/whip/${protocol}`));
       assert.ok(!commands.includes(auction.key), 'the key is in no command line');
       encoder.kill('SIGINT');
-      await until(t.signal, () => descendants(gateway.pid).length === 0);
+      await until(t.signal, onlyMediaMtxRuns);
       assert.ok(!gatewayLog.includes(auction.key), 'the key is not logged');
     },
   );
 }
+
+// `one-keyframe` plays only if the gateway uses a stream's first keyframe.
+for (const [id, reason, start] of [
+  ['b-frames', 'b_frames', (t, auction) => sendFile(t, auction, 'b-frames')],
+  ['hevc', 'unsupported_codec', (t, auction) => sendFile(t, auction, 'hevc')],
+  ['srt-hevc', 'unsupported_codec', (t, auction) => publish(t, auction.srt, '-c:v libx265')],
+  ['one-keyframe', 'rare keyframes', (t, auction) => publish(t, auction.rtmp, '-g 100000')],
+]) {
+  test(`the gateway transcodes the stream ${id} in one session`, OPTIONS, async (t) => {
+    const auction = await startAuction(id);
+    const { page } = await watch(t, id);
+    start(t, auction);
+    await plays(page);
+    assert.equal(countLogged(`republish ${id}: transcoding the video (${reason})`), 1);
+    assert.equal(countLogged(`republish ${id}: publishing`), 1);
+    if (id === 'one-keyframe') await plays((await watch(t, id)).page);
+  });
+}
+
+for (const [id, fromS, toS] of [
+  ['starts-late', 0, 4],
+  ['pauses', 1, 10],
+  ['never-follows-its-header', 0.001, 60],
+]) {
+  test(`video continues when audio ${id.replaceAll('-', ' ')}`, OPTIONS, async (t) => {
+    const auction = await startAuction(id);
+    const { page } = await watch(t, id);
+    const encoder = sendFile(t, auction, 'plain', fromS, toS);
+    await page.evaluate(presentFrames, 3 * FPS);
+    if (toS < 60) await plays(page);
+    assert.deepEqual([countLogged(`republish ${id}: publishing`), encoder.exitCode], [1, null]);
+  });
+}
+
+test("an SRT stream's tone is whole on HLS", OPTIONS, async (t) => {
+  const [rate, skippedS, checkedS] = [8_000, 5, 6];
+  publish(t, (await startAuction('tone')).srt);
+  const index = `${cluster.base(lastNode())}/hls/tone/index.m3u8`;
+  await until(t.signal, async () => (await fetch(index)).ok);
+  // The packager's audio encoder starts with the first request, so the first seconds are silent.
+  const args = `-nostdin -v error -i ${index} -ss ${skippedS} -t ${checkedS} -ac 1 -ar ${rate} -f s16le -`.split(' ');
+  const { stdout } = await promisify(execFile)(process.env.WHIP_FFMPEG ?? 'ffmpeg', args, {
+    encoding: 'buffer',
+    signal: t.signal,
+  });
+  const samples = new Int16Array(Uint8Array.from(stdout).buffer);
+  const peaks = Array.from({ length: checkedS * 100 }, (_, at) =>
+    Math.max(...samples.subarray((at * rate) / 100, ((at + 1) * rate) / 100)),
+  );
+  assert.deepEqual(
+    peaks.flatMap((peak, at) => (peak < 1_000 ? [at * 10] : [])),
+    [],
+    'the times in ms of silent windows',
+  );
+});
+
+test('beyond the CPU budget, the studio names the setting until a transcoder is free', OPTIONS, async (t) => {
+  const [first, second] = [await startAuction('within'), await startAuction('beyond')];
+  const studio = await openStudio(t, second);
+  const holder = publish(t, first.rtmp, '-bf 2');
+  await until(t.signal, () => countLogged('republish within: transcoding'));
+  publish(t, second.rtmp, '-bf 2');
+  assert.match(await studio.textContent('[data-problem=b_frames]'), /Set B-frames to 0/);
+  await b.shot(studio, 'studio-encoder-problem');
+  assert.equal(countLogged('republish beyond: transcoding'), 0);
+  holder.kill('SIGKILL');
+  await studio.waitForSelector(`${b.at('console')}[data-stream=up]`);
+  await studio.waitForSelector('[data-problem]', { state: 'detached' });
+});
+
+/** Makes a WHIP offer for one video codec, and never connects. */
+function offerOnly({ id, settings }, codec) {
+  const body = `v=0|o=- 1 1 IN IP4 127.0.0.1|s=-|t=0 0|a=group:BUNDLE 0|m=video 9 UDP/TLS/RTP/SAVPF 96|c=IN IP4 0.0.0.0
+a=mid:0|a=ice-ufrag:abcd|a=ice-pwd:${'p'.repeat(24)}|a=fingerprint:sha-256 ${'AB:'.repeat(31)}AB|a=setup:actpass
+a=sendonly|a=rtcp-mux|a=rtpmap:96 ${codec}/90000|`.replaceAll(/[|\n]/g, '\r\n');
+  const headers = { Authorization: `Bearer ${settings.token}`, 'Content-Type': 'application/sdp' };
+  return fetch(`${cluster.base(balancedNode())}/whip/${id}`, { method: 'POST', headers, body });
+}
+
+function publishAudioByWhip(t, { settings }) {
+  const args = `-nostdin -re -f lavfi -i sine -ar 48000 -ac 2 -f whip -authorization ${settings.token} ${settings.url}`;
+  const child = spawn(process.env.WHIP_FFMPEG ?? 'ffmpeg', args.split(' '), { stdio: 'ignore' });
+  t.after(() => child.kill('SIGKILL'));
+}
+
+for (const [id, problem, advice, start] of [
+  ['rtmp-audio-only', 'no_video', /Check its camera/, (t, auction) => publish(t, auction.rtmp, '-vn')],
+  ['srt-one-keyframe', 'no_keyframe', /keyframe interval/, (t, auction) => publish(t, auction.srt, '-g 100000')],
+  ['srt-mp2', 'other', /audio codec to AAC/, (t, auction) => publish(t, auction.srt, '-c:a mp2')],
+  ['whip-h265', 'unsupported_codec', /codec to H.264/, (_, auction) => offerOnly(auction, 'H265')],
+  ['whip-no-udp', 'media_blocked', /UDP/, (_, auction) => offerOnly(auction, 'VP8')],
+  ['whip-audio-only', 'no_video', /Check its camera/, publishAudioByWhip],
+]) {
+  test(`the studio on another node explains the stream ${id}`, OPTIONS, async (t) => {
+    const auction = await startAuction(id);
+    const studio = await openStudio(t, auction);
+    const began = Date.now();
+    await start(t, auction);
+    assert.match(await studio.textContent(`[data-problem=${problem}]`), advice);
+    t.diagnostic(`shown ${Date.now() - began} ms after the encoder was started`);
+  });
+}
+
+test('a reconnecting encoder replaces its old connection, and takes over its transcoder budget', OPTIONS, async (t) => {
+  const auction = await startAuction('again');
+  const oldExit = exitCode(publish(t, auction.rtmp, '-bf 2 -an'));
+  await until(t.signal, () => countLogged('republish again: publishing'));
+  publish(t, auction.rtmp, '-bf 2');
+  assert.notEqual(await oldExit, 0);
+  await plays((await watch(t, 'again')).page);
+  assert.equal(countLogged('republish again: problem: b_frames'), 0);
+});
 
 test("only the auction's own key publishes", OPTIONS, async (t) => {
   const [auction, other] = [await startAuction('guarded'), await startAuction('other')];
@@ -224,10 +377,10 @@ test("only the auction's own key publishes", OPTIONS, async (t) => {
 
 test('reading from the gateway needs both the key and a loopback address', OPTIONS, async (t) => {
   const auction = await startAuction('private');
-  publish(t, auction.rtmp);
+  publish(t, auction.srt);
   await until(t.signal, () => gatewayLog.includes("is reading from path 'live/private'"));
   const read = (url) => exitCode(ffmpeg(t, '-i', url, '-frames:v', '1', '-f', 'null', '-'));
-  const local = auction.rtmp.replace(ADDRESS, '127.0.0.1');
+  const local = auction.rtmp.replace(`${ADDRESS}:1935`, /\[RTMP] listener opened on (127\S+)/.exec(gatewayLog)[1]);
   const refused = [auction.rtmp, auction.srt.replace('publish:', 'read:'), local.split('?')[0]];
   assert.deepEqual(await Promise.all([...refused, local].map(read)), [1, 1, 1, 0]);
 });
@@ -247,13 +400,14 @@ test('the republisher rejects shell syntax in a path or a key', OPTIONS, () => {
   assert.ok(!existsSync(marker));
 });
 
-test('the republisher stops when the auction is cancelled', OPTIONS, async (t) => {
+test('the encoder is disconnected when the auction is cancelled', OPTIONS, async (t) => {
   const auction = await startAuction('cancelled');
-  publish(t, auction.rtmp);
+  const exit = exitCode(publish(t, auction.rtmp));
   await plays((await watch(t, 'cancelled')).page);
   await post('/auctions/cancelled/cancel', { reason: 'The lot is damaged' }, auction.token);
   await until(t.signal, () => gatewayLog.includes('republish cancelled: Rushroom refused the key'));
-  await until(t.signal, () => descendants(gateway.pid).length === 0);
+  assert.notEqual(await exit, 0);
+  await until(t.signal, onlyMediaMtxRuns);
 });
 
 // A stopped process keeps its sockets open, so ffmpeg gets no error, as when a machine loses power.
@@ -280,6 +434,6 @@ for (const signal of ['SIGSTOP', 'SIGKILL']) {
     await until(t.signal, () => countLogged(`republish ${id}: publishing`) > 1);
     await plays(page);
     assert.equal(encoder.exitCode, null);
-    assert.equal(countLogged(`is publishing to path 'live/${id}'`), 1);
+    assert.equal(countLogged(`republish ${id}: an encoder connected`), 1);
   });
 }
