@@ -3,7 +3,8 @@
 #   varnishd -a :6081 -f /etc/varnish/rushroom.vcl -s malloc,1g
 #
 # Varnish coalesces concurrent requests for one URL, so an edge receives one request for each playlist update and part,
-# however many viewers wait for it. Lifetimes come from the edge's Cache-Control header.
+# however many viewers wait for it. Lifetimes come from the edge's Cache-Control header. Varnish stores playlists as
+# the edge compressed them, and decompresses them for a client that does not accept gzip.
 vcl 4.1;
 
 # An edge, or the load balancer in front of the edges.
@@ -11,8 +12,8 @@ backend default {
     .host = "127.0.0.1";
     .port = "8080";
     .connect_timeout = 1s;
-    # An edge holds a blocking request for up to 10 s.
-    .first_byte_timeout = 15s;
+    # An edge holds a blocking request for up to 10 s, and up to 8 s longer during a failover.
+    .first_byte_timeout = 20s;
 }
 
 sub vcl_recv {
@@ -42,15 +43,24 @@ sub vcl_recv {
 }
 
 sub vcl_backend_response {
+    # A load balancer reports the death of an edge as 502.
+    if (beresp.status == 502 && bereq.retries < 2) {
+        return (retry);
+    }
     # A stale playlist would add delay.
     set beresp.grace = 0s;
-    # A playlist without blocking parameters must be current (max-age=0), but concurrent requests can share one fetch.
-    if (beresp.status == 200 && beresp.ttl <= 0s) {
+    # A playlist without blocking parameters must be current (no-store), but concurrent requests can share one fetch.
+    if (beresp.status == 200 && (beresp.ttl <= 0s || beresp.http.Cache-Control == "no-store")) {
         set beresp.ttl = 1ms;
+        return (deliver);
     }
 }
 
 sub vcl_backend_error {
+    # Some players stop at their first error, so a request that a dying edge held goes to another one.
+    if (bereq.retries < 2) {
+        return (retry);
+    }
     # The waiting viewers share this 503. Otherwise each would try the unreachable edge in turn.
     set beresp.ttl = 1s;
     set beresp.grace = 0s;

@@ -15,6 +15,7 @@ mod opus;
 #[cfg(test)]
 mod tests;
 
+pub(super) use adts::SILENT_FRAME;
 pub use encoder::{AacEncoder, AacPipes};
 pub use frame_queue::AacFrame;
 pub(crate) use opus::packet_samples;

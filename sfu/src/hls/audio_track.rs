@@ -5,7 +5,7 @@
 
 use crate::hls::MS;
 use crate::hls::audio::{AAC_FRAME_TICKS, AacConverter, packet_samples};
-use crate::record::mp4::{AudioCodec, Sample};
+use crate::record::mp4::Sample;
 use crate::record::segment::{AUDIO_RATE, SILENCE, SILENCE_TICKS, VIDEO_RATE};
 use std::collections::VecDeque;
 
@@ -15,12 +15,15 @@ const SAMPLES_MAX: usize = 2_048;
 const FILL_MAX_TICKS: u64 = 10 * AUDIO_RATE;
 /// An Opus packet may move by half a packet of silence to continue its predecessor.
 const SNAP_TICKS: u64 = SILENCE_TICKS as u64 / 2;
-/// After this long without a packet, silence follows the video.
-const IDLE_US: u64 = 200_000;
+/// After this long without a packet, silence follows the video. Audio from MPEG-TS arrives in bursts of up to 700 ms,
+/// and silence must not take the place of the next one.
+const IDLE_US: u64 = 1_000_000;
+/// The same before the first packet, so that a stream without audio is not delayed.
+const FIRST_PACKET_US: u64 = 200_000;
 /// How far that silence stays behind the video, to leave room for audio that resumes.
 const SILENCE_LAG: u64 = 100 * MS;
 
-fn audio_ticks(at: u64) -> u64 {
+pub(super) fn audio_ticks(at: u64) -> u64 {
     at * AUDIO_RATE / VIDEO_RATE
 }
 
@@ -31,9 +34,7 @@ pub(super) struct AudioTrack {
     samples: VecDeque<Sample>,
     /// End of the newest sample.
     end_ticks: u64,
-    /// Samples before this belong to a gap.
-    floor_ticks: u64,
-    arrived_us: u64,
+    idle_at_us: u64,
 }
 
 impl AudioTrack {
@@ -42,21 +43,13 @@ impl AudioTrack {
             converter,
             samples: VecDeque::new(),
             end_ticks: 0,
-            floor_ticks: 0,
-            arrived_us: 0,
-        }
-    }
-
-    pub(super) fn codec(&self) -> AudioCodec {
-        match self.converter {
-            Some(_) => AudioCodec::Aac,
-            None => AudioCodec::Opus,
+            idle_at_us: 0,
         }
     }
 
     /// Starts the track at the first video frame. Call it before `push`.
     pub(super) fn start(&mut self, at: u64, now_us: u64) {
-        (self.end_ticks, self.arrived_us) = (audio_ticks(at), now_us);
+        (self.end_ticks, self.idle_at_us) = (audio_ticks(at), now_us + FIRST_PACKET_US);
         self.fill(self.end_ticks);
     }
 
@@ -65,7 +58,7 @@ impl AudioTrack {
         let Some(duration) = packet_samples(&packet) else {
             return;
         };
-        self.arrived_us = now_us;
+        self.idle_at_us = now_us + IDLE_US;
         if let Some(converter) = &mut self.converter {
             converter.push(at_ticks, &packet);
         } else if at_ticks + SNAP_TICKS >= self.end_ticks {
@@ -76,7 +69,7 @@ impl AudioTrack {
 
     /// Collects converted audio, and adds silence up to shortly before `video_at` if no audio is arriving.
     pub(super) fn poll(&mut self, video_at: u64, now_us: u64) {
-        if now_us >= self.arrived_us + IDLE_US {
+        if now_us >= self.idle_at_us {
             self.fill(audio_ticks(video_at.saturating_sub(SILENCE_LAG)));
         }
         while let Some(frame) = self.converter.as_mut().and_then(AacConverter::pop) {
@@ -116,12 +109,6 @@ impl AudioTrack {
     /// Removes and returns the samples that start before `end`.
     pub(super) fn take(&mut self, end: u64) -> Vec<Sample> {
         let count = self.samples.partition_point(|sample| sample.at < audio_ticks(end));
-        let taken = self.samples.drain(..count);
-        taken.filter(|sample| sample.at >= self.floor_ticks).collect()
-    }
-
-    /// Discards the audio before `end`, including any that is still to come.
-    pub(super) fn skip_to(&mut self, end: u64) {
-        self.floor_ticks = audio_ticks(end);
+        self.samples.drain(..count).collect()
     }
 }

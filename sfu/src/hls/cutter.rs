@@ -2,23 +2,21 @@
 //! discontinuities agree by construction.
 //!
 //! A rendition reads from one layer, its source, for a whole segment. It prefers its own layer, then the best one
-//! below, and can change only to a layer that starts the segment with a keyframe. A part without a frame from the
-//! source is a gap, after which the rendition has no source until a keyframe starts another segment.
+//! below, and can change only to a layer that starts the segment with a keyframe. If a part has no frame from the
+//! source, the rendition shows the slate until a keyframe starts another segment.
 
 use crate::hls::MS;
 use crate::hls::audio_track::AudioTrack;
 use crate::hls::layers::{LayerQueue, Layers, SILENCE_MAX};
-use crate::hls::window::{Fragment, InitSegment, Variant, Window};
-use crate::record::mp4::{self, BoxError, Sample, Video};
+use crate::hls::window::{Fragment, InitSegment, SEGMENT_BYTES_MAX, Variant, Window};
+use crate::record::mp4::{BoxError, Video};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A segment ends at the first keyframe after this that all active layers share. It is half of `SEGMENT_MAX`, so that
-/// short GOPs always fit.
+/// A segment ends at the first keyframe after this that all active layers share. It is half of the longest
+/// segment, so that short GOPs always fit.
 const SEGMENT_MIN: u64 = 1_200 * MS;
-/// Without a keyframe, a segment ends here, since its duration must round to the target duration.
-const SEGMENT_MAX: u64 = 2_400 * MS;
-/// The least room that is worth another part before `SEGMENT_MAX`.
+/// The least room that is worth another part in a segment.
 const LAST_PART_MIN: u64 = 300 * MS;
 /// A keyframe is requested this far into a segment. It then arrives just before 2 s, without adding a short part.
 const KEYFRAME_DUE: u64 = 1_800 * MS;
@@ -87,7 +85,6 @@ pub(super) struct Cutter {
     segment_start: u64,
     /// Whether the open segment starts with a keyframe in some rendition.
     is_independent: bool,
-    next_init: u64,
     waiting_since_us: Option<u64>,
     requested_at_us: Option<u64>,
 }
@@ -98,9 +95,10 @@ impl Cutter {
         (self.position, self.segment_start, self.is_independent) = (at, at, true);
     }
 
-    /// How far the frames or the gaps have come.
-    pub(super) fn progress(&self) -> u64 {
-        self.layers.newest.max(self.position)
+    /// How far the frames or the slate have come.
+    pub(super) fn progress(&self, now_us: u64) -> u64 {
+        let overdue = self.layers.expected(now_us).saturating_sub(STALL);
+        self.layers.newest.max(self.position).max(overdue)
     }
 
     /// Whether to request a keyframe on every layer now. Before `start`, one is always needed.
@@ -127,9 +125,9 @@ impl Cutter {
             }
             self.open_segment(window)?;
         }
-        while let Some(cut) = self.next_cut(window.part_target, now_us) {
+        while let Some(cut) = self.next_cut(window, now_us) {
             let since_us = *self.waiting_since_us.get_or_insert(now_us);
-            if !self.has_all_media(cut, audio, window.part_target) && now_us < since_us + WAIT_MAX_US {
+            if !self.has_all_media(cut, audio, window) && now_us < since_us + WAIT_MAX_US {
                 return Ok(());
             }
             self.publish(cut, audio, window)?;
@@ -138,6 +136,22 @@ impl Cutter {
             }
         }
         self.waiting_since_us = None;
+        Ok(())
+    }
+
+    /// Publishes the remaining frames of a stream that has ended.
+    pub(super) fn finish(&mut self, audio: &mut AudioTrack, window: &mut Window) -> Result<(), BoxError> {
+        while !self.renditions.is_empty() && self.position + KEYFRAME_SKEW <= self.layers.newest {
+            let cut = self.next_cut(window, 0).unwrap_or(Cut {
+                end: self.layers.newest,
+                keyframe: None,
+                ends_segment: true,
+            });
+            self.publish(cut, audio, window)?;
+            if cut.ends_segment {
+                self.open_segment(window)?;
+            }
+        }
         Ok(())
     }
 
@@ -174,12 +188,12 @@ impl Cutter {
     }
 
     /// The latest end of the next part.
-    fn limit(&self, part_target: u64) -> u64 {
-        (self.position + part_target).min(self.segment_start + SEGMENT_MAX)
+    fn limit(&self, window: &Window) -> u64 {
+        (self.position + window.part_target).min(self.segment_start + window.segment_max())
     }
 
-    fn next_cut(&self, part_target: u64, now_us: u64) -> Option<Cut> {
-        let limit = self.limit(part_target);
+    fn next_cut(&self, window: &Window, now_us: u64) -> Option<Cut> {
+        let limit = self.limit(window);
         let boundaries = self.layers.queues.iter().filter_map(|(track, layer)| {
             let mut keyframes = layer.keyframes();
             keyframes.find_map(|(_, at, format)| self.is_boundary(*track, at, format).then_some(at))
@@ -191,14 +205,14 @@ impl Cutter {
             return None;
         }
         // A part must last 85 % of the target. The lowest layer leads, since it may have the lowest frame rate.
-        let allowed = self.position + (part_target * 85).div_ceil(100)..=limit;
+        let allowed = self.position + (window.part_target * 85).div_ceil(100)..=limit;
         let ranked = self.layers.ranked();
         let lead = ranked.iter().rev().find(|(track, _)| self.layers.is_active(*track));
         let frame = lead.and_then(|(_, layer)| layer.samples().iter().rev().find(|frame| allowed.contains(&frame.at)));
         Some(Cut {
             end: frame.map_or(limit, |frame| frame.at),
             keyframe: None,
-            ends_segment: limit + LAST_PART_MIN > self.segment_start + SEGMENT_MAX,
+            ends_segment: limit + LAST_PART_MIN > self.segment_start + window.segment_max(),
         })
     }
 
@@ -224,10 +238,10 @@ impl Cutter {
     }
 
     /// Whether every track has delivered its share of the part, or is not expected to.
-    fn has_all_media(&self, cut: Cut, audio: &AudioTrack, part_target: u64) -> bool {
+    fn has_all_media(&self, cut: Cut, audio: &AudioTrack, window: &Window) -> bool {
         let horizon = match cut.keyframe {
             Some(_) => cut.end + KEYFRAME_SKEW,
-            None => self.limit(part_target),
+            None => self.limit(window),
         };
         let has_stalled = cut.keyframe.is_none() && self.layers.newest <= horizon;
         // When a stall ends, the first layer to resume makes all others look inactive.
@@ -251,19 +265,30 @@ impl Cutter {
         let mut by_layer = BTreeMap::new();
         for (track, layer) in &mut self.layers.queues {
             let video = layer.take(cut.frames_of(layer), start, cut.end);
-            by_layer.insert(*track, fragment(window.next_part, &video, &audio_samples)?);
+            // Clients require video in every part.
+            if !video.is_empty() {
+                by_layer.insert(*track, Fragment::new(window.next_part, &video, &audio_samples)?);
+            }
         }
-        let mut fragments = Vec::new();
+        by_layer.retain(|_, fragment| fragment.bytes.len() <= SEGMENT_BYTES_MAX);
+        let (mut fragments, mut needs_segment) = (Vec::new(), false);
         for (index, rendition) in self.renditions.iter_mut().enumerate() {
-            let fragment = rendition.source.and_then(|track| by_layer.get(&track)?.clone());
-            let fragment = fragment.filter(|fragment| window.has_space(index, fragment.bytes.len()));
-            rendition.source = rendition.source.filter(|_| fragment.is_some());
+            let fragment = match rendition.source.and_then(|track| by_layer.get(&track)) {
+                Some(fragment) => fragment.clone(),
+                None => {
+                    needs_segment |= rendition.source.take().is_some();
+                    rendition.init = window.slate_init(&rendition.init)?;
+                    Fragment::slate(window.next_part, &rendition.init.format, start..cut.end, &audio_samples)?
+                }
+            };
+            needs_segment |= !window.has_space(index, fragment.bytes.len());
             fragments.push(fragment);
         }
-        if fragments.iter().all(Option::is_none) {
-            audio.skip_to(cut.end);
+        if needs_segment {
+            (self.segment_start, self.is_independent) = (start, false);
+            window.open_segment(start, self.inits());
         }
-        window.push_part(cut.end, fragments);
+        window.push_part(cut.end, fragments, &audio_samples);
         Ok(())
     }
 
@@ -298,35 +323,25 @@ impl Cutter {
             let format = format.flatten();
             self.is_independent |= format.is_some();
             let init = match (format, before) {
-                (Some(format), _) if before.is_none_or(|old| old.init.format != format) => self.init(format, window)?,
+                (Some(format), _) if before.is_none_or(|old| old.init.format != format) => window.new_init(format)?,
                 (_, Some(old)) => old.init.clone(),
                 // Unreachable: the first segment starts at a keyframe, which every rendition can use.
                 (_, None) => continue,
             };
             self.renditions.push(Rendition { source, init });
         }
+        if previous.is_empty() {
+            self.position = window.lead_in(self.position, &self.inits())?;
+        }
         self.segment_start = self.position;
         if self.is_independent {
             self.requested_at_us = None;
         }
-        let inits = self.renditions.iter().map(|rendition| rendition.init.clone());
-        window.open_segment(self.position, inits.collect());
+        window.open_segment(self.position, self.inits());
         Ok(())
     }
 
-    fn init(&mut self, format: Video, window: &Window) -> Result<Arc<InitSegment>, BoxError> {
-        let bytes = mp4::init_with(Some(&format), Some(window.audio))?.into();
-        let number = self.next_init;
-        self.next_init += 1;
-        Ok(Arc::new(InitSegment { number, format, bytes }))
+    fn inits(&self) -> Vec<Arc<InitSegment>> {
+        self.renditions.iter().map(|rendition| rendition.init.clone()).collect()
     }
-}
-
-/// `None` without video, which clients require in every part.
-fn fragment(part: u64, video: &[Sample], audio: &[Sample]) -> Result<Option<Fragment>, BoxError> {
-    let Some(first) = video.first() else { return Ok(None) };
-    Ok(Some(Fragment {
-        bytes: mp4::fragment((part + 1) as u32, video, audio)?.into(),
-        is_independent: first.key,
-    }))
 }

@@ -1,19 +1,20 @@
-//! One run of the packager: the task that feeds it a stream's packets, until the stream ends or requests stop.
+//! A generation: the time for which one node extends a timeline, with each stream that the seller publishes there and
+//! with the slate between them.
 
-use crate::hls::HlsOptions;
+mod feed;
+
 use crate::hls::audio::AacConverter;
-use crate::hls::packager::Packager;
 use crate::hls::window::Window;
-use crate::metrics;
-use crate::record::depacketizer::Packet;
-use crate::record::mp4::BoxError;
-use crate::stream::tap::{Tap, TappedPacket};
-use crate::stream::{LiveStream, MediaClock, StreamHub, Track};
+use crate::hls::{AacEncoder, HlsError, MS};
+use crate::record::mp4::{AudioCodec, BoxError};
+use crate::record::segment::{VIDEO_RATE, ticks};
+use crate::stream::{LiveStream, MediaClock, StreamHub};
+use feed::{Feed, TimelineClock};
+use forward::Codec;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::sync::{Semaphore, mpsc, watch};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
@@ -21,213 +22,195 @@ use tokio_util::sync::CancellationToken;
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum held requests per stream. Edges coalesce theirs, so each needs two per rendition.
 pub(super) const HELD_MAX: usize = 1_024;
-/// Capacity of the tap, and the most packets that are handled between two checks for a finished part.
-const QUEUE_PACKETS: usize = 4_096;
-const BATCH_PACKETS: usize = 256;
+/// How long an ended timeline is served.
+pub(super) const ENDED_RETAINED: u64 = 60_000 * MS;
+/// How long video continues after the close, so that viewers see the seller's reaction.
+const CLOSE_TAIL: Duration = Duration::from_secs(2);
+/// Requests bring the news of the close. After a longer pause in them, the window may have private video.
+const CLOSE_NOTICE_MAX: Duration = Duration::from_secs(10);
 /// Resolution of the packager's timeouts.
 const TICK: Duration = Duration::from_millis(25);
-/// How much of the packet cache is packaged at the start. With a keyframe every 2 s, it has a complete segment.
-const REPLAY_US: u64 = 4_500_000;
-/// The timeline begins this long before the generation, so that cached frames have positive times.
-const LEAD_IN_US: i64 = 60_000_000;
+/// How far the slate stays behind the clock, to leave room for the first keyframe of the next stream.
+const SLATE_LAG: u64 = 300 * MS;
 
-/// The part of a generation that requests use.
-#[derive(Debug)]
+/// What the latest requests have told a generation.
+struct Demand {
+    at: Instant,
+    /// A hub is replaced when it has been idle.
+    hub: Option<Arc<StreamHub>>,
+    closed_at: Option<Instant>,
+}
+
+/// The part of a generation that requests and other nodes use.
 pub(super) struct Generation {
-    /// Random, because caches keep files by name across restarts and nodes.
-    pub(super) name: String,
-    pub(super) stream: String,
-    /// Closed when the generation ends.
-    pub(super) window: watch::Receiver<Window>,
+    pub(super) auction: String,
+    /// Set once the timeline has been claimed.
+    pub(super) term: OnceLock<u64>,
+    /// The newest window. It is published once the standby has a copy.
+    pub(super) draft: watch::Sender<Option<Arc<Window>>>,
+    pub(super) published: watch::Sender<Option<Arc<Window>>>,
     pub(super) held: Semaphore,
-    pub(super) requested_at: Mutex<Instant>,
+    pub(super) stop: CancellationToken,
+    /// The response to held requests once it has stopped, unless they should go to another node.
+    pub(super) failure: OnceLock<HlsError>,
+    demand: Mutex<Demand>,
+}
+
+/// The stream that is published to this node, if it can be packaged.
+pub(super) fn packageable_stream(hub: Option<&Arc<StreamHub>>) -> Result<Arc<LiveStream>, HlsError> {
+    let live = hub.and_then(|hub| hub.live.load_full()).filter(|live| live.origin);
+    let live = live.ok_or(HlsError::NotFound)?;
+    match live.video().ok_or(HlsError::NotFound)?.codec {
+        Codec::H264 => Ok(live),
+        other => Err(HlsError::UnsupportedCodec(other.name().to_owned())),
+    }
 }
 
 impl Generation {
-    pub(super) fn is_running(&self) -> bool {
-        self.window.has_changed().is_ok()
-    }
-}
-
-/// The task of a generation.
-pub(super) struct GenerationTask {
-    pub(super) generation: Arc<Generation>,
-    hub: Arc<StreamHub>,
-    live: Arc<LiveStream>,
-    /// The tapped tracks, by number.
-    tracks: BTreeMap<u8, Arc<Track>>,
-    tap: Arc<Tap>,
-    packets: mpsc::Receiver<TappedPacket>,
-    packager: Packager,
-    window: watch::Sender<Window>,
-    clock: MediaClock,
-    /// The start of the timeline on the media clock.
-    zero_us: i64,
-}
-
-impl GenerationTask {
-    pub(super) fn new(hub: Arc<StreamHub>, live: Arc<LiveStream>, options: &HlsOptions, clock: MediaClock) -> Self {
-        let unix_us = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_micros() as i64;
-        let zero_unix_ms = u64::try_from((unix_us - LEAD_IN_US) / 1_000).unwrap_or(0);
-        let zero_us = clock.us_at(Instant::now().into_std()) - LEAD_IN_US;
-        let converter = options.aac.clone().map(|aac| AacConverter::new(aac, &hub.auction));
-        let packager = Packager::new(converter);
-        let (window, published) = watch::channel(packager.window(options.part_target, zero_unix_ms));
-        let (sender, packets) = mpsc::channel(QUEUE_PACKETS);
-        let generation = Arc::new(Generation {
-            name: format!("{:016x}", rand::random::<u64>()),
-            stream: live.id.clone(),
-            window: published,
+    pub(super) fn new(auction: &str, stop: CancellationToken) -> Generation {
+        Generation {
+            auction: auction.to_owned(),
+            term: OnceLock::new(),
+            draft: watch::Sender::new(None),
+            published: watch::Sender::new(None),
             held: Semaphore::new(HELD_MAX),
-            requested_at: Mutex::new(Instant::now()),
-        });
-        metrics::hls_streams(1.0);
-        GenerationTask {
-            generation,
-            hub,
-            live,
-            tracks: BTreeMap::new(),
-            tap: Arc::new(Tap::new(sender, "hls")),
-            packets,
-            packager,
-            window,
-            clock,
-            zero_us,
+            stop,
+            failure: OnceLock::new(),
+            demand: Mutex::new(Demand {
+                at: Instant::now(),
+                hub: None,
+                closed_at: None,
+            }),
         }
     }
 
-    pub(super) async fn run(mut self, stop: CancellationToken) {
-        let (auction, generation) = (self.hub.auction.clone(), self.generation.name.clone());
-        tracing::info!(auction, generation, "HLS packaging started");
-        match self.package(&stop).await {
-            Ok(reason) => tracing::info!(auction, generation, reason, "HLS packaging stopped"),
-            Err(error) => tracing::error!(auction, generation, %error, "HLS packaging failed"),
+    pub(super) fn on_request(&self, hub: Option<Arc<StreamHub>>, is_closed: bool) {
+        let (mut demand, now) = (self.demand.lock(), Instant::now());
+        if is_closed && demand.closed_at.is_none() {
+            demand.closed_at = Some(now);
+            if now > demand.at + CLOSE_NOTICE_MAX {
+                self.fail(HlsError::NotFound);
+            }
+        }
+        (demand.at, demand.hub) = (now, hub);
+    }
+
+    /// Whether requests have recently confirmed that the video is public.
+    pub(super) fn is_watched(&self) -> bool {
+        self.demand.lock().at.elapsed() <= CLOSE_NOTICE_MAX
+    }
+
+    pub(super) fn fail(&self, error: HlsError) {
+        self.failure.get_or_init(|| error);
+        self.stop.cancel();
+    }
+
+    pub(super) fn stream(&self) -> Result<Arc<LiveStream>, HlsError> {
+        packageable_stream(self.demand.lock().hub.as_ref())
+    }
+
+    pub(super) fn closed_at(&self) -> Option<Instant> {
+        self.demand.lock().closed_at
+    }
+}
+
+/// Extends a generation's window.
+pub(super) struct Producer<'a> {
+    generation: &'a Generation,
+    window: Window,
+    aac: Option<Arc<dyn AacEncoder>>,
+    clock: TimelineClock,
+    feed: Option<Feed>,
+}
+
+impl<'a> Producer<'a> {
+    /// `now_us` is the current time on the window's timeline.
+    pub(super) fn new(
+        generation: &'a Generation,
+        window: Window,
+        aac: Option<Arc<dyn AacEncoder>>,
+        clock: MediaClock,
+        now_us: u64,
+    ) -> Producer<'a> {
+        Producer {
+            generation,
+            // Players cannot change the codec, so a timeline that began with Opus keeps it.
+            aac: aac.filter(|_| window.audio == AudioCodec::Aac),
+            window,
+            clock: TimelineClock::starting_at(clock, now_us),
+            feed: None,
         }
     }
 
     /// Returns why it stopped.
-    async fn package(&mut self, stop: &CancellationToken) -> Result<&'static str, BoxError> {
+    pub(super) async fn run(&mut self) -> Result<&'static str, BoxError> {
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        let mut batch = Vec::new();
-        self.update_tracks();
         loop {
-            tokio::select! {
-                () = stop.cancelled() => return Ok("the node is shutting down"),
-                _ = self.packets.recv_many(&mut batch, BATCH_PACKETS) => {}
-                _ = tick.tick() => {
-                    if self.hub.live.load().as_ref().is_none_or(|live| live.id != self.live.id) {
-                        return Ok("the stream ended");
-                    }
-                    if self.generation.requested_at.lock().elapsed() >= IDLE_TIMEOUT {
-                        return Ok("no requests");
-                    }
-                    self.update_tracks();
-                }
+            let is_tick = tokio::select! {
+                Some(()) = async { self.feed.as_mut()?.receive().await; Some(()) } => false,
+                _ = tick.tick() => true,
+            };
+            if is_tick && self.generation.demand.lock().at.elapsed() >= IDLE_TIMEOUT {
+                return Ok("no requests");
             }
-            for packet in batch.drain(..) {
-                self.push(&packet);
+            let now = ticks(self.clock.now_us(), VIDEO_RATE);
+            if !self.window.has_ended {
+                self.advance(now, is_tick)?;
+            } else if now >= self.window.end() + ENDED_RETAINED {
+                return Ok("the playlist has ended");
             }
-            // If this task has fallen behind, the packets in its queue are not late.
-            if self.packets.len() < BATCH_PACKETS {
-                self.advance()?;
+            if self.feed.is_none() && self.window.segments.is_empty() {
+                return Ok("the stream ended before its first keyframe");
             }
         }
     }
 
-    fn timeline_us(&self, at: std::time::Instant) -> u64 {
-        u64::try_from(self.clock.us_at(at) - self.zero_us).unwrap_or(0)
+    fn advance(&mut self, now: u64, is_tick: bool) -> Result<(), BoxError> {
+        let hinted = self.window.next_part;
+        if is_tick {
+            self.follow_stream()?;
+        }
+        if !self.feed.as_ref().is_some_and(|feed| feed.packager.has_started) {
+            self.window.fill(now.saturating_sub(SLATE_LAG))?;
+        }
+        if let Some(feed) = &mut self.feed {
+            feed.advance(&mut self.window)?;
+        }
+        if self.window.next_part == hinted {
+            return Ok(());
+        }
+        // The playlist ends together with a part, so that the last hint is kept too.
+        let closed_at = self.generation.closed_at();
+        if closed_at.is_some_and(|at| self.feed.is_none() || at.elapsed() >= CLOSE_TAIL) {
+            (self.window.has_ended, self.feed) = (true, None);
+        }
+        if self.window.is_playable() {
+            self.generation.draft.send_replace(Some(Arc::new(self.window.clone())));
+        }
+        Ok(())
     }
 
-    /// Whether to package a track: the first of its kind, or a further simulcast layer.
-    fn wants(&self, track: &Track) -> bool {
-        let mut tracks = self.tracks.values();
-        let first = tracks.find(|first| first.codec.is_video() == track.codec.is_video());
-        let is_layer = |other: &Track| other.codec == track.codec && !other.layer.is_empty();
-        !self.tracks.contains_key(&track.number) && first.is_none_or(|first| is_layer(first) && is_layer(track))
-    }
-
-    /// Taps new tracks and packages what their caches hold. A packet that is both cached and tapped counts as a
-    /// duplicate.
-    fn update_tracks(&mut self) {
-        let mut cached = Vec::new();
-        for track in self.live.tracks.load_full().iter() {
-            if self.wants(track) {
-                track.hls_tap.store(Some(self.tap.clone()));
-                self.tracks.insert(track.number, track.clone());
-                cached.extend(self.recent_packets(track));
+    /// Leaves a stream that has ended, and taps the current one.
+    fn follow_stream(&mut self) -> Result<(), BoxError> {
+        let live = self.generation.stream().ok();
+        let has_ended = |feed: &mut Feed| live.as_ref().is_none_or(|live| live.id != feed.live.id);
+        if let Some(mut feed) = self.feed.take_if(has_ended) {
+            feed.packager.finish(&mut self.window)?;
+        }
+        if let Some(live) = live.filter(|_| self.feed.is_none() && self.generation.closed_at().is_none()) {
+            let converter = self
+                .aac
+                .clone()
+                .map(|aac| AacConverter::new(aac, &self.generation.auction));
+            if converter.is_none() {
+                self.window.use_opus()?;
             }
+            self.feed = Some(Feed::new(live, converter, self.clock));
         }
-        cached.sort_by_key(|packet| packet.stored.at);
-        for packet in &cached {
-            self.push(packet);
+        if let Some(feed) = &mut self.feed {
+            feed.update_tracks(&self.window);
         }
-        for track in self.tracks.values().filter(|track| track.codec.is_video()) {
-            self.packager.describe(track.layer_status(self.clock.ms()));
-        }
-    }
-
-    fn recent_packets(&self, track: &Track) -> Vec<TappedPacket> {
-        let since_us = self.timeline_us(Instant::now().into_std()).saturating_sub(REPLAY_US);
-        track.read(|state| {
-            let sequences = state.ring.oldest()..=state.ring.newest().unwrap_or(0);
-            let cached = sequences.filter_map(|sequence| Some((sequence, state.ring.get(sequence)?)));
-            let recent = cached.filter(|(_, stored)| self.timeline_us(stored.at) >= since_us);
-            recent
-                .map(|(sequence, stored)| TappedPacket {
-                    track: track.number,
-                    sequence,
-                    stored: Arc::clone(stored),
-                })
-                .collect()
-        })
-    }
-
-    fn push(&mut self, tapped: &TappedPacket) {
-        let Some(track) = self.tracks.get(&tapped.track) else {
-            return;
-        };
-        let header = &tapped.stored.header;
-        let packet = Packet {
-            sequence: tapped.sequence,
-            timestamp: header.timestamp,
-            marker: header.marker,
-            payload: tapped.stored.raw.slice(header.payload.clone()),
-        };
-        let mapping = track.capture.mapping().map(|mapping| mapping.shifted(-self.zero_us));
-        let arrived_us = self.timeline_us(tapped.stored.at);
-        self.packager
-            .push(track.number, track.codec, packet, mapping, arrived_us);
-    }
-
-    fn advance(&mut self) -> Result<(), BoxError> {
-        let now_us = self.timeline_us(Instant::now().into_std());
-        let mut result = Ok(());
-        self.window.send_if_modified(|window| {
-            let progress = |window: &Window| (window.next_part, window.segments.back().map(|open| open.msn));
-            let before = progress(window);
-            result = self.packager.advance(window, now_us);
-            before != progress(window)
-        });
-        // These requests bypass the viewers' throttle, which would let the layers' keyframes drift apart.
-        if self.packager.poll_keyframe_request(now_us) {
-            for track in self.tracks.values().filter(|track| track.codec.is_video()) {
-                self.live.source.request_keyframe(track.number);
-            }
-        }
-        result
-    }
-}
-
-impl Drop for GenerationTask {
-    /// Runs before the window closes, so it cannot remove the taps of the stream's next generation.
-    fn drop(&mut self) {
-        for track in self.tracks.values() {
-            track.hls_tap.store(None);
-        }
-        metrics::hls_streams(-1.0);
+        Ok(())
     }
 }

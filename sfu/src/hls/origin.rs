@@ -1,58 +1,67 @@
-//! Answers HLS requests: starts a stream's generation on demand, and holds a request until its file exists.
+//! Answers HLS requests: starts a generation on demand, and holds a request until its file exists.
 
-use crate::hls::generation::{Generation, GenerationTask};
-use crate::hls::playlist::{MediaPlaylist, MultivariantPlaylist, TARGET_DURATION_S};
-use crate::hls::resource::{INDEX, Resource};
+pub(super) mod files;
+mod handover;
+
+use crate::hls::generation::{ENDED_RETAINED, Generation, Producer, packageable_stream};
+use crate::hls::resource::{DIRECTORY, INDEX, Resource};
 use crate::hls::window::Window;
-use crate::hls::{HlsError, HlsFile, HlsOptions, HlsRequest};
-use crate::stream::{LiveStream, MediaClock, StreamHub};
-use bytes::Bytes;
-use forward::Codec;
+use crate::hls::{HlsError, HlsFile, HlsOptions, HlsPeers, HlsRequest};
+use crate::record::mp4::AudioCodec;
+use crate::record::segment::{VIDEO_RATE, us};
+use crate::stream::{MediaClock, StreamHub};
+use handover::SavedTimeline;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// How long a blocking reload or a hinted part is held.
-const HOLD: Duration = Duration::from_secs(3 * TARGET_DURATION_S);
-/// The first segment may have to wait for an encoder that ignores keyframe requests.
-const INDEX_HOLD: Duration = Duration::from_secs(9);
-/// Short, because it names the generation.
-const INDEX_MAX_AGE: Duration = Duration::from_secs(1);
-const BLOCKING_MAX_AGE: Duration = Duration::from_secs(6 * TARGET_DURATION_S);
-const MEDIA_MAX_AGE: Duration = Duration::from_secs(3_600);
+/// A request is held for three target durations, up to this. The first one may have to wait for a keyframe.
+const HOLD_MAX: Duration = Duration::from_secs(9);
+/// A timeline begins this long before its first request, so that cached frames and the padding have positive times.
+const LEAD_IN_MS: u64 = 100_000;
+/// Generations for each of `max_streams`. The extra ones continue timelines that already have viewers.
+const GENERATIONS_PER_STREAM: usize = 4;
 
-/// The generations of the streams that are published to this node.
+/// The timelines that this node extends, and its copies of other nodes' timelines.
 pub(crate) struct HlsOrigin {
+    node: u64,
     options: HlsOptions,
     clock: MediaClock,
     tasks: TaskTracker,
     stop: CancellationToken,
+    pub(crate) peers: OnceLock<Arc<dyn HlsPeers>>,
     /// By auction. Each generation's task owns it, so its memory is freed when it ends.
     generations: Mutex<HashMap<String, Weak<Generation>>>,
+    /// By auction. It is locked before `generations`.
+    saved: Mutex<HashMap<String, SavedTimeline>>,
 }
 
 fn running(generation: &Weak<Generation>) -> Option<Arc<Generation>> {
-    generation.upgrade().filter(|generation| generation.is_running())
+    generation.upgrade().filter(|found| !found.stop.is_cancelled())
 }
 
 impl HlsOrigin {
     pub(crate) fn new(
+        node: u64,
         options: HlsOptions,
         clock: MediaClock,
         tasks: TaskTracker,
         stop: CancellationToken,
-    ) -> HlsOrigin {
-        HlsOrigin {
+    ) -> Arc<HlsOrigin> {
+        Arc::new(HlsOrigin {
+            node,
             options,
             clock,
             tasks,
             stop,
+            peers: OnceLock::new(),
             generations: Mutex::default(),
-        }
+            saved: Mutex::default(),
+        })
     }
 
     fn generation(&self, auction: &str) -> Option<Arc<Generation>> {
@@ -63,131 +72,143 @@ impl HlsOrigin {
         self.generation(auction).is_some()
     }
 
-    pub(crate) async fn serve(&self, hub: &Arc<StreamHub>, request: &HlsRequest) -> Result<HlsFile, HlsError> {
+    pub(crate) async fn serve(
+        self: &Arc<Self>,
+        auction: &str,
+        hub: Option<Arc<StreamHub>>,
+        request: &HlsRequest,
+    ) -> Result<HlsFile, HlsError> {
         if request.file == INDEX {
-            let generation = self.get_or_start(hub)?;
-            return hold(&generation, INDEX_HOLD, |window| Ok(index(window, &generation.name))).await;
+            // A new viewer is better off with WebRTC than with the slate.
+            if hub
+                .as_ref()
+                .is_some_and(|hub| hub.live.load().as_ref().is_some_and(|live| live.origin))
+            {
+                packageable_stream(hub.as_ref())?;
+            }
+            let generation = self.get_or_start(auction, hub, request.is_closed);
+            return hold(&generation, |window| Ok(Some(files::index(window)))).await;
         }
-        let (name, file) = request.file.split_once('/').ok_or(HlsError::NotFound)?;
-        let resource = Resource::parse(file).ok_or(HlsError::NotFound)?;
-        let generation = self.generation(&hub.auction).filter(|found| found.name == name);
-        let generation = generation.ok_or(HlsError::NotFound)?;
-        hold(&generation, HOLD, |window| respond(window, resource, request)).await
+        let resource = request.file.strip_prefix(DIRECTORY).and_then(Resource::parse);
+        let resource = resource.ok_or(HlsError::NotFound)?;
+        let generation = self.get_or_start(auction, hub, request.is_closed);
+        hold(&generation, |window| files::respond(window, resource, request)).await
     }
 
-    fn get_or_start(&self, hub: &Arc<StreamHub>) -> Result<Arc<Generation>, HlsError> {
-        // The stream is read under the lock, so that a slow request cannot replace a newer stream's generation.
+    fn get_or_start(self: &Arc<Self>, auction: &str, hub: Option<Arc<StreamHub>>, is_closed: bool) -> Arc<Generation> {
         let mut generations = self.generations.lock();
-        let live = packageable_stream(hub)?;
-        let current = generations.get(&hub.auction).and_then(running);
-        if let Some(generation) = current.filter(|generation| generation.stream == live.id) {
-            return Ok(generation);
+        if let Some(generation) = generations.get(auction).and_then(running) {
+            generation.on_request(hub, is_closed);
+            return generation;
         }
-        generations.retain(|auction, generation| *auction != hub.auction && running(generation).is_some());
-        if generations.len() >= self.options.max_streams {
+        generations.retain(|_, generation| running(generation).is_some());
+        let generation = Arc::new(Generation::new(auction, self.stop.child_token()));
+        generation.on_request(hub, is_closed);
+        generations.insert(auction.to_owned(), Arc::downgrade(&generation));
+        let (origin, owned) = (self.clone(), generation.clone());
+        self.tasks.spawn(async move {
+            let _stop = owned.stop.clone().drop_guard();
+            if let Some(Err(error)) = owned.stop.run_until_cancelled(Box::pin(origin.run(&owned))).await {
+                owned.fail(error);
+            }
+        });
+        generation
+    }
+
+    async fn run(&self, generation: &Generation) -> Result<(), HlsError> {
+        let inherited = self.claim_from_peers(generation).await?;
+        let unix_ms = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_millis() as u64;
+        let term = inherited.as_ref().map_or(0, |timeline| timeline.term + 1).max(unix_ms);
+        let previous_owner = inherited.as_ref().map(|timeline| timeline.owner);
+        let (window, now_us) = match inherited.and_then(Window::restore) {
+            Some(window) => resume(window, unix_ms)?,
+            None => (self.new_window(generation, unix_ms)?, LEAD_IN_MS * 1_000),
+        };
+        self.admit(generation, &window, term)?;
+        let auction = &generation.auction;
+        tracing::info!(auction, previous_owner, "HLS packaging started");
+        let mut producer = Producer::new(generation, window, self.options.aac.clone(), self.clock, now_us);
+        let outcome = tokio::select! {
+            outcome = producer.run() => outcome,
+            () = self.replicate(generation) => Ok("another node took over"),
+        };
+        match outcome {
+            Ok(reason) => tracing::info!(auction, reason, "HLS packaging stopped"),
+            Err(error) => tracing::error!(auction, %error, "HLS packaging failed"),
+        }
+        Ok(())
+    }
+
+    fn new_window(&self, generation: &Generation, unix_ms: u64) -> Result<Window, HlsError> {
+        let video = generation
+            .stream()?
+            .video()
+            .filter(|_| generation.closed_at().is_none());
+        let interval_ms = video
+            .ok_or(HlsError::NotFound)?
+            .read(|state| state.encoder.scheduled_interval_ms());
+        let audio = self.options.aac.as_ref().map_or(AudioCodec::Opus, |_| AudioCodec::Aac);
+        let window = Window::new(self.options.part_target, audio, unix_ms.saturating_sub(LEAD_IN_MS));
+        Ok(window.for_players(interval_ms))
+    }
+
+    /// Makes the generation the timeline's owner, if the node has room.
+    fn admit(&self, generation: &Generation, window: &Window, term: u64) -> Result<(), HlsError> {
+        let generations = self.generations.lock();
+        let owners = || {
+            generations
+                .values()
+                .filter_map(running)
+                .filter(|other| other.term.get().is_some())
+        };
+        let streams = owners()
+            .filter(|other| other.stream().is_ok() && other.closed_at().is_none())
+            .count();
+        let (is_new, limit) = (window.segments.is_empty(), self.options.max_streams);
+        if (is_new && streams >= limit) || owners().count() >= limit.saturating_mul(GENERATIONS_PER_STREAM) {
             return Err(HlsError::Busy);
         }
-        let task = GenerationTask::new(hub.clone(), live, &self.options, self.clock);
-        let generation = task.generation.clone();
-        generations.insert(hub.auction.clone(), Arc::downgrade(&generation));
-        self.tasks.spawn(task.run(self.stop.clone()));
-        Ok(generation)
+        generation
+            .draft
+            .send_replace((!is_new).then(|| Arc::new(window.clone())));
+        generation.term.get_or_init(|| term);
+        Ok(())
     }
 }
 
-fn packageable_stream(hub: &StreamHub) -> Result<Arc<LiveStream>, HlsError> {
-    let live = hub.live.load_full().filter(|live| live.origin);
-    let live = live.ok_or(HlsError::NotFound)?;
-    let codec = live.video().ok_or(HlsError::NotFound)?.codec;
-    match codec {
-        Codec::H264 => Ok(live),
-        other => Err(HlsError::UnsupportedCodec(other.name().to_owned())),
+/// An inherited window, and the current time on its timeline. The previous owner's clock may differ from this node's.
+fn resume(window: Window, unix_ms: u64) -> Result<(Window, u64), HlsError> {
+    let [end_us, latest_us] = [0, ENDED_RETAINED].map(|after| us(window.end() + after, VIDEO_RATE));
+    let now_us = unix_ms.saturating_sub(window.zero_unix_ms) * 1_000;
+    if window.has_ended && now_us >= latest_us {
+        return Err(HlsError::NotFound);
     }
-}
-
-/// A file that shares its bytes with the window. Joining a segment copies megabytes, which must not happen under the
-/// window's lock, because the packager would block on it.
-#[derive(Debug)]
-pub(super) struct ChunkedFile {
-    pub(super) chunks: Vec<Bytes>,
-    max_age: Duration,
-}
-
-impl ChunkedFile {
-    pub(super) fn join(self) -> HlsFile {
-        let body = match self.chunks.as_slice() {
-            [only] => only.clone(),
-            chunks => Bytes::from(chunks.concat()),
-        };
-        HlsFile {
-            body,
-            max_age: self.max_age,
-        }
-    }
+    Ok((window, now_us.clamp(end_us, latest_us)))
 }
 
 /// Calls `find` whenever the window changes, until it returns a file or an error.
 async fn hold(
     generation: &Generation,
-    timeout: Duration,
-    find: impl Fn(&Window) -> Result<Option<ChunkedFile>, HlsError>,
+    find: impl Fn(&Window) -> Result<Option<HlsFile>, HlsError>,
 ) -> Result<HlsFile, HlsError> {
-    let now = Instant::now();
-    *generation.requested_at.lock() = now;
-    let mut window = generation.window.clone();
-    loop {
-        let found = find(&window.borrow_and_update())?;
-        if let Some(file) = found {
-            return Ok(file.join());
+    let (began, mut published) = (Instant::now(), generation.published.subscribe());
+    while !generation.stop.is_cancelled() {
+        let window = published.borrow_and_update().clone();
+        let mut timeout = HOLD_MAX;
+        if let Some(window) = window {
+            timeout = timeout.min(Duration::from_secs(3 * window.target_s));
+            if let Some(file) = find(&window)? {
+                return Ok(file);
+            }
         }
         let _permit = generation.held.try_acquire().map_err(|_| HlsError::Busy)?;
-        let changed = tokio::time::timeout_at(now + timeout, window.changed()).await;
-        changed
-            .map_err(|_| HlsError::Timeout)?
-            .map_err(|_| HlsError::NotFound)?;
+        let changed = generation.stop.run_until_cancelled(published.changed());
+        let _ = tokio::time::timeout_at(began + timeout, changed)
+            .await
+            .map_err(|_| HlsError::Timeout)?;
     }
-}
-
-fn index(window: &Window, generation: &str) -> Option<ChunkedFile> {
-    window.is_playable().then(|| ChunkedFile {
-        chunks: vec![MultivariantPlaylist { window, generation }.to_string().into()],
-        max_age: INDEX_MAX_AGE,
-    })
-}
-
-/// The requested file, or `None` if the request must be held.
-pub(super) fn respond(
-    window: &Window,
-    resource: Resource,
-    request: &HlsRequest,
-) -> Result<Option<ChunkedFile>, HlsError> {
-    let media = |chunks: Vec<Bytes>| ChunkedFile {
-        chunks,
-        max_age: MEDIA_MAX_AGE,
-    };
-    let stored = |chunks: Option<Vec<Bytes>>| chunks.map(media).map(Some).ok_or(HlsError::NotFound);
-    match resource {
-        Resource::Playlist(rendition) | Resource::Segment(rendition, _) | Resource::Part(rendition, _)
-            if rendition >= window.variants.len() =>
-        {
-            Err(HlsError::NotFound)
-        }
-        Resource::Playlist(rendition) => media_playlist(window, rendition, request),
-        Resource::Init(number) => stored(window.init_bytes(number).map(|init| vec![init])),
-        Resource::Segment(rendition, msn) => stored(window.segment_chunks(rendition, msn)),
-        Resource::Part(rendition, number) => Ok(window.part_bytes(rendition, number)?.map(|part| media(vec![part]))),
-    }
-}
-
-fn media_playlist(window: &Window, rendition: usize, request: &HlsRequest) -> Result<Option<ChunkedFile>, HlsError> {
-    let (is_ready, max_age) = match (request.msn, request.part) {
-        (Some(msn), part) => (window.has_reached(msn, part)?, BLOCKING_MAX_AGE),
-        (None, Some(_)) => return Err(HlsError::BadRequest("_HLS_part needs _HLS_msn".to_owned())),
-        // A client that follows preload hints would take a stale playlist's hint and play that part twice.
-        (None, None) => (true, Duration::ZERO),
-    };
-    Ok((is_ready && window.is_playable()).then(|| ChunkedFile {
-        chunks: vec![MediaPlaylist { window, rendition }.to_string().into()],
-        max_age,
-    }))
+    Err(generation.failure.get().cloned().unwrap_or(HlsError::Moving))
 }

@@ -1,6 +1,5 @@
 //! Turns a stream's packets into the parts of a window. The caller supplies the time, in microseconds on the timeline.
 
-use crate::hls::MS;
 use crate::hls::audio::AacConverter;
 use crate::hls::audio_track::AudioTrack;
 use crate::hls::cutter::Cutter;
@@ -14,7 +13,6 @@ use forward::Codec;
 use forward::capture::RtpTimeMapping;
 use forward::congestion::simulcast::Layer;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 /// Packages H.264 layers and at most one Opus track.
 #[derive(Debug)]
@@ -24,7 +22,9 @@ pub(super) struct Packager {
     audio: AudioTrack,
     cutter: Cutter,
     /// Whether the first keyframe has arrived.
-    has_started: bool,
+    pub(super) has_started: bool,
+    /// The end of the window before this stream. Earlier frames are compressed, and earlier audio is dropped.
+    pub(super) floor: u64,
 }
 
 impl Packager {
@@ -35,13 +35,8 @@ impl Packager {
             audio: AudioTrack::new(converter),
             cutter: Cutter::default(),
             has_started: false,
+            floor: 0,
         }
-    }
-
-    /// An empty window for `advance` to fill.
-    pub(super) fn window(&self, part_target: Duration, zero_unix_ms: u64) -> Window {
-        let part_target_ms = part_target.as_millis().clamp(200, 2_000) as u64;
-        Window::new(part_target_ms * MS, self.audio.codec(), zero_unix_ms)
     }
 
     /// Notes a video track's size and bitrate, so that it gets a rendition even while it is paused.
@@ -77,8 +72,8 @@ impl Packager {
             self.stalls.on_video(us(at, VIDEO_RATE), now_us);
             if self.cutter.layers.push(track, frame, at, reader.sets(), now_us) && !self.has_started {
                 self.has_started = true;
-                self.cutter.start(at);
-                self.audio.start(at, now_us);
+                self.cutter.start(at.max(self.floor));
+                self.audio.start(at.max(self.floor), now_us);
             }
         } else if self.has_started {
             if let Some(stall) = self.stalls.on_audio(us(at, AUDIO_RATE), now_us) {
@@ -100,8 +95,13 @@ impl Packager {
         if !self.has_started {
             return Ok(());
         }
-        self.audio.poll(self.cutter.progress(), now_us);
+        self.audio.poll(self.cutter.progress(now_us), now_us);
         self.cutter.advance(&mut self.audio, window, now_us)
+    }
+
+    /// Publishes what remains of a stream that has ended.
+    pub(super) fn finish(&mut self, window: &mut Window) -> Result<(), BoxError> {
+        self.cutter.finish(&mut self.audio, window)
     }
 
     /// Whether to request a keyframe on every layer now.

@@ -1,22 +1,32 @@
 //! Writes the multivariant playlist and the media playlists of a window.
 
-use crate::hls::MS;
-use crate::hls::resource::Resource;
-use crate::hls::window::{LISTED, Segment, Window};
+use crate::hls::resource::{DIRECTORY, Resource};
+use crate::hls::window::{LISTED_SEGMENTS, Segment, Window};
+use crate::hls::{MS, slate};
 use std::fmt::{self, Display, Formatter};
 
-/// `EXT-X-TARGETDURATION`. No segment's duration rounds to more.
-pub(super) const TARGET_DURATION_S: u64 = 2;
-/// Parts are listed for three target durations.
-const PARTS_LISTED: u64 = 3 * TARGET_DURATION_S * 1_000 * MS;
+/// Parts are listed for this many target durations.
+const PARTS_LISTED_TARGETS: u64 = 3;
 /// Allowance for audio and the container in `BANDWIDTH`.
 const AUDIO_BITRATE: u64 = 160_000;
 const HEADER: &str = "#EXTM3U\n#EXT-X-VERSION:9";
 
-/// The multivariant playlist of a generation.
+/// The multivariant playlist.
 pub(super) struct MultivariantPlaylist<'a> {
     pub(super) window: &'a Window,
-    pub(super) generation: &'a str,
+}
+
+impl MultivariantPlaylist<'_> {
+    /// `FRAME-RATE` is the rendition's maximum, and every rendition may show the slate.
+    fn frame_rate(&self, rendition: usize) -> u64 {
+        let rate = |segment: &Segment| {
+            let frames: u64 = segment.fragments(rendition).map(|part| u64::from(part.frames)).sum();
+            let duration_ms = (segment.end - segment.start) / MS;
+            (duration_ms >= 1_000).then(|| (frames * 1_000 + duration_ms / 2) / duration_ms)
+        };
+        let rates = self.window.segments.iter().filter_map(rate);
+        rates.fold(slate::FRAME_RATE, u64::max)
+    }
 }
 
 impl Display for MultivariantPlaylist<'_> {
@@ -30,11 +40,13 @@ impl Display for MultivariantPlaylist<'_> {
             // The rendition may be carrying another layer, which has the same aspect ratio.
             let width = u64::from(format.width) * height / u64::from(format.height.max(1));
             // Players read this once, possibly while the layer is paused or ramping up. The floor is a usual bitrate.
-            let bandwidth = (variant.bitrate * 5 / 4).max(width * height * 27 / 16) + AUDIO_BITRATE;
+            let video = (variant.bitrate * 5 / 4).max(width * height * 27 / 16);
+            let (peak, average) = (video + AUDIO_BITRATE, video * 4 / 5 + AUDIO_BITRATE);
             let codecs = format!("{},{}", format.name(), self.window.audio.name());
-            write!(f, "#EXT-X-STREAM-INF:BANDWIDTH={bandwidth},CODECS=\"{codecs}\"")?;
-            writeln!(f, ",RESOLUTION={width}x{height}")?;
-            writeln!(f, "{}/{}", self.generation, Resource::Playlist(rendition))?;
+            write!(f, "#EXT-X-STREAM-INF:BANDWIDTH={peak},AVERAGE-BANDWIDTH={average}")?;
+            write!(f, ",CODECS=\"{codecs}\",RESOLUTION={width}x{height}")?;
+            writeln!(f, ",FRAME-RATE={}.000", self.frame_rate(rendition))?;
+            writeln!(f, "{DIRECTORY}{}", Resource::Playlist(rendition))?;
         }
         Ok(())
     }
@@ -49,9 +61,8 @@ pub(super) struct MediaPlaylist<'a> {
 impl MediaPlaylist<'_> {
     fn write_header(&self, f: &mut Formatter<'_>, first: &Segment) -> fmt::Result {
         let part_target = self.window.part_target;
-        // The specification requires two parts and recommends three. This leaves 1.5 parts for a late or slow one.
-        let hold_back = seconds(part_target * 5 / 2);
-        writeln!(f, "{HEADER}\n#EXT-X-TARGETDURATION:{TARGET_DURATION_S}")?;
+        let hold_back = seconds(self.window.hold_back());
+        writeln!(f, "{HEADER}\n#EXT-X-TARGETDURATION:{}", self.window.target_s)?;
         writeln!(
             f,
             "#EXT-X-SERVER-CONTROL:CAN-BLOCK-RELOAD=YES,PART-HOLD-BACK={hold_back}"
@@ -77,8 +88,7 @@ impl MediaPlaylist<'_> {
         for part in &segment.parts {
             let flag = match part.fragment(self.rendition) {
                 Some(fragment) if fragment.is_independent => ",INDEPENDENT=YES",
-                Some(_) => "",
-                None => ",GAP=YES",
+                _ => "",
             };
             let (duration, uri) = (seconds(part.duration), Resource::Part(self.rendition, part.number));
             writeln!(f, "#EXT-X-PART:DURATION={duration},URI=\"{uri}\"{flag}")?;
@@ -87,6 +97,9 @@ impl MediaPlaylist<'_> {
     }
 
     fn write_footer(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if self.window.has_ended {
+            return writeln!(f, "#EXT-X-ENDLIST");
+        }
         let hint = Resource::Part(self.rendition, self.window.next_part);
         writeln!(f, "#EXT-X-PRELOAD-HINT:TYPE=PART,URI=\"{hint}\"")?;
         let (msn, part) = self.window.last_part().unwrap_or_default();
@@ -103,21 +116,22 @@ impl MediaPlaylist<'_> {
 
 impl Display for MediaPlaylist<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let segments = &self.window.segments;
-        let Some(open) = segments.back() else { return Ok(()) };
+        let (window, end) = (self.window, self.window.end());
+        let (newest, _) = window.last_part().unwrap_or_default();
+        let is_listed = |segment: &&Segment| {
+            let is_recent = segment.end + LISTED_SEGMENTS * window.target() > end;
+            segment.msn <= newest && (is_recent || segment.msn + LISTED_SEGMENTS >= newest)
+        };
         let mut previous: Option<&Segment> = None;
-        for segment in segments.iter().filter(|segment| segment.end + LISTED > open.end) {
+        for segment in window.segments.iter().filter(is_listed) {
             if previous.is_none() {
                 self.write_header(f, segment)?;
             }
             self.write_segment_tags(f, segment, previous)?;
-            if segment.end + PARTS_LISTED > open.end {
+            if segment.end + PARTS_LISTED_TARGETS * window.target() > end {
                 self.write_parts(f, segment)?;
             }
-            if segment.msn < open.msn {
-                if segment.size(self.rendition) == 0 {
-                    writeln!(f, "#EXT-X-GAP")?;
-                }
+            if window.is_complete(segment.msn) {
                 let uri = Resource::Segment(self.rendition, segment.msn);
                 writeln!(f, "#EXTINF:{},\n{uri}", seconds(segment.end - segment.start))?;
             }

@@ -1,11 +1,13 @@
-//! The names of a generation's files.
+//! The names of a stream's files.
 
 use std::fmt;
 
-/// The multivariant playlist, which is the only file without a generation in its path.
+/// The multivariant playlist.
 pub(super) const INDEX: &str = "index.m3u8";
+/// The directory of all other files.
+pub(super) const DIRECTORY: &str = "live/";
 
-/// A file of a generation. Rendition 0 is the best.
+/// A file in `DIRECTORY`. Rendition 0 is the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Resource {
     /// The media playlist of a rendition.
@@ -14,7 +16,7 @@ pub(super) enum Resource {
     Init(u64),
     /// A segment, by rendition and media sequence number.
     Segment(usize, u64),
-    /// A part, by rendition and number. Numbers run through the generation, so that a preload hint stays valid
+    /// A part, by rendition and number. Numbers run through the timeline, so that a preload hint stays valid
     /// whichever segment the part turns out to be in.
     Part(usize, u64),
 }

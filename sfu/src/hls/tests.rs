@@ -2,6 +2,7 @@
 
 #[cfg(feature = "ffmpeg")]
 mod ffmpeg;
+mod handover;
 mod origin;
 mod packaging;
 mod playlists;
@@ -11,6 +12,7 @@ use super::packager::Packager;
 use super::playlist::MediaPlaylist;
 use super::window::{Fragment, Part, SEGMENT_BYTES_MAX, Segment, Window};
 use crate::record::depacketizer::Packet;
+use crate::record::mp4::AudioCodec;
 use forward::Codec;
 use forward::capture::RtpTimeMapping;
 use mp4_atom::{Any, DecodeMaybe as _};
@@ -112,6 +114,8 @@ struct Simulation {
     /// A fixed keyframe interval. Requests are then ignored.
     gop_ms: Option<u64>,
     has_audio: bool,
+    /// Audio arrives at multiples of this.
+    audio_burst_ms: u64,
     /// Time that the audio's timestamps have missed.
     audio_stall_ms: u64,
     /// How far every track's RTP timestamps have jumped back.
@@ -128,10 +132,9 @@ struct Simulation {
 
 impl Simulation {
     fn new(layers: &[&'static [u8]]) -> Simulation {
-        let packager = Packager::new(None);
         Simulation {
-            window: packager.window(Duration::from_secs(1), ZERO_UNIX_MS),
-            packager,
+            window: Window::new(Duration::from_secs(1), AudioCodec::Opus, ZERO_UNIX_MS),
+            packager: Packager::new(None),
             encoders: (0..)
                 .zip(layers)
                 .map(|(track, &sps)| Encoder::new(track, sps))
@@ -139,6 +142,7 @@ impl Simulation {
             frame_ms: 40,
             gop_ms: None,
             has_audio: true,
+            audio_burst_ms: STEP_MS,
             audio_stall_ms: 0,
             rtp_back_ms: 0,
             mapping_back_ms: 0,
@@ -188,7 +192,8 @@ impl Simulation {
                 marker: false,
                 payload: [0xf8].into_iter().chain(self.now_ms.to_be_bytes()).collect(),
             };
-            self.in_flight.push((self.now_ms, AUDIO_TRACK, packet));
+            let arrival_ms = self.now_ms.next_multiple_of(self.audio_burst_ms);
+            self.in_flight.push((arrival_ms, AUDIO_TRACK, packet));
         }
     }
 
@@ -224,14 +229,17 @@ impl Simulation {
         segments.map(|segment| (segment.end - segment.start) / MS).collect()
     }
 
+    /// The parts that show the slate.
     fn gaps(&self, rendition: usize) -> Vec<u64> {
-        let gaps = parts(&self.window).filter(|part| part.fragment(rendition).is_none());
+        let gaps = parts(&self.window).filter(|part| part.fragment(rendition).unwrap().frames == 0);
         gaps.map(|part| part.number).collect()
     }
 
     fn frames(&self, rendition: usize) -> Vec<FrameId> {
         let fragments = parts(&self.window).filter_map(|part| part.fragment(rendition));
-        let samples = fragments.flat_map(|fragment| demux(fragment).video);
+        let samples = fragments
+            .filter(|fragment| fragment.frames > 0)
+            .flat_map(|fragment| demux(fragment).video);
         samples.map(|sample| sample.frame_id()).collect()
     }
 
@@ -323,7 +331,9 @@ fn check_timing(window: &Window, rendition: usize) {
     let mut at = window.segments[0].start;
     for segment in &window.segments {
         assert_eq!(segment.start, at);
-        assert!(segment.end - segment.start < 2_500 * MS && segment.size(rendition) <= SEGMENT_BYTES_MAX);
+        assert!(
+            segment.end - segment.start < window.target() + 500 * MS && segment.size(rendition) <= SEGMENT_BYTES_MAX
+        );
         for (index, part) in segment.parts.iter().enumerate() {
             let is_last = index + 1 == segment.parts.len();
             let shortest = if is_last { 1 } else { window.part_target * 85 / 100 };
@@ -336,22 +346,26 @@ fn check_timing(window: &Window, rendition: usize) {
                 let video = demux(fragment).video;
                 assert_eq!((video[0].at, video.last().unwrap().end), (at, at + part.duration));
                 assert!(video.iter().all(|sample| sample.at < sample.end));
-                assert_eq!(fragment.is_independent, video[0].frame_id().is_key);
+                assert_eq!(
+                    fragment.is_independent,
+                    fragment.frames == 0 || video[0].frame_id().is_key
+                );
             }
             at += part.duration;
         }
     }
 }
 
-/// Checks that each frame is a keyframe or follows its reference, and that audio has no hole except at a gap.
+/// Checks that each frame is a keyframe or follows its reference, and that audio has no hole.
 #[track_caller]
 fn check_continuity(window: &Window, rendition: usize) {
     let (mut previous, mut audio_end) = (None, None);
     for part in parts(window) {
-        let Some(media) = part.fragment(rendition).map(demux) else {
-            (previous, audio_end) = (None, None);
-            continue;
-        };
+        let fragment = part.fragment(rendition).unwrap();
+        let mut media = demux(fragment);
+        if fragment.frames == 0 {
+            (previous, media.video) = (None, Vec::new());
+        }
         for frame in media.video.iter().map(Demuxed::frame_id) {
             let follows = previous == Some((frame.track, frame.number.wrapping_sub(1)));
             assert!(frame.is_key || follows, "{frame:?} after {previous:?}");

@@ -9,7 +9,7 @@ use placement::NodeId;
 use proto::shard::v1::{self as pb, peer_media_client::PeerMediaClient};
 use router_core::ports::{HlsError, HlsFile, HlsRequest};
 use std::time::Duration;
-use tonic::{Code, Status};
+use tonic::{Code, Status, transport::Channel};
 
 /// The longest time that the origin holds a request for a part that does not exist yet.
 const HOLD_MAX: Duration = Duration::from_secs(10);
@@ -17,6 +17,10 @@ const HOLD_MAX: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: usize = (8 << 20) + 1_024;
 
 impl PeerClient {
+    pub(crate) fn hls_client(&self) -> PeerMediaClient<Channel> {
+        PeerMediaClient::new(self.hls_channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
+    }
+
     /// See `Streams::hls`. Dropping the future releases the held request at the origin.
     pub(crate) async fn hls_file(
         &self,
@@ -30,8 +34,9 @@ impl PeerClient {
             file: request.file,
             msn: request.msn,
             part: request.part,
+            is_closed: request.is_closed,
         };
-        let mut client = PeerMediaClient::new(self.hls_channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
+        let mut client = self.hls_client();
         // Unlike a gRPC deadline in tonic, this timeout also covers the response's body.
         let reply = tokio::time::timeout(HOLD_MAX + self.limits.deadline, client.get_hls_file(request)).await;
         let reply = reply.map_err(|_| HlsError::Unavailable)?;
@@ -109,6 +114,12 @@ mod tests {
     }
 
     impl SfuBackend for ScriptedSfu {
+        fn save_hls(&self, _: pb::HlsTimeline) -> pb::SaveHlsTimelineReply {
+            pb::SaveHlsTimelineReply::default()
+        }
+        fn claim_hls(&self, _: &pb::ClaimHlsTimelineRequest) -> pb::ClaimHlsTimelineReply {
+            pb::ClaimHlsTimelineReply::default()
+        }
         fn origin_streams(&self) -> Vec<String> {
             Vec::new()
         }
@@ -145,7 +156,13 @@ mod tests {
             })
         }
         async fn hls(&self, auction: &AuctionId, _: NodeId, request: HlsRequest) -> Result<HlsFile, HlsError> {
-            let HlsRequest { file, msn, part } = request;
+            let HlsRequest {
+                file,
+                msn,
+                part,
+                is_closed,
+            } = request;
+            assert_eq!(is_closed, msn.is_some());
             let body = match file.as_str() {
                 "largest" => Bytes::from(vec![7; 8 << 20]),
                 "error" => return Err(errors()[msn.unwrap() as usize].clone()),
@@ -195,7 +212,13 @@ mod tests {
 
     async fn fetch(peer: &PeerClient, file: &str, msn: Option<u64>, part: Option<u32>) -> Result<HlsFile, HlsError> {
         let file = file.to_owned();
-        peer.hls_file(&lamp(), ORIGIN, HlsRequest { file, msn, part }).await
+        let request = HlsRequest {
+            file,
+            msn,
+            part,
+            is_closed: msn.is_some(),
+        };
+        peer.hls_file(&lamp(), ORIGIN, request).await
     }
 
     #[tokio::test]

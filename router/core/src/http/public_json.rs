@@ -28,12 +28,10 @@ impl PublicJson {
     pub fn encode(body: &impl Serialize) -> Result<PublicJson, Problem> {
         let encode = || -> std::io::Result<PublicJson> {
             let plain = serde_json::to_vec(body)?;
-            let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
-            gzip.write_all(&plain)?;
             let digest = ring::digest::digest(&ring::digest::SHA256, &plain);
             Ok(PublicJson {
+                gzip: gzip(&plain)?,
                 plain: plain.into(),
-                gzip: gzip.finish()?.into(),
                 digest: hex::encode(&digest.as_ref()[..12]),
             })
         };
@@ -63,8 +61,15 @@ impl PublicJson {
     }
 }
 
+/// Applies the `gzip` content coding.
+pub fn gzip(plain: &[u8]) -> std::io::Result<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    encoder.write_all(plain)?;
+    Ok(encoder.finish()?.into())
+}
+
 /// Whether an `Accept-Encoding` value lists gzip with a weight above zero (RFC 9110, section 12.5.3).
-fn accepts_gzip(codings: &str) -> bool {
+pub fn accepts_gzip(codings: &str) -> bool {
     codings.split(',').any(|coding| {
         let (name, parameter) = coding.split_once(';').unwrap_or((coding, "q=1"));
         let weight = parameter

@@ -42,6 +42,8 @@ pub(super) struct FileKey {
     pub(super) auction: AuctionId,
     pub(super) origin: NodeId,
     pub(super) request: HlsRequest,
+    /// Playlists are cached compressed, so that an audience costs one compression.
+    pub(super) is_gzip: bool,
 }
 
 /// A key is in at most one of `flights` and `files`.
@@ -211,9 +213,9 @@ mod tests {
                 origin: NodeId(2),
                 request: HlsRequest {
                     file: file.into(),
-                    msn: None,
-                    part: None,
+                    ..HlsRequest::default()
                 },
+                is_gzip: false,
             };
             let fetch = || {
                 let body = vec![self.fetches.fetch_add(1, Ordering::Relaxed) + 1; BODY_BYTES].into();

@@ -9,8 +9,12 @@ pub(crate) mod handlers;
 
 use crate::video::whip_whep::authorize;
 use admission::FairShare;
-use auction::{AuctionId, AuctionView, rules::phase::Access};
+use auction::{
+    AuctionId, AuctionView,
+    rules::phase::{Access, Phase},
+};
 use cache::FileCache;
+use commerce::ids::RoomId;
 use placement::NodeId;
 use router_auth::rate_limits::RateLimits;
 use router_core::{http::problem::Problem, options::Options, ports::Streams, util::shared_cache::SharedCache};
@@ -24,8 +28,16 @@ const ORIGINS_CAPACITY: usize = 4_096;
 /// media, so a quarter leaves about half of the connections to bids and new WebSockets.
 const CONNECTIONS_PER_HELD_REQUEST: usize = 4;
 
-/// The node that ingests a public stream, `None` if nobody publishes, or the reason why the public may not watch.
-type StreamLookup = Result<Option<NodeId>, Problem>;
+/// A show or an auction that the public may watch, or could until it closed.
+#[derive(Clone, Copy)]
+struct PublicStream {
+    /// The node that ingests it, if anybody publishes.
+    origin: Option<NodeId>,
+    is_closed: bool,
+}
+
+/// The error is the reason why the public may not watch.
+type StreamLookup = Result<PublicStream, Problem>;
 
 /// State of the HLS endpoints.
 pub struct HlsState {
@@ -34,7 +46,7 @@ pub struct HlsState {
     streams: Arc<dyn Streams>,
     origins: SharedCache<AuctionId, StreamLookup, Problem>,
     origin_ttl: Duration,
-    /// One permit for each request in `public_origin`, which may wait for a shard's leader.
+    /// One permit for each request that may wait for a shard's leader, or for its next attempt.
     lookups: FairShare,
     files: Arc<FileCache>,
 }
@@ -56,9 +68,19 @@ impl HlsState {
     /// Applies WHEP's rules for an anonymous viewer. A denial is cached too, because it costs a read at the leader.
     async fn public_origin(&self, id: &AuctionId) -> StreamLookup {
         let load = async {
-            let check = |view: &AuctionView| authorize(view, None, Access::Watch);
+            let is_closed = |view: &AuctionView| matches!(view.phase, Phase::Closed(_));
+            let check = |view: &AuctionView| {
+                let was_public = matches!(RoomId::of(&view.id), RoomId::Show(_)) || !view.is_private();
+                if is_closed(view) && was_public {
+                    return Ok(());
+                }
+                authorize(view, None, Access::Watch)
+            };
             match self.rooms.authorize_shared(id, check).await {
-                Ok(view) => Ok(Ok(view.stream.as_ref().map(|(node, _)| NodeId(*node)))),
+                Ok(view) => Ok(Ok(PublicStream {
+                    origin: view.stream.as_ref().map(|(node, _)| NodeId(*node)),
+                    is_closed: is_closed(&view),
+                })),
                 Err(denial) if denial.status < 500 => Ok(Err(denial)),
                 Err(failure) => Err(failure),
             }

@@ -53,6 +53,7 @@ pub struct EncoderMonitor {
     keyframe_timestamp: Option<u32>,
     keyframe_at_ms: u64,
     interval_ms: u64,
+    scheduled_interval_ms: u64,
     requested_at_ms: Option<u64>,
     responses: u8,
     ignores_requests: bool,
@@ -80,6 +81,9 @@ impl EncoderMonitor {
         if starts_keyframe && self.keyframe_timestamp.replace(timestamp) != Some(timestamp) {
             self.interval_ms = self.active_ms - self.keyframe_at_ms;
             self.keyframe_at_ms = self.active_ms;
+            if self.ignores_requests || self.requested_at_ms.is_none() {
+                self.scheduled_interval_ms = self.interval_ms;
+            }
             if self.requested_at_ms.take().is_some() {
                 self.responses = self.responses.saturating_add(1);
                 self.ignores_requests &= self.responses < RESPONSES_MIN;
@@ -101,6 +105,11 @@ impl EncoderMonitor {
     pub fn needs_probe(&self) -> bool {
         let is_known = self.ignores_requests || self.responses >= RESPONSES_MIN;
         !is_known && self.requested_at_ms.is_none() && self.report().keyframe_interval_ms > INTERVAL_MAX_MS
+    }
+
+    /// The latest keyframe interval that the encoder chose by itself. 0 if there has been none.
+    pub fn scheduled_interval_ms(&self) -> u64 {
+        self.scheduled_interval_ms
     }
 
     /// The current findings.

@@ -3,7 +3,7 @@
 /// Samples per channel in one frame.
 pub(super) const FRAME_SAMPLES: u64 = super::AAC_FRAME_TICKS as u64;
 /// A frame that decodes to silence.
-pub(super) const SILENT_FRAME: [u8; 6] = [0x21, 0x10, 0x04, 0x60, 0x8c, 0x1c];
+pub(crate) const SILENT_FRAME: [u8; 6] = [0x21, 0x10, 0x04, 0x60, 0x8c, 0x1c];
 /// Size of a header without a checksum.
 pub(super) const HEADER_BYTES: usize = 7;
 /// The standard allows 6,144 bits per channel.

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::hls::{AacConverter, AacEncoder, AacPipes};
+use crate::record::mp4::Video;
 use crate::record::tests::ffmpeg::{decode, encode, ffmpeg};
 use bytes::Bytes;
 use rtc::rtp::codec::h264::H264Payloader;
@@ -20,8 +21,9 @@ impl AacEncoder for NoProcess {
 
 /// Packages frames at 30 fps, without audio.
 fn package<'a>(frames: impl Iterator<Item = &'a Bytes>, converter: Option<AacConverter>) -> Window {
+    let audio = converter.as_ref().map_or(AudioCodec::Opus, |_| AudioCodec::Aac);
     let mut packager = Packager::new(converter);
-    let mut window = packager.window(Duration::from_millis(500), ZERO_UNIX_MS);
+    let mut window = Window::new(Duration::from_millis(500), audio, ZERO_UNIX_MS);
     let (mut payloader, mut sequence, mapping) = (H264Payloader::default(), 0, mapping(0, Codec::H264));
     for (number, frame) in (0u32..).zip(frames) {
         let now_us = timeline_us(u64::from(number) * 1_000 / 30);
@@ -66,5 +68,30 @@ async fn ffmpeg_decodes_segments_across_a_rotation_with_opus_and_aac() {
                 window.audio
             );
         }
+    }
+}
+
+#[test]
+fn ffmpeg_decodes_the_slate_as_black_frames_of_the_same_size() {
+    for (width, height) in [(16, 64), (180, 320), (854, 480)] {
+        let mut window = Window::new(Duration::from_millis(200), AudioCodec::Aac, 0);
+        let format = Video {
+            codec: Codec::H264,
+            width,
+            height,
+            sets: Default::default(),
+            has_varying_sets: false,
+        };
+        let init = window.new_init(crate::hls::slate::format(&format)).unwrap();
+        window.open_segment(0, vec![init.clone()]);
+        window.fill(400 * MS).unwrap();
+        window.has_ended = true;
+        let file = [init.bytes.to_vec(), window.segment_chunks(0, 0).unwrap().concat()].concat();
+        let pixels = usize::from(width) * usize::from(height);
+        let black = [vec![16; pixels], vec![128; pixels / 2]].concat();
+        assert!(
+            ffmpeg("-i - -an -fps_mode passthrough -f rawvideo -", file) == black.repeat(12),
+            "{width}x{height}"
+        );
     }
 }

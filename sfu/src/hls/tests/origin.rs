@@ -7,47 +7,29 @@ use crate::hls::{HlsError, HlsFile, HlsOptions, HlsRequest};
 use crate::stream::{LiveStream, MediaClock, StreamHub, Track};
 use crate::testing::fixtures::{self, Counts};
 use futures_util::FutureExt as _;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// A node with one H.264 stream, whose first frame was captured 3 s ago.
-struct Node {
-    origin: HlsOrigin,
-    hub: Arc<StreamHub>,
+pub(super) const PLAYLIST: &str = "live/r0.m3u8";
+
+/// An H.264 stream at 25 fps with a keyframe every 2 s.
+pub(super) struct Stream {
+    pub(super) hub: Arc<StreamHub>,
     live: Arc<LiveStream>,
     track: Arc<Track>,
     counts: Arc<Counts>,
+    encoder: Encoder,
 }
 
-impl Node {
-    fn new(options: HlsOptions) -> Node {
-        let (hub, live, _, counts) = fixtures::hub();
-        let track = Arc::new(Track::new(0, Codec::H264, String::new(), 256, 0));
-        live.tracks.store(Arc::new(vec![track.clone()]));
-        let captured = RtpTimeMapping {
-            at: -3_000_000,
-            ..mapping(0, Codec::H264)
-        };
-        track.capture.set(captured, &[]);
-        let clock = MediaClock(Instant::now().into_std());
-        Node {
-            origin: HlsOrigin::new(options, clock, TaskTracker::new(), CancellationToken::new()),
-            hub,
-            live,
-            track,
-            counts,
-        }
-    }
-
-    /// Publishes these frames, with a keyframe every 2 s.
-    fn publish(&self, encoder: &mut Encoder, frames: RangeInclusive<u64>) {
-        for frame in frames {
-            encoder.keyframe_ms = frame.is_multiple_of(50).then_some(0);
-            for packet in encoder.encode(frame * 40) {
+impl Stream {
+    fn publish(&mut self, frames: u64) {
+        for _ in 0..frames {
+            let frame = u64::from(self.encoder.frames);
+            self.encoder.keyframe_ms = frame.is_multiple_of(50).then_some(0);
+            for packet in self.encoder.encode(frame * 40) {
                 let mut raw = vec![0x80, (u8::from(packet.marker) << 7) | 96];
                 raw.extend((packet.sequence as u16).to_be_bytes());
                 raw.extend(packet.timestamp.to_be_bytes());
@@ -57,109 +39,216 @@ impl Node {
             }
         }
     }
+}
 
-    async fn get(&self, file: &str, msn: Option<u64>) -> Result<HlsFile, HlsError> {
-        let file = file.to_owned();
-        self.origin
-            .serve(&self.hub, &HlsRequest { file, msn, part: None })
-            .await
+pub(super) struct Node {
+    pub(super) origin: Arc<HlsOrigin>,
+    pub(super) stop: CancellationToken,
+    pub(super) stream: Option<Stream>,
+    pub(super) is_closed: bool,
+    clock: MediaClock,
+}
+
+impl Node {
+    pub(super) fn new(id: u64, options: HlsOptions) -> Node {
+        let (clock, stop) = (MediaClock(Instant::now().into_std()), CancellationToken::new());
+        let origin = HlsOrigin::new(id, options, clock, TaskTracker::new(), stop.clone());
+        Node {
+            origin,
+            stop,
+            stream: None,
+            is_closed: false,
+            clock,
+        }
     }
 
-    async fn text(&self, file: &str) -> String {
-        String::from_utf8(self.get(file, None).await.unwrap().body.to_vec()).unwrap()
+    /// Starts a stream whose first frames are already in the packet cache.
+    pub(super) fn connect(&mut self, cached_frames: u64) {
+        let (hub, live, _, counts) = fixtures::hub();
+        let track = Arc::new(Track::new(0, Codec::H264, String::new(), 256, 0));
+        live.tracks.store(Arc::new(vec![track.clone()]));
+        let at = self.clock.us_at(Instant::now().into_std()) - 40_000 * cached_frames.cast_signed();
+        track.capture.set(
+            RtpTimeMapping {
+                at,
+                ..mapping(0, Codec::H264)
+            },
+            &[],
+        );
+        let encoder = Encoder::new(0, SMALL);
+        self.stream
+            .insert(Stream {
+                hub,
+                live,
+                track,
+                counts,
+                encoder,
+            })
+            .publish(cached_frames);
     }
 
-    /// The path of the media playlist.
-    async fn playlist_path(&self) -> String {
-        self.text("index.m3u8").await.lines().last().unwrap().to_owned()
+    pub(super) fn publish(&mut self, frames: u64) {
+        self.stream.as_mut().unwrap().publish(frames);
+    }
+
+    pub(super) fn disconnect(&mut self) {
+        self.stream.take().unwrap().hub.set_live(None);
+    }
+
+    pub(super) fn get(&self, file: &str, msn: Option<u64>) -> impl Future<Output = Result<HlsFile, HlsError>> + use<> {
+        let request = HlsRequest {
+            file: file.to_owned(),
+            msn,
+            part: None,
+            is_closed: self.is_closed,
+        };
+        let (origin, hub) = (
+            self.origin.clone(),
+            self.stream.as_ref().map(|stream| stream.hub.clone()),
+        );
+        async move { origin.serve("lamp", hub, &request).await }
+    }
+
+    pub(super) async fn playlist(&self) -> String {
+        String::from_utf8(self.get(PLAYLIST, None).await.unwrap().body.to_vec()).unwrap()
     }
 }
 
-/// A node that has packaged one segment from its packet cache, and the path of its media playlist.
-async fn packaging() -> (Node, Encoder, String) {
-    let (node, mut encoder) = (Node::new(HlsOptions::default()), Encoder::new(0, SMALL));
-    node.publish(&mut encoder, 0..=50);
-    let path = node.playlist_path().await;
-    (node, encoder, path)
+/// The path in each of the playlist's tags with this name.
+pub(super) fn uris(playlist: &str, tag: &str) -> Vec<String> {
+    let lines = playlist
+        .lines()
+        .filter(|line| line.starts_with(&format!("#EXT-X-{tag}:")));
+    lines
+        .map(|line| format!("live/{}", line.split('"').nth(1).unwrap()))
+        .collect()
+}
+
+pub(super) fn sequence(playlist: &str, kind: &str) -> u64 {
+    let (_, rest) = playlist.split_once(&format!("{kind}-SEQUENCE:")).unwrap();
+    rest.lines().next().unwrap().parse().unwrap()
+}
+
+/// A node that has packaged three parts from its packet cache, and its media playlist.
+async fn packaging() -> (Node, String) {
+    let mut node = Node::new(1, HlsOptions::default());
+    node.connect(77);
+    let playlist = node.playlist().await;
+    (node, playlist)
 }
 
 #[tokio::test(start_paused = true)]
 async fn first_playlist_comes_from_the_packet_cache_and_is_shared() {
     let began = Instant::now();
-    let (node, _, path) = packaging().await;
+    let (node, playlist) = packaging().await;
     assert!(began.elapsed() < Duration::from_secs(1), "virtual time");
-    assert!(node.text(&path).await.contains("#EXTINF:2.00000,\nr0-s0.m4s"));
-    assert_eq!(node.playlist_path().await, path);
+    assert_eq!(playlist.matches("#EXTINF:2.00000,").count(), 6, "{playlist}");
+    assert!(
+        node.get("index.m3u8", None)
+            .await
+            .unwrap()
+            .body
+            .ends_with(b"\nlive/r0.m3u8\n")
+    );
+    assert_eq!(node.playlist().await, playlist);
     assert!(node.origin.is_packaging("lamp") && !node.origin.is_packaging("vase"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn hinted_part_is_held_until_it_is_listed() {
-    let (node, mut encoder, path) = packaging().await;
-    let hinted = path.replace("r0.m3u8", "r0-p2.m4s");
+    let (mut node, playlist) = packaging().await;
+    let hinted = uris(&playlist, "PRELOAD-HINT").remove(0);
     let mut request = Box::pin(node.get(&hinted, None));
     assert!(request.as_mut().now_or_never().is_none());
-    node.publish(&mut encoder, 51..=76);
+    node.publish(24);
     let part = Fragment {
         bytes: request.await.unwrap().body,
-        is_independent: true,
+        is_independent: false,
+        frames: 0,
     };
     assert_eq!(demux(&part).video.len(), 25);
-    assert!(node.text(&path).await.contains("URI=\"r0-p2.m4s\",INDEPENDENT=YES"));
+    assert!(uris(&node.playlist().await, "PART").contains(&hinted));
 }
 
 #[tokio::test(start_paused = true)]
 async fn held_requests_are_limited_in_number_and_time() {
-    let (node, _, path) = packaging().await;
-    let mut held: Vec<_> = (0..HELD_MAX).map(|_| Box::pin(node.get(&path, Some(3)))).collect();
+    let (node, playlist) = packaging().await;
+    let ahead = Some(sequence(&playlist, "MEDIA") + 8);
+    let mut held: Vec<_> = (0..HELD_MAX).map(|_| Box::pin(node.get(PLAYLIST, ahead))).collect();
     assert!(held.iter_mut().all(|request| request.as_mut().now_or_never().is_none()));
-    assert_eq!(node.get(&path, Some(3)).await, Err(HlsError::Busy));
+    assert_eq!(node.get(PLAYLIST, ahead).await, Err(HlsError::Busy));
     assert!(
-        node.get(&path, Some(0)).await.is_ok(),
+        node.get(PLAYLIST, Some(0)).await.is_ok(),
         "a file that exists needs no permit"
     );
     drop(held);
     let began = Instant::now();
-    assert_eq!(node.get(&path, Some(3)).await, Err(HlsError::Timeout));
+    assert_eq!(node.get(PLAYLIST, ahead).await, Err(HlsError::Timeout));
     assert_eq!(began.elapsed().as_secs(), 6);
 }
 
 #[tokio::test(start_paused = true)]
-async fn generation_stops_without_requests_and_never_returns() {
-    let (node, _, path) = packaging().await;
+async fn generation_stops_without_requests() {
+    let (node, _) = packaging().await;
     for _ in 0..2 {
         sleep(IDLE_TIMEOUT - Duration::from_secs(1)).await;
-        assert!(node.get(&path, None).await.is_ok());
+        assert!(node.origin.is_packaging("lamp") && node.get(PLAYLIST, None).await.is_ok());
     }
     sleep(IDLE_TIMEOUT + Duration::from_secs(1)).await;
-    assert_eq!(node.get(&path, None).await, Err(HlsError::NotFound));
-    assert!(!node.origin.is_packaging("lamp") && node.track.hls_tap.load().is_none());
+    let Stream { track, counts, .. } = node.stream.as_ref().unwrap();
+    assert!(!node.origin.is_packaging("lamp") && track.hls_tap.load().is_none());
 
     // The cached packets are too old for the next generation, so it needs a keyframe.
-    node.counts.keyframe_requests.store(0, Ordering::Relaxed);
+    counts.keyframe_requests.store(0, Ordering::Relaxed);
     assert_eq!(node.get("index.m3u8", None).await, Err(HlsError::Timeout));
-    assert!((9..=10).contains(&node.counts.keyframe_requests.load(Ordering::Relaxed)));
-    assert!(node.origin.is_packaging("lamp"));
-    assert_eq!(node.get(&path, None).await, Err(HlsError::NotFound));
+    assert!((9..=10).contains(&counts.keyframe_requests.load(Ordering::Relaxed)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn end_of_the_stream_releases_held_requests() {
-    let (node, _, path) = packaging().await;
-    let mut request = Box::pin(node.get(&path, Some(3)));
-    assert!(request.as_mut().now_or_never().is_none());
-    node.hub.set_live(None);
-    assert_eq!(request.await, Err(HlsError::NotFound));
-    assert_eq!(node.get("index.m3u8", None).await, Err(HlsError::NotFound));
-    assert!(!node.origin.is_packaging("lamp"));
+async fn close_ends_the_playlist_with_its_hinted_part_and_it_then_expires() {
+    let (mut node, mut playlist) = packaging().await;
+    node.is_closed = true;
+    let began = Instant::now();
+    while let Some(hinted) = uris(&playlist, "PRELOAD-HINT").pop() {
+        assert!(node.get(&hinted, None).await.is_ok() && began.elapsed() < Duration::from_secs(4));
+        playlist = node.playlist().await;
+    }
+    assert!(playlist.ends_with(".m4s\n#EXT-X-ENDLIST\n"), "{playlist}");
+    let last = uris(&playlist, "PART").pop().unwrap();
+    let number: u64 = last["live/r0-p".len()..last.len() - 4].parse().unwrap();
+    assert_eq!(
+        node.get(&format!("live/r0-p{}.m4s", number + 1), None).await,
+        Err(HlsError::NotFound)
+    );
+    for _ in 0..2 {
+        sleep(Duration::from_secs(25)).await;
+        assert_eq!(node.get(PLAYLIST, Some(u64::MAX)).await.unwrap().body, playlist);
+    }
+    sleep(Duration::from_secs(25)).await;
+    assert_eq!(node.get(PLAYLIST, None).await, Err(HlsError::NotFound));
+}
+
+#[tokio::test(start_paused = true)]
+async fn video_from_long_after_an_unnoticed_close_stays_private() {
+    let (mut node, _) = packaging().await;
+    sleep(Duration::from_secs(20)).await;
+    node.is_closed = true;
+    for _ in 0..2 {
+        assert_eq!(node.get(PLAYLIST, None).await, Err(HlsError::NotFound));
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn refused_requests_start_nothing() {
-    let node = Node::new(HlsOptions {
-        max_streams: 0,
-        ..HlsOptions::default()
-    });
+    let mut node = Node::new(
+        1,
+        HlsOptions {
+            max_streams: 0,
+            ..HlsOptions::default()
+        },
+    );
+    assert_eq!(node.get("index.m3u8", None).await, Err(HlsError::NotFound));
+    node.connect(0);
     assert_eq!(node.get("index.m3u8", None).await, Err(HlsError::Busy));
     for file in ["", "r0.m3u8", "0123456789abcdef/r0.m3u8", "a/b/c"] {
         assert_eq!(node.get(file, None).await, Err(HlsError::NotFound), "{file}");
@@ -169,7 +258,7 @@ async fn refused_requests_start_nothing() {
         (Codec::Opus, HlsError::NotFound),
     ] {
         let track = Arc::new(Track::new(0, codec, String::new(), 64, 0));
-        node.live.tracks.store(Arc::new(vec![track]));
+        node.stream.as_ref().unwrap().live.tracks.store(Arc::new(vec![track]));
         assert_eq!(node.get("index.m3u8", None).await, Err(error));
     }
     assert!(!node.origin.is_packaging("lamp"));

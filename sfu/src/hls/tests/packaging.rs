@@ -53,7 +53,7 @@ fn fixed_gops_give_segments_within_the_target_duration() {
 fn any_part_target_and_frame_rate_plays_without_gaps() {
     for (part_ms, frame_ms) in [(200, 20), (500, 60), (700, 40), (1_000, 400), (2_000, 40)] {
         let mut simulation = Simulation::new(&[SMALL]);
-        simulation.window = simulation.packager.window(Duration::from_millis(part_ms), 0);
+        simulation.window = Window::new(Duration::from_millis(part_ms), AudioCodec::Opus, 0);
         simulation.frame_ms = frame_ms;
         simulation.run_to(9_000);
         assert_eq!(simulation.segment_durations_ms().len(), 4, "{part_ms}");
@@ -149,26 +149,44 @@ fn new_layer_adds_a_rendition_and_upgrades_the_first() {
 }
 
 #[test]
-fn stall_gives_gaps_and_the_hinted_part_resolves_after_it() {
-    let mut simulation = Simulation::new(&[SMALL]);
-    simulation.run_to(3_000);
-    (simulation.encoders[0].is_paused, simulation.has_audio) = (true, false);
-    simulation.run_to(9_000);
-    let hinted = simulation.gaps(0)[0];
-    assert_eq!(simulation.window.part_bytes(0, hinted), Ok(None));
-    assert_eq!(simulation.window.segment_chunks(0, 2), None);
-    let playlist = simulation.playlist(0);
-    assert!(
-        playlist.contains("GAP=YES\n#EXT-X-GAP\n#EXTINF:2.40000,\nr0-s2.m4s"),
-        "{playlist}"
-    );
-    (simulation.encoders[0].is_paused, simulation.has_audio) = (false, true);
-    simulation.run_to(11_000);
-    let resumed = &simulation.window.segments[4];
-    assert_eq!(resumed.start, (START_MS + 9_000) * MS);
-    let first = resumed.parts[0].fragment(0).unwrap();
-    assert_eq!(simulation.window.part_bytes(0, hinted), Ok(Some(first.bytes.clone())));
-    assert_eq!(demux(first).audio[0].at, (START_MS + 9_000) * 48);
+fn stall_shows_the_slate_and_keeps_the_audio() {
+    for has_audio in [false, true] {
+        let mut simulation = Simulation::new(&[SMALL]);
+        simulation.run_to(3_000);
+        (simulation.encoders[0].is_paused, simulation.has_audio) = (true, has_audio);
+        simulation.run_to(9_000);
+        assert!(simulation.window.end() >= (START_MS + 7_000) * MS && !simulation.gaps(0).is_empty());
+        assert_eq!(simulation.speech().contains(&(6_500, 6_500)), has_audio);
+        (simulation.encoders[0].is_paused, simulation.has_audio) = (false, true);
+        simulation.run_to(11_000);
+        let resumed = simulation.complete_segments().last().unwrap();
+        assert_eq!((resumed.start, resumed.discontinuity), ((START_MS + 9_000) * MS, 2));
+        assert!(parts(&simulation.window).all(|part| !demux(part.fragment(0).unwrap()).audio.is_empty()));
+    }
+}
+
+#[test]
+fn audio_that_arrives_in_bursts_is_whole() {
+    for burst_ms in [240, 360, 700] {
+        let mut simulation = Simulation::new(&[SMALL]);
+        simulation.audio_burst_ms = burst_ms;
+        simulation.run_to(12_000);
+        let expected: Vec<(u64, u64)> = (0..10_000).step_by(20).map(|ms| (ms, ms)).collect();
+        assert!(simulation.speech().starts_with(&expected), "{burst_ms}");
+    }
+}
+
+#[test]
+fn target_duration_fits_a_long_keyframe_interval() {
+    for (gop_ms, target_s) in [(2_400, 2), (3_000, 3), (8_320, 8)] {
+        let mut simulation = Simulation::new(&[SMALL]);
+        simulation.window = simulation.window.for_players(gop_ms);
+        simulation.gop_ms = Some(gop_ms);
+        simulation.run_to(3 * gop_ms + 100);
+        assert!(simulation.segment_durations_ms().ends_with(&[gop_ms; 3]), "{gop_ms}");
+        assert!(starts_every_segment_with_a_keyframe(&simulation, 0));
+        assert!(simulation.playlist(0).contains(&format!("TARGETDURATION:{target_s}\n")));
+    }
 }
 
 #[test]
@@ -242,7 +260,7 @@ fn playlist_advances_when_capture_time_jumps_back_and_returns() {
 }
 
 #[test]
-fn oversized_part_becomes_a_gap() {
+fn oversized_part_becomes_the_slate() {
     let mut simulation = Simulation::new(&[SMALL]);
     simulation.run_to(2_000);
     simulation.encoders[0].padding = SEGMENT_BYTES_MAX / 2;
@@ -279,6 +297,7 @@ fn b_frames_keep_their_presentation_times() {
     let fragment = Fragment {
         bytes: crate::record::mp4::fragment(1, &video, &[]).unwrap().into(),
         is_independent: true,
+        frames: 4,
     };
     let in_frames = |sample: &Demuxed| (sample.at / 3_000, sample.presented_at / 3_000);
     let times: Vec<(u64, u64)> = demux(&fragment).video.iter().map(in_frames).collect();

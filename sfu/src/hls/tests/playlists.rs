@@ -1,12 +1,11 @@
 //! The text of playlists, the rules of blocking reloads, and how long files are kept.
 
 use super::*;
-use crate::hls::origin::{ChunkedFile, respond};
+use crate::hls::origin::files::respond;
 use crate::hls::playlist::{MultivariantPlaylist, date_time};
 use crate::hls::resource::Resource;
 use crate::hls::window::WINDOW_BYTES_MAX;
 use crate::hls::{HlsError, HlsFile, HlsRequest};
-use crate::record::mp4::AudioCodec;
 use bytes::Bytes;
 
 /// Two layers with a keyframe every 2 s.
@@ -18,30 +17,32 @@ fn simulcast_until(end_ms: u64) -> Simulation {
 }
 
 fn get(window: &Window, name: &str, msn: Option<u64>, part: Option<u32>) -> Result<Option<HlsFile>, HlsError> {
-    let file = name.to_owned();
-    let found = respond(window, Resource::parse(name).unwrap(), &HlsRequest { file, msn, part })?;
-    Ok(found.map(ChunkedFile::join))
+    let request = HlsRequest {
+        msn,
+        part,
+        ..HlsRequest::default()
+    };
+    respond(window, Resource::parse(name).unwrap(), &request)
 }
 
 #[test]
 fn first_playlists() {
-    let simulation = simulcast_until(2_020);
+    let simulation = simulcast_until(3_060);
     let index = MultivariantPlaylist {
         window: &simulation.window,
-        generation: "g",
     };
     let expected = r#"#EXTM3U
 #EXT-X-VERSION:9
-#EXT-X-STREAM-INF:BANDWIDTH=548800,CODECS="avc1.42c01e,opus",RESOLUTION=640x360
-g/r0.m3u8
-#EXT-X-STREAM-INF:BANDWIDTH=257200,CODECS="avc1.42c00d,opus",RESOLUTION=320x180
-g/r1.m3u8
+#EXT-X-STREAM-INF:BANDWIDTH=548800,AVERAGE-BANDWIDTH=471040,CODECS="avc1.42c01e,opus",RESOLUTION=640x360,FRAME-RATE=30.000
+live/r0.m3u8
+#EXT-X-STREAM-INF:BANDWIDTH=257200,AVERAGE-BANDWIDTH=237760,CODECS="avc1.42c00d,opus",RESOLUTION=320x180,FRAME-RATE=30.000
+live/r1.m3u8
 "#;
     assert_eq!(index.to_string(), expected);
     let expected = r#"#EXTM3U
 #EXT-X-VERSION:9
 #EXT-X-TARGETDURATION:2
-#EXT-X-SERVER-CONTROL:CAN-BLOCK-RELOAD=YES,PART-HOLD-BACK=2.50000
+#EXT-X-SERVER-CONTROL:CAN-BLOCK-RELOAD=YES,PART-HOLD-BACK=3.00000
 #EXT-X-PART-INF:PART-TARGET=1.00000
 #EXT-X-MEDIA-SEQUENCE:0
 #EXT-X-DISCONTINUITY-SEQUENCE:0
@@ -52,8 +53,9 @@ g/r1.m3u8
 #EXTINF:2.00000,
 r0-s0.m4s
 #EXT-X-PROGRAM-DATE-TIME:2027-01-15T08:01:02.000Z
-#EXT-X-PRELOAD-HINT:TYPE=PART,URI="r0-p2.m4s"
-#EXT-X-RENDITION-REPORT:URI="r1.m3u8",LAST-MSN=0,LAST-PART=1
+#EXT-X-PART:DURATION=1.00000,URI="r0-p2.m4s",INDEPENDENT=YES
+#EXT-X-PRELOAD-HINT:TYPE=PART,URI="r0-p3.m4s"
+#EXT-X-RENDITION-REPORT:URI="r1.m3u8",LAST-MSN=1,LAST-PART=0
 "#;
     assert_eq!(simulation.playlist(0), expected);
 }
@@ -71,16 +73,17 @@ fn date_is_capture_time_however_late_the_frames_arrive() {
 }
 
 #[test]
-fn new_resolution_is_announced_before_its_first_part() {
+fn new_resolution_is_announced_with_its_first_part() {
     let mut simulation = Simulation::new(&[SMALL]);
     simulation.run_to(3_000);
     (simulation.encoders[0].sps, simulation.encoders[0].keyframe_ms) = (LARGE, Some(0));
-    simulation.run_to(3_020);
+    simulation.run_to(4_060);
     let end = r#"r0-s1.m4s
 #EXT-X-DISCONTINUITY
 #EXT-X-MAP:URI="init1.mp4"
 #EXT-X-PROGRAM-DATE-TIME:2027-01-15T08:01:03.000Z
-#EXT-X-PRELOAD-HINT:TYPE=PART,URI="r0-p4.m4s"
+#EXT-X-PART:DURATION=1.00000,URI="r0-p4.m4s",INDEPENDENT=YES
+#EXT-X-PRELOAD-HINT:TYPE=PART,URI="r0-p5.m4s"
 "#;
     assert!(simulation.playlist(0).ends_with(end), "{}", simulation.playlist(0));
     simulation.run_to(17_000);
@@ -108,12 +111,19 @@ fn blocking_reloads_wait_for_their_part() {
         (0, Some(2), true),
         (1, Some(0), true),
         (1, Some(1), false),
+        (1, Some(3), false),
         (1, None, false),
         (3, Some(0), false),
     ] {
         assert_eq!(is_ready(&simulation, Some(msn), part), Ok(expected), "{msn} {part:?}");
     }
-    for (msn, part) in [(Some(4), None), (Some(u64::MAX), Some(u32::MAX)), (None, Some(0))] {
+    for (msn, part) in [
+        (Some(4), None),
+        (Some(1), Some(4)),
+        (Some(2), Some(25)),
+        (Some(u64::MAX), Some(u32::MAX)),
+        (None, Some(0)),
+    ] {
         assert!(matches!(is_ready(&simulation, msn, part), Err(HlsError::BadRequest(_))));
     }
     let max_age = |msn| get(&simulation.window, "r0.m3u8", msn, None).unwrap().unwrap().max_age;
@@ -130,31 +140,41 @@ fn segment_is_its_parts_and_only_the_hinted_part_is_held() {
     let body = |name: &str| file(name).unwrap().unwrap().body;
     assert_eq!(body("r1-s0.m4s"), [body("r1-p0.m4s"), body("r1-p1.m4s")].concat());
     assert_ne!(body("r0-p2.m4s"), body("r1-p2.m4s"));
+    assert_eq!(body("r2-p2.m4s"), body("r1-p2.m4s"), "a layer that the stream has lost");
     assert_eq!(file("r0-p3.m4s"), Ok(None));
-    for name in ["r0-p4.m4s", "r0-s1.m4s", "r2.m3u8", "r2-p0.m4s", "init2.mp4"] {
+    for name in ["r0-p4.m4s", "r0-s1.m4s", "r8.m3u8", "r8-p0.m4s", "init2.mp4"] {
         assert_eq!(file(name), Err(HlsError::NotFound), "{name}");
     }
 }
 
 #[test]
-fn segment_is_not_copied_while_the_window_is_borrowed() {
-    let window = simulcast_until(2_020).window;
-    let request = HlsRequest {
-        file: "r1-s0.m4s".to_owned(),
-        msn: None,
-        part: None,
+fn every_playlist_has_six_segments_and_a_part_before_its_hint() {
+    let mut simulation = Simulation::new(&[SMALL]);
+    simulation.window = simulation.window.for_players(0);
+    simulation.frame_ms = 20;
+    for end_ms in (4_000..16_000).step_by(500) {
+        simulation.run_to(end_ms);
+        let playlist = simulation.playlist(0);
+        assert!(
+            simulation.window.is_playable() && playlist.matches("#EXTINF").count() >= 6,
+            "{playlist}"
+        );
+        assert!(
+            playlist.lines().nth_back(1).unwrap().starts_with("#EXT-X-PART:"),
+            "{playlist}"
+        );
+    }
+    let index = MultivariantPlaylist {
+        window: &simulation.window,
     };
-    let found = respond(&window, Resource::Segment(1, 0), &request).unwrap().unwrap();
-    let addresses: Vec<*const u8> = found.chunks.iter().map(|chunk| chunk.as_ptr()).collect();
-    let stored = [0, 1].map(|number| window.part_bytes(1, number).unwrap().unwrap().as_ptr());
-    assert_eq!(addresses, stored);
+    assert!(index.to_string().contains("FRAME-RATE=50.000\n"), "{index}");
 }
 
 #[test]
 fn files_outlive_their_listing_and_then_expire() {
     let simulation = simulcast_until(40_020);
     let playlist = simulation.playlist(0);
-    assert!(playlist.contains("MEDIA-SEQUENCE:14\n"), "{playlist}");
+    assert!(playlist.contains("MEDIA-SEQUENCE:13\n"), "{playlist}");
     assert_eq!(playlist.matches("#EXT-X-PART:").count(), 6);
     for (name, is_kept) in [
         ("r0-s3.m4s", false),
@@ -168,15 +188,16 @@ fn files_outlive_their_listing_and_then_expire() {
 
 #[test]
 fn window_is_bounded_in_bytes() {
-    let mut window = Window::new(1_000 * MS, AudioCodec::Opus, 0);
+    let mut window = Window::new(Duration::from_secs(1), AudioCodec::Opus, 0);
     let fragment = Fragment {
         bytes: Bytes::from(vec![0; SEGMENT_BYTES_MAX]),
         is_independent: true,
+        frames: 1,
     };
     for second in 0..20 {
         window.open_segment(second * 1_000 * MS, Vec::new());
         assert!(window.size() <= WINDOW_BYTES_MAX);
-        window.push_part((second + 1) * 1_000 * MS, vec![Some(fragment.clone()); 2]);
+        window.push_part((second + 1) * 1_000 * MS, vec![fragment.clone(); 2], &[]);
     }
     assert_eq!(window.segments.len(), 5);
 }

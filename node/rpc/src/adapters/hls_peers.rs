@@ -1,0 +1,58 @@
+//! Chooses the standbys of HLS timelines by rendezvous hashing, and connects the local SFU to them.
+
+use crate::grpc::PeerPool;
+use async_trait::async_trait;
+use placement::{ClusterMap, NodeId, roster::Roster};
+use proto::shard::v1 as pb;
+use sfu::hls::HlsPeers;
+use std::cmp::Reverse;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The first cluster version in which every SFU can take over a timeline.
+const HANDOVER_SINCE: u32 = 7;
+/// Only the first gets copies. The others are asked too, because nodes learn of a change at different times.
+const STANDBYS: usize = 3;
+
+pub(super) struct HlsStandbys {
+    pub(super) me: NodeId,
+    pub(super) peers: Arc<PeerPool>,
+    pub(super) map: watch::Receiver<Arc<ClusterMap>>,
+    pub(super) roster: watch::Receiver<Arc<Roster>>,
+}
+
+impl HlsStandbys {
+    pub(super) fn is_reachable(&self, node: NodeId) -> bool {
+        node == self.me || !self.peers.is_down(node)
+    }
+
+    /// The reachable SFUs, starting with the one that continues the timeline while it has no origin.
+    pub(super) fn ranked(&self, auction: &str) -> Vec<NodeId> {
+        if self.map.borrow().cluster_version() < HANDOVER_SINCE {
+            return Vec::new();
+        }
+        let roster = self.roster.borrow().clone();
+        let mut sfus: Vec<_> = roster.sfus().filter(|sfu| self.is_reachable(sfu.id)).collect();
+        sfus.sort_by_cached_key(|sfu| (sfu.draining, Reverse(sfu::relay_weight(auction, sfu.id.0))));
+        sfus.iter().map(|sfu| sfu.id).collect()
+    }
+}
+
+#[async_trait]
+impl HlsPeers for HlsStandbys {
+    fn standbys(&self, auction: &str) -> Vec<u64> {
+        let others = self.ranked(auction).into_iter().filter(|node| *node != self.me);
+        others.map(|node| node.0).take(STANDBYS).collect()
+    }
+
+    async fn save(&self, node: u64, timeline: pb::HlsTimeline) -> Option<pb::SaveHlsTimelineReply> {
+        let mut client = self.peers.get(NodeId(node)).ok()?.hls_client();
+        Some(client.save_hls_timeline(timeline).await.ok()?.into_inner())
+    }
+
+    async fn claim(&self, node: u64, request: pb::ClaimHlsTimelineRequest) -> Option<pb::ClaimHlsTimelineReply> {
+        let node = Some(NodeId(node)).filter(|node| self.is_reachable(*node))?;
+        let mut client = self.peers.get(node).ok()?.hls_client();
+        Some(client.claim_hls_timeline(request).await.ok()?.into_inner())
+    }
+}
