@@ -87,6 +87,13 @@ async fn https_is_served_and_its_certificate_rotates_without_a_restart() {
     wait_until("HTTPS", async || old.is_served_at(&url).await).await;
     assert!(!old.is_served_at(&plain).await, "plain HTTP must be off");
     assert!(!new.is_served_at(&url).await);
+    let mut curl = Command::new("curl");
+    curl.args(["--noproxy", "*", "-sfw", " HTTP/%{http_version}", &url, "--cacert"]);
+    let output = curl.arg(dir.path().join("site.crt")).output().unwrap();
+    assert!(
+        output.status.success() && output.stdout.ends_with(b" HTTP/2"),
+        "{output:?}"
+    );
 
     write_files(dir.path(), &new.cert, &old.key);
     wait_until("the mismatch", async || cluster.logs().contains("tls_key_mismatch")).await;

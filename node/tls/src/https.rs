@@ -59,8 +59,8 @@ impl HttpsCertificate {
             .map_err(|error| TlsError::from(&error))?
             .with_no_client_auth()
             .with_cert_resolver(self);
-        // No HTTP/2: its connections have no idle timeout, so idle browsers would use up the connection limit.
-        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        // Apple's players use Low-Latency HLS only over HTTP/2. WebSockets open an HTTP/1.1 connection of their own.
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Arc::new(config))
     }
 

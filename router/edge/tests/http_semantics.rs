@@ -364,3 +364,33 @@ async fn oversized_headers_are_rejected() {
     assert_eq!(String::from_utf8_lossy(&response), "HTTP/1.1 431");
     assert_eq!(kit.get("/api/v1/auctions").await.0, 200);
 }
+
+#[tokio::test]
+async fn an_idle_http2_connection_is_told_to_go_away() {
+    const HEADERS: u8 = 1;
+    const GOAWAY: u8 = 7;
+    let kit = TestEdge::with(Options {
+        keep_alive_ms: 50,
+        ..options()
+    })
+    .await;
+    let mut stream = TcpStream::connect(kit.addr).await.unwrap();
+    // The preface, empty SETTINGS, and `GET /healthz` on stream 1.
+    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+    let request = b"\0\0\x0f\x01\x05\0\0\0\x01\x82\x86\x04\x08/healthz\x01\x01x";
+    stream.write_all(&[&preface[..], request].concat()).await.unwrap();
+    let reading = async {
+        let (mut types, mut head) = (Vec::new(), [0; 9]);
+        while !(types.contains(&HEADERS) && types.contains(&GOAWAY)) {
+            stream.read_exact(&mut head).await.unwrap();
+            let mut payload = vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))];
+            stream.read_exact(&mut payload).await.unwrap();
+            types.push(head[3]);
+        }
+    };
+    let outcome = tokio::time::timeout(std::time::Duration::from_secs(25), reading).await;
+    assert!(
+        outcome.is_ok(),
+        "expected a response and a GOAWAY before the first keep-alive ping"
+    );
+}

@@ -6,6 +6,7 @@
 
 mod early_refusal;
 mod head_timer;
+mod http2;
 mod slots;
 
 use crate::ws::SocketState;
@@ -15,13 +16,11 @@ use axum::{
     http::header,
 };
 use head_timer::HeadTimer;
+use http2::Http2Activity;
 use hyper::body::Incoming;
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
-    server::{
-        conn::auto,
-        graceful::{GracefulShutdown, Watcher},
-    },
+    server::conn::auto,
     service::TowerToHyperService,
 };
 use router_core::metrics;
@@ -38,7 +37,7 @@ use std::{
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
-    sync::Semaphore,
+    sync::{Semaphore, watch},
     time,
 };
 use tokio_rustls::TlsAcceptor;
@@ -59,6 +58,9 @@ const REFUSALS_MAX: usize = 128;
 /// How long a refused connection has to send its request and read the response.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Changes when the listener shuts down, which then waits until every connection has dropped its own.
+type Watcher = watch::Receiver<()>;
+
 #[erased::boxed]
 pub async fn serve(
     edge: Arc<SocketState>,
@@ -78,7 +80,7 @@ pub async fn serve(
         keep_alive: Duration::from_millis(options.keep_alive_ms),
         header_bytes_max: options.header_bytes_max,
     });
-    let graceful = GracefulShutdown::new();
+    let graceful = watch::Sender::new(());
 
     let mut batch = 0;
     loop {
@@ -106,11 +108,11 @@ pub async fn serve(
         batch += EARLY_REFUSALS_PER_CONNECTION;
         let Some(permit) = server.slots.take() else {
             metrics::connection("turned_away");
-            server.spawn_refusal(stream, peer, graceful.watcher()).await;
+            server.spawn_refusal(stream, peer, graceful.subscribe()).await;
             continue;
         };
         metrics::connection("accepted");
-        let (server, watcher) = (server.clone(), graceful.watcher());
+        let (server, watcher) = (server.clone(), graceful.subscribe());
         erased::spawn(async move {
             let got_request = Arc::new(AtomicBool::new(false));
             tokio::select! {
@@ -124,7 +126,8 @@ pub async fn serve(
     drop(listener);
     // A busy connection must not delay shutdown indefinitely.
     let grace = Duration::from_millis(options.drain_ms + options.deadline_ms);
-    if time::timeout(grace, graceful.shutdown()).await.is_err() {
+    graceful.send_replace(());
+    if time::timeout(grace, graceful.closed()).await.is_err() {
         tracing::warn!("closing connections that outlasted the drain timeout");
     }
     Ok(())
@@ -174,7 +177,7 @@ impl Server {
         stream: TcpStream,
         peer: SocketAddr,
         got_request: Arc<AtomicBool>,
-        watcher: Watcher,
+        mut watcher: Watcher,
     ) -> Result<(), axum::BoxError> {
         let stream = match &self.tls {
             // Boxed, so that plaintext connections do not pay for the size of the TLS state.
@@ -193,12 +196,28 @@ impl Server {
             .max_buf_size(self.header_bytes_max);
         http.http2()
             .timer(TokioTimer::new())
+            .max_header_list_size(u32::try_from(self.header_bytes_max).unwrap_or(u32::MAX))
             .keep_alive_interval(KEEP_ALIVE)
             .keep_alive_timeout(KEEP_ALIVE);
         let io = TokioIo::new(flag_reads(stream, received));
-        let app = service(app, peer, got_request);
-        let connection = http.serve_connection_with_upgrades(io, app).into_owned();
-        watcher.watch(connection).await
+        let activity = Arc::new(Http2Activity::default());
+        let app = service(app, peer, got_request, activity.clone());
+        let mut connection = std::pin::pin!(http.serve_connection_with_upgrades(io, app).into_owned());
+        tokio::select! {
+            result = connection.as_mut() => return result,
+            _ = watcher.changed() => {}
+            () = activity.expired(|| self.idle_timeout()) => {}
+        }
+        connection.as_mut().graceful_shutdown();
+        connection.await
+    }
+
+    fn idle_timeout(&self) -> Duration {
+        if self.slots.is_crowded() {
+            self.keep_alive.min(self.header_timeout)
+        } else {
+            self.keep_alive
+        }
     }
 
     /// Completes if no request arrives in time. It covers the TLS handshake and protocol detection, which precede
@@ -231,6 +250,7 @@ fn service(
     app: &Router,
     peer: SocketAddr,
     got_request: Arc<AtomicBool>,
+    activity: Arc<Http2Activity>,
 ) -> impl hyper::service::Service<
     Request<Incoming>,
     Response = axum::response::Response,
@@ -245,6 +265,11 @@ fn service(
     TowerToHyperService::new(tower::service_fn(move |mut request: Request<Incoming>| {
         got_request.store(true, Ordering::Relaxed);
         request.extensions_mut().insert(ConnectInfo(peer));
-        app.clone().oneshot(request.map(axum::body::Body::new))
+        activity.on_request(&mut request);
+        let (response, activity) = (
+            app.clone().oneshot(request.map(axum::body::Body::new)),
+            activity.clone(),
+        );
+        futures_util::TryFutureExt::inspect_ok(response, move |response| activity.on_response(response))
     }))
 }
