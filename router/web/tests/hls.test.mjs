@@ -109,7 +109,6 @@ test('origin requests do not grow with the audience', OPTIONS, async (t) => {
     const seen = `${viewers} viewers made ${requests} requests each for ${bytes} bytes, which caused ${playing} origin requests`;
     t.diagnostic(`${seen}; joining caused ${joining} more`);
     assert.ok(bytes > 0 && playing >= CROWD_PARTS, seen);
-    // A gap in the stream has no part to request, so the two runs may differ in length.
     return playing / requests;
   };
   const [few, many] = [await measure(FEW_VIEWERS), await measure(MANY_VIEWERS)];
@@ -157,14 +156,8 @@ async function pageCatchesUp(seller, viewer, what) {
   await hlsChimes(viewer, what);
 }
 
-/** The packager runs whose files a page has received. */
-function generationsOf(requests) {
-  const paths = requests
-    .of('hls')
-    .filter(({ status }) => status === 200)
-    .map(({ url }) => url.pathname.split('/'));
-  return new Set(paths.filter((path) => path.length === 5).map((path) => path[3]));
-}
+/** Each start of the page's player requests the multivariant playlist. */
+const startsOf = (requests) => requests.of('hls').filter(({ url }) => url.pathname.endsWith('/index.m3u8')).length;
 
 // This test kills a node, so it is the last one.
 test('hls.js and gohlslib play a show with audio, across lots and the death of its origin', OPTIONS, async (t) => {
@@ -185,12 +178,12 @@ test('hls.js and gohlslib play a show with audio, across lots and the death of i
     gohlslib.advances('the first lot'),
     pageCatchesUp(seller, viewer, 'in the first lot'),
   ]);
-  const generations = generationsOf(requests);
+  const starts = startsOf(requests);
   await seller.page.waitForSelector(`${b.at('outcome')}[data-outcome=unsold]`);
   await startLot(seller, viewer, 'Teapot');
   await Promise.all([gohlslib.advances('the second lot'), pageCatchesUp(seller, viewer, 'in the second lot')]);
   assert.equal(gohlslib.errorOf(session), undefined, 'one gohlslib session spans both lots');
-  assert.deepEqual(generationsOf(requests), generations, 'the next lot does not restart the packager');
+  assert.equal(startsOf(requests), starts, 'the next lot does not restart the player');
 
   const [measuredMs, announced] = [await glassToGlassMs(seller, viewer), await announcedDelay(viewer)];
   t.diagnostic(`HLS delay in Chromium, from drawing to display: ${measuredMs} ms; the page announces ${announced} s`);
@@ -205,8 +198,8 @@ test('hls.js and gohlslib play a show with audio, across lots and the death of i
   const killedAt = performance.now();
   await pageCatchesUp(seller, viewer, 'after the kill');
   t.diagnostic(`the page had played new video and audio ${Math.round(performance.now() - killedAt)} ms after the kill`);
-  const nextSession = await gohlslib.advances('after the kill', session);
-  assert.ok(generationsOf(requests).size > generations.size, `the page stayed on ${[...generations]}`);
+  assert.equal(await gohlslib.advances('after the kill'), session, 'one gohlslib session spans the kill');
+  assert.equal(startsOf(requests), starts, 'the kill does not restart the player');
 
   const urls = requests.of('hls').map(({ url }) => url);
   assert.deepEqual([...new Set(urls.map((url) => url.origin))], [CDN], 'all HLS requests go to the CDN');
@@ -221,6 +214,5 @@ test('hls.js and gohlslib play a show with audio, across lots and the death of i
   );
   assert.deepEqual([viewer.loads(), viewer.errors, seller.errors], [1, [], []]);
   await Promise.all([gohlslib.stop(), seller.context.close(), viewer.context.close()]);
-  for (const number of [session, nextSession])
-    t.diagnostic(`gohlslib: ${JSON.stringify(await gohlslib.verify(number))}`);
+  t.diagnostic(`gohlslib: ${JSON.stringify(await gohlslib.verify(session))}`);
 });

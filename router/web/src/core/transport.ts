@@ -5,7 +5,7 @@
  */
 import { FIRST_FRAME_MS, stallFallbackMs } from './playback';
 
-/** `playing`: a frame has been presented. `busy`: only the bidders' reserve is free. */
+/** `playing`: a frame has been presented. `busy`: only the bidders' reserve is free, or there is no WebRTC. */
 export type WebRtcStatus = 'connecting' | 'audio' | 'playing' | 'busy';
 /** `unavailable`: the edge cannot get HLS from the origin. `unsupported`: retrying with this stream is pointless. */
 export type HlsStatus = 'loading' | 'paused' | 'playing' | 'failed' | 'unavailable' | 'unsupported';
@@ -39,6 +39,10 @@ export interface Transport {
   hls: Attempt;
   /** Why the last HLS attempt ended, until HLS plays again. */
   hlsFailure: HlsStatus | undefined;
+  /** Whether HLS is loaded from the edge although there is a CDN. */
+  bypassesCdn: boolean;
+  /** When the stream last started or stopped. */
+  changedAt: number;
   /** Whether WHEP offers may promise that this viewer can play HLS instead. */
   canUseHls: boolean;
   wasBidding: boolean;
@@ -57,6 +61,8 @@ const CONNECT_MS = 15_000;
 const OUTAGE_MS = 15_000;
 /** HLS that fails sooner than this after its start keeps backing off. */
 const STABLE_MS = 30_000;
+/** How long HLS keeps running without a stream, to play its last seconds and to continue after a reconnection. */
+const LINGER_MS = 30_000;
 const PROBE_SPREAD_MS = 2_000;
 
 /** The window over which a room's viewers act on a common cause: `perSecond` of them a second, within `maxMs`. */
@@ -75,6 +81,8 @@ function webrtcBackoffMs(failures: number, { isBidding, viewers }: Inputs, rando
 }
 
 export const isRunning = (attempt: Attempt): boolean => attempt.startedAt !== undefined;
+const hasFailed = (hls: HlsStatus | undefined): boolean =>
+  hls === 'failed' || hls === 'unavailable' || hls === 'unsupported';
 const stopped = (retryAt: number, failures = 0): Attempt => ({ startedAt: undefined, retryAt, failures });
 const runtimeMs = ({ startedAt }: Attempt, now: number): number => now - (startedAt ?? now);
 const started = (attempt: Attempt, now: number): Attempt =>
@@ -90,6 +98,8 @@ export function begin(inputs: Inputs, now: number, random: number): Transport {
     webrtc: started(stopped(now), now),
     hls: stopped(now),
     hlsFailure: undefined,
+    bypassesCdn: false,
+    changedAt: now,
     canUseHls: true,
     wasBidding: inputs.isBidding,
     fallbackAt: now,
@@ -103,7 +113,8 @@ export function begin(inputs: Inputs, now: number, random: number): Transport {
 export function step(before: Transport, inputs: Inputs, now: number, random: number): Transport {
   // The players' reports still describe the previous stream.
   if (inputs.stream !== before.stream) return changeStream(before, inputs, now, random);
-  if (inputs.stream === undefined) return before;
+  if (inputs.stream === undefined)
+    return hasFailed(inputs.hls) || now > before.changedAt + LINGER_MS ? { ...before, hls: stopped(now) } : before;
   const state = { ...before, wasBidding: inputs.isBidding };
   if (inputs.isBidding && !before.wasBidding && !isRunning(state.webrtc)) state.webrtc = stopped(now);
   const webrtc = isRunning(before.webrtc) ? inputs.webrtc : undefined;
@@ -120,9 +131,12 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
     state.webrtc = stopped(now + webrtcBackoffMs(state.webrtc.failures, inputs, random), state.webrtc.failures + 1);
     state.fallbackAt = now;
   }
-  if (hls === 'failed' || hls === 'unavailable' || hls === 'unsupported') {
+  if (hasFailed(hls)) {
     const failures = runtimeMs(state.hls, now) > STABLE_MS ? 0 : state.hls.failures;
     state.hls = stopped(now + hlsBackoffMs(failures, inputs.viewers, random), failures + 1);
+    // After two failures in a row, the CDN and the edge take turns. A large room reaches the edges as slowly as offers do.
+    if (hls === 'failed' && state.hlsFailure === 'failed' && now >= state.outageAt - OUTAGE_MS)
+      state.bypassesCdn = !state.bypassesCdn;
     state.hlsFailure = hls;
   }
   if (hlsWorks) state.hlsFailure = undefined;
@@ -130,8 +144,7 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
   if (webrtcWorks) state.fallbackAt = now + stallFallbackMs(inputs.viewers, random);
   const isUnsupported = state.hlsFailure === 'unsupported';
   const isOutage = now >= state.outageAt;
-  // An older origin or an audio-only stream never gets HLS. A CDN's failure, in contrast, must not open the reserve.
-  state.canUseHls = !isUnsupported && !(isOutage && state.hlsFailure === 'unavailable');
+  state.canUseHls = !isUnsupported && !isOutage;
 
   const mayMoveDown =
     state.shown === 'webrtc' &&
@@ -159,12 +172,16 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
   return state;
 }
 
-/** The old stream's URLs are gone, and its failures say nothing about the new one. Every viewer stays on their transport. */
+/** Every viewer stays on their transport, and a playlist continues. The old stream's failures say nothing about the new one. */
 function changeStream(before: Transport, inputs: Inputs, now: number, random: number): Transport {
   const state = {
     ...begin(inputs, now, random),
     shown: before.shown,
-    hls: stopped(now + hlsBackoffMs(0, inputs.viewers, random)),
+    bypassesCdn: before.bypassesCdn,
+    hls:
+      before.shown === 'hls' && isRunning(before.hls)
+        ? before.hls
+        : stopped(now + hlsBackoffMs(0, inputs.viewers, random)),
   };
   return isRunning(before.webrtc) ? { ...state, fallbackAt: now + FIRST_FRAME_MS } : { ...state, webrtc: stopped(now) };
 }

@@ -1,5 +1,5 @@
 /**
- * Plays one generation of a live Low-Latency HLS stream, with hls.js or, without Media Source Extensions, natively. A
+ * Plays a live Low-Latency HLS stream, with hls.js or, without Media Source Extensions, natively. A
  * player that has failed stays failed: `core/transport.ts` decides when another one loads `index.m3u8` again.
  */
 import type Hls from 'hls.js/light';
@@ -103,7 +103,8 @@ export class HlsPlayer {
   async #load(url: string): Promise<void> {
     const { signal } = this.#abort;
     // A native player does not say why a playlist was refused, and hls.js is not worth downloading for one that is.
-    const response = await sendPatiently(url, () => fetch(url, { signal }), { signal });
+    // This also refreshes the browser's copy, whose lifetime a CDN may have raised to hours.
+    const response = await sendPatiently(url, () => fetch(url, { signal, cache: 'no-cache' }), { signal });
     const body = await response.text();
     if (!response.ok) return this.#fail(refusalStatus((JSON.parse(body) as { code?: unknown }).code));
     if ('MediaSource' in window || 'ManagedMediaSource' in window) return this.#attach(url);
@@ -122,7 +123,7 @@ export class HlsPlayer {
     this.#hls = hls;
     hls.on(Events.ERROR, (_, { details, fatal, response }) => {
       if (details === ErrorDetails.MANIFEST_INCOMPATIBLE_CODECS_ERROR) this.#fail('unsupported');
-      // A 404 means that the generation has ended. hls.js would try each of its other renditions first.
+      // A 404 means that the timeline is gone. hls.js would try each of its other renditions first.
       else if (fatal || response?.code === 404) this.#fail('failed');
     });
     hls.loadSource(url);

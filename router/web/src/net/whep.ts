@@ -35,14 +35,18 @@ export interface PictureStats { frames: number; dropped: number; width: number; 
 interface Counters { decoded: number; received: number; audio: number }
 const NO_COUNTERS: Counters = { decoded: 0, received: 0, audio: 0 };
 
+const emptyStream = (): MediaStream | null => (typeof MediaStream === 'undefined' ? null : new MediaStream());
+
 export class Watcher {
   readonly picture = signal<Picture>('idle');
   readonly stats = signal<PictureStats>({ frames: 0, dropped: 0, width: 0, height: 0, delayMs: undefined });
-  readonly media = new MediaStream();
+  readonly media = emptyStream();
   /** The audio track alone. A media element plays nothing while its video track has no frame. */
-  readonly sound = new MediaStream();
-  /** An offer was refused because only the bidders' reserve is free, and the watcher has suspended itself. */
+  readonly sound = emptyStream();
+  /** Only the bidders' reserve is free, or the browser has no WebRTC, and the watcher has suspended itself. */
   readonly isBusy = signal(false);
+  /** The browser lacks or forbids WebRTC, as WebKitGTK and privacy extensions do. */
+  lacksWebRtc = false;
   /** Whether a spectator may be sent to HLS. */
   canUseHls = true;
   /** The session was not offered as a spectator's, so it may occupy capacity that is reserved for bidders. */
@@ -122,7 +126,8 @@ export class Watcher {
   /** The page could not load its HLS fallback, so the watcher no longer offers as a spectator. */
   forgoHls(): void {
     this.canUseHls = false;
-    if (this.#isSuspended) this.suspend(false);
+    if (this.lacksWebRtc) this.picture.value = 'unsupported';
+    else if (this.#isSuspended) this.suspend(false);
   }
 
   /** The picture is shown with so many rows. */
@@ -159,7 +164,14 @@ export class Watcher {
       this.picture.value = this.#expected ? 'connecting' : 'waiting';
       return;
     }
-    const session = this.createSession();
+    let session: MediaSession;
+    try {
+      session = this.createSession();
+    } catch {
+      this.lacksWebRtc = true;
+      return this.#yieldToHls();
+    }
+    this.lacksWebRtc = false;
     this.#take(session);
     if (this.picture.value !== 'stalled' && this.picture.value !== 'unsupported') this.picture.value = 'connecting';
     session.pc.ontrack = ({ track }) => this.#show(track);
@@ -172,15 +184,16 @@ export class Watcher {
         if (session.isOver) return;
         if (this.#expected && isCodecRefusal(error)) return this.#unsupported();
         // Another offer would be refused too, so the page decides when to resume.
-        if (isReserveRefusal(error) && this.canUseHls) {
-          this.suspend(true);
-          this.isBusy.value = true;
-          return;
-        }
+        if (isReserveRefusal(error) && this.canUseHls) return this.#yieldToHls();
         if (this.#failures >= 1) elsewhere();
         this.#again();
       },
     );
+  }
+
+  #yieldToHls(): void {
+    this.suspend(true);
+    this.isBusy.value = true;
   }
 
   #unsupported(): void {
@@ -244,6 +257,7 @@ export class Watcher {
 
   #show(track: MediaStreamTrack): void {
     for (const stream of track.kind === 'audio' ? [this.media, this.sound] : [this.media]) {
+      if (!stream) continue;
       for (const old of stream.getTracks()) if (old.kind === track.kind) stream.removeTrack(old);
       stream.addTrack(track);
     }

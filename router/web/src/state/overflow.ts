@@ -4,10 +4,12 @@ import { delaySeconds } from '../core/livehls';
 import { begin, type Inputs, isRunning, step, type Transport, type WebRtcStatus } from '../core/transport';
 import { HlsPlayer } from '../net/livehls';
 import { isReserveRefusal, type Picture, type Watcher } from '../net/whep';
-import { isBidding } from './bidding';
+import { isBidding, videoLag } from './bidding';
 import type { Channel } from './channel';
 
 const TICK_MS = 100;
+/** For a player that cannot tell its delay. */
+const ASSUMED_DELAY_S = 6;
 
 export type Scene = Pick<Inputs, 'stream' | 'isBetweenLots'>;
 
@@ -41,7 +43,8 @@ export class Overflow {
 
   /** Starts an HLS player, and returns the function that ends it. */
   play(video: HTMLVideoElement): () => void {
-    const player = new HlsPlayer(video, this.#room.connection.hlsBaseUrl, this.#room.id);
+    const baseUrl = this.#state.bypassesCdn ? '' : this.#room.connection.hlsBaseUrl;
+    const player = new HlsPlayer(video, baseUrl, this.#room.id);
     this.#player = player;
     return () => {
       this.#player = undefined;
@@ -51,6 +54,7 @@ export class Overflow {
 
   end(): void {
     window.clearInterval(this.#timer);
+    videoLag.seconds = 0;
     if (this.#frameCallback !== undefined) this.#webrtcElement.cancelVideoFrameCallback(this.#frameCallback);
   }
 
@@ -118,13 +122,22 @@ export class Overflow {
     }
   }
 
-  #publish({ shown, hls, stream }: Transport, inputs: Inputs): void {
-    const isPlaying = isRunning(hls) && (inputs.hls === 'playing' || inputs.hls === 'paused');
+  #pictureOf({ shown, hls, hlsFailure, stream, changedAt }: Transport, inputs: Inputs): Picture | undefined {
+    if (hlsFailure === 'unsupported' && this.#watcher.lacksWebRtc) return 'unsupported';
+    if (shown === 'webrtc') return undefined;
+    const status = isRunning(hls) ? inputs.hls : undefined;
+    if (stream !== undefined) return status === 'playing' || status === 'paused' ? 'playing' : 'stalled';
+    // The stream's last seconds are still to come. They are followed by the end of the playlist, or by the slate.
+    const isBeforeSlate = performance.now() < changedAt + (this.delayS.peek() ?? ASSUMED_DELAY_S) * 1_000;
+    return status === 'playing' && (isBeforeSlate || this.#room.isOver.peek()) ? 'playing' : 'waiting';
+  }
+
+  #publish(state: Transport, inputs: Inputs): void {
     const { videoWidth = 0, videoHeight = 0 } = this.element.current ?? {};
-    this.attempt.value = hls.startedAt;
-    this.picture.value =
-      shown === 'webrtc' ? undefined : stream === undefined ? 'waiting' : isPlaying ? 'playing' : 'stalled';
+    this.attempt.value = state.hls.startedAt;
+    this.picture.value = this.#pictureOf(state, inputs);
     this.shape.value = videoWidth === 0 ? undefined : videoHeight > videoWidth ? 'portrait' : 'landscape';
     this.delayS.value = delaySeconds(this.delayS.peek(), this.#room.connection.unixTime(), this.#player?.capturedMs);
+    videoLag.seconds = this.picture.peek() === 'playing' ? (this.delayS.peek() ?? ASSUMED_DELAY_S) : 0;
   }
 }

@@ -111,12 +111,12 @@ export async function startEmptyNode(name, env = {}, payments = 'direct', addres
 }
 
 /** Three empty nodes with two shards, which cost far less CPU than the demo. The fixed ports need a network namespace. */
-export async function startSmallCluster(name) {
+export async function startSmallCluster(name, settings = {}) {
   const ids = [1, 2, 3];
   const member = (id) => `id=${id} zone=z${id} region=local grpc=127.0.0.1:710${id} http=http://127.0.0.1:700${id} trunk=127.0.0.1:720${id}`;
   const shared = { RUSHROOM_CLUSTER_SHARDS: '2', RUSHROOM_CLUSTER_SECRET: randomBytes(32).toString('hex'), RUSHROOM_CLUSTER_INITIAL_MEMBERS: ids.map(member).join(';') };
   const started = await Promise.all(ids.map((id) => {
-    const env = { ...shared, RUSHROOM_NODE_ID: `${id}`, RUSHROOM_NODE_ZONE: `z${id}`, RUSHROOM_MEDIA_TRUNK_PORT: `720${id}` };
+    const env = { ...shared, ...settings, RUSHROOM_NODE_ID: `${id}`, RUSHROOM_NODE_ZONE: `z${id}`, RUSHROOM_MEDIA_TRUNK_PORT: `720${id}` };
     return startEmptyNode(name, env, 'direct', [`127.0.0.1:700${id}`, `127.0.0.1:710${id}`]);
   }));
   return { ...started[0], nodes: () => started.flatMap((one) => one.nodes()), stop: () => Promise.all(started.map((one) => one.stop())) };

@@ -2,10 +2,18 @@
 // each part. They decode nothing, and skip no reload when they lag, so their requests do not depend on the machine's speed.
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
+import { gunzipSync } from 'node:zlib';
 
 /** Viewers that join at the same time. More would overflow the listener's accept queue. */
 const JOIN_BATCH = 100;
 const HEADER_MAX = 2_048;
+
+const inflated = new Map();
+
+function inflateOnce(body) {
+  if (!inflated.has(body)) inflated.set(body, gunzipSync(Buffer.from(body, 'latin1')).toString());
+  return inflated.get(body);
+}
 
 /** One keep-alive connection, for one request at a time. With `node:http`, one thread cannot keep 2,000 viewers live. */
 class Connection {
@@ -24,7 +32,9 @@ class Connection {
   get(url) {
     return new Promise((resolve, reject) => {
       this.#pending = { url, resolve, reject, header: '', remaining: undefined, bytes: 0, text: '' };
-      this.#socket.write(`GET ${url.pathname}${url.search} HTTP/1.1\r\nHost: ${url.host}\r\n\r\n`);
+      this.#socket.write(
+        `GET ${url.pathname}${url.search} HTTP/1.1\r\nAccept-Encoding: gzip\r\nHost: ${url.host}\r\n\r\n`,
+      );
     });
   }
 
@@ -50,7 +60,8 @@ class Connection {
     }
     if (pending.url.pathname.endsWith('.m3u8')) pending.text += body.toString('latin1');
     pending.remaining -= body.length;
-    if (pending.remaining === 0) pending.resolve({ text: pending.text, bytes: pending.bytes });
+    if (pending.remaining === 0)
+      pending.resolve({ text: pending.text && inflateOnce(pending.text), bytes: pending.bytes });
   }
 }
 
@@ -67,7 +78,7 @@ function parseMedia(playlist) {
   for (const line of playlist.split('\n')) {
     if (line.startsWith('#EXTINF:')) [msn, index] = [msn + 1, 0];
     if (!line.startsWith('#EXT-X-PART:')) continue;
-    media.parts.push({ uri: /URI="([^"]+)"/.exec(line)[1], msn, index, isGap: line.includes('GAP=YES') });
+    media.parts.push({ uri: /URI="([^"]+)"/.exec(line)[1], msn, index });
     index += 1;
   }
   return media;
@@ -100,8 +111,8 @@ async function play(url, start, count, connection) {
     const position = parts.findIndex(({ uri }) => uri === part.uri);
     assert.ok(position >= 0 && position + 1 < parts.length, `expected ${part.uri} and the part after it in\n${text}`);
     part = parts[position + 1];
-    if (!part.isGap) total.bytes += (await connection.get(new URL(part.uri, url))).bytes;
-    total.requests += part.isGap ? 1 : 2;
+    total.bytes += (await connection.get(new URL(part.uri, url))).bytes;
+    total.requests += 2;
   }
   return total;
 }

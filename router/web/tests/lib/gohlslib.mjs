@@ -15,6 +15,8 @@ const SAMPLE_RATE = 48_000;
 const AAC_FRAME_SAMPLES = 1_024;
 /** The frame counter is a row of blocks along the top edge (src/core/blocks.ts). */
 const BLOCKS = 24;
+/** The counter that a black frame reads as. */
+const SLATE = 0;
 /** Two seconds of video at the source's full rate, and three of audio. */
 const ENOUGH = { videoFrames: 48, audioFrames: 140 };
 
@@ -43,7 +45,7 @@ async function checkVideo(file, { videoFrames }) {
   assert.equal(rows.length / BLOCKS, videoFrames, 'every video frame decodes');
   const counters = Array.from({ length: videoFrames }, (_, frame) =>
     rows.subarray(frame * BLOCKS + 4, frame * BLOCKS + 20).reduce((sum, gray) => sum * 2 + Number(gray > 127), 0),
-  );
+  ).filter((counter) => counter !== SLATE);
   const isOrdered = counters.every((counter, i) => i === 0 || counter >= counters[i - 1]);
   assert.ok(isOrdered && counters.at(-1) > counters[0], `the frames' counters do not advance: ${counters}`);
 }
@@ -81,12 +83,12 @@ export function startGohlslib(t, playlist) {
   t.after(() => stop().then(() => rmSync(dir, { recursive: true, force: true })));
   return {
     stop,
-    /** Waits for some more seconds of both tracks in a session after number `after`, and returns that session's number. */
-    async advances(what, after = 0) {
+    /** Waits for some more seconds of both tracks, and returns the session's number. */
+    async advances(what) {
       const before = [...sessions];
       const hasAdvanced = (now) =>
         Object.entries(ENOUGH).every(([count, least]) => now[count] - (before[now.session - 1]?.[count] ?? 0) >= least);
-      const isPlaying = (now) => now?.session > after && !now.error && hasAdvanced(now);
+      const isPlaying = (now) => now && !now.error && hasAdvanced(now);
       const recent = await eventually(
         `gohlslib plays ${what}`,
         () => sessions.slice(-3),

@@ -203,21 +203,31 @@ describe('when HLS fails', () => {
     expect(viewer.starts.webrtc).toEqual([]);
   });
 
-  it('drops the old generation as soon as the stream is replaced', () => {
+  it('keeps one player through a reconnection, but not for long without a stream', () => {
     const viewer = onHls();
-    expect(viewer.run({ stream: 's2' })).toBe('hls:');
-    expect(viewer.run({}, 1_000)).toBe('hls: hls');
+    expect(viewer.run({ stream: undefined }, 20_000)).toBe('hls: hls');
+    expect([viewer.run({ stream: 's2' }, 1_000), viewer.starts.hls]).toEqual(['hls: hls', [0]]);
+    expect(viewer.run({ stream: undefined }, 31_000)).toBe('hls:');
   });
 
   it.each([
-    ['failed', true],
-    ['unavailable', false],
-  ] as const)('after a long outage (%s), tries WebRTC (as a spectator: %s)', (hls, canUseHls) => {
+    [10, true],
+    [1_000_000, false],
+  ])('among %d viewers, bypasses the CDN at its second failure: %s', (viewers, bypasses) => {
+    const viewer = onHls({ viewers });
+    viewer.run({ hls: 'failed' });
+    viewer.run({ hls: 'loading' }, 5_000);
+    expect(viewer.state.bypassesCdn).toBe(false);
+    viewer.run({ hls: 'failed' });
+    expect(viewer.state.bypassesCdn).toBe(bypasses);
+  });
+
+  it.each(['failed', 'unavailable', 'loading'] as const)('after a long outage (%s), may use the reserve', (hls) => {
     const viewer = onHls();
     viewer.run({ hls, webrtc: 'connecting' }, 14_000);
     expect([viewer.starts.webrtc, viewer.state.canUseHls]).toEqual([[], true]);
     viewer.run({}, 2_000);
-    expect([viewer.starts.webrtc.length, viewer.state.canUseHls]).toEqual([1, canUseHls]);
+    expect([viewer.starts.webrtc.length, viewer.state.canUseHls]).toEqual([1, false]);
     expect(viewer.run({ webrtc: 'playing' })).toBe('webrtc: webrtc');
   });
 

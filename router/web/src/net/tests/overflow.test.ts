@@ -108,7 +108,12 @@ async function overflowed(connection: { hlsBaseUrl?: string } = { hlsBaseUrl: 'h
   const watcher = new Watcher('lamp', () => !isBidding());
   watcher.expect(true);
   await vi.advanceTimersByTimeAsync(0);
-  const room = { id: 'lamp', feed: signal({ viewers: 1 }), connection: { ...connection, unixTime: () => Date.now() } };
+  const room = {
+    id: 'lamp',
+    isOver: signal(false),
+    feed: signal({ viewers: 1 }),
+    connection: { ...connection, unixTime: () => Date.now() },
+  };
   const overflow = new Overflow(room as unknown as Channel, watcher, asElement(webrtc), () => scene);
   let endPlayer: (() => void) | undefined;
   overflow.attempt.subscribe((attempt) => {
@@ -257,7 +262,7 @@ it('reloads a native player that fails to decode after it has played', async () 
 it.each([
   ['not_found', AS_BIDDER],
   ['unavailable', AS_BIDDER],
-  ['busy', AS_SPECTATOR],
+  ['busy', AS_BIDDER],
 ])('after a lasting `%s` for the playlist, offers %s', async (code, offer) => {
   playlistRefusal = { status: 503, code };
   await overflowed();
@@ -273,4 +278,24 @@ it('returns to WebRTC without the spectator mark if the fallback cannot be downl
   watcher.forgoHls();
   await vi.advanceTimersByTimeAsync(1_000);
   expect([offers(), watcher.picture.value]).toEqual([[AS_SPECTATOR, AS_BIDDER], 'playing']);
+});
+
+it.each([
+  [undefined, 'playing'],
+  [{ status: 409, code: 'unsupported_codec' }, 'unsupported'],
+])('without WebRTC, and with the playlist refused as %o, a bidder sees `%s`', async (refusal, picture) => {
+  for (const name of ['RTCPeerConnection', 'MediaStream']) vi.stubGlobal(name, undefined);
+  [playlistRefusal, stopBidding] = [refusal, startBidding()];
+  const { overflow } = await overflowed();
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect([overflow.picture.value, offers(), playlistRequests.length]).toEqual([picture, [], 1]);
+});
+
+it("plays a stream's last seconds before it reports that there is none", async () => {
+  const { overflow } = await overflowed();
+  scene.stream = undefined;
+  await vi.advanceTimersByTimeAsync(DELAY_MS - 500);
+  expect(overflow.picture.value).toBe('playing');
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(overflow.picture.value).toBe('waiting');
 });

@@ -6,7 +6,7 @@ import { isFarAbove } from '../../core/standing';
 import { increment, rushCut } from '../../core/terms';
 import type { Auction } from '../../core/types';
 import { locale, money, t } from '../../i18n';
-import { startBidding } from '../../state/bidding';
+import { startBidding, videoLag } from '../../state/bidding';
 import type { Room } from '../../state/room';
 import { Bolt, Check, Close, Forward } from '../icons';
 import { Confirm } from '../kit/dialog';
@@ -31,6 +31,8 @@ interface LotProps {
 interface Offer {
   amount: number;
   isMax: boolean;
+  /** It was made while delayed video had not reached the start of this lot. */
+  isAheadOfVideo?: boolean;
 }
 
 interface CustomBid {
@@ -80,6 +82,7 @@ export function BidForm({ room, auction }: LotProps): VNode {
   const [hasFocus, setHasFocus] = useState(false);
   const [unconfirmed, setUnconfirmed] = useState<Offer | undefined>(undefined);
   const custom = useCustomBid(room, auction);
+  const [shownAt] = useState(() => performance.now());
   const { least, buy_now: buyNow, currency } = auction;
   const isBusy = room.pending.value !== undefined || room.isBehind.value;
   const isLeading = room.standing.value.is === 'leading';
@@ -110,7 +113,9 @@ export function BidForm({ room, auction }: LotProps): VNode {
     const needsConfirmation =
       buyNowAt(auction, offer.amount) !== undefined ||
       isFarAbove(offer.amount, least, increment(auction.increments, auction.price));
-    (needsConfirmation ? setUnconfirmed : place)(offer);
+    if (needsConfirmation) setUnconfirmed(offer);
+    else if (performance.now() < shownAt + videoLag.seconds * 1_000) setUnconfirmed({ ...offer, isAheadOfVideo: true });
+    else place(offer);
   };
   const submitCustom = () => submit(custom.validate());
   return (
@@ -199,8 +204,10 @@ function ConfirmBid({
   const times = (offer.amount / least).toLocaleString(locale.value, { maximumFractionDigits: 1 });
   return (
     <Confirm title={title} yes={t('room.confirmYes')} no={t('room.confirmNo')} {...answers}>
-      <p class="muted" data-testid="large-bid">
-        {t('room.confirmText', { times, least: money(least, currency) })}
+      <p class="muted" data-testid={offer.isAheadOfVideo ? 'early-bid' : 'large-bid'}>
+        {offer.isAheadOfVideo
+          ? t('video.behindLot', { title: auction.title })
+          : t('room.confirmText', { times, least: money(least, currency) })}
       </p>
     </Confirm>
   );

@@ -19,7 +19,7 @@ interface HlsVideoProps {
 export function HlsVideo({ overflow, webrtc, label, isMuted, onMuted }: HlsVideoProps): VNode | null {
   const { element } = overflow;
   const attempt = overflow.attempt.value;
-  const isShown = overflow.picture.value !== undefined;
+  const isShown = overflow.picture.value !== undefined && overflow.picture.value !== 'unsupported';
   // A layout effect, so that the player ends in the same frame in which its element is hidden.
   useLayoutEffect(
     () => (attempt !== undefined && element.current ? overflow.play(element.current) : undefined),

@@ -1,6 +1,6 @@
 /** The seller's live video in its own aspect ratio, or a cover image and the reason why there is no video. */
 import type { ComponentChildren, RefObject, VNode } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useEffect, useErrorBoundary, useMemo, useRef, useState } from 'preact/hooks';
 import { FIRST_FRAME_MS, stallFallbackMs } from '../../core/playback';
 import { t } from '../../i18n';
 import { DelayMeter } from '../../net/delay';
@@ -8,13 +8,14 @@ import { Watcher } from '../../net/whep';
 import { isBidding } from '../../state/bidding';
 import type { Channel } from '../../state/channel';
 import type { Overflow, Scene } from '../../state/overflow';
-import { Full, Sound } from '../icons';
+import { Full, Play, Sound } from '../icons';
 import { enterFullscreen } from '../platform';
 import { DelayOverlay, useDelayKey } from './delay';
 
 /** A stream fills the stage if that crops at most this share of it. Otherwise it is shown whole. */
 const CROP_MAX = 0.2;
 const GLOW_EVERY_MS = 2_000;
+const PAUSE_POLL_MS = 400;
 const ROWS_MAX = 65_535;
 
 interface VideoProps {
@@ -28,7 +29,25 @@ interface VideoProps {
   children?: ComponentChildren;
 }
 
-export function Video({ room, title, stream, isBetweenLots = false, cover, children }: VideoProps): VNode {
+/** An error in the player stays here, so that the price, the countdown and bidding keep working. */
+export function Video(props: VideoProps): VNode {
+  const [error, retry] = useErrorBoundary((cause) => console.error(cause));
+  if (!error) return <LiveVideo {...props} />;
+  return (
+    <div class="video" data-picture="failed">
+      <div class="veil">
+        <p class="veil-status" role="status">
+          {t('video.failed')}
+        </p>
+        <button type="button" class="button glass" data-testid="video-retry" onClick={retry}>
+          {t('video.retry')}
+        </button>
+      </div>
+    </div>
+  );
+}
+
+function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children }: VideoProps): VNode {
   const watcher = useMemo(
     () => new Watcher(room.id, () => !isBidding() && room.me.peek()?.id !== room.seller.peek()),
     [room],
@@ -65,20 +84,24 @@ export function Video({ room, title, stream, isBetweenLots = false, cover, child
   useEffect(() => {
     if (webrtcPicture === 'stalled') room.connection.probe();
   }, [room, webrtcPicture]);
+  const play = () => void shown.current?.play().catch(() => setMuted(true));
   const toggleSound = () => {
     setMuted(!isMuted);
-    void shown.current?.play().catch(() => setMuted(true));
+    play();
   };
   const isOver = room.isOver.value;
   const picture = hls?.overflow.picture.value ?? webrtcPicture;
-  const isPlaying = picture === 'playing' && !isOver;
+  // Delayed video has yet to show the close.
+  const isPlaying = picture === 'playing' && (!isOver || hls !== undefined);
+  const isPaused = usePaused(shown, isPlaying || (picture === 'audio' && !isOver));
   const { frames, width, height } = watcher.stats.value;
   // The last frame of a stopped stream may show an earlier lot, so the cover replaces it.
   const isStopped = !isUp && !isPlaying;
   const hasFrame = !isStopped && (hls ? hls.overflow.shape.value !== undefined : frames > 0);
   const isPortrait = hls ? hls.overflow.shape.value === 'portrait' : height > width;
   const label = t('video.label', { title });
-  const status = isOver ? 'ended' : picture === 'playing' ? undefined : picture === 'waiting' ? 'idle' : picture;
+  const status =
+    isOver && !isPlaying ? 'ended' : picture === 'playing' ? undefined : picture === 'waiting' ? 'idle' : picture;
   return (
     <div
       class="video"
@@ -109,7 +132,14 @@ export function Video({ room, title, stream, isBetweenLots = false, cover, child
           onMuted={() => setMuted(true)}
         />
       )}
-      {status && (
+      {isPaused && (
+        <button type="button" class="veil" data-testid="video-resume" onClick={play}>
+          <span class="veil-status">
+            <Play /> {t('video.paused')}
+          </span>
+        </button>
+      )}
+      {status && !isPaused && (
         <div class="veil">
           {!hasFrame && cover && <img class="video-cover" src={cover} alt="" />}
           {(!isUp && children) || (
@@ -121,9 +151,10 @@ export function Video({ room, title, stream, isBetweenLots = false, cover, child
         </div>
       )}
       {!hls && <DelayOverlay meter={meter} />}
-      {isUp && (
+      {(isUp || (isPlaying && hls)) && (
         <div class="video-tools">
           {isPlaying &&
+            !isPaused &&
             (hls ? (
               <hls.DelayBadge overflow={hls.overflow} />
             ) : (
@@ -153,6 +184,21 @@ export function Video({ room, title, stream, isBetweenLots = false, cover, child
       )}
     </div>
   );
+}
+
+/** Whether an element that should play is paused. It polls, because a refused autoplay fires no event. */
+function usePaused(element: RefObject<HTMLVideoElement | null>, shouldPlay: boolean): boolean {
+  const [isPaused, setPaused] = useState(false);
+  useEffect(() => {
+    setPaused(false);
+    if (!shouldPlay) return undefined;
+    const timer = window.setInterval(
+      () => setPaused(!!element.current?.paused && !element.current.ended),
+      PAUSE_POLL_MS,
+    );
+    return () => window.clearInterval(timer);
+  }, [element, shouldPlay]);
+  return isPaused && shouldPlay;
 }
 
 type LoadedOverflow = typeof import('./overflow') & { overflow: Overflow };
