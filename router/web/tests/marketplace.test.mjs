@@ -256,7 +256,7 @@ async function startLot(seller, lot, pot) {
 }
 
 async function browseToRoom({ page }, seller, show) {
-  const card = `[data-layout=wall] a[href="/s/${show}"]`;
+  const card = `${b.at('featured')} a[href="/s/${show}"]`;
   await page.goto(url(`/u/${seller.id}`));
   await capture(page, 'profile', '.profile-banner .there');
   await page.click('header .brand');
