@@ -159,7 +159,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
             dir: dir.clone(),
             shards: SHARDS,
             tls: false,
-            proxy_port: Some((3, front)),
+            proxy_ports: vec![(3, front)],
             extra_config:
                 "\n[log]\nsegment_bytes = 1048576\nlow_water_bytes = 33554432\n\n[raft]\ncold_after_ms = 500\n".into(),
         },

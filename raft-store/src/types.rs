@@ -50,6 +50,8 @@ pub enum Payload {
     ItemMedia(item_media::MediaCommand),
     /// A conditional write of records.
     Records(record::RecordCommit),
+    /// Record commits and account commands. They are applied in order, and each can fail alone.
+    Batch(Vec<Payload>),
 }
 
 impl Payload {
@@ -64,7 +66,21 @@ impl Payload {
 
     /// Whether it can write or erase personal data, which must not stay on the disk indefinitely.
     pub(crate) fn is_erasable(&self) -> bool {
+        matches!(self, Payload::Account(_) | Payload::Records(_) | Payload::Batch(_))
+    }
+
+    /// Whether it may be a part of a `Batch`.
+    pub(crate) fn is_batchable(&self) -> bool {
         matches!(self, Payload::Account(_) | Payload::Records(_))
+    }
+
+    /// The parts of a batch, or else the payload itself.
+    #[must_use]
+    pub fn parts(&self) -> &[Payload] {
+        match self {
+            Payload::Batch(parts) => parts,
+            single => std::slice::from_ref(single),
+        }
     }
 }
 
@@ -114,6 +130,8 @@ pub enum ApplyResponse {
         /// Whether every record had the expected version.
         committed: bool,
     },
+    /// The result of each part of a batch.
+    Batch(Vec<ApplyResponse>),
 }
 
 impl fmt::Display for ApplyResponse {
@@ -126,6 +144,7 @@ impl fmt::Display for ApplyResponse {
             ApplyResponse::Order(_) => f.write_str("order"),
             ApplyResponse::ItemMedia(_) => f.write_str("item media"),
             ApplyResponse::Records { committed } => write!(f, "records committed {committed}"),
+            ApplyResponse::Batch(parts) => write!(f, "batch of {}", parts.len()),
             ApplyResponse::Meta { epoch, stored } => write!(f, "meta epoch {epoch} stored {stored}"),
         }
     }
@@ -194,6 +213,7 @@ impl fmt::Display for EncodedPayload {
             Payload::Moderation(command) => write!(f, "moderation {}", command.auction),
             Payload::Order(command) => write!(f, "order {}", command.auction),
             Payload::ItemMedia(command) => write!(f, "item media {}", command.auction),
+            Payload::Batch(parts) => write!(f, "batch of {}", parts.len()),
             Payload::Records(commit) => write!(f, "records {}", commit.partition),
         }
     }

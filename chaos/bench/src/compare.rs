@@ -38,7 +38,7 @@ impl Cost {
     fn source(self) -> (&'static str, &'static str) {
         match self {
             Cost::Bid => ("bids --seconds 6", "cpu_us_per_bid"),
-            Cost::Sale => ("sales --sales 600", "cpu_us_per_sale"),
+            Cost::Sale => ("sales --sales 600 --measure sales", "cpu_us_per_sale"),
             Cost::Viewer => ("media --measure cost --seconds 8", "cpu_per_viewer_second"),
         }
     }

@@ -6,7 +6,7 @@
 
 mod http;
 mod loops;
-mod metrics;
+pub(crate) mod metrics;
 mod quiet;
 mod quorum_reads;
 mod report;

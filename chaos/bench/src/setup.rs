@@ -75,7 +75,7 @@ pub(crate) async fn start_limited_cluster(
         dir: dir.path().into(),
         shards,
         tls: std::env::var_os("CHAOS_TLS").is_some(),
-        proxy_port: None,
+        proxy_ports: Vec::new(),
         // Raise the per-user rate limits, because a few benchmark clients stand in for many users.
         extra_config: format!("\n[limits]\nbids_per_s = 100000\nframes_per_s = 250000\n{more}"),
     };

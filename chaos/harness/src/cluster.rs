@@ -30,8 +30,8 @@ pub struct Options {
     pub shards: u32,
     /// Whether nodes use mutual TLS, with a CA created for this run.
     pub tls: bool,
-    /// A node that advertises a proxy's port instead of its own gRPC port: (node, port).
-    pub proxy_port: Option<(u64, u16)>,
+    /// The nodes that advertise a proxy's port instead of their own gRPC port: (node, port).
+    pub proxy_ports: Vec<(u64, u16)>,
     /// TOML appended to each node's configuration.
     pub extra_config: String,
 }
@@ -71,7 +71,7 @@ impl Cluster {
         let quotas = quotas.collect::<Result<_>>()?;
         let ports = Ports::random(INITIAL_MEMBERS.len(), PORT_RANGE)?;
         let mut advertised = ports.clone();
-        if let Some((id, proxy_port)) = options.proxy_port {
+        for &(id, proxy_port) in &options.proxy_ports {
             advertised[id as usize - 1].grpc = proxy_port;
         }
         let bootstrap = local_cluster::bootstrap_lines(options.shards, &advertised);
@@ -167,6 +167,12 @@ impl Cluster {
     /// The binary for subsequent starts.
     pub fn binary(&self) -> &Path {
         &self.binary
+    }
+
+    /// Sets or removes an environment variable of the nodes that start from now on.
+    pub fn set_variable(&mut self, name: &str, value: Option<&str>) {
+        self.variables.retain(|(other, _)| other != name);
+        self.variables.extend(value.map(|value| (name.into(), value.into())));
     }
 
     /// A node's gRPC address, for other nodes and the admin CLI.

@@ -13,6 +13,8 @@ metric_table::declare! {
     REMOTE_COMMANDS: Counter = "rushroom_node_remote_commands_total", "Commands forwarded to other nodes";
     REMOTE_SHED: Counter = "rushroom_node_remote_refused_total",
         "Commands not forwarded because too many were in flight or the peer was not connected";
+    PEER_CALLS: Counter = "rushroom_node_peer_calls_total",
+        "Requests to other nodes other than commands, by transport: stream (batched) or unary";
     CLOCK_ROUND_TRIP: Histogram = "rushroom_node_clock_round_trip_seconds",
         "Round-trip time of clock pings to other nodes";
     SHARD_CALLS: Counter = "rushroom_shard_calls_total",
@@ -115,6 +117,7 @@ pub fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
     raft_store::metrics::initialize();
     router_core::metrics::initialize();
     ShardTraffic::register().add(0, 0);
+    peer_calls("unary", 0);
     // Export the series at zero, so that an alert can detect its first increase.
     admin_change_counter("done".into(), true).increment(0);
     metrics::gauge!(INFO, "version" => raft_store::state::cluster_version::BUILD_VERSION, "node" => node.to_string())
@@ -196,6 +199,11 @@ impl ShardTraffic {
 /// Counts commands forwarded to a peer.
 pub fn remote_commands(n: usize) {
     metrics::counter!(REMOTE_COMMANDS).increment(n as u64);
+}
+
+/// Counts requests to another node.
+pub fn peer_calls(transport: &'static str, n: usize) {
+    metrics::counter!(PEER_CALLS, "transport" => transport).increment(n as u64);
 }
 
 /// Counts a command that was shed instead of forwarded.

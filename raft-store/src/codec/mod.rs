@@ -189,6 +189,9 @@ impl ProtoCodec for Payload {
             Payload::Order(command) => pb::payload::Kind::Order(command.to_proto()),
             Payload::ItemMedia(command) => pb::payload::Kind::ItemMedia(command.to_proto()),
             Payload::Records(commit) => pb::payload::Kind::Records(commit.to_proto()),
+            Payload::Batch(parts) => pb::payload::Kind::Batch(pb::PayloadBatch {
+                parts: parts.iter().map(Payload::to_proto).collect(),
+            }),
         };
         pb::Payload {
             kind: Some(kind),
@@ -216,6 +219,13 @@ impl ProtoCodec for Payload {
             pb::payload::Kind::Order(command) => Payload::Order(ProtoCodec::from_proto(command)?),
             pb::payload::Kind::ItemMedia(command) => Payload::ItemMedia(ProtoCodec::from_proto(command)?),
             pb::payload::Kind::Records(commit) => Payload::Records(ProtoCodec::from_proto(commit)?),
+            pb::payload::Kind::Batch(batch) => {
+                let parts: Vec<Payload> = decode_all(batch.parts)?;
+                if !parts.iter().all(Payload::is_batchable) {
+                    return Err(DecodeError::Invalid("batch.parts"));
+                }
+                Payload::Batch(parts)
+            }
         })
     }
 }

@@ -147,6 +147,7 @@ pub(super) async fn forward_proposals(
             .responder(responder)
             .await;
         if submitted.is_ok() {
+            metrics::proposed_entry();
             // The proposal stands even if its proposer is gone.
             let _ = accepted.send(outcome);
         }

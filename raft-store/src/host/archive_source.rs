@@ -2,7 +2,7 @@
 
 use super::Host;
 use crate::{error::ReadError, state::feed::ChangeTracker};
-use auction::AuctionId;
+use auction::{AuctionId, Phase};
 use marketplace::{account::SellerNames, order::Order};
 use placement::ShardId;
 use std::{
@@ -39,6 +39,14 @@ impl Host {
         let replica = &local.group.replica;
         let cold_count = replica.state.read().shard.cold().count;
         Some((replica.feed.epoch(), cold_count))
+    }
+
+    /// Whether an auction is live or paused in the local replica. Much cheaper than a view.
+    #[must_use]
+    pub fn is_running(&self, shard: ShardId, auction: &AuctionId) -> bool {
+        let local = self.inner.replica(shard);
+        let phase = local.and_then(|local| local.group.replica.state.read().shard.phase_in_memory(auction));
+        matches!(phase, Some(Phase::Live | Phase::Paused))
     }
 
     /// The sellers' names in each local replica.

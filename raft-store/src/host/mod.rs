@@ -70,7 +70,7 @@ use std::{
 use tokio::{runtime::Handle, sync::watch, task::JoinSet};
 use tracing::Instrument as _;
 
-/// How long a read waits for a quorum, or for the requested version, on a LAN.
+/// How long a read waits for the requested version, on a LAN.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// This node's replicas. Cheap to clone.
@@ -120,7 +120,7 @@ impl HostInner {
 /// `ReadIndex` barrier: confirms that this replica leads and has applied every entry committed before the call.
 async fn read_barrier(group: &Group) -> Result<(), ReadError> {
     crate::metrics::read_index();
-    group.read_index(READ_TIMEOUT).await.map_err(|hint| match hint {
+    group.shared_read_index().await.map_err(|hint| match hint {
         Some(hint) => ReadError::NotLeader { hint: Some(hint) },
         None => ReadError::Unavailable,
     })

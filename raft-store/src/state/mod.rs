@@ -152,6 +152,7 @@ impl ReplicatedState {
             Payload::Records(commit) => ApplyResponse::Records {
                 committed: outbox::apply_commit(&mut self.records, commit),
             },
+            Payload::Batch(parts) => ApplyResponse::Batch(parts.iter().map(|part| self.apply(part)).collect()),
             Payload::ItemMedia(command) => {
                 let shard = &self.shard;
                 ApplyResponse::ItemMedia(

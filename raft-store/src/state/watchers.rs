@@ -48,11 +48,17 @@ impl Watchers {
         if channels.is_empty() {
             return;
         }
-        changed_topics(payload, response, |topic| {
-            if let Some(channel) = channels.get(&topic) {
-                channel.send_replace(());
-            }
-        });
+        let responses = match response {
+            ApplyResponse::Batch(parts) => parts.as_slice(),
+            single => std::slice::from_ref(single),
+        };
+        for (payload, response) in payload.parts().iter().zip(responses) {
+            changed_topics(payload, response, |topic| {
+                if let Some(channel) = channels.get(&topic) {
+                    channel.send_replace(());
+                }
+            });
+        }
     }
 
     /// Notifies all watchers, because a snapshot replaced the state.

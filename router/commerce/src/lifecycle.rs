@@ -10,7 +10,7 @@ use commerce_core::{
     registry::Registry,
     webhooks::{self, WebhookEvent},
 };
-use commerce_orders::{handover::hand_over, terms};
+use commerce_orders::{handover::hand_over_view, terms};
 use commerce_shows as shows;
 use commerce_types::{error::Result, ids::RoomId};
 use marketplace::outbox::{AUCTION_CLOSED, AUCTION_OPENED, AUCTION_QUEUE};
@@ -125,7 +125,7 @@ impl Job for AuctionClosed {
         let Some(view) = read_auction(cx, attempt.partition).await? else {
             return Ok(JobOutcome::Done);
         };
-        let (observed, handed_over) = tokio::join!(shows::observe_lot(cx, &view), hand_over(cx, &view.id));
+        let (observed, handed_over) = tokio::join!(shows::observe_lot(cx, &view), hand_over_view(cx, &view));
         observed.and(handed_over)?;
         // A receiver that reads the order on this event finds it without a handover of its own.
         if !view.is_private() {

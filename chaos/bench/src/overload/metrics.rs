@@ -9,10 +9,10 @@ const SCRAPE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Values by series, such as `name{label="value"}`.
 #[derive(Default)]
-pub(super) struct Metrics(BTreeMap<String, f64>);
+pub(crate) struct Metrics(BTreeMap<String, f64>);
 
 impl Metrics {
-    pub(super) async fn scrape(api: &Api) -> Result<Metrics> {
+    pub(crate) async fn scrape(api: &Api) -> Result<Metrics> {
         let http = client::tls::http().no_proxy().timeout(SCRAPE_TIMEOUT).build()?;
         let mut metrics = Metrics::default();
         for url in api.nodes() {
@@ -24,7 +24,7 @@ impl Metrics {
     }
 
     /// Adds one node's page in the Prometheus text format.
-    pub(super) fn add(&mut self, page: &str) {
+    pub(crate) fn add(&mut self, page: &str) {
         let samples = page.lines().filter(|line| !line.starts_with('#'));
         for (series, value) in samples.filter_map(|line| line.rsplit_once(' ')) {
             *self.0.entry(series.into()).or_default() += value.parse().unwrap_or(0.0);
@@ -32,7 +32,7 @@ impl Metrics {
     }
 
     /// The counters' increases.
-    pub(super) fn since(mut self, before: &Metrics) -> Metrics {
+    pub(crate) fn since(mut self, before: &Metrics) -> Metrics {
         for (series, value) in &mut self.0 {
             *value -= before.0.get(series).unwrap_or(&0.0);
         }
@@ -48,12 +48,12 @@ impl Metrics {
     }
 
     /// The sum of a metric's series, or `None` if it is not exported.
-    pub(super) fn sum(&self, name: &str) -> Option<f64> {
+    pub(crate) fn sum(&self, name: &str) -> Option<f64> {
         self.series(name).map(|(_, value)| value).reduce(|a, b| a + b)
     }
 
     /// Sums by the value of `label`, over the series whose labels contain `filter`.
-    pub(super) fn sum_by(&self, name: &str, label: &str, filter: &str) -> BTreeMap<String, f64> {
+    pub(crate) fn sum_by(&self, name: &str, label: &str, filter: &str) -> BTreeMap<String, f64> {
         let mut sums = BTreeMap::new();
         for (labels, value) in self.series(name).filter(|(labels, _)| labels.contains(filter)) {
             let pairs = labels.trim_matches(['{', '}']).split(',');

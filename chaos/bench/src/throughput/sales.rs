@@ -1,128 +1,157 @@
-//! The CPU time of a sale on a three-node cluster: listing, start, buy-now bid, checkout and payment.
+//! What a sale costs a three-node cluster: listing, start, buy-now bid, checkout and payment, by signed-in users.
 //!
-//! The number of sales is fixed, so that two builds do the same work. Each client has its own seller and buyer.
+//! The number of sales is fixed, so that two builds do the same work. Each client has its own seller and buyer. Counts
+//! come from the nodes' metrics, and are `null` for a build that lacks the metric.
 
-use crate::{
-    resource_usage::CpuSnapshot,
-    setup::{SETUP_CONCURRENCY, start_cluster_with_variables},
-};
+mod cost;
+mod distance;
+mod shop;
+
+use crate::setup::{bid_for, pairs_with_auctions};
 use anyhow::{Context as _, Result, ensure};
-use client::{Api, OrderAction, Role, wire::NewAuction};
-use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
+use clap::ValueEnum;
+use cost::{Cost, rounded};
+use futures_util::future::try_join_all;
 use serde_json::{Value, json};
-use std::{ops::Range, time::Duration};
+use shop::{Shop, User};
+use std::{path::PathBuf, time::Duration};
 
 /// Options of `chaos bench sales`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct SalesOptions {
-    /// Sales to measure, after a warm-up of two per client.
-    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..))]
+    /// What to measure. Defaults to everything.
+    #[arg(long, value_enum, value_delimiter = ',')]
+    measure: Vec<Part>,
+    /// Sales or checkouts in each measurement, after a warm-up of one per client.
+    #[arg(long, default_value_t = 640, value_parser = clap::value_parser!(u32).range(1..))]
     sales: u32,
-    /// Sales in progress at a time.
-    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=4096))]
+    /// Sales, checkouts or bids in progress at a time.
+    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=4096))]
     clients: u16,
     /// Number of shards.
     #[arg(long, default_value_t = 4)]
     shards: u32,
+    /// Directory for the nodes' data. The default is a tmpfs, because a slow disk makes batches larger.
+    #[arg(long, default_value = "/dev/shm")]
+    dir: PathBuf,
 }
 
-const BUY_NOW_PRICE: u64 = 1_000;
-/// Time for the jobs that follow a payment, which are part of a sale's cost.
-const JOBS_TIME: Duration = Duration::from_secs(1);
+#[derive(Clone, Copy, PartialEq, Debug, ValueEnum)]
+enum Part {
+    /// Sales on shards without a snapshot.
+    Sales,
+    /// Those, and as many after a snapshot.
+    Snapshot,
+    /// Checkouts of one seller's orders.
+    Checkouts,
+    /// Bids, as the unit of a sale's CPU time.
+    Bids,
+    /// The latency of a checkout of ten lots and of its confirmation, with 40 to 100 ms between the nodes.
+    Distance,
+}
+
+const BID_SECONDS: u64 = 5;
+
+impl SalesOptions {
+    fn has(&self, part: Part) -> bool {
+        self.measure.is_empty() || self.measure.contains(&part)
+    }
+}
 
 /// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn sales(options: &SalesOptions) -> Result<Value> {
-    let provider = vec![("RUSHROOM_PAYMENTS_PROVIDER".into(), "fake".into())];
-    let (_dir, cluster, api) = start_cluster_with_variables(None, options.shards, "", provider).await?;
-    let (clients, sales) = (usize::from(options.clients), options.sales as usize);
-    let parties = stream::iter(0..clients).map(|n| Parties::new(&api, n));
-    let parties: Vec<Parties> = parties.buffered(SETUP_CONCURRENCY).try_collect().await?;
-    let sell = async |lots: Range<usize>| {
-        let shares = parties.iter().enumerate();
-        try_join_all(shares.map(|(n, parties)| parties.sell_each(lots.start + n..lots.end, clients))).await?;
-        tokio::time::sleep(JOBS_TIME).await;
+    let mut results = json!({
+        "bench": "sales", "sales": options.sales, "clients": options.clients, "shards": options.shards, "loop": "closed",
+    });
+    if options.measure != [Part::Distance] {
+        Box::pin(measure_costs(options, &mut results)).await?;
+    }
+    if options.has(Part::Distance) {
+        Box::pin(distance::measure(&options.dir, options.shards, &mut results)).await?;
+    }
+    Ok(results)
+}
+
+async fn measure_costs(options: &SalesOptions, results: &mut Value) -> Result<()> {
+    let (clients, count) = (usize::from(options.clients), options.sales as usize);
+    let mut shop = Shop::start(&options.dir, options.shards, Some("fake"), Vec::new()).await?;
+    shop.wait_until_ready().await?;
+    let mut sale_cpu_us = None;
+    if options.has(Part::Sales) || options.has(Part::Snapshot) {
+        let before = measure_sales(&shop, "before", clients, count).await?;
+        ensure!(shop.snapshots()? == 0, "a shard took a snapshot early; lower --sales");
+        before.report(results, "sale", "");
+        sale_cpu_us = Some(before.cpu_us());
+        if options.has(Part::Snapshot) {
+            shop.take_snapshots().await?;
+            let after = measure_sales(&shop, "after", clients, count).await?;
+            after.report(results, "sale", "_after_snapshot");
+            results["cpu_after_snapshot_ratio"] = rounded(after.cpu_us() / before.cpu_us()).into();
+        }
+    }
+    if options.has(Part::Checkouts) {
+        let checkouts = measure_checkouts(&shop, clients, count).await?;
+        checkouts.report(results, "checkout", "");
+    }
+    // Last, because these auctions stay open and cause tick entries.
+    if options.has(Part::Bids) {
+        let mut pairs = pairs_with_auctions(&shop.api, clients, BID_SECONDS).await?;
+        bid_for(&mut pairs, Duration::from_secs(1)).await?;
+        let bids = bid_for(&mut pairs, Duration::from_secs(BID_SECONDS));
+        let bid_cpu_us = Cost::of(&shop, bids).await?.cpu_us();
+        results["cpu_us_per_bid"] = bid_cpu_us.round().into();
+        results["cpu_per_sale_in_bids"] = json!(sale_cpu_us.map(|sale| rounded(sale / bid_cpu_us)));
+    }
+    shop.ensure_no_panics()
+}
+
+/// Measures `count` steps after a warm-up, with the jobs that they cause. `step` gets a client's number and its own.
+async fn closed_loop(
+    shop: &Shop,
+    clients: usize,
+    count: usize,
+    step: impl AsyncFn(usize, usize) -> Result<()>,
+) -> Result<Cost> {
+    try_join_all((0..clients).map(|client| step(client, count + client))).await?;
+    cost::wait_for_jobs(shop).await?;
+    let share = async |client: usize| {
+        for number in (client..count).step_by(clients) {
+            step(client, number).await?;
+        }
         anyhow::Ok(())
     };
-    let warm_up = 2 * clients;
-    sell(0..warm_up).await?;
-    let nodes = cluster.pids();
-    let before = CpuSnapshot::now(&[&nodes])?;
-    sell(warm_up..warm_up + sales).await?;
-    let spent = before.since(&[&nodes])?;
-    let panics = cluster.panics();
-    ensure!(panics.is_empty(), "a node panicked: {panics:?}");
-    Ok(json!({
-        "bench": "sales", "sales": sales, "clients": clients, "shards": options.shards, "loop": "closed",
-        "cpu_us_per_sale": (spent.groups[0] * 1e6 / sales as f64).round(),
-        "sales_per_s": (sales as f64 / (spent.seconds - JOBS_TIME.as_secs_f64())).round(),
-        "others_percent": spent.others_percent(),
-    }))
+    let load = async { try_join_all((0..clients).map(&share)).await.map(|_| count as u64) };
+    Cost::with_jobs(shop, load).await
 }
 
-/// A seller and a buyer.
-struct Parties {
-    seller: Api,
-    buyer: Api,
-    buyer_token: String,
-    node: String,
-    http: reqwest::Client,
+async fn measure_sales(shop: &Shop, prefix: &str, clients: usize, count: usize) -> Result<Cost> {
+    let (sellers, buyers) = (
+        shop.users("seller", clients).await?,
+        shop.users("buyer", clients).await?,
+    );
+    let sale = async |client: usize, number: usize| {
+        let (lot, buyer) = (format!("{prefix}-{number}"), &buyers[client]);
+        sell(&sellers[client], buyer, &lot).await?;
+        buyer.check_out(std::slice::from_ref(&lot), 1).await?;
+        buyer.act(&[lot], "pay").await
+    };
+    closed_loop(shop, clients, count, sale).await.context("measuring sales")
 }
 
-impl Parties {
-    async fn new(api: &Api, n: usize) -> Result<Parties> {
-        let seller = api.guest(&format!("seller{n}"), Role::Seller).await?.token;
-        let buyer_token = api.guest(&format!("buyer{n}"), Role::Bidder).await?.token;
-        let nodes = api.nodes();
-        Ok(Parties {
-            seller: api.with_token(&seller),
-            buyer: api.with_token(&buyer_token),
-            buyer_token,
-            node: nodes[n % nodes.len()].clone(),
-            http: client::tls::http().build()?,
-        })
+async fn measure_checkouts(shop: &Shop, clients: usize, count: usize) -> Result<Cost> {
+    let (seller, buyers) = (shop.user("famous", 0).await?, shop.users("buyer", clients).await?);
+    for (client, buyer) in buyers.iter().enumerate() {
+        sell(&seller, buyer, &format!("won-{client}")).await?;
     }
+    let checkout =
+        async |client: usize, number: usize| buyers[client].check_out(&[format!("won-{client}")], number).await;
+    closed_loop(shop, clients, count, checkout)
+        .await
+        .context("measuring checkouts")
+}
 
-    async fn sell_each(&self, lots: Range<usize>, step: usize) -> Result<()> {
-        for n in lots.step_by(step) {
-            let id = format!("lot-{n}");
-            self.sell(&id).await.with_context(|| format!("selling {id}"))?;
-        }
-        Ok(())
-    }
-
-    async fn sell(&self, id: &str) -> Result<()> {
-        let auction = NewAuction {
-            id: Some(id.into()),
-            title: format!("Film camera {id}"),
-            currency: "KRW".into(),
-            start_price: 100,
-            increments: Some(vec![[0, 1]]),
-            buy_now: Some(BUY_NOW_PRICE),
-            duration_ms: 600_000,
-            guests: Some(true),
-            ..NewAuction::default()
-        };
-        self.seller.create(&auction).await?;
-        self.seller.start(id).await?;
-        let verdict = self.buyer.bid(id, BUY_NOW_PRICE, "buy-now").await?;
-        ensure!(verdict.ok, "the bid was rejected: {verdict:?}");
-        self.check_out(id).await?;
-        let method = String::new();
-        self.buyer.advance_order(id, &OrderAction::Pay { method }).await?;
-        Ok(())
-    }
-
-    async fn check_out(&self, id: &str) -> Result<()> {
-        let address = json!({
-            "name": "Ada", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "152 Teheran-ro",
-        });
-        let request = self.http.put(format!("{}/api/v1/orders/{id}/checkout", self.node));
-        let request = request
-            .bearer_auth(&self.buyer_token)
-            .json(&json!({"address": address}));
-        let response = request.send().await?;
-        let (status, body) = (response.status(), response.text().await?);
-        ensure!(status.is_success(), "the checkout failed with {status}: {body}");
-        Ok(())
-    }
+async fn sell(seller: &User, buyer: &User, lot: &str) -> Result<()> {
+    seller.list(lot).await?;
+    seller.post(&format!("auctions/{lot}/start"), json!({})).await?;
+    buyer.buy(lot).await
 }

@@ -1,5 +1,6 @@
 //! The gRPC client for one other node, with a lazily connected channel and a clock stream.
 
+use super::call_stream::{CallService, CallStream};
 use super::clock::{ClockClient, PeerHealth};
 use super::command_stream::CommandStream;
 use super::propagation::{clock::Clocked, priority};
@@ -34,7 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Request, Response, Status};
 
 /// Timeout for TCP, TLS and the server's first frame: three round trips of 300 ms, and one retransmission.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -58,6 +59,8 @@ pub struct PeerClient {
     /// A second connection, which opens with the first request for an HLS file.
     pub(super) hls_channel: Channel,
     pub(super) commands: CommandStream,
+    shard_calls: CallStream,
+    operations: CallStream,
     pub(super) subscriptions: Multiplexer,
     pub(super) limits: GrpcLimits,
     pub health: Arc<PeerHealth>,
@@ -87,6 +90,8 @@ impl PeerClient {
         Some(PeerClient {
             node,
             address: address.to_owned(),
+            shard_calls: CallStream::spawn(CallService::Shards, clocked.clone(), limits),
+            operations: CallStream::spawn(CallService::Commerce, clocked.clone(), limits),
             subscriptions: Multiplexer::new(clocked.clone(), limits.deadline),
             channel,
             clocked,
@@ -107,7 +112,24 @@ impl PeerClient {
     }
 
     pub(super) fn request<T>(&self, message: T) -> Request<T> {
+        rushroom_metrics::peer_calls("unary", 1);
         priority::request(message, self.limits.deadline)
+    }
+
+    /// Calls `method` over `stream`, or with `unary` if the stream cannot carry the call.
+    async fn call<Q: prost::Message, R: prost::Message + Default, F: Future<Output = Result<Response<R>, Status>>>(
+        &self,
+        stream: &CallStream,
+        method: &'static str,
+        request: Q,
+        unary: impl FnOnce(Request<Q>) -> F,
+    ) -> Result<R, PortError> {
+        let streamed = stream.call(method, &request).await;
+        let result = match streamed {
+            Some(result) => result,
+            None => Box::pin(unary(self.request(request))).await.map(Response::into_inner),
+        };
+        result.map_err(|status| self.port_error(&status))
     }
 
     pub(super) fn port_error(&self, status: &Status) -> PortError {
@@ -158,13 +180,14 @@ impl PeerClient {
             Freshness::Linearizable => pb::read_request::Freshness::Linearizable(true),
             Freshness::AtLeast(seq) => pb::read_request::Freshness::AtLeast(seq),
         });
-        let request = self.request(pb::ReadRequest {
+        let request = pb::ReadRequest {
             shard: shard.0,
             auction: auction.into(),
             freshness,
-        });
-        let reply = self.shards().read(request).await.map_err(|s| self.port_error(&s))?;
-        convert::decode_view(reply.into_inner().view).map_err(|e| self.malformed(e))
+        };
+        let unary = |request| async move { self.shards().read(request).await };
+        let reply = self.call(&self.shard_calls, "Read", request, unary).await?;
+        convert::decode_view(reply.view).map_err(|e| self.malformed(e))
     }
 
     /// Lists a shard's auctions that have not closed.
@@ -217,18 +240,15 @@ impl PeerClient {
         limit: usize,
     ) -> Result<Vec<Arc<Event>>, PortError> {
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        let request = self.request(pb::EventsRequest {
+        let request = pb::EventsRequest {
             shard: shard.0,
             auction: auction.into(),
             after,
             limit,
-        });
-        let reply = self.shards().events(request).await.map_err(|s| self.port_error(&s))?;
-        let events = reply
-            .into_inner()
-            .events
-            .into_iter()
-            .map(|e| Event::from_proto(e).map(Arc::new));
+        };
+        let unary = |request| async move { self.shards().events(request).await };
+        let reply = self.call(&self.shard_calls, "Events", request, unary).await?;
+        let events = reply.events.into_iter().map(|e| Event::from_proto(e).map(Arc::new));
         events.collect::<Result<_, _>>().map_err(|e| self.malformed(e))
     }
 
@@ -269,12 +289,13 @@ impl PeerClient {
             now_ms: 0,
             op: action,
         };
-        let request = self.request(pb::AccountRequest {
+        let request = pb::AccountRequest {
             shard: shard.0,
             command: Some(command.to_proto()),
-        });
-        let reply = self.shards().person(request).await.map_err(|s| self.port_error(&s))?;
-        convert::decode_account_result(reply.into_inner()).map_err(|e| self.malformed(e))
+        };
+        let unary = |request| async move { self.shards().person(request).await };
+        let reply = self.call(&self.shard_calls, "Person", request, unary).await?;
+        convert::decode_account_result(reply).map_err(|e| self.malformed(e))
     }
 
     /// Reads or writes records.
@@ -283,24 +304,28 @@ impl PeerClient {
         shard: ShardId,
         request: RecordRequest,
     ) -> Result<RecordReply, PortError> {
-        let request = self.request(pb::ShardRecordRequest {
+        let request = pb::ShardRecordRequest {
             shard: shard.0,
             request: Some(request.to_proto()),
-        });
-        let reply = self.shards().records(request).await.map_err(|s| self.port_error(&s))?;
-        RecordReply::from_proto(reply.into_inner()).map_err(|e| self.malformed(e))
+        };
+        let unary = |request| async move { self.shards().records(request).await };
+        let reply = self.call(&self.shard_calls, "Records", request, unary).await?;
+        RecordReply::from_proto(reply).map_err(|e| self.malformed(e))
     }
 
     /// Runs a commerce operation at the shard's leader.
     #[erased::boxed]
     pub async fn run_operation(&self, shard: ShardId, operation: Bytes) -> Result<Bytes, PortError> {
-        let request = self.request(pb::OperationRequest {
+        let request = pb::OperationRequest {
             shard: shard.0,
             operation,
-        });
-        let mut client = CommerceClient::new(self.clocked.clone()).max_decoding_message_size(MAX_LIST_BYTES);
-        let reply = client.run_operation(request).await.map_err(|s| self.port_error(&s))?;
-        Ok(reply.into_inner().result)
+        };
+        let unary = |request| async move {
+            let mut client = CommerceClient::new(self.clocked.clone()).max_decoding_message_size(MAX_LIST_BYTES);
+            client.run_operation(request).await
+        };
+        let reply = self.call(&self.operations, "RunOperation", request, unary).await?;
+        Ok(reply.result)
     }
 
     /// Reads a bidder's position in an auction. A node of release 0.1.0 reports none.
@@ -358,13 +383,14 @@ impl PeerClient {
         auction: &AuctionId,
         command: Option<order::OrderCommand>,
     ) -> Result<OrderResult, PortError> {
-        let request = self.request(pb::OrderCommandRequest {
+        let request = pb::OrderCommandRequest {
             shard: shard.0,
             auction: auction.into(),
             command: command.map(|command| command.to_proto()),
-        });
-        let reply = self.shards().deal(request).await.map_err(|s| self.port_error(&s))?;
-        convert::decode_order_result(reply.into_inner()).map_err(|e| self.malformed(e))
+        };
+        let unary = |request| async move { self.shards().deal(request).await };
+        let reply = self.call(&self.shard_calls, "Deal", request, unary).await?;
+        convert::decode_order_result(reply).map_err(|e| self.malformed(e))
     }
 
     /// Applies the command, if any, and returns the auction's item media.

@@ -4,7 +4,8 @@
 //!   edge of node A                               node B
 //!   PeerPool -> PeerClient ==CommandStream====>  server -> ShardBackend     one stream per node pair, pipelined
 //!                          ==subscriptions====>  server -> ShardBackend, ChatBackend    one stream per node pair
-//!                          --reads------------>  server -> ShardBackend
+//!                          ==CallStream=======>  server -> ShardBackend, commerce    reads and operations, batched
+//!                          --other calls------>  server -> ShardBackend
 //!                          ==clock============>  server -> clock_readings   A estimates B's clocks
 //! ```
 //!
@@ -15,6 +16,7 @@
 //! and HLS files have a connection of their own.
 
 mod backend;
+mod call_stream;
 mod client;
 mod clock;
 mod command_server;

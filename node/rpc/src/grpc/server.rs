@@ -1,11 +1,14 @@
 //! The gRPC servers of `shard/v1` and `cluster/v1`, which delegate to the traits in `backend`.
 
 use super::backend::{AdminBackend, ChatBackend, ShardBackend};
+use super::call_stream::{self, Dispatch, ResultStream, handle};
 use super::propagation::clock::clock_of;
 use super::subscriptions::{self, Sources};
 use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, clock, command_server, convert};
 use async_trait::async_trait;
 use auction::{AuctionId, FeedPosition, Id};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::{account, item_media, order, record::RecordRequest};
 use placement::{NodeId, ShardId};
@@ -26,6 +29,7 @@ const REPLIES_MAX: usize = 16;
 const EVENTS_MAX: u32 = 1_000;
 
 /// Implements `shard.v1.Shards` for this node's replicas.
+#[derive(Clone)]
 pub struct ShardsService {
     local: Arc<dyn ShardBackend>,
     chats: Option<Arc<dyn ChatBackend>>,
@@ -71,12 +75,30 @@ fn parse_auction_id(text: &str) -> Result<AuctionId, Status> {
     Id::parse(text).ok_or_else(|| Status::invalid_argument("not an auction id"))
 }
 
+impl Dispatch for ShardsService {
+    fn dispatch(&self, method: &str, request: Bytes) -> Option<BoxFuture<'_, Result<Bytes, Status>>> {
+        Some(match method {
+            "Read" => handle(request, |request| self.read(request)),
+            "Events" => handle(request, |request| self.events(request)),
+            "Person" => handle(request, |request| self.person(request)),
+            "Deal" => handle(request, |request| self.deal(request)),
+            "Records" => handle(request, |request| self.records(request)),
+            _ => return None,
+        })
+    }
+}
+
 #[async_trait]
 impl Shards for ShardsService {
+    type CallsStream = ResultStream;
     type CommandsStream = ReceiverStream<Result<pb::ReplyBatch, Status>>;
     type FollowStream = BoxStream<'static, Result<pb::FeedItem, Status>>;
     type ReadingsStream = BoxStream<'static, Result<pb::Pong, Status>>;
     type SubscribeStream = BoxStream<'static, Result<pb::UpdateBatch, Status>>;
+
+    async fn calls(&self, request: Request<Streaming<pb::CallBatch>>) -> Result<Response<ResultStream>, Status> {
+        Ok(Response::new(call_stream::serve(Arc::new(self.clone()), request)))
+    }
 
     async fn subscribe(
         &self,

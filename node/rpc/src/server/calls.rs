@@ -4,16 +4,16 @@
 //! request that has already had an effect. Releases before 0.4.0 name none.
 
 use crate::grpc::propagation::priority;
-use admission::{Controller, Work};
+use admission::Controller;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tonic::{Status, body::Body, codegen::http};
 
 /// Runs a call with `handle`. At its deadline the call is dropped, wherever it is waiting.
 pub(super) async fn serve(
     admission: Controller,
-    request: http::Request<Body>,
+    mut request: http::Request<Body>,
     handle: impl FnOnce(http::Request<Body>) -> BoxFuture<'static, http::Response<Body>>,
 ) -> http::Response<Body> {
     let timeout = request
@@ -22,24 +22,11 @@ pub(super) async fn serve(
         .and_then(|value| parse_timeout(value.to_str().ok()?));
     let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     let class = priority::class_of(request.headers());
-    let call = async move {
-        let Some(class) = class else {
-            return Ok(handle(request).await);
-        };
-        let _slot = admission.admit_remote(class).await?;
-        let (response, refusal) = Work::remote(class, deadline).run(handle(request)).await;
-        refusal.map_or(Ok(response), Err)
-    };
-    let outcome = match deadline {
-        Some(deadline) => timeout_at(deadline, call).await,
-        None => Ok(call.await),
-    };
-    match outcome {
-        Ok(Ok(response)) => response,
-        Ok(Err(busy)) => priority::refusal(busy).into_http(),
-        // The status that tonic's own server returns.
-        Err(_) => Status::cancelled("Timeout expired").into_http(),
-    }
+    // A call stream admits each of its calls.
+    request.extensions_mut().insert(admission.clone());
+    let call = async move { handle(request).await };
+    let outcome = priority::run_call(class.map(|class| (admission, class)), deadline, call).await;
+    outcome.unwrap_or_else(Status::into_http)
 }
 
 /// Parses `grpc-timeout`: at most eight digits and a unit.

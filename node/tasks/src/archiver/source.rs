@@ -45,13 +45,14 @@ impl ShardSource for ReplicaSource {
 
     async fn page(&self, id: &AuctionId, cached: Option<AuctionSummary>) -> Result<Option<Page>, PassError> {
         let shard = self.shard;
-        let view = self.host.read(shard, id, ReadConsistency::AtLeast(0)).await?;
-        let Some(phase) = phase(&view) else { return Ok(None) };
-        if phase != Phase::Live {
-            self.indexed_live.lock().remove(id);
-        } else if self.indexed_live.lock().contains(id) {
+        // Every bid leads here.
+        let is_indexed = self.indexed_live.lock().contains(id);
+        if is_indexed && self.host.is_running(shard, id) {
             return Ok(None);
         }
+        self.indexed_live.lock().remove(id);
+        let view = self.host.read(shard, id, ReadConsistency::AtLeast(0)).await?;
+        let Some(phase) = phase(&view) else { return Ok(None) };
         let summary = match cached {
             None => self.archive.summary(id.as_str()).await?,
             known => known,

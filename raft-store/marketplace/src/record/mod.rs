@@ -89,12 +89,24 @@ pub struct RecordWrite {
     pub change: Change,
 }
 
+impl RecordWrite {
+    /// The bytes of its key and value.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        let value = match &self.change {
+            Change::Put(value) => value.len(),
+            Change::Delete | Change::Clear => 0,
+        };
+        self.kind.len() + self.name.len() + value
+    }
+}
+
 /// Writes that are applied together, or not at all if a version differs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RecordCommit {
     /// The partition of all the records.
     pub partition: Id,
-    /// The writes, in order.
+    /// The writes, in order. A record may have several. All conditions refer to the state before the first write.
     pub writes: Vec<RecordWrite>,
 }
 

@@ -1,7 +1,7 @@
 //! The table of this build's operations, job types and record kinds. Each feature adds its own in `register`.
 
 use crate::{
-    context::{Context, ErasureHook, Operation, unreadable},
+    context::{Context, ErasureHook, Operation, Procedure, unreadable},
     jobs::{Job, JobHandler, corrupt_job},
     records::{Erasure, Export, RecordKind, Retention},
 };
@@ -54,6 +54,19 @@ impl Registry {
             })
         };
         insert_unique(&mut self.operations, O::NAME, handler);
+        self
+    }
+
+    /// Lets other nodes delegate the procedure to this one.
+    pub fn procedure<P: Procedure>(&mut self) -> &mut Registry {
+        let handler: OperationHandler = |cx, input| {
+            Box::pin(async move {
+                let procedure: P = serde_json::from_str(input).map_err(|_| unreadable(P::NAME))?;
+                let output = procedure.run(cx).await?;
+                serde_json::value::to_raw_value(&output).map_err(|_| unreadable(P::NAME))
+            })
+        };
+        insert_unique(&mut self.operations, P::NAME, handler);
         self
     }
 

@@ -6,7 +6,7 @@
 use super::{
     balances::PayoutBlock,
     guests::party_ids,
-    handover::hand_over,
+    handover::await_handover,
     provider,
     records::{Offer, Purchase, Sale},
     store,
@@ -16,6 +16,7 @@ use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
+    ports::Consistency,
     records::Page,
     registry::Registry,
     seller_status::SellerStatus,
@@ -25,6 +26,7 @@ use commerce_types::{
     cards::ChargeSource,
     error::{Error, Result},
 };
+use futures_util::future::try_join_all;
 use order_model as model;
 use order_model::{
     Action, ActionName, Actor, LineIndex, LineState, Order, PaymentIndex, PaymentMode, PaymentStatus, Request, Role,
@@ -162,7 +164,7 @@ impl Access {
         if let Some(view) = cx.call(operation).await? {
             return Ok(view);
         }
-        if !hand_over(cx, &self.target.auction).await? {
+        if !await_handover(cx, &self.target.auction).await? {
             return Err(Error::NotSold);
         }
         cx.call(operation).await?.ok_or(Error::NotSold)
@@ -254,7 +256,7 @@ pub async fn act(
         action,
         request_id: commerce_types::ids::short_hash(&format!("{request} {key}"), 8),
     };
-    let mut view = match operation.access.call(cx, &operation).await {
+    let mut view = match operation.call(cx).await {
         Err(Error::PaymentPageOpen) => {
             let mut view = read(cx, target, caller).await?;
             let pending = view.order.lines[view.line].payment();
@@ -263,7 +265,7 @@ pub async fn act(
             if let Some(payment) = pending.filter(is_closable) {
                 provider::close_page(cx, &mut view.order, payment).await?;
             }
-            operation.access.call(cx, &operation).await?
+            operation.call(cx).await?
         }
         view => view?,
     };
@@ -308,6 +310,26 @@ struct ApplyAction {
 }
 
 impl ApplyAction {
+    /// Runs the operation. A checkout may name lots that have just closed, and are not in the order yet.
+    async fn call(&self, cx: &Context) -> Result<OrderView> {
+        let lots = match (self.access.call(cx, self).await, &self.action) {
+            (Err(Error::Invalid { field, .. }), Action::Checkout { lots, .. }) if field == "lots" => lots,
+            (result, _) => return result,
+        };
+        let (seller, records) = (&self.access.seller, cx.records.with_consistency(Consistency::Leader));
+        let reads: Vec<_> = lots
+            .iter()
+            .map(|lot| records.get::<Sale>(seller, lot.as_str()))
+            .collect();
+        let sales = try_join_all(reads).await?;
+        for (lot, sale) in lots.iter().zip(sales) {
+            if sale.is_none() && !await_handover(cx, lot).await? {
+                break;
+            }
+        }
+        self.access.call(cx, self).await
+    }
+
     /// The offer that this request has already changed. If the request names none, the lot may have a newer one by now.
     async fn applied_to(&self, tx: &mut Transaction<'_>, view: &OrderView) -> Result<Option<u32>> {
         if view.order.requests.contains(&self.request_id) {

@@ -1,5 +1,5 @@
 //! The handover of a closed auction to its seller's partition, where the sale becomes a line of an order. Any node may
-//! run it any number of times.
+//! run it any number of times. The close's job and the winner's first request share one run at the auction's leader.
 
 use super::{
     balances,
@@ -12,7 +12,7 @@ use super::{
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
-    context::{Context, Operation, Transaction},
+    context::{Context, Operation, Procedure, Transaction},
     payout_accounts::PayoutAccount,
     ports::Consistency,
     registry::Registry,
@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {
     registry.operation::<RecordClose>().operation::<WithdrawSale>();
+    registry.procedure::<AwaitHandover>();
 }
 
 /// Hands an auction over if it has closed. Returns whether it sold.
@@ -40,22 +41,60 @@ pub async fn hand_over(cx: &Context, auction: &AuctionId) -> Result<bool> {
     let Some(view) = cx.ports.cluster.auction(auction, Consistency::Linearizable).await? else {
         return Ok(false);
     };
-    let is_sold = close::is_sold(&view);
+    hand_over_view(cx, &view).await
+}
+
+/// Like [`hand_over`], for a caller that has made a linearizable read of the auction.
+#[erased::boxed]
+pub async fn hand_over_view(cx: &Context, view: &AuctionView) -> Result<bool> {
+    let is_sold = close::is_sold(view);
     // A close without a sale matters only if it replaces one from before a restore.
     let may_supersede = matches!(view.phase, Phase::Closed(_)) && !view.truncations.is_empty();
-    if !is_sold && !may_supersede {
-        return Ok(false);
+    if is_sold || may_supersede {
+        let key = format!("handover {} {}", view.id, close::closing_hash(view));
+        cx.single_flight(&key, Box::pin(record_close(cx, view))).await?;
     }
-    let known = cx
-        .records
-        .get::<Sale>(&view.definition.seller, auction.as_str())
-        .await?;
+    Ok(is_sold)
+}
+
+/// Like [`hand_over`], for a request that has found no sale. It joins the job's handover if that is running.
+pub(super) async fn await_handover(cx: &Context, auction: &AuctionId) -> Result<bool> {
+    if cx.ports.cluster.version() < commerce_types::BALANCES_VERSION {
+        return hand_over(cx, auction).await;
+    }
+    cx.delegate(&AwaitHandover(auction.clone())).await
+}
+
+#[derive(Serialize, Deserialize)]
+struct AwaitHandover(AuctionId);
+
+#[async_trait]
+impl Procedure for AwaitHandover {
+    const NAME: &'static str = "order.await_handover";
+    type Output = bool;
+
+    fn partition(&self) -> &Id {
+        &self.0
+    }
+
+    async fn run(&self, cx: &Context) -> Result<bool> {
+        hand_over(cx, &self.0).await
+    }
+}
+
+async fn record_close(cx: &Context, view: &AuctionView) -> Result<()> {
+    // A stale read misses a sale, which the transaction then finds. Only a restore can undo one that was recorded.
+    let records = cx.records.with_consistency(match view.truncations.is_empty() {
+        true => Consistency::Leader,
+        false => Consistency::Linearizable,
+    });
+    let known = records.get::<Sale>(&view.definition.seller, view.id.as_str()).await?;
     let known_hash = known.map(|sale| sale.value.closing_hash);
-    if known_hash == Some(close::closing_hash(&view)) {
-        return Ok(is_sold);
+    if known_hash == Some(close::closing_hash(view)) {
+        return Ok(());
     }
-    let close = close::read(cx, &view).await?;
-    if is_sold && !close.has_job && known_hash.is_none() {
+    let close = close::read(cx, view).await?;
+    if close::is_sold(view) && !close.has_job && known_hash.is_none() {
         import(cx, close).await?;
     } else {
         let saved = SavedCheckout::of_winner(cx, &close).await?;
@@ -63,7 +102,7 @@ pub async fn hand_over(cx: &Context, auction: &AuctionId) -> Result<bool> {
         let lacks_card = needs_card && saved.as_ref().is_none_or(|saved| saved.source.is_none());
         cx.call(&RecordClose(Close { lacks_card, ..close }, saved)).await?;
     }
-    Ok(is_sold)
+    Ok(())
 }
 
 /// Makes a seller's sale agree with its auction after a restore, without moving money: it cancels no paid order, and

@@ -13,6 +13,7 @@ mod clients;
 mod consistency;
 mod erasure;
 mod formats;
+mod groups;
 mod market;
 mod money;
 mod mutants;
@@ -25,7 +26,7 @@ mod workload;
 mod world;
 
 use checkers::{CHECKERS, Checker, decode, violations};
-use commerce::{orders::model::Event, shows::Show};
+use commerce::orders::model::Event;
 use mutants::{MUTANTS, Mutant};
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 use world::{Config, World};
@@ -77,7 +78,7 @@ fn shows_keep_their_guarantees_under_faults() {
         let world = shows::run(Config::of_seed(seed));
         let found = violations(&world).into_iter().take(3);
         failures.extend(found.map(|(checker, message)| format!("seed {seed}: {checker:?}: {message}")));
-        let shows: Vec<Show> = world.state().of_kind("show").map(decode).collect();
+        let shows = checkers::stored_shows(&world.state());
         outcomes.extend(
             shows
                 .into_iter()

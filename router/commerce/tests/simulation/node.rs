@@ -12,7 +12,7 @@ use marketplace::{
     account::{AccountOp, AccountResult},
     order::OrderResult,
     outbox,
-    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, ScanKey},
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordWrite, ScanKey},
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -155,6 +155,10 @@ impl Cluster for Node {
         self.world.random(0..=max)
     }
 
+    fn observe_transaction(&self, writes: &[RecordWrite]) {
+        self.world.state().groups.note_author(writes, current_request());
+    }
+
     async fn query(&self, query: RecordQuery, consistency: Consistency) -> Result<RecordReply> {
         let read = |replica: &Replica| replica.records.query(&query);
         self.read(shard_of(&query.partition), consistency, read).await
@@ -245,6 +249,11 @@ impl Cluster for Node {
     async fn auction(&self, auction: &AuctionId, consistency: Consistency) -> Result<Option<AuctionView>> {
         let read = |replica: &Replica| replica.view(auction);
         self.read(shard_of(auction), consistency, read).await
+    }
+
+    async fn pre_bidders(&self, auction: &AuctionId) -> Result<Vec<Id>> {
+        let read = |replica: &Replica| replica.auctions.bidder_list(auction, 0).bidders;
+        self.read(shard_of(auction), Consistency::Linearizable, read).await
     }
 
     async fn events(&self, auction: &AuctionId, after: u64, limit: usize, _: u64) -> Result<Vec<Arc<Event>>> {

@@ -119,8 +119,26 @@ pub(crate) async fn check_out(
             String::new()
         },
     };
-    let view = state
-        .apply(&OrderRef { auction, offer: None }, &user, action, &key)
-        .await?;
+    let target = OrderRef { auction, offer: None };
+    let view = tokio::select! {
+        biased;
+        view = state.apply(&target, &user, action, &key) => view?,
+        never = Box::pin(prefetch_names(&state, &target.auction, &user.id)) => match never {},
+    };
     Ok(axum::Json(state.page(&view).await))
+}
+
+/// Fills the cache of names while a checkout runs. Its response has both parties' names, and is often the first to.
+async fn prefetch_names(
+    state: &OrdersState,
+    lot: &auction::AuctionId,
+    buyer: &auction::Id,
+) -> std::convert::Infallible {
+    let seller = async {
+        if let Ok(Some(seller)) = state.commerce.ports.cluster.seller_of(lot).await {
+            state.party(&seller, "").await;
+        }
+    };
+    tokio::join!(seller, state.party(buyer, ""));
+    std::future::pending().await
 }

@@ -1,8 +1,9 @@
 //! Propagates a request's priority class and deadline with its calls, and carries a refusal back.
 
-use admission::{Busy, Class, work};
+use admission::{Busy, Class, Controller, Work, work};
 use router_core::ports::Refusal;
 use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status, codegen::http::HeaderMap, metadata::MetadataValue};
 
 const CLASS_KEY: &str = "rushroom-class";
@@ -25,7 +26,31 @@ pub(crate) fn class_of(headers: &HeaderMap) -> Option<Class> {
     Class::parse(headers.get(CLASS_KEY)?.to_str().ok()?)
 }
 
-pub(crate) fn refusal(busy: Busy) -> Status {
+/// Runs an incoming call, which may be refused if it has a class. At its deadline it is dropped, wherever it waits.
+pub(crate) async fn run_call<T>(
+    admission: Option<(Controller, Class)>,
+    deadline: Option<Instant>,
+    call: impl Future<Output = T>,
+) -> Result<T, Status> {
+    let admitted = async move {
+        let Some((admission, class)) = admission else {
+            return Ok(call.await);
+        };
+        let _slot = admission.admit_remote(class).await?;
+        let (response, busy) = Work::remote(class, deadline).run(call).await;
+        busy.map_or(Ok(response), Err)
+    };
+    let outcome = match deadline {
+        Some(deadline) => timeout_at(deadline, admitted).await,
+        None => Ok(admitted.await),
+    };
+    // The status that tonic's own server returns.
+    outcome
+        .map_err(|_| Status::cancelled("Timeout expired"))?
+        .map_err(refusal)
+}
+
+fn refusal(busy: Busy) -> Status {
     let mut status = Status::resource_exhausted(Refusal::Overloaded.to_string());
     status
         .metadata_mut()

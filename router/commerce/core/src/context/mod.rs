@@ -3,13 +3,17 @@
 //! Forwarding only saves round trips. An operation is correct on any node, because its commit is conditional on the
 //! partition's head record.
 
-mod locks;
+mod group_commit;
+mod keyed;
+mod locals;
+mod overlay;
 mod restore;
 pub mod site;
 #[cfg(test)]
 mod tests;
 mod transaction;
 
+pub use locals::NodeLocals;
 pub use restore::Restore;
 pub use transaction::PartitionHead;
 pub use transaction::Transaction;
@@ -24,15 +28,19 @@ use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_types::error::{Error, Result};
 use futures_util::future::BoxFuture;
-use locks::PartitionLocks;
+use group_commit::{PartitionState, Turn};
+use keyed::KeyedValues;
 use marketplace::outbox::OUTBOX_VERSION;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 use site::SiteCopy;
+use tokio::sync::{Mutex, OnceCell};
 
 /// The writes that one node's clients may have in flight to one partition. The leader runs them one at a time, so the
 /// rest wait here, where refusing them costs the leader nothing.
-const WRITES_PER_PARTITION: usize = 8;
+const WRITES_PER_PARTITION: usize = 16;
+/// The attempts of an operation that may share a commit. One that always conflicts must not fail the others.
+const GROUPED_ATTEMPTS: u64 = 2;
 
 /// A transaction on one partition. Its JSON and that of its output cross between nodes, which may run different
 /// releases, so a new field needs a default. Register each operation in its feature's `register`.
@@ -40,7 +48,8 @@ const WRITES_PER_PARTITION: usize = 8;
 pub trait Operation: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The unique name of the operation.
     const NAME: &'static str;
-    /// Whether it never writes, and so need not queue behind the partition's other operations.
+    /// Whether it never writes, and so need not queue behind the partition's other operations. It sees only committed
+    /// records, so it may also read them past the transaction.
     const IS_READ_ONLY: bool = false;
     /// The result.
     type Output: Serialize + DeserializeOwned + Send;
@@ -51,6 +60,22 @@ pub trait Operation: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The transaction's body. It may run several times, also after its own commit, so it must recognize a repeat and
     /// have no effect outside `tx`. An error discards its writes.
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Self::Output>;
+}
+
+/// Work that is no transaction, but is best done at the leader of a partition, where that partition's jobs run. It is
+/// forwarded like an [`Operation`], and must be idempotent and correct on any node.
+#[async_trait]
+pub trait Procedure: Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// Unique among procedures and operations.
+    const NAME: &'static str;
+    /// The result.
+    type Output: Serialize + DeserializeOwned + Send;
+
+    /// The partition whose leader runs it.
+    fn partition(&self) -> &Id;
+
+    /// Does the work.
+    async fn run(&self, cx: &Context) -> Result<Self::Output>;
 }
 
 /// An operation on its way to the leader.
@@ -79,7 +104,10 @@ pub struct Context {
     pub erasure_hook: Option<ErasureHook>,
     /// This node's copy of the site's settings.
     pub site: SiteCopy,
-    locks: PartitionLocks,
+    /// What other features keep on this node.
+    pub locals: NodeLocals,
+    locks: KeyedValues<Mutex<PartitionState>>,
+    flights: KeyedValues<OnceCell<()>>,
     writers: KeyedGates,
 }
 
@@ -98,7 +126,9 @@ impl Context {
             erased_kinds,
             erasure_hook,
             site: SiteCopy::default(),
-            locks: PartitionLocks::default(),
+            locals: NodeLocals::default(),
+            locks: KeyedValues::default(),
+            flights: KeyedValues::default(),
             writers: KeyedGates::new(WRITES_PER_PARTITION),
         }
     }
@@ -143,34 +173,69 @@ impl Context {
             ),
             None => None,
         };
-        if self.has_outbox() {
-            let request = serde_json::value::to_raw_value(operation).and_then(|input| {
-                let name = O::NAME.into();
-                serde_json::to_vec(&ForwardedOperation { name, input })
-            });
-            let request = request.map_err(|_| unreadable(O::NAME))?.into();
-            if let Some(response) = self.ports.cluster.forward(operation.partition(), request).await? {
-                return serde_json::from_slice(&response).map_err(|_| unreadable(O::NAME))?;
-            }
+        let forwarded = self.forward(O::NAME, operation.partition(), operation).await?;
+        match forwarded {
+            Some(response) => serde_json::from_slice(&response).map_err(|_| unreadable(O::NAME))?,
+            None => self.execute(operation).await,
         }
-        self.execute(operation).await
+    }
+
+    /// Runs a procedure at the leader of its partition, or here if it fails there.
+    pub async fn delegate<P: Procedure>(&self, procedure: &P) -> Result<P::Output> {
+        // The leader may run an older release, or need longer than one call between nodes may take.
+        let forwarded = self.forward(P::NAME, procedure.partition(), procedure).await;
+        if let Ok(Some(response)) = forwarded
+            && let Ok(Ok(output)) = serde_json::from_slice::<Result<P::Output>>(&response)
+        {
+            return Ok(output);
+        }
+        procedure.run(self).await
+    }
+
+    /// Runs `work`, unless concurrent work with the same key succeeds on this node first.
+    pub async fn single_flight(&self, key: &str, work: BoxFuture<'_, Result<()>>) -> Result<()> {
+        let flight = self.flights.get(key);
+        flight.get_or_try_init(|| work).await.copied()
+    }
+
+    /// The leader's response, or `None` if the work is to be done on this node.
+    async fn forward(&self, name: &str, partition: &Id, input: &impl Serialize) -> Result<Option<bytes::Bytes>> {
+        if !self.has_outbox() {
+            return Ok(None);
+        }
+        let request = serde_json::value::to_raw_value(input).and_then(|input| {
+            let name = name.into();
+            serde_json::to_vec(&ForwardedOperation { name, input })
+        });
+        let request = request.map_err(|_| unreadable(name))?.into();
+        self.ports.cluster.forward(partition, request).await
     }
 
     /// Runs an operation on this node.
     pub(crate) async fn execute<O: Operation>(&self, operation: &O) -> Result<O::Output> {
         let partition = operation.partition();
+        let lock = self.locks.get(partition.as_str());
         for attempt in 0..MAX_ATTEMPTS {
+            let is_alone = attempt >= GROUPED_ATTEMPTS || !self.has_outbox();
             // A read queues only after a conflict, so that a stream of writes cannot starve it.
-            let _turn = match (O::IS_READ_ONLY, attempt) {
+            let turn = match (O::IS_READ_ONLY, attempt) {
                 (true, 0) => None,
-                _ => Some(self.locks.lock(partition).await.map_err(shed)?),
+                _ => Some(
+                    Turn::take(self, partition, &lock, is_alone || O::IS_READ_ONLY)
+                        .await
+                        .map_err(shed)?,
+                ),
             };
-            let mut tx = Transaction::begin(self, partition).await?;
+            let overlay = turn.as_ref().and_then(Turn::overlay);
+            let mut tx = Transaction::begin(self, partition, overlay).await?;
             let result = operation.apply(&mut tx).await;
-            let is_current = match &result {
-                Ok(_) => tx.commit().await?,
-                Err(error) if error.is_transient() => true,
-                Err(_) => tx.validate().await?,
+            if result.as_ref().is_err_and(Error::is_transient) {
+                return result;
+            }
+            let prepared = tx.prepare(result.is_ok())?;
+            let is_current = match turn {
+                Some(turn) => turn.commit(prepared).await?,
+                None => prepared.send(self, partition).await?,
             };
             if is_current {
                 return result.inspect_err(|error| report_unbalanced(O::NAME, error));

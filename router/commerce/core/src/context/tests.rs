@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    records::{Erasure, Export, RecordKind, Retention},
+    records::{Erasure, Export, Page, RecordKind, Retention},
     testing::{CommitFault, MemoryCluster},
 };
 use commerce_types::ids::fixed_id;
@@ -80,11 +80,11 @@ async fn a_commit_takes_effect_once_or_not_at_all() {
 async fn a_transaction_from_before_the_upgrade_cannot_commit_after_a_newer_one() {
     let (cluster, partition) = (MemoryCluster::at_version(5), fixed_id("ann"));
     let node = cluster.context();
-    let mut delayed = Transaction::begin(&node, &partition).await.unwrap();
+    let mut delayed = Transaction::begin(&node, &partition, None).await.unwrap();
     delayed.put("other", &Guestbook::<1>::default()).await.unwrap();
     cluster.set_version(6);
     node.call(&sign(1)).await.unwrap();
-    assert_eq!(delayed.commit().await, Ok(false));
+    assert_eq!(delayed.prepare(true).unwrap().send(&node, &partition).await, Ok(false));
 }
 
 #[tokio::test]
@@ -99,4 +99,109 @@ async fn a_record_of_a_newer_format_is_read_but_never_rewritten() {
     assert_eq!(node.call(&sign(1)).await, Err(refused.clone()));
     let overwritten = node.records.put(&partition, "", &Guestbook::<1>::default()).await;
     assert_eq!(overwritten, Err(refused));
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+enum Edit {
+    Put(u8),
+    Append(u8),
+    Delete(u8),
+    Clear,
+    PutTooLarge,
+}
+
+/// Makes an edit, and returns what it could see before.
+#[derive(Serialize, Deserialize)]
+struct Inspect(Id, Edit);
+
+#[async_trait]
+impl Operation for Inspect {
+    const NAME: &'static str = "test.inspect";
+    type Output = String;
+
+    fn partition(&self) -> &Id {
+        &self.0
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<String> {
+        tokio::task::yield_now().await;
+        let mut seen = tx.count::<Guestbook<1>>().await?.to_string();
+        for (after, descending) in [(None, false), (None, true), (Some("2"), false), (Some("4"), true)] {
+            let limit = 2;
+            for stored in tx
+                .list::<Guestbook<1>>(Page {
+                    after,
+                    limit,
+                    descending,
+                })
+                .await?
+            {
+                seen += &format!(" {}{:?}", stored.name, stored.value.names);
+            }
+        }
+        let names = vec![tx.next_sequence().await? as u32];
+        match self.1 {
+            Edit::Put(name) => tx.put(&name.to_string(), &Guestbook::<1> { names }).await?,
+            Edit::Append(name) => tx.append(&name.to_string(), &Guestbook::<1> { names })?,
+            Edit::Delete(name) => tx.delete::<Guestbook<1>>(&name.to_string()).await?,
+            Edit::Clear => tx.clear(Guestbook::<1>::KIND),
+            Edit::PutTooLarge => {
+                let names = vec![u32::MAX; 100_000];
+                tx.put("", &Guestbook::<1> { names }).await?;
+            }
+        }
+        Ok(seen)
+    }
+}
+
+/// Runs edits on the records 1 to 5, `at_once` at a time. Returns their results and the number of their commits.
+async fn inspect(edits: &[Edit], at_once: usize) -> (Vec<Result<String>>, u64) {
+    let cluster = MemoryCluster::at_version(6);
+    let (node, mut results) = (cluster.context(), Vec::new());
+    let run = async |edit: Edit| node.call(&Inspect(fixed_id("ann"), edit)).await;
+    for name in 1..=5 {
+        run(Edit::Put(name)).await.unwrap();
+    }
+    for edits in edits.chunks(at_once) {
+        results.extend(join_all(edits.iter().cloned().map(&run)).await);
+    }
+    let commits = cluster.records(PartitionHead::KIND)[0].version - 5;
+    results.push(run(Edit::Clear).await);
+    (results, commits)
+}
+
+#[tokio::test(start_paused = true)]
+async fn queued_operations_share_a_commit_and_see_what_they_would_have_seen_alone() {
+    use Edit::*;
+    let mut edits = vec![
+        Delete(1),
+        Delete(2),
+        Put(5),
+        PutTooLarge,
+        Append(2),
+        Put(0),
+        Delete(0),
+        Put(7),
+    ];
+    edits.extend([Delete(9), Clear, Append(3), Put(4), Put(3)]);
+    let (serial, commits) = inspect(&edits, 1).await;
+    assert_eq!(commits, 11);
+    assert_eq!(inspect(&edits, edits.len()).await, (serial, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operation_that_always_conflicts_fails_alone() {
+    let edits = [Edit::Put(6), Edit::Append(1), Edit::Put(2), Edit::Append(2)];
+    let (results, _) = inspect(&edits, edits.len()).await;
+    let succeeded: Vec<bool> = results.iter().map(Result::is_ok).collect();
+    assert_eq!(succeeded[..4], [true, false, true, false]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeat_that_saw_an_uncommitted_write_fails_with_it() {
+    let (cluster, operation) = (MemoryCluster::at_version(6), sign(1));
+    let node = cluster.context();
+    cluster.fail_commit(0, CommitFault::Lost);
+    let results = join_all([node.call(&operation), node.call(&operation)]).await;
+    assert_eq!(results, [Err(Error::Timeout), Err(Error::Timeout)]);
 }

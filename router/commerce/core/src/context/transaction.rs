@@ -3,7 +3,7 @@
 //! The head covers every record that is only ever written in transactions. Each overwritten record is checked by its
 //! own version too, which covers `RecordStore`'s writes and those of older releases.
 
-use super::{Context, Restore};
+use super::{Context, Restore, overlay::Overlay};
 use crate::{
     ports::Consistency,
     records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Stored, write},
@@ -38,6 +38,8 @@ pub struct Transaction<'a> {
     partition: &'a Id,
     now_ms: u64,
     store: RecordStore,
+    /// The writes of earlier transactions that commit together with this one.
+    overlay: Option<&'a Overlay>,
     /// The head and its version. `None` below cluster version 6, where older nodes would not maintain it.
     head: Option<(PartitionHead, u64)>,
     /// The latest restore of the partition's shard, once it has been read.
@@ -50,11 +52,18 @@ pub struct Transaction<'a> {
 }
 
 impl<'a> Transaction<'a> {
-    pub(super) async fn begin(cx: &'a Context, partition: &'a Id) -> Result<Transaction<'a>> {
+    pub(super) async fn begin(
+        cx: &'a Context,
+        partition: &'a Id,
+        overlay: Option<&'a Overlay>,
+    ) -> Result<Transaction<'a>> {
         let (mut store, mut head) = (cx.records.clone(), None);
         if cx.has_outbox() {
             store = store.with_consistency(Consistency::Leader);
-            let stored = store.get::<PartitionHead>(partition, "").await?;
+            let stored = match overlay.and_then(|overlay| overlay.get(PartitionHead::KIND, "")) {
+                Some(uncommitted) => uncommitted.map(kind::decode::<PartitionHead>).transpose()?,
+                None => store.get::<PartitionHead>(partition, "").await?,
+            };
             head = Some(stored.map_or_else(Default::default, |stored| (stored.value, stored.version)));
         }
         Ok(Transaction {
@@ -62,6 +71,7 @@ impl<'a> Transaction<'a> {
             partition,
             now_ms: cx.now_ms(),
             store,
+            overlay,
             head,
             restore: OnceCell::new(),
             reads: BTreeMap::new(),
@@ -130,9 +140,14 @@ impl<'a> Transaction<'a> {
         Ok(stored.map(|stored| stored.value))
     }
 
-    /// Lists records as they were before this transaction's writes.
+    /// Lists records as they were before this transaction's writes. Their versions mean nothing outside it.
     pub async fn list<T: RecordKind>(&mut self, page: Page<'_>) -> Result<Vec<Stored<T>>> {
-        let records = self.store.list_raw(T::KIND, self.partition, page).await?;
+        let changes = self.overlay.and_then(|overlay| overlay.of_kind(T::KIND));
+        let stored_page = changes.map_or(page, |changes| changes.widen(page));
+        let mut records = self.store.list_raw(T::KIND, self.partition, stored_page).await?;
+        if let Some(changes) = changes {
+            records = changes.merge(records, page);
+        }
         let decoded = records.iter().map(kind::decode).collect();
         for record in records {
             self.reads.entry((T::KIND, record.name.clone())).or_insert(Some(record));
@@ -142,7 +157,19 @@ impl<'a> Transaction<'a> {
 
     /// Counts records as they were before this transaction's writes.
     pub async fn count<T: RecordKind>(&mut self) -> Result<u64> {
-        self.store.count::<T>(self.partition).await
+        let mut unchanged = self.store.count::<T>(self.partition).await?;
+        let Some(changes) = self.overlay.and_then(|overlay| overlay.of_kind(T::KIND)) else {
+            return Ok(unchanged);
+        };
+        let written = changes.records.values().flatten().count() as u64;
+        if changes.is_cleared {
+            return Ok(written);
+        }
+        for name in changes.records.keys() {
+            let replaced = self.store.get_raw(T::KIND, self.partition, name).await?;
+            unchanged = unchanged.saturating_sub(u64::from(replaced.is_some()));
+        }
+        Ok(unchanged + written)
     }
 
     /// Creates or replaces a record. An unchanged value is not written.
@@ -192,6 +219,9 @@ impl<'a> Transaction<'a> {
     }
 
     async fn read(&mut self, kind: &'static str, name: &str) -> Result<Option<Record>> {
+        if let Some(uncommitted) = self.overlay.and_then(|overlay| overlay.get(kind, name)) {
+            return Ok(uncommitted.cloned());
+        }
         let key = (kind, name.to_owned());
         if let Some(known) = self.reads.get(&key) {
             return Ok(known.clone());
@@ -201,17 +231,12 @@ impl<'a> Transaction<'a> {
         Ok(record)
     }
 
-    /// Whether the reads were current, which a quorum confirms.
-    pub(super) async fn validate(self) -> Result<bool> {
-        let Some((_, version)) = self.head else { return Ok(true) };
-        let current = self.cx.records.get_raw(PartitionHead::KIND, self.partition, "").await?;
-        Ok(current.map_or(0, |record| record.version) == version)
-    }
-
-    /// Applies the writes. Returns `false` after a conflict.
-    pub async fn commit(self) -> Result<bool> {
-        if self.writes.is_empty() && self.cleared.is_empty() && !self.is_forced {
-            return self.validate().await;
+    /// Ends the transaction. Unless it `has_succeeded`, its writes are discarded.
+    pub(super) fn prepare(self, has_succeeded: bool) -> Result<PreparedCommit> {
+        let head_version = self.head.as_ref().map(|(_, version)| *version);
+        if !has_succeeded || (self.writes.is_empty() && self.cleared.is_empty() && !self.is_forced) {
+            let writes = Vec::new();
+            return Ok(PreparedCommit { head_version, writes });
         }
         let (version, change) = match &self.head {
             Some((head, version)) => (*version, Change::Put(kind::encode(head)?)),
@@ -221,6 +246,32 @@ impl<'a> Transaction<'a> {
         let mut writes = vec![write(PartitionHead::KIND, "", Some(version), change)];
         writes.extend(self.cleared.iter().map(|kind| write(kind, "", None, Change::Clear)));
         writes.extend(self.writes.into_values());
-        self.store.commit(self.partition, writes).await
+        // A value that is too large must not fail the other members of a group.
+        self.store.check_sizes(&writes)?;
+        self.cx.ports.cluster.observe_transaction(&writes);
+        Ok(PreparedCommit { head_version, writes })
+    }
+}
+
+/// One or more finished transactions.
+#[derive(Clone)]
+pub(super) struct PreparedCommit {
+    /// The version of the head that was read. `None` below cluster version 6.
+    pub(super) head_version: Option<u64>,
+    /// Each transaction's writes start with that of the head.
+    pub(super) writes: Vec<RecordWrite>,
+}
+
+impl PreparedCommit {
+    /// Applies the writes. Without any, a quorum confirms that the reads were current. Returns `false` after a conflict.
+    pub(super) async fn send(self, cx: &Context, partition: &Id) -> Result<bool> {
+        if !self.writes.is_empty() {
+            return cx.records.commit(partition, self.writes).await;
+        }
+        let Some(version) = self.head_version else {
+            return Ok(true);
+        };
+        let current = cx.records.get_raw(PartitionHead::KIND, partition, "").await?;
+        Ok(current.map_or(0, |record| record.version) == version)
     }
 }

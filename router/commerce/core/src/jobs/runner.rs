@@ -129,9 +129,10 @@ impl JobRunner {
             }
             Err(error) => self.after_error(&job, body.failures, &error),
         };
+        // A deletion waits for another write's log entry, which takes no CPU.
+        drop(permit);
         if let Err(error) = self.store_outcome(&job, body, outcome).await {
             tracing::debug!(job = job.name, %error, "cannot store a job's outcome; it will run again");
-            drop(permit);
             sleep(UNRECORDED_PAUSE).await;
         }
         (job.partition, job.name)

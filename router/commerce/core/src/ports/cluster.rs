@@ -7,7 +7,7 @@ use commerce_types::error::Result;
 use marketplace::{
     account::{AccountOp, AccountResult},
     order::OrderResult,
-    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, ScanKey},
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordWrite, ScanKey},
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -34,6 +34,10 @@ pub trait Cluster: Send + Sync + 'static {
     fn random_up_to(&self, max: u64) -> u64 {
         rand::random_range(0..=max)
     }
+
+    /// Receives a transaction's writes on the task that ran it. Another task may commit them, so this is how a
+    /// simulation tells which request they belong to.
+    fn observe_transaction(&self, _writes: &[RecordWrite]) {}
 
     /// Reads records.
     async fn query(&self, query: RecordQuery, consistency: Consistency) -> Result<RecordReply>;
@@ -78,6 +82,10 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// Reads an auction. `None` if it does not exist, or a recovery has lost it.
     async fn auction(&self, auction: &AuctionId, consistency: Consistency) -> Result<Option<AuctionView>>;
+
+    /// A linearizable read of the users who have a pre-bid on an auction. Once it has opened, its other bidders are
+    /// included. A leader of release 0.3.0 lists nobody before then.
+    async fn pre_bidders(&self, auction: &AuctionId) -> Result<Vec<Id>>;
 
     /// Reads up to `limit` events after version `after`, from a replica that has version `at_least`.
     async fn events(&self, auction: &AuctionId, after: u64, limit: usize, at_least: u64) -> Result<Vec<Arc<Event>>>;

@@ -56,7 +56,7 @@ impl Page<'_> {
 }
 
 /// Waits before the next attempt after a conflict. The random delay keeps competing writers from colliding again.
-pub(crate) async fn back_off(cluster: &dyn Cluster, attempt: u64) {
+pub async fn back_off(cluster: &dyn Cluster, attempt: u64) {
     tokio::time::sleep(Duration::from_millis(cluster.random_up_to(attempt * 10))).await;
 }
 
@@ -234,6 +234,13 @@ impl RecordStore {
     /// conditional on a version that was read, so that it cannot replace a newer format.
     #[erased::boxed]
     pub async fn commit(&self, partition: &Id, writes: Vec<RecordWrite>) -> Result<bool> {
+        self.check_sizes(&writes)?;
+        let partition = partition.clone();
+        self.cluster.commit(RecordCommit { partition, writes }).await
+    }
+
+    /// Refuses a value that the cluster version cannot store.
+    pub(crate) fn check_sizes(&self, writes: &[RecordWrite]) -> Result<()> {
         let max_bytes = match self.cluster.version() {
             ..RECORDS_VERSION => return Err(Error::NeedsVersion(RECORDS_VERSION)),
             RECORDS_VERSION..OUTBOX_VERSION => MAX_VALUE_BYTES,
@@ -244,8 +251,7 @@ impl RecordStore {
             let (kind, kib) = (&write.kind, max_bytes / 1024);
             return Err(Error::Limit(format!("a {kind} record may have at most {kib} KiB")));
         }
-        let partition = partition.clone();
-        self.cluster.commit(RecordCommit { partition, writes }).await
+        Ok(())
     }
 
     async fn query(&self, kind: &str, partition: &Id, select: Selection) -> Result<RecordReply> {
