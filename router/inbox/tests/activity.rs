@@ -39,12 +39,10 @@ async fn each_step_of_a_sale_reaches_the_other_party() {
         shop.act("jar", who, action, status).await;
         assert_eq!(both().await, expected, "{action}");
     }
-    for body in [
-        json!({"text": "Hello?"}),
-        json!({"text": "Nothing came", "problem": "not_received"}),
-    ] {
-        shop.ok(Method::POST, "orders/jar/messages", ann, body).await;
-    }
+    shop.ok(Method::POST, "orders/jar/messages", ann, json!({"text": "Hello?"}))
+        .await;
+    let problem = json!({"description": "Nothing came", "reason": "not_received"});
+    shop.ok(Method::POST, "orders/jar/problems", ann, problem).await;
     assert_eq!(both().await, ["", "dispute_opened message"]);
     assert_eq!(
         shop.get("admin/queues", &shop.staff(Rights::OPERATOR)).await["disputes"],

@@ -127,8 +127,8 @@ async fn routine_news_share_one_mail_which_omits_what_was_done_read_or_muted() {
     let linked = ["first", "second", "third", "paid"].map(|lot| mail["plain"].contains(&format!("/orders/{lot}?")));
     assert_eq!(linked, [false, true, true, false]);
 
-    let problem = json!({"text": "Wrong parcel", "problem": "other"});
-    shop.ok(Method::POST, "orders/paid/messages", &shop.seller, problem)
+    let problem = json!({"description": "Wrong parcel", "reason": "other"});
+    shop.ok(Method::POST, "orders/paid/problems", &shop.seller, problem)
         .await;
     shop.skip(0).await;
     shop.skip(DELAY_MS).await;

@@ -311,6 +311,8 @@ fn rewrite(kind: &str, json: &str) -> Option<Arc<[u8]>> {
         as_kind::<Fulfillment>,
         as_kind::<SellerBook>,
         as_kind::<PayoutStanding>,
+        as_kind::<commerce::inbox::Inbox>,
+        as_kind::<commerce::inbox::InboxEntry>,
     ];
     kinds.into_iter().find_map(|rewrite| rewrite(kind, json))
 }

@@ -26,27 +26,27 @@ async function openMail({ directory, chrome }, name, to, subject) {
       .find((mail) => mail.to === to && mail.subject.includes(subject));
   await eventually(`${to} gets "${subject}"`, find, Boolean, MAIL_TIMEOUT_MS);
   const reader = await b.person(chrome, PHONE);
-  await reader.page.route('http://localhost/mail', (route) =>
-    route.fulfill({ contentType: 'text/html', body: find().html }),
-  );
-  await reader.page.goto('http://localhost/mail');
+  await reader.page.setContent(find().html);
   await b.fits(reader.page);
   await b.shot(reader.page, `mail-${name}`, { fullPage: true });
   return reader;
 }
 
-async function verifyAddress(site, { page }, name, subject) {
-  const address = `${name}@shop.example`;
+/** The seller keeps the address that the identity provider has verified. */
+async function replaceAddress(site, { page }) {
+  const address = 'mina@shop.example';
   await page.goto(site.url('/activity?tab=email'));
+  assert.equal(await page.textContent(b.at('email-address')), 'mina@example.test');
+  await page.click(b.at('email-change'));
   await page.fill('#email-address', address);
   await page.click(SUBMIT);
   await page.fill('#email-code', '1');
   await page.press('#email-code', 'Enter');
-  await site.capture(page, `email-code-${name}`, '#email-code[aria-invalid=true]');
-  const reader = await openMail(site, `code-${name}`, address, subject);
+  await site.capture(page, 'email-code', '#email-code[aria-invalid=true]');
+  const reader = await openMail(site, 'code-ko', address, '인증');
   await page.fill('#email-code', await reader.page.getByText(/^\d{6}$/).textContent());
   await page.press('#email-code', 'Enter');
-  assert.equal(await page.textContent(b.at('email-address')), address);
+  await page.waitForSelector(`${b.at('email-address')}:has-text("${address}")`);
   await reader.context.close();
 }
 
@@ -59,7 +59,7 @@ async function visitStripe({ post }, person, path, body, button) {
 
 async function winWithDeclinedCard(site, seller, buyer) {
   const { post } = site;
-  const account = { country: 'US', email: 'sora@shop.example' };
+  const account = { country: 'US', email: 'sora@example.test' };
   await visitStripe(site, seller, '/me/payout-account/onboarding', account, '[data-action=complete]');
   await post(seller, '/me/payout-account', {}, 'GET');
   await post(
@@ -111,7 +111,7 @@ async function payFromMail(site, buyer) {
 async function reportProblem(site, { buyer, seller, operator }, lot) {
   await operator.page.goto(site.url('/staff?tab=disputes'));
   await operator.page.waitForSelector('main .empty-state');
-  await site.post(buyer, `/orders/${lot}/messages`, { text: 'Where is it?', problem: 'not_received' });
+  await site.post(buyer, `/orders/${lot}/problems`, { description: 'Where is it?', reason: 'not_received' });
   await operator.page.waitForSelector(`[data-dispute="${lot}"]`);
   await site.capture(operator.page, 'activity-staff-tabs', '[data-list=disputes][data-badge="1"]');
   await operator.page.click(BELL);
@@ -141,7 +141,12 @@ export async function followDeclinedCardMail({ chrome, provider }, capture) {
   const operators = accountOf(provider.env.RUSHROOM_AUTH_OIDC_ISSUER, 'olga');
   const cluster = await startCluster(
     'mail',
-    { ...provider.env, RUSHROOM_AUTH_OPERATORS: operators, RUSHROOM_MAIL_DIRECTORY: directory },
+    {
+      ...provider.env,
+      RUSHROOM_AUTH_OPERATORS: operators,
+      RUSHROOM_AUTH_OIDC_SCOPES: 'openid profile email',
+      RUSHROOM_MAIL_DIRECTORY: directory,
+    },
     'stripe',
   );
   try {
@@ -154,16 +159,10 @@ export async function followDeclinedCardMail({ chrome, provider }, capture) {
       'PUT',
     );
     const [seller, buyer] = [await site.member('sora', DESKTOP), await site.member('mina', { lang: 'ko', ...PHONE })];
-    await verifyAddress(site, buyer, 'mina', '인증');
-    await verifyAddress(
-      { ...site, capture: (page, _, ready) => page.waitForSelector(ready) },
-      seller,
-      'sora',
-      'Verify',
-    );
+    await replaceAddress(site, buyer);
     const lot = await winWithDeclinedCard(site, seller, buyer);
     await payFromMail(site, buyer);
-    const reader = await openMail(site, 'paid-en', 'sora@shop.example', 'Paid and ready to ship');
+    const reader = await openMail(site, 'paid-en', 'sora@example.test', 'Paid and ready to ship');
     await reportProblem(site, { buyer, seller, operator }, lot);
     await unsubscribe(site, reader, seller);
     await leave(operator, seller, buyer, reader);

@@ -37,7 +37,7 @@ export const inbox = {
   'inbox.kind.application_rejected': 'You are not approved to sell',
   'email.title': 'Email notifications',
   'email.intro':
-    'We email you about your orders, in the language you use here. Buyers and sellers never see your address.',
+    'We email you about your orders, in the language you use here. Buyers and sellers never see your email.',
   'email.hint': 'Declined cards, shipments, messages and more',
   'email.signIn': 'Sign in with an account to get email about your orders.',
   'email.verified': 'Verified',
