@@ -147,7 +147,8 @@ async fn a_viewer_of_deltas_receives_the_same_lots_however_long_the_queue_is() {
                 assert_eq!(delta["t"], "show_delta");
                 assert!(delta["placed"].as_array().unwrap().len() <= 1);
                 if delta["placed"][0]["lot"]["status"] == status {
-                    bytes += delta.to_string().len();
+                    // The lot's own number, 10 or 1000, is all that may differ.
+                    bytes += delta.to_string().len() - delta["placed"][0]["lot"]["number"].to_string().len();
                     break;
                 }
             }
