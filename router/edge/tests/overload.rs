@@ -222,14 +222,14 @@ async fn a_leaders_refusal_reaches_the_client_without_a_retry_or_an_effect() {
 #[tokio::test]
 async fn a_slow_sellers_checkouts_wait_at_the_edge_and_are_never_sent_twice() {
     let kit = Checkouts::new(false).await;
-    let mut checkouts: FuturesUnordered<_> = (0..12).map(|_| kit.check_out()).collect();
+    let mut checkouts: FuturesUnordered<_> = (0..20).map(|_| kit.check_out()).collect();
     for _ in 0..4 {
         let refused = tokio::time::timeout(Duration::from_secs(30), checkouts.next()).await;
         assert_eq!(refused.unwrap().unwrap().1["code"], "busy");
     }
     // They have waited several times `node_timeout_ms` by now.
-    assert_eq!(kit.order_operations(), 8);
-    kit.leader.turns.add_permits(8);
+    assert_eq!(kit.order_operations(), 16);
+    kit.leader.turns.add_permits(16);
     let statuses: Vec<u16> = checkouts.map(|(status, _)| status).collect().await;
-    assert_eq!(statuses, [200; 8]);
+    assert_eq!(statuses, [200; 16]);
 }

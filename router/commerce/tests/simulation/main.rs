@@ -130,6 +130,17 @@ fn each_mutant_fails_exactly_its_checker() {
                 Checker::Solvency | Checker::Balance | Checker::Closure | Checker::Fairness => {
                     (money::run, money::config(seed))
                 }
+                // With separate lot records, this bug breaks the header's digest instead, which fails many checkers.
+                _ if mutant == Mutant::ShowVersionIgnored => {
+                    let version = marketplace::outbox::OUTBOX_VERSION;
+                    (
+                        shows::run,
+                        Config {
+                            version,
+                            ..Config::of_seed(seed)
+                        },
+                    )
+                }
                 Checker::Shows => (shows::run, Config::of_seed(seed)),
                 _ => (workload::run, Config::of_seed(seed)),
             };

@@ -53,7 +53,7 @@ impl Shop {
         let mut cluster = Cluster::start_with_variables(&cluster::binary()?, &options, variables)?;
         let mut snapshot_files = Vec::new();
         for node in NODES {
-            let data = cluster.files(node)?.0.with_file_name("data");
+            let data = cluster.files(node)?.0.with_file_name("data").join("raft");
             snapshot_files.extend((1..=shards).map(|shard| data.join(format!("snapshots/shard-{shard:04}.snap"))));
         }
         Ok(Shop {

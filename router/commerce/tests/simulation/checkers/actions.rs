@@ -148,8 +148,8 @@ fn shows_effect(order: &Order, at: LineIndex, action: &Action) -> bool {
         Action::Checkout {
             address: given, lots, ..
         } => {
-            let mut combined = order.lines.iter().filter(|other| lots.contains(&other.auction));
-            address == Some(given) && combined.all(|other| other.parcel == line.parcel)
+            let packed = || order.lines.iter().filter(|other| other.parcel == line.parcel);
+            address == Some(given) && lots.iter().all(|lot| packed().any(|other| other.auction == *lot))
         }
         Action::CorrectAddress { address: given } => address == Some(given),
         Action::Pay { .. } | Action::PayWithoutCheckout { .. } | Action::ReportPayment { .. } => {
