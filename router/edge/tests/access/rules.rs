@@ -332,6 +332,8 @@ pub(super) const SCOPES: &[(&str, &[&str])] = &[
     ("get /api/v1/admin/versions", &["cluster:read", "cluster:write"]),
     ("get /api/v1/admin/shards/{id}", &["cluster:read", "cluster:write"]),
     ("get /api/v1/admin/media-jobs", &["cluster:read", "cluster:write"]),
+    ("get /api/v1/admin/webhooks/failed", &["cluster:read", "cluster:write"]),
+    ("post /api/v1/admin/webhooks/replay", &["cluster:write"]),
     ("post /api/v1/admin/changes", &["cluster:write"]),
     ("post /api/v1/admin/shards/{id}/leader", &["cluster:write"]),
     ("post /api/v1/admin/nodes/{id}/stop", &["cluster:write"]),
