@@ -262,6 +262,10 @@ async fn orders_keep_their_state_across_the_upgrade() {
     shop.edge.fake.upgrade();
     let mut after = shop.get("orders/b", seller).await;
     (before["available_actions"], after["available_actions"]) = (Value::Null, Value::Null);
+    // The upgrade numbers the lots.
+    before["lot_number"] = json!(2);
+    before["lots"][0]["lot_number"] = json!(2);
+    before["lots"][1]["lot_number"] = json!(1);
     assert_eq!(after, before);
     shop.act("b", seller, "confirm_payment", "paid").await;
     assert_eq!(shop.get("orders/a", ann).await["status"], "paid");

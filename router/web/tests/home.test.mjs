@@ -4,8 +4,6 @@ import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
 import { startEmptyNode } from './lib/cluster.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
-import { watchPeers } from './lib/peers.mjs';
-import * as act from './lib/people.mjs';
 import { PHONE, screenRecorder } from './lib/screens.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 
@@ -31,12 +29,29 @@ async function createShow(seller, title) {
   return id;
 }
 
+/** Runs in the page. Publishes a small video filled with `window.color`, which costs far less than the studio. */
+async function publish([show, codec, headers]) {
+  const canvas = Object.assign(document.createElement('canvas'), { width: 320, height: 180 });
+  window.color = '#f00';
+  setInterval(() => Object.assign(canvas.getContext('2d'), { fillStyle: window.color }).fillRect(0, 0, 320, 180), 250);
+  const peer = (window.peer = new RTCPeerConnection());
+  const stream = canvas.captureStream();
+  const codecs = RTCRtpReceiver.getCapabilities('video').codecs.filter(({ mimeType }) => mimeType === `video/${codec}`);
+  peer.addTransceiver(stream.getTracks()[0], { direction: 'sendonly', streams: [stream] }).setCodecPreferences(codecs);
+  await peer.setLocalDescription();
+  const answer = await fetch(`/whip/${show}`, { method: 'POST', headers, body: peer.localDescription.sdp });
+  await peer.setRemoteDescription({ type: 'answer', sdp: await answer.text() });
+}
+
 async function goLive(name, codec) {
-  const seller = await member(name, { width: 800, height: 600 });
-  await watchPeers(seller, { codec });
+  const seller = await member(name);
   const show = await createShow(seller, `Pottery in ${codec}`);
-  await seller.page.goto(url(`/studio/shows/${show}`));
-  await act.onAir(seller);
+  const token = await seller.page.evaluate(() => JSON.parse(localStorage.getItem('rushroom.account')).token);
+  await seller.page.evaluate(publish, [
+    show,
+    codec,
+    { Authorization: `Bearer ${token}`, 'Content-Type': 'application/sdp' },
+  ]);
   return { ...seller, show };
 }
 
@@ -45,19 +60,16 @@ async function end(seller) {
   await leave(seller);
 }
 
-/** Runs in the page. */
-function counterAbove([selector, least]) {
-  const canvas = document.querySelector(selector);
-  const counter = canvas && window['__counterOf'](Object.assign(canvas, { displayWidth: canvas.width }));
-  return counter !== null && counter > least && { counter };
-}
-
-/** Waits until the featured frame shows a counter of the test video above `least`, and returns it. */
-async function frameCounter(page, show, least) {
-  const frame = `${b.at('featured')}:has(a[href="/s/${show}"]) canvas[width]`;
-  const found = await page.waitForFunction(counterAbove, [frame, least], { polling: 500, timeout: 45_000 });
-  return (await found.jsonValue()).counter;
-}
+/** Waits until the featured frame has the color `rgb`, each of whose channels is 0 or 1. */
+const awaitFrame = (page, show, rgb) =>
+  page.waitForFunction(
+    ([selector, wanted]) => {
+      const pixel = document.querySelector(selector)?.getContext('2d').getImageData(20, 20, 1, 1).data;
+      return pixel && wanted.every((channel, at) => Math.round(pixel[at] / 255) === channel);
+    },
+    [`${b.at('featured')}:has(a[href="/s/${show}"]) canvas`, rgb],
+    { polling: 500, timeout: 45_000 },
+  );
 
 async function drag({ page, context }, right, down) {
   const input = await context.newCDPSession(page);
@@ -103,8 +115,11 @@ for (const codec of ['VP8', 'H264', 'VP9']) {
   test(`the featured show has a frame of its ${codec} video, and its next lots`, { timeout: 120_000 }, async () => {
     const [seller, { page, ...visitor }] = [await goLive('sora', codec), await b.person(stage.chrome)];
     await page.goto(url('/'));
-    const first = await frameCounter(page, seller.show, -1);
-    if (codec === 'H264') await frameCounter(page, seller.show, first);
+    await awaitFrame(page, seller.show, [1, 0, 0]);
+    if (codec === 'H264') {
+      await seller.page.evaluate(() => (window.color = '#00f'));
+      await awaitFrame(page, seller.show, [0, 0, 1]);
+    }
     assert.deepEqual(await page.locator('.feature-next .lot-number').allTextContents(), ['2', '3']);
     await look(page, codec);
     await page.getByRole('link', { name: 'Teapot' }).click();

@@ -126,11 +126,14 @@ mod tests {
     /// The header of a 640x360 keyframe.
     const KEYFRAME: [u8; 10] = [0x10, 2, 0, 0x9d, 1, 0x2a, 0x80, 2, 0x68, 1];
 
-    /// A keyframe in two packets, whose last byte is `mark`.
+    /// A keyframe in two packets, whose timestamp and last byte are `mark`.
     fn keyframe(mark: u8) -> [Bytes; 2] {
         let first = [&packet_of(0, true, false, 13)[..], &KEYFRAME].concat();
         let last = [&packet_of(0, true, true, 12)[..], &[0, mark]].concat();
-        [first.into(), last.into()]
+        [first, last].map(|mut raw| {
+            raw[7] = mark;
+            raw.into()
+        })
     }
 
     fn image(mark: u8) -> Vec<u8> {

@@ -78,6 +78,7 @@ pub struct OrderMessage {
     problem: Option<OrderProblemReason>,
     /// The numbers of its photos, for `GET /api/v1/orders/{id}/photos/{photo}`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<u64>)]
     photos: Vec<usize>,
     /// Unix milliseconds.
     at_ms: u64,

@@ -51,13 +51,6 @@ impl ChatScreen {
             }
             return;
         }
-        if self
-            .settings
-            .as_ref()
-            .is_some_and(|settings| settings.seller == message.from)
-        {
-            self.seller_name = Some(message.name.clone());
-        }
         // A leader whose clock is ahead must not make senders wait longer.
         let at_ms = message.at_ms.min(now_ms);
         if self.recent.len() == ROOM_MESSAGES_PER_S {

@@ -36,12 +36,16 @@ pub(super) async fn opened(room: &Room) {
 pub(super) async fn follow_chat(room: Arc<Room>) {
     opened(&room).await;
     let (routes, chats, auction) = (&room.registry.routes, &room.registry.chats, &room.id);
+    let seller = room.seller();
     loop {
         let after = room.buffers.lock().chat.last;
         let open = |node| async move { chats.follow(node, auction, after).await.map(Some) };
         if let Some(LeaderSubscription::Open(_, mut messages)) = routes.subscribe_at_leader(room.shard, open).await {
             while let Some(message) = messages.next().await {
                 room.screens.chat.lock().observe(&message, wall_ms());
+                if message.event.is_none() && seller.as_ref() == Some(&message.from) {
+                    room.screens.chat.lock().seller_name = Some(message.name.clone());
+                }
                 publish_chat(&room, &message);
             }
             room.screens.chat.lock().disconnect();
