@@ -41,7 +41,7 @@ pub(crate) struct CountQuery {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PreBidCounts {
     /// The number of pre-bids by auction id. Lots without any are absent.
-    counts: BTreeMap<String, usize>,
+    counts: BTreeMap<String, u64>,
 }
 
 /// Count the pre-bids on a show's waiting lots. For the seller, who learns neither the bidders nor the amounts.
@@ -69,7 +69,10 @@ pub(crate) async fn counts(
         None => pre_bids::counts(cx, &id).await?,
     };
     counts.retain(|lot, count| *count > 0 && show.lot(lot).is_some_and(Lot::is_waiting));
-    let counts = counts.iter().map(|(lot, count)| (String::from(lot), *count)).collect();
+    let counts = counts
+        .iter()
+        .map(|(lot, count)| (String::from(lot), *count as u64))
+        .collect();
     Ok(axum::Json(PreBidCounts { counts }))
 }
 
