@@ -34,7 +34,7 @@ const SCENARIOS: &[(&str, &str)] = &[
     ("stalled-fsync", "stalled"), ("full-disk", "disk"), ("connection-limit", "crowd"), ("failed-media-job", "work"),
     ("clamped-timestamps", "forged"), ("expiring-certificate", "papers"), ("stuck-move", "stuck"),
     ("payments", "payments"), ("backup", "backup"), ("stale-media-backup", "stale-media-backup"),
-    ("on-hold", "on-hold"), ("large-shard", "large-shard"),
+    ("on-hold", "on-hold"), ("large-shard", "large-shard"), ("failing-email", "failing-email"),
     ("dropped-webhooks", "dropped-webhooks"), ("overload", "overload"), ("rolling-upgrade", "roll"),
 ];
 
@@ -91,6 +91,7 @@ pub(super) async fn run_all(
                 let series = "rushroom_edge_webhook_deliveries_total{outcome=\"dropped\"}";
                 forge(test, &[("RushroomWebhooksDropped", series)], 1).await
             }
+            "failing-email" => failing_email(test).await,
             _ => rolling_upgrade(test).await,
         };
         if let Err(error) = result {
@@ -525,6 +526,11 @@ async fn forge(test: &mut AlertTest, alerts: &[(&str, &'static str)], value: u64
     test.start_timer();
     test.scrape_all()?;
     test.expect_resolved(&names).await
+}
+
+async fn failing_email(test: &mut AlertTest) -> Result<()> {
+    let series = "rushroom_commerce_emails_total{outcome=\"failed\"}";
+    forge(test, &[("RushroomEmailFailing", series)], 1).await
 }
 
 /// A child process that is killed on drop.

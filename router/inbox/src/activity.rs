@@ -7,7 +7,7 @@ use commerce::{
     Context,
     inbox::{self, ActivityKind, Area, Inbox, InboxEntry, MarkRead},
 };
-use router_auth::TokenUser;
+use router_auth::AuthUser;
 use router_core::http::{
     Json, Peer,
     problem::{Problem, Problems},
@@ -37,7 +37,7 @@ pub struct InboxItem {
     /// The lot's title, or empty.
     title: String,
     /// The number of further lots that it is about.
-    more_lots: usize,
+    more_lots: u64,
     /// The lot whose order it is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     auction: Option<String>,
@@ -59,7 +59,7 @@ impl From<InboxEntry> for InboxItem {
             area: activity.area,
             at_ms: activity.at_ms,
             read: entry.is_read,
-            more_lots: activity.order.as_ref().map_or(0, |order| order.more_lots),
+            more_lots: activity.order.as_ref().map_or(0, |order| order.more_lots as u64),
             auction: activity.order.as_ref().map(|order| (&order.auction).into()),
             amount: activity.amount.map(|(amount, _)| amount),
             currency: activity.amount.map(|(_, currency)| currency.as_str().into()),
@@ -92,11 +92,11 @@ pub(crate) struct InboxPage {
 
 /// List the caller's activities, newest first. An inbox keeps 200 to 300 of them.
 #[utoipa::path(get, path = "/api/v1/me/activity", tag = "inbox", params(InboxQuery),
-    responses((status = 200, body = InboxPage), Problems<400, 401, 422>))]
+    responses((status = 200, body = InboxPage), Problems<400, 401, 403, 422>))]
 pub(crate) async fn list(
     State(state): State<Arc<InboxState>>,
     Peer(peer): Peer,
-    TokenUser(user): TokenUser,
+    AuthUser(user): AuthUser,
     params: Result<Query<InboxQuery>, QueryRejection>,
 ) -> Result<axum::Json<InboxPage>, Problem> {
     state.limits.check_read(peer, Some(&user))?;
@@ -132,11 +132,11 @@ impl From<Inbox> for UnreadCounts {
 
 /// Count the caller's unread activities. Watch `inbox` to learn of changes.
 #[utoipa::path(get, path = "/api/v1/me/activity/unread", tag = "inbox",
-    responses((status = 200, body = UnreadCounts), Problems<401>))]
+    responses((status = 200, body = UnreadCounts), Problems<401, 403>))]
 pub(crate) async fn unread(
     State(state): State<Arc<InboxState>>,
     Peer(peer): Peer,
-    TokenUser(user): TokenUser,
+    AuthUser(user): AuthUser,
 ) -> Result<axum::Json<UnreadCounts>, Problem> {
     state.limits.check_read(peer, Some(&user))?;
     Ok(axum::Json(Inbox::of(&state.commerce, &user.id).await?.into()))
@@ -159,10 +159,10 @@ pub(crate) struct InboxSelection {
 
 /// Mark activities as read.
 #[utoipa::path(post, path = "/api/v1/me/activity/read", tag = "inbox", request_body = InboxSelection,
-    responses((status = 200, body = UnreadCounts), Problems<401, 422>))]
+    responses((status = 200, body = UnreadCounts), Problems<401, 403, 422>))]
 pub(crate) async fn mark_read(
     State(state): State<Arc<InboxState>>,
-    TokenUser(user): TokenUser,
+    AuthUser(user): AuthUser,
     Json(selection): Json<InboxSelection>,
 ) -> Result<axum::Json<UnreadCounts>, Problem> {
     state.limits.check_command(&user)?;
