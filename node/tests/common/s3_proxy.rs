@@ -71,7 +71,8 @@ impl S3Proxy {
         let requests = Arc::new(Mutex::new(Vec::new()));
         let (log, http, upstream) = (
             requests.clone(),
-            reqwest::Client::new(),
+            // MinIO closes a connection after some errors, so a pooled one could fail the next request.
+            reqwest::Client::builder().pool_max_idle_per_host(0).build().unwrap(),
             s3.0.variable("S3_ENDPOINT").to_owned(),
         );
         let handle = move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| async move {

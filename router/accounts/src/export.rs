@@ -62,6 +62,7 @@ const EVENT_BATCH: usize = 500;
 #[derive(Serialize, ToSchema)]
 struct ExportedPhoto {
     auction: String,
+    #[schema(value_type = u32)]
     number: usize,
     /// A `data:` URL.
     url: String,

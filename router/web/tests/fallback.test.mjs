@@ -26,6 +26,7 @@ before(
     chrome = await b.launch();
     cluster = await startEmptyNode('fallback', {
       RUSHROOM_AUTH_GUEST_SELLERS: 'true',
+      RUSHROOM_CLUSTER_SHARDS: '2',
       RUSHROOM_MEDIA_HLS_BASE_URL: CDN,
       RUSHROOM_MEDIA_WEBRTC_RESERVE_PERCENT: '100',
     });

@@ -10,9 +10,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import * as b from './lib/browser.mjs';
-import { startCluster } from './lib/cluster.mjs';
+import { startEmptyNode } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
-import * as act from './lib/people.mjs';
 import { inNamespace } from './lib/wall.mjs';
 
 /** @typedef {import('playwright-core').Page} Page */
@@ -43,22 +42,24 @@ function median(values) {
   return (sorted[(sorted.length - 1) >> 1] + sorted[sorted.length >> 1]) / 2;
 }
 
-/** @type {(chrome: import('playwright-core').Browser) => Promise<Endpoints>} */
-async function startRushroom(chrome) {
-  const cluster = await startCluster('hls-delay', { RUSHROOM_MEDIA_HLS_PART_MS: String(PART_MS) });
+/** @type {() => Promise<Endpoints>} */
+async function startRushroom() {
+  const cluster = await startEmptyNode('hls-delay', {
+    RUSHROOM_AUTH_GUEST_SELLERS: 'true',
+    RUSHROOM_CLUSTER_SHARDS: '2',
+    RUSHROOM_MEDIA_HLS_PART_MS: String(PART_MS),
+  });
   cleanups.push(() => cluster.stop());
-  const seller = await b.person(chrome);
-  const { id } = await act.create(cluster, seller, { title: 'Benchmark', seconds: 600 });
-  const headers = await act.asSeller(seller);
-  await act.start(seller);
-  await seller.page.waitForSelector(`${b.at('console')}[data-phase=live]`);
-  await seller.context.close();
-  const base = cluster.base(act.node(cluster, 1));
-  return {
-    whip: `${base}/whip/${id}`,
-    headers: { authorization: headers.Authorization },
-    playlist: `${base}/hls/${id}/index.m3u8`,
-  };
+  const [[node], headers] = [cluster.nodes(), {}];
+  const post = (path, body) =>
+    cluster.api(node, `/api/v1/${path}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', ...headers },
+      body: JSON.stringify(body),
+    });
+  headers.authorization = `Bearer ${(await post('auth/guest', { name: 'Seller', role: 'seller' })).token}`;
+  const [{ id }, base] = [await post('shows', { title: 'Benchmark' }), cluster.base(node)];
+  return { whip: `${base}/whip/${id}`, headers, playlist: `${base}/hls/${id}/index.m3u8` };
 }
 
 /** @type {() => Promise<Endpoints>} */
@@ -193,7 +194,7 @@ async function run() {
   const chrome = await b.launch();
   cleanups.push(() => chrome.close());
   const servers = [];
-  for (const [name, start] of starters) servers.push({ name, rounds: [], ...(await start(chrome)) });
+  for (const [name, start] of starters) servers.push({ name, rounds: [], ...(await start()) });
   const { page: publisher } = await b.person(chrome, { width: 500, height: 300 });
   await publisher.evaluate(startSource);
   for (const server of servers) await publish(publisher, server);

@@ -180,6 +180,10 @@ impl Cluster for MemoryCluster {
         Ok(None)
     }
 
+    async fn pre_bidders(&self, _: &AuctionId) -> Result<Vec<Id>> {
+        Ok(Vec::new())
+    }
+
     async fn events(&self, _: &AuctionId, _: u64, _: usize, _: u64) -> Result<Vec<Arc<Event>>> {
         Ok(Vec::new())
     }

@@ -196,6 +196,8 @@ pub async fn withdraw_pre_bids(cx: &Context, account: &Account) -> Result<()> {
     }
     for view in read_auctions(cx, &bid_on).await? {
         if matches!(view.phase, Phase::Draft | Phase::Scheduled) {
+            // The review that this schedules corrects the seller's count.
+            shows::pre_bids::before_withdrawal(cx, &account.id, &view.id).await?;
             let command = Command {
                 auction: view.id,
                 actor: Actor {

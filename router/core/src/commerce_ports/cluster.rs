@@ -167,6 +167,17 @@ impl Cluster for RoutedCluster {
         }
     }
 
+    async fn pre_bidders(&self, auction: &AuctionId) -> Result<Vec<Id>> {
+        let (shard, auctions) = (self.routes.shard_of(auction), &self.routes.auctions);
+        let call = |node| async move {
+            // The list is a local read. Any standing is a quorum read, which brings that node up to date first.
+            auctions.standing(node, shard, auction, auction).await?;
+            auctions.bidder_list(node, shard, auction, 0).await
+        };
+        let list = self.routes.read_at_leader(shard, call).await;
+        Ok(list.map_err(to_error)?.bidders)
+    }
+
     async fn events(&self, auction: &AuctionId, after: u64, limit: usize, at_least: u64) -> Result<Vec<Arc<Event>>> {
         self.routes
             .events(auction, after, limit, at_least)

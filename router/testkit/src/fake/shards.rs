@@ -268,9 +268,12 @@ impl Records for Fake {
         Ok(match request {
             RecordRequest::Query(query) | RecordRequest::LeaderQuery(query) => {
                 inner.record_reads += 1;
-                inner.records.query(&query)
+                let reply = inner.records.query(&query);
+                self.traffic.count_reply(&reply);
+                reply
             }
             RecordRequest::Commit(commit) => {
+                self.traffic.count_commit(&commit);
                 let committed = outbox::apply_commit(&mut inner.records, &commit);
                 inner.wake_job_runners();
                 self.topics.send_replace(());

@@ -1,6 +1,8 @@
 /** English strings for the site frame, home, search, profile and account pages. */
 export const site = {
   'app.skip': 'Skip to content',
+  'inbox.title': 'Activity',
+  'inbox.bell': 'Activity, {n} new',
   'nav.main': 'Main',
   'nav.footer': 'About this site',
   'nav.home': 'Home',

@@ -3,6 +3,8 @@ import type { site as english } from '../en/site';
 
 export const site: Record<keyof typeof english, string> = {
   'app.skip': '본문으로 건너뛰기',
+  'inbox.title': '알림',
+  'inbox.bell': '알림, 새 소식 {n}개',
   'nav.main': '주 메뉴',
   'nav.footer': '사이트 정보',
   'nav.home': '홈',
