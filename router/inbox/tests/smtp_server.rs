@@ -33,6 +33,7 @@ impl SmtpServer {
         fs::write(dir.path().join("key.pem"), identity.signing_key.serialize_pem()).unwrap();
         fs::write(dir.path().join("password"), "first").unwrap();
         let mut command = Command::new("/usr/bin/python3");
+        command.kill_on_drop(true);
         command
             .args(["-c", include_str!("smtp_server.py")])
             .arg(dir.path())
