@@ -42,7 +42,7 @@ fn applicable<const N: usize>(table: [(bool, &'static str, &str); N]) -> Vec<War
 }
 
 fn scale(config: &Config) -> Vec<Warning> {
-    let message = "is above 256, the largest number that has been tested; create a new cluster with at most that many";
+    let message = "is above 256, which makes startup and failover slow; create a new cluster with at most that many";
     applicable([(config.cluster_shards > 256, "cluster.shards", message)])
 }
 
