@@ -140,4 +140,3 @@ pub struct Lot {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub media_of: Option<String>,
 }
-

@@ -5901,6 +5901,7 @@ export interface components {
         /** @description A photo of an order's message. */
         ExportedPhoto: {
             auction: string;
+            /** Format: int32 */
             number: number;
             /** @description A `data:` URL. */
             url: string;
@@ -6235,7 +6236,10 @@ export interface components {
             currency?: string | null;
             /** @description Such as `won`, `payment_declined` or `message`. Later releases may add kinds. */
             kind: string;
-            /** @description The number of further lots that it is about. */
+            /**
+             * Format: int64
+             * @description The number of further lots that it is about.
+             */
             more_lots: number;
             /**
              * Format: int64
@@ -18782,6 +18786,15 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
             /** @description Unprocessable Entity */
             422: {
                 headers: {
@@ -18833,6 +18846,15 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
             /** @description Unprocessable Entity */
             422: {
                 headers: {
@@ -18873,6 +18895,15 @@ export interface operations {
             };
             /** @description Unauthorized */
             401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
                 headers: {
                     [name: string]: unknown;
                 };
