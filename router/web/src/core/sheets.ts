@@ -26,8 +26,9 @@ export function withoutTopSheet(search: string): string {
   return params.toString();
 }
 
-/** Where to return after a provider's page: this page, with the queued lot that is open. */
+/** Where to return after a provider's page: this page, with the queued lot, the tab or the offer that is open. */
 export function pathWithLot(path: string, search: string): string {
-  const lot = new URLSearchParams(search).get('lot');
-  return lot === null ? path : `${path}?lot=${encodeURIComponent(lot)}`;
+  const kept = new URLSearchParams();
+  new URLSearchParams(search).forEach((value, name) => ['lot', 'tab', 'offer'].includes(name) && kept.set(name, value));
+  return `${path}?${kept}`.replace(/\?$/, '');
 }

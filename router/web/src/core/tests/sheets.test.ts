@@ -28,6 +28,7 @@ describe('sheets', () => {
     ['?panel=lots&fbclid=1', '/s/x'],
     ['?panel=lots&lot=a', '/s/x?lot=a'],
     ['?lot=%23', '/s/x?lot=%23'],
+    ['?tab=email&offer=2&utm_source=a', '/s/x?tab=email&offer=2'],
   ])('signing in at "%s" returns to %s', (search, back) => expect(pathWithLot('/s/x', search)).toBe(back));
 });
 
