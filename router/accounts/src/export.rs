@@ -12,7 +12,7 @@ use axum::{
     response::IntoResponse,
 };
 use commerce::{
-    orders::aftersale::privacy::orders_to_export,
+    orders::{aftersale::privacy::orders_to_export, guests::party_ids},
     payout_accounts::PayoutAccount,
     site::{applications, consents::Consents},
     wallet::Wallet,
@@ -237,18 +237,11 @@ impl ExportWriter {
         self.after_sale(&who).await?;
         self.payment_details(&who).await?;
         self.begin("bids");
-        let mut unopened = Vec::new();
         for auction in &bid_on {
-            if self.bids(auction).await? == Some(0) {
-                unopened.push(auction);
-            }
+            self.bids(auction).await?;
         }
         self.text.push(']');
-        self.begin("pre_bids");
-        for auction in unopened {
-            self.pre_bid(auction).await?;
-        }
-        self.text.push(']');
+        self.pre_bids(&who).await?;
         // `said` is the deprecated name of `messages`.
         for name in ["messages", "said"] {
             self.messages(name).await?;
@@ -435,22 +428,34 @@ impl ExportWriter {
         Ok(())
     }
 
-    /// Writes the user's pre-bid on one auction, if it has not opened.
-    async fn pre_bid(&mut self, auction: &Id) -> Result<(), Problem> {
-        let (state, who) = (self.state.clone(), self.account.id.clone());
-        if let Some(amount) = state.routes.standing(auction, &who).await?.pre_bid {
-            let auction = auction.into();
-            self.row(&WaitingPreBid { auction, amount });
+    /// Writes the pre-bids of the user and of their claimed guests.
+    async fn pre_bids(&mut self, who: &Id) -> Result<(), Problem> {
+        let state = self.state.clone();
+        let cx = &state.social.commerce;
+        self.begin("pre_bids");
+        let bidders = if cx.has_outbox() {
+            party_ids(cx, who).await?
+        } else {
+            Vec::new()
+        };
+        for bidder in bidders {
+            for view in commerce::accounts::pre_bid_auctions(cx, &bidder).await? {
+                if let Some(amount) = state.routes.standing(&view.id, &bidder).await?.pre_bid {
+                    let auction = String::from(&view.id);
+                    self.row(&WaitingPreBid { auction, amount });
+                }
+            }
         }
+        self.text.push(']');
         Ok(())
     }
 
-    /// Writes the user's bids in one auction, and returns the auction's number of events.
-    async fn bids(&mut self, auction: &Id) -> Result<Option<u64>, Problem> {
+    /// Writes the user's bids in one auction.
+    async fn bids(&mut self, auction: &Id) -> Result<(), Problem> {
         let state = self.state.clone();
         let view = match state.routes.read(auction, Freshness::AtLeast(0)).await {
             // The auction's record no longer exists.
-            Err(RouteError::NotFound | RouteError::Lost) => return Ok(None),
+            Err(RouteError::NotFound | RouteError::Lost) => return Ok(()),
             read => read?,
         };
         let (mut after_seq, mut epoch_ms) = (0, None);
@@ -488,6 +493,6 @@ impl ExportWriter {
             self.send().await;
             after_seq = events.last().map_or(u64::MAX, |event| event.seq);
         }
-        Ok(Some(view.seq))
+        Ok(())
     }
 }

@@ -12,7 +12,7 @@ use router_core::{
     },
     util::{
         home_shard::{first_in_market, guest_tails},
-        ids::{base32, is_guest},
+        ids::{base32, is_guest, pack_name},
     },
 };
 use router_services::vetting::standing;
@@ -120,7 +120,7 @@ fn guest_id(name: &str) -> Option<Id> {
 }
 
 /// Guests are not stored, so other viewers read the name from the id. A name with other characters therefore also
-/// appears as hex-encoded UTF-8 before the random part, if it fits.
+/// appears as hex-encoded UTF-8 before the random part, or packed if that does not fit.
 fn id_with_tail(name: &str, random: &str) -> Option<Id> {
     let mut plain: String = name.chars().filter(char::is_ascii_alphanumeric).take(20).collect();
     let is_complete = plain == name;
@@ -130,6 +130,9 @@ fn id_with_tail(name: &str, random: &str) -> Option<Id> {
     }
     let encoded = (!is_complete).then(|| format!("guest-{plain}-{}{random}", hex::encode(name)));
     let with_full_name = encoded.and_then(|id| Id::parse(&id));
+    if with_full_name.is_none() && !name.is_ascii() {
+        return Id::parse(&format!("guest-anon-{}{random}", pack_name(name)));
+    }
     with_full_name.or_else(|| Id::parse(&format!("guest-{plain}-{random}")))
 }
 
@@ -146,13 +149,26 @@ mod tests {
     }
 
     #[test]
+    fn a_long_name_in_another_script_is_read_back_from_the_id() {
+        for (name, shown) in [
+            ("가나다라마바사아", "가나다라마바사아"),
+            ("가나다라마바사아자차카타파하", "가나다라마바사아자차카타파하"),
+            ("가나다라마바사아자차카타파하가", "가나다라마바사아자차카타파…"),
+            ("가나다라마바사아자차카타🌸🌸", "가나다라마바사아자차카타…"),
+            ("도자기 좋아하는 Kim2", "도자기 좋아하는 Kim2"),
+        ] {
+            let read = router_core::util::ids::name_in_guest_id(guest_id(name).unwrap().as_str());
+            assert_eq!(read.as_deref(), Some(shown));
+        }
+    }
+
+    #[test]
     fn a_guests_id_is_always_an_id_and_tells_the_name() {
         let long = "x".repeat(40);
         let table = [
             ("Ann", "guest-ann-"),
             ("민지", "guest-anon-ebafbceca780"),
             ("J.R.", "guest-jr-4a2e522e"),
-            ("가나다라마바사아", "guest-anon-"),
             (&long, "guest-xxxxxxxxxxxxxxxxxxxx-"),
         ];
         for (name, prefix) in table {

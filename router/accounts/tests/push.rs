@@ -283,3 +283,32 @@ async fn a_reminder_is_pushed_once() {
     assert_eq!(browser.next().await, expected);
     assert!(browser.received.try_recv().is_err());
 }
+
+#[tokio::test]
+async fn a_node_that_takes_over_a_subscriber_reports_what_has_just_happened() {
+    for (bidders, kind) in [
+        (&[][..], "begun"),
+        (&["m-ann", "bob"][..], "outbid"),
+        (&["m-ann"][..], "won"),
+    ] {
+        let (kit, mut browser) = setup().await;
+        kit.fake.run_jobs();
+        kit.live(&kit.guest("seller").await, "tea").await;
+        for (bidder, amount) in bidders.iter().zip([1_000, 1_500]) {
+            kit.fake.act("tea", bidder, Action::Bid { amount });
+        }
+        if kind == "won" {
+            kit.fake.advance(70_000);
+        }
+        // The account has watched the auction for long, but this node sees it only now.
+        let watches = AccountOp::Relate {
+            auction: id("tea"),
+            add: Relations::WATCHES,
+            drop: Relations::default(),
+        };
+        for command in [sign_in("ann"), watches, browser.subscription("/ann")] {
+            kit.fake.accounts.apply(&id("m-ann"), command).unwrap();
+        }
+        assert_eq!(browser.next().await["kind"], kind);
+    }
+}

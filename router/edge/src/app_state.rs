@@ -73,6 +73,7 @@ use router_services::{
     history::HistoryState,
     push::{self, PushSender, PushService, notifier::PushNotifier},
     redis_state::RedisState,
+    revocations,
     webhooks::{self, WebhookConfig, Webhooks, sender::HttpWebhookSender},
 };
 use router_shows::{
@@ -188,6 +189,8 @@ fn commerce(
     let settings = commerce::Options {
         webhook_retry_ms: ports.webhooks.retry_ms,
         new_bidder_limits: options.bidders.new_bidder_limits.clone(),
+        established_orders: options.bidders.paid_orders,
+        suspension_strikes: options.bidders.suspension_strikes,
         access_token_ttl_ms: options.access_token_ttl_ms,
         ..options.orders.clone()
     };
@@ -203,6 +206,7 @@ fn commerce(
     Commerce::new(settings, ports, |registry| {
         registry.kind::<TokenRecord>();
         audit::register_kinds(registry);
+        revocations::register(registry);
         social::register_kinds(registry);
         webhooks::register_kinds(registry);
     })
@@ -389,7 +393,7 @@ impl AppState {
         let services = Services::new(options, &ports);
         let auctions = wire!(AuctionsState
             from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce)
-            from ports(chats, admin));
+            from ports(chats, admin, media_jobs));
         let social = wire!(Social from services(options, routes, limits, audit, accounts, records, commerce);
             images: Default::default());
         let history = wire!(HistoryState from services(routes, limits, audit, accounts) from ports(archive, chats));
@@ -460,6 +464,9 @@ impl AppState {
         erased::spawn(guest_bans::poll(Arc::downgrade(&self.bidders), bans_interval));
         let restrictions_interval = Duration::from_millis(services.options.intervals.restrictions_poll_ms);
         erased::spawn(restrictions::poll(Arc::downgrade(&self.bidders), restrictions_interval));
+        let revocations_interval = Duration::from_millis(services.options.intervals.revocations_poll_ms);
+        let (commerce, tokens) = (Arc::downgrade(&services.commerce), services.tokens.clone());
+        erased::spawn(revocations::poll(commerce, tokens, revocations_interval));
         let site_interval = Duration::from_millis(services.options.intervals.site_poll_ms);
         erased::spawn(site::poll(Arc::downgrade(&services.commerce), site_interval));
         erased::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));

@@ -1,14 +1,15 @@
-//! The quota of uploaded bytes per seller.
+//! The quota of uploaded bytes per seller, and what an upload does to pre-bids.
 
 use futures_util::future::join_all;
 use media_store::{MediaStore, VIDEO_BYTES_MAX};
 use object_store::{memory::InMemory, path::Path};
+use reqwest::Method;
 use router::{Options, Ports};
 use router_testkit::{
     fake::Fake,
     harness::{TestEdge, TestUser, options, send_json},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::sync::Arc;
 
 fn quota_of(bytes: u64) -> Options {
@@ -90,4 +91,29 @@ async fn there_is_no_quota_if_it_is_zero_or_below_cluster_version_6() {
         let (edge, seller) = start(fake, quota_of(bytes)).await;
         create(&edge, &seller, "tea", 2_000).await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn a_complete_upload_discards_the_pre_bids_of_a_scheduled_auction() {
+    let (edge, seller) = start(Fake::new(), options()).await;
+    let (ann, path) = (edge.member("ann"), "/api/v1/auctions/tea/pre-bid");
+    let time = json!({"start_at_ms": 4_102_444_800_000_u64});
+    edge.call(Method::POST, "/api/v1/auctions/tea/schedule", Some(&seller), time)
+        .await;
+    edge.call(Method::PUT, path, Some(&ann), json!({"amount": 2_000})).await;
+    let upload = create(&edge, &seller, "tea", 100).await.unwrap();
+    assert_eq!(
+        edge.call(Method::GET, path, Some(&ann), json!({})).await.1["amount"],
+        2_000
+    );
+
+    let mut png = b"\x89PNG\r\n\x1a\n".to_vec();
+    png.resize(100, 0);
+    let chunk = edge.http.patch(edge.url(&upload)).bearer_auth(&seller.token);
+    let chunk = chunk.header("content-type", "application/offset+octet-stream");
+    assert_eq!(send_json(chunk.header("upload-offset", "0").body(png)).await.0, 204);
+    assert_eq!(
+        edge.call(Method::GET, path, Some(&ann), json!({})).await.1,
+        json!({"amount": null})
+    );
 }

@@ -18,6 +18,8 @@ pub mod standing {
     pub const ESTABLISHED: u16 = 1 << 9;
     /// Has too many strikes for unpaid wins.
     pub const SUSPENDED: u16 = 1 << 10;
+    /// Has unpaid wins that use up the limit for new bidders. Edges set it only from cluster version 7 on.
+    pub const AT_LIMIT: u16 = 1 << 11;
 }
 
 /// A lot's requirements. A suspended bidder meets none.
@@ -51,6 +53,7 @@ impl Vetting {
     /// Whether the limit for new bidders lets a bidder with these `standing` bits commit to `amount`.
     #[must_use]
     pub fn allows_amount(self, bits: u16, amount: Money) -> bool {
-        bits & standing::ESTABLISHED != 0 || self.new_bidder_limit.is_none_or(|limit| amount <= limit)
+        let has_room = bits & standing::AT_LIMIT == 0;
+        bits & standing::ESTABLISHED != 0 || self.new_bidder_limit.is_none_or(|limit| has_room && amount <= limit)
     }
 }

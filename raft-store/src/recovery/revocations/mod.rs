@@ -8,6 +8,7 @@
 //! `pending_erasure` record, and the job `account.changed` does the rest after the restore (`commerce::accounts`).
 //! That crate and the router own the JSON formats that are named here.
 
+mod opt_outs;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +31,7 @@ use std::{collections::BTreeMap, io, sync::Arc};
 const SELLER_STATUS_KIND: &str = "seller_status";
 const PENDING_ERASURE_KIND: &str = "pending_erasure";
 const GUEST_BANS_KIND: &str = "guest_bans";
+const TOKEN_REVOCATION_KIND: &str = "token_revocation";
 const API_TOKEN_KIND: &str = "api_token";
 
 /// The revocations in one shard's state. The default has none.
@@ -39,6 +41,9 @@ pub struct Revocations {
     /// When each account or claimed guest was last erased.
     erased_ms: BTreeMap<Id, u64>,
     guest_bans: Option<Record>,
+    /// The log of revoked access tokens.
+    token_log: Vec<Record>,
+    opt_outs: opt_outs::OptOuts,
     /// The tokens that are still valid, by name.
     api_tokens: BTreeMap<String, Arc<[u8]>>,
     /// The revision of the records, up to which a missing token has been revoked.
@@ -88,7 +93,9 @@ impl Revocations {
             accounts: state.accounts.clone(),
             erased_ms: list(SELLER_STATUS_KIND)?.iter().filter_map(erasure).collect(),
             guest_bans: list(GUEST_BANS_KIND)?.into_iter().next(),
+            token_log: list(TOKEN_REVOCATION_KIND)?,
             api_tokens: tokens.map(|token| (token.name, token.value)).collect(),
+            opt_outs: opt_outs::OptOuts::of(state)?,
             revision: state.records.revision(),
         })
     }
@@ -108,12 +115,25 @@ impl Revocations {
         }
         for latest in self.accounts.iter() {
             done.signed_out += sign_out(state, latest);
+            keep_alias(state, latest);
         }
         if let Some(latest) = &self.guest_bans {
             done.banned += ban_guests(state, latest)?;
         }
+        self.opt_outs.apply(state)?;
+        self.extend_token_log(state)?;
         done.revoked_tokens = self.revoke_tokens(state)?;
         Ok(done)
+    }
+
+    fn extend_token_log(&self, state: &mut ReplicatedState) -> io::Result<()> {
+        let known = records::list_kind(state, TOKEN_REVOCATION_KIND)()?;
+        let last = known.iter().map(|entry| &entry.name).max();
+        for entry in self.token_log.iter().filter(|entry| Some(&entry.name) > last) {
+            let change = Change::Put(entry.value.clone());
+            write(state, &entry.partition, TOKEN_REVOCATION_KIND, &entry.name, change)?;
+        }
+        Ok(())
     }
 
     fn revoke_tokens(&self, state: &mut ReplicatedState) -> io::Result<u64> {
@@ -162,6 +182,18 @@ fn restrict(state: &mut ReplicatedState, latest: &Account) -> Reapplied {
         banned: is_banned.into(),
         demoted: is_demoted.into(),
         ..Reapplied::default()
+    }
+}
+
+/// Points an identity to the account that it led to later, so that its sign-in meets that account's ban, which may be
+/// in another shard, and keeps its market. This grants nothing: an account admits only the identities that it lists.
+fn keep_alias(state: &mut ReplicatedState, latest: &Account) {
+    // The other aliases are handles.
+    let is_identity = latest.id.as_str().starts_with("m-");
+    let from = state.accounts.get(&latest.id).and_then(|known| known.alias_of.clone());
+    if is_identity && latest.alias_of.is_some() && latest.alias_of != from {
+        let to = latest.alias_of.clone();
+        execute(state, &latest.id, AccountOp::Link(LinkOp::SetAlias { to, from }));
     }
 }
 

@@ -8,7 +8,7 @@ use marketplace::{
     outbox::marker_commit,
 };
 
-fn id(text: &str) -> Id {
+pub(super) fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
 }
 
@@ -25,7 +25,7 @@ fn sign_in(state: &mut ReplicatedState, user: &str, session: &str, now_ms: u64) 
     state.accounts.apply(&AccountCommand { account, now_ms, op })
 }
 
-fn with_accounts(users: &[&str]) -> ReplicatedState {
+pub(super) fn with_accounts(users: &[&str]) -> ReplicatedState {
     let mut state = ReplicatedState::new(RejectionLimits::default());
     state.apply(&Payload::Records(marker_commit(1).unwrap()));
     for user in users {
@@ -34,7 +34,7 @@ fn with_accounts(users: &[&str]) -> ReplicatedState {
     state
 }
 
-fn copy(state: &ReplicatedState) -> ReplicatedState {
+pub(super) fn copy(state: &ReplicatedState) -> ReplicatedState {
     let copy = StateSnapshot::capture(state);
     copy.into_state(RejectionLimits::default()).unwrap()
 }
@@ -77,7 +77,7 @@ fn paged_out(state: &ReplicatedState) -> ReplicatedState {
 }
 
 /// Applies the revocations of `latest`, and checks that doing so again changes nothing.
-fn reapply(latest: &ReplicatedState, restored: &mut ReplicatedState) -> Reapplied {
+pub(super) fn reapply(latest: &ReplicatedState, restored: &mut ReplicatedState) -> Reapplied {
     let revocations = Revocations::of(&paged_out(latest)).unwrap();
     let mut paged = paged_out(restored);
     let done = revocations.apply(restored).unwrap();
@@ -213,4 +213,68 @@ fn guest_bans_are_merged_and_revoked_tokens_are_deleted() {
     assert_eq!(merged, json!({"guest-1": 100, "guest-2": 200}));
     let left = restored.records.of_kind(API_TOKEN_KIND);
     assert_eq!(Vec::from_iter(left.map(|token| token.name.as_str())), ["kept"]);
+}
+
+#[test]
+fn an_identity_that_first_signed_in_later_keeps_its_market_and_its_ban() {
+    let identity = id("m-3f9c0a51d7e2b8846c1f0d92ab47e105");
+    let home = marketplace::account::home_ids(&identity).next().unwrap();
+    let (mut restored, mut latest) = (with_accounts(&[]), with_accounts(&[home.as_str()]));
+    let (to, from) = (Some(home.clone()), None);
+    execute(&mut latest, &identity, AccountOp::Link(LinkOp::SetAlias { to, from }));
+    ban(&mut latest, home.as_str());
+    reapply(&latest, &mut restored);
+    assert_eq!(restored.accounts.get(&identity).unwrap().home(), Some(&home));
+    assert!(sign_in(&mut restored, home.as_str(), "phone", 60).is_err());
+}
+
+#[test]
+fn an_identity_that_was_linked_later_meets_the_ban_and_gains_no_access() {
+    for (is_banned, refusal) in [(true, AccountError::Banned), (false, AccountError::NotFound)] {
+        let (mut owners, mut aliases) = (with_accounts(&["m-ann"]), with_accounts(&[]));
+        let (mut later_owners, mut later_aliases) = (copy(&owners), copy(&aliases));
+        let (to, from) = (Some(id("m-ann")), None);
+        execute(
+            &mut later_aliases,
+            &id("m-eve"),
+            AccountOp::Link(LinkOp::SetAlias { to, from }),
+        );
+        execute(&mut later_owners, &id("m-ann"), link("m-eve"));
+        if is_banned {
+            ban(&mut later_owners, "m-ann");
+        }
+        reapply(&later_owners, &mut owners);
+        reapply(&later_aliases, &mut aliases);
+
+        let account = sign_in(&mut aliases, "m-eve", "phone", 60)
+            .unwrap()
+            .alias_of
+            .clone()
+            .unwrap();
+        let op = AccountOp::Link(LinkOp::SignIn {
+            by: id("m-eve"),
+            session: id("phone"),
+            device: String::new(),
+            idle_timeout_ms: 1,
+        });
+        let now_ms = 60;
+        assert_eq!(
+            owners.accounts.apply(&AccountCommand { account, now_ms, op }),
+            Err(refusal)
+        );
+    }
+}
+
+#[test]
+fn access_tokens_that_were_revoked_later_stay_revoked() {
+    let revoke = |state: &mut ReplicatedState, name: &str| {
+        let entry = put(&json!({"user": "m-ann", "until_ms": 99}));
+        write(state, &id("token-revocations"), TOKEN_REVOCATION_KIND, name, entry).unwrap();
+    };
+    let mut restored = with_accounts(&[]);
+    revoke(&mut restored, "01");
+    let mut latest = copy(&restored);
+    revoke(&mut latest, "02");
+    reapply(&latest, &mut restored);
+    assert_eq!(restored.records.of_kind(TOKEN_REVOCATION_KIND).count(), 2);
 }

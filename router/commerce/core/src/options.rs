@@ -23,6 +23,10 @@ pub struct Options {
     pub strike_lifetime_ms: u64,
     /// The highest bid of a new bidder in each currency that has one. The edge copies it from its policy for bidders.
     pub new_bidder_limits: Vec<(Currency, Money)>,
+    /// The paid orders that exempt an account from those limits. Also from that policy.
+    pub established_orders: usize,
+    /// The strikes that suspend a bidder. Also from that policy.
+    pub suspension_strikes: usize,
     /// The lifetime of an account's access token. The edge copies it from its own options.
     pub access_token_ttl_ms: u64,
     /// How long an address is kept after checkout.
@@ -44,6 +48,8 @@ impl Default for Options {
             complete_after_ms: 30 * 24 * HOUR_MS,
             strike_lifetime_ms: 90 * 24 * HOUR_MS,
             new_bidder_limits: Vec::new(),
+            established_orders: 2,
+            suspension_strikes: 3,
             access_token_ttl_ms: HOUR_MS / 6,
             address_retention_ms: 180 * 24 * HOUR_MS,
             webhook_retry_ms: 5_000,

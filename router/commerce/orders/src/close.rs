@@ -87,6 +87,7 @@ pub(super) async fn read(cx: &Context, view: &AuctionView) -> Result<Close> {
             auction: view.id.clone(),
             currency: view.definition.terms.currency,
             opened_ms: opened_ms.unwrap_or_default(),
+            site_revision: 0,
         },
         title: view.definition.title.clone(),
         closing_hash: closing_hash(view),

@@ -3,6 +3,8 @@
 //! A strike is an event, which a job carries to the buyer's partition. Credit and a stop can be undone, so their job
 //! carries no verdict. It reads the order again, and may run late, twice or out of order.
 
+pub(crate) mod total_limit;
+
 use super::records::sortable;
 use async_trait::async_trait;
 use auction::{Currency, Id};
@@ -24,6 +26,7 @@ use commerce_types::{
 use order_model::{CancelReason, Event, EventKind, Line, LineIndex, LineState, Money, Order, Payment};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use total_limit::CheckUnpaidWins;
 
 /// The share of the limit for new bidders that an order must be worth to count towards lifting it.
 const MIN_CREDIT_BPS: u32 = 200;
@@ -34,6 +37,7 @@ const RECHECK_MS: u64 = 3_600_000;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.operation::<SyncBuyer>().job::<SyncBuyer>();
+    registry.operation::<CheckUnpaidWins>().job::<CheckUnpaidWins>();
 }
 
 fn key_of(order: &Order) -> OrderKey {
@@ -55,6 +59,12 @@ fn is_owed(line: &Line) -> bool {
 
 fn awaits_buyer(line: &Line) -> bool {
     is_owed(line) && line.state().is_unpaid()
+}
+
+/// Whether a win counts against the limit for new bidders. The buyer's own report of a payment does not end that.
+fn is_outstanding(line: &Line) -> bool {
+    let state = line.undisputed_state();
+    is_owed(line) && (state.is_unpaid() || state == LineState::PaymentReported)
 }
 
 fn was_declined(line: &Line) -> bool {
@@ -176,6 +186,7 @@ pub(super) fn track(tx: &mut Transaction<'_>, old: &Order, order: &Order) -> Res
     for at in old.line_indexes() {
         let (before, line) = (&old.lines[at], &order.lines[at]);
         is_changed |= awaits_buyer(before) && !awaits_buyer(line) && cx.ports.payments.cards().is_some();
+        is_changed |= is_outstanding(before) && !is_outstanding(line) && new_bidder_limit(cx, order.currency).is_some();
         if was_declined(line) && !was_declined(before) {
             stop_bids(tx, order, at)?;
         }
@@ -203,7 +214,7 @@ fn is_struck_for_chargeback(old: &Order, order: &Order, at: LineIndex, now_ms: u
     is_charged_back(payment) && !is_charged_back(before) && !is_sellers_fault && !line.is_excused
 }
 
-/// Makes a buyer's credit and failed charges agree with one order.
+/// Makes a buyer's credit, unpaid wins and failed charges agree with one order.
 #[derive(Clone, Serialize, Deserialize)]
 struct SyncBuyer {
     buyer: Id,
@@ -274,6 +285,7 @@ impl Operation for SyncBuyer {
             None => false,
         };
         PaidOrders::set(tx, &self.order, counts, self.at_ms).await?;
+        total_limit::sync_order(tx, &self.order, order.as_ref()).await?;
         let was_stopped = !FailedCharges::read(tx).await?.wins.is_empty();
         let recheck = SyncBuyer {
             failed: None,

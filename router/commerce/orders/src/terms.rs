@@ -227,6 +227,9 @@ pub(super) struct FreezeTerms {
     pub(super) auction: AuctionId,
     pub(super) currency: Currency,
     pub(super) opened_ms: u64,
+    /// The revision of the site's settings that the caller has read since the opening, or 0.
+    #[serde(default)]
+    pub(super) site_revision: u64,
 }
 
 #[async_trait]
@@ -244,6 +247,9 @@ impl Operation for FreezeTerms {
             return Ok(terms);
         }
         let (cx, settings) = (tx.context(), SellerSettings::read(tx).await?);
+        if site::current(cx).await?.revision < self.site_revision {
+            site::refresh(cx, Consistency::Leader).await?;
+        }
         let terms = settings.site_terms_at(cx, self.currency, self.opened_ms).await?;
         let terms = SaleTerms {
             deadlines: crate::balances::deadlines(tx).await?,
@@ -288,6 +294,8 @@ pub async fn of_lot(cx: &Context, view: &AuctionView) -> Result<(SaleTerms, bool
         auction: view.id.clone(),
         currency,
         opened_ms,
+        // Read here, because the operation holds up the seller's orders.
+        site_revision: site::latest_revision(cx).await.unwrap_or(0),
     };
     Ok((cx.call(&freeze).await?, true))
 }

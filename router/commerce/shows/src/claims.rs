@@ -16,13 +16,13 @@
 
 use super::{
     model::{Lot, Show},
-    store::{ONLY, StoredShow, find, get, modify, replace},
+    store::{ONLY, StoredShow, find, get, has_lot_records, modify, replace},
 };
 use auction::{Action, AuctionId, AuctionView, Command, Id, Phase, Reason};
 use commerce_core::{
     context::Context,
     ports::Consistency,
-    records::{Erasure, Export, RecordKind, RecordStore, Retention, Stored, contention},
+    records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Stored, contention},
     registry::Registry,
 };
 use commerce_types::{
@@ -31,6 +31,7 @@ use commerce_types::{
 };
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// Conflicts after which adding a lot gives up. Each means that another change of the show succeeded.
 const MAX_ATTEMPTS: usize = 200;
@@ -39,7 +40,7 @@ const MAX_ATTEMPTS: usize = 200;
 const START_CLAIM_MS: u64 = 300_000;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.kind::<LotClaim>();
+    registry.kind::<LotClaim>().kind::<MediaCopy>();
 }
 
 #[derive(Serialize, Deserialize)]
@@ -60,6 +61,18 @@ impl RecordKind for LotClaim {
     const KIND: &'static str = "lot_claim";
     const FORMAT: u32 = 1;
     const EXPORT: Export = Export::Omitted("public, and served with the show");
+    const ERASURE: Erasure = Erasure::Keep("part of a public auction");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+/// In an original's partition, named after a copy that may share its item media. Since cluster version 7.
+#[derive(Serialize, Deserialize)]
+struct MediaCopy {}
+
+impl RecordKind for MediaCopy {
+    const KIND: &'static str = "media_copy";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("an index of the lots' claims");
     const ERASURE: Erasure = Erasure::Keep("part of a public auction");
     const RETENTION: Retention = Retention::Permanent;
 }
@@ -226,6 +239,11 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
     if let Some(old) = old.filter(|_| previous_owner.and_then(ShowId::parse).is_some()) {
         discard_pre_bids(cx, lot, &old.value, "discard-pre-bids").await?;
     }
+    if let Some(original) = draft.media_of.as_deref().and_then(Id::parse)
+        && has_lot_records(cx)
+    {
+        cx.records.put_if(&original, lot.as_str(), &MediaCopy {}, 0).await?;
+    }
     let claim = LotClaim {
         show: owner.clone(),
         nonce: cx.ports.cluster.random_up_to(u32::MAX.into()) as u32,
@@ -293,6 +311,30 @@ pub async fn media_source(cx: &Context, auction: &AuctionId) -> Result<Option<Au
     }
     let claim = cx.records.get::<LotClaim>(auction, ONLY).await?;
     Ok(claim.and_then(|claim| Id::parse(claim.value.media_of.as_deref()?)))
+}
+
+/// The auctions whose [`media_source`] is `original`.
+#[erased::boxed]
+pub async fn media_copies(cx: &Context, original: &AuctionId) -> Result<Vec<AuctionId>> {
+    let mut copies = BTreeSet::new();
+    // The copies from before cluster version 7 are not indexed, but each was made in its original's show.
+    let show = claimant(&cx.records, original).await?;
+    if let Some(id) = show.as_ref().and_then(ShowId::parse)
+        && let Some(show) = find(cx, &id).await?
+    {
+        let lots = show.value.lots.iter();
+        let sharing = lots.filter(|lot| lot.media_of.as_deref() == Some(original.as_str()));
+        copies.extend(sharing.map(|lot| lot.auction.clone()));
+    }
+    for indexed in cx.records.list::<MediaCopy>(original, Page::first(usize::MAX)).await? {
+        if let Some(copy) = Id::parse(&indexed.name)
+            && !copies.contains(&copy)
+            && media_source(cx, &copy).await?.as_ref() == Some(original)
+        {
+            copies.insert(copy);
+        }
+    }
+    Ok(Vec::from_iter(copies))
 }
 
 /// The show of which an auction is a lot.

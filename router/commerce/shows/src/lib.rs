@@ -33,7 +33,7 @@ pub mod repair;
 mod steps;
 mod store;
 
-pub use claims::{ClaimedDraft, add_lot, add_lots, claim_for_start, media_source, read_draft, show_of};
+pub use claims::{ClaimedDraft, add_lot, add_lots, claim_for_start, media_copies, media_source, read_draft, show_of};
 pub use listings::listings;
 pub use model::{After, Listing, Lot, LotSummary, Show, ShowDetails, ShowLimits};
 pub use polling::poll_until_upgrade;

@@ -1,4 +1,4 @@
-//! Two indexes of the pre-bids on shows' lots, and the notice to a bidder whose pre-bid was discarded.
+//! The indexes of pre-bids, and the notice to a bidder whose pre-bid was discarded.
 //!
 //! The auction has the truth, and discards pre-bids without an event. A *review* compares its pre-bidders with the
 //! show's `LotPreBidders`, and notifies those who are gone without having withdrawn. Every change of that record
@@ -11,11 +11,12 @@ use super::{
 };
 use api::LotStatus;
 use async_trait::async_trait;
-use auction::{AuctionId, Id};
+use auction::{Action, Actor, AuctionId, Command, Id, Phase, Rights};
 use commerce_core::{
     context::{Context, Operation, Transaction},
     inbox::{self, Activity, ActivityKind},
     jobs::{Job, JobAttempt, JobOutcome},
+    ports::Consistency,
     records::{Erasure, Export, Page, RecordKind, Retention, contention},
     registry::Registry,
 };
@@ -28,9 +29,12 @@ use std::collections::{BTreeMap, BTreeSet};
 const FALLBACK_DELAY_MS: u64 = 60_000;
 /// Bidders whose records are changed concurrently.
 const BATCH_SIZE: usize = 32;
+/// The scheduled auctions that a bidder's index remembers.
+const MAX_SCHEDULED: usize = 500;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<PlacedPreBid>().kind::<LotPreBidders>();
+    registry.kind::<ScheduledPreBids>().kind::<PreBidWithdrawal>();
     registry.operation::<UpdatePreBidders>();
     registry.job::<ReviewPreBids>().job::<SweepPreBids>();
 }
@@ -78,6 +82,122 @@ impl RecordKind for LotPreBidders {
     const EXPORT: Export = Export::Omitted("an index of the pre-bids");
     const ERASURE: Erasure = Erasure::Keep("only anonymous ids, like bids");
     const RETENTION: Retention = Retention::Until("the lot has no pre-bids, or its show ends");
+}
+
+/// In the bidder's partition: the auctions outside shows on which they last placed a pre-bid, oldest first.
+#[derive(Default, Serialize, Deserialize)]
+struct ScheduledPreBids {
+    auctions: Vec<AuctionId>,
+}
+
+impl RecordKind for ScheduledPreBids {
+    const KIND: &'static str = "scheduled_pre_bids";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("an index of the pre-bids");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = Retention::UntilDeleted;
+}
+
+/// In the auction's partition, named after the bidder. `raft_store::recovery::revocations` reads it.
+#[derive(Clone, Serialize, Deserialize)]
+struct PreBidWithdrawal {
+    at_ms: u64,
+}
+
+impl RecordKind for PreBidWithdrawal {
+    const KIND: &'static str = "pre_bid_withdrawal";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("only a time, for restores");
+    const ERASURE: Erasure = Erasure::Keep("a restore must not bring back an erased account's pre-bid");
+    const RETENTION: Retention = Retention::Permanent;
+}
+
+/// Records that a pre-bid has been withdrawn or lowered, so that a restore to an earlier time drops it.
+#[erased::boxed]
+pub async fn record_withdrawal(cx: &Context, bidder: &Id, auction: &AuctionId) -> Result<()> {
+    if !has_lot_records(cx) {
+        return Ok(());
+    }
+    let withdrawal = PreBidWithdrawal { at_ms: cx.now_ms() };
+    cx.records.put(auction, bidder.as_str(), &withdrawal).await
+}
+
+/// Indexes a pre-bid that a scheduled auction has accepted.
+#[erased::boxed]
+pub async fn index_scheduled(cx: &Context, bidder: &Id, auction: &AuctionId) -> Result<()> {
+    if !has_lot_records(cx) {
+        return Ok(());
+    }
+    let add = |index: Option<ScheduledPreBids>| {
+        let ScheduledPreBids { mut auctions } = index.unwrap_or_default();
+        auctions.retain(|other| other != auction);
+        auctions.push(auction.clone());
+        auctions.drain(..auctions.len().saturating_sub(MAX_SCHEDULED));
+        Ok(ScheduledPreBids { auctions })
+    };
+    cx.records.update(bidder, "", add).await.map(drop)
+}
+
+/// The auctions in a bidder's indexes. Their pre-bids may no longer stand.
+#[erased::boxed]
+pub async fn indexed_auctions(cx: &Context, bidder: &Id) -> Result<BTreeSet<AuctionId>> {
+    let lots = cx.records.list::<PlacedPreBid>(bidder, Page::first(usize::MAX)).await?;
+    let scheduled = cx.records.get::<ScheduledPreBids>(bidder, "").await?;
+    let scheduled = scheduled.into_iter().flat_map(|stored| stored.value.auctions);
+    Ok(lots
+        .iter()
+        .filter_map(|lot| Id::parse(&lot.name))
+        .chain(scheduled)
+        .collect())
+}
+
+/// Discards the pre-bids of an auction that has not opened.
+#[erased::boxed]
+pub async fn discard(cx: &Context, auction: &AuctionId) -> Result<()> {
+    let view = cx.ports.cluster.auction(auction, Consistency::Leader).await?;
+    if !view.is_some_and(|view| matches!(view.phase, Phase::Draft | Phase::Scheduled)) {
+        return Ok(());
+    }
+    // Not `DiscardPreBids`, which a scheduled auction rejects.
+    let bidders = cx.ports.cluster.pre_bidders(auction).await?;
+    discard_of(cx, auction, &bidders).await
+}
+
+/// Discards these bidders' pre-bids, and notifies them if the auction is a show's lot.
+#[erased::boxed]
+pub async fn discard_of(cx: &Context, auction: &AuctionId, bidders: &[Id]) -> Result<()> {
+    if bidders.is_empty() {
+        return Ok(());
+    }
+    let show = before_change(cx, auction).await?;
+    for batch in bidders.chunks(BATCH_SIZE) {
+        let mut withdrawals = Vec::new();
+        for bidder in batch {
+            withdrawals.push(withdraw(cx, bidder, auction));
+        }
+        join_all(withdrawals).await.into_iter().collect::<Result<()>>()?;
+    }
+    if let Some(show) = show {
+        after_change(cx, &show, auction).await;
+    }
+    Ok(())
+}
+
+/// Withdraws a pre-bid on its bidder's behalf.
+#[erased::boxed]
+pub async fn withdraw(cx: &Context, bidder: &Id, auction: &AuctionId) -> Result<()> {
+    let command = Command {
+        auction: auction.clone(),
+        actor: Actor {
+            id: bidder.clone(),
+            rights: Rights::default(),
+        },
+        id: None,
+        first_sent: None,
+        action: Action::WithdrawPreBid,
+    };
+    // A rejection means that there is no pre-bid, or that it has become a bid.
+    cx.ports.cluster.submit(command).await.map(drop)
 }
 
 /// The number of pre-bids by lot. It can include lots that no longer wait.
@@ -194,7 +314,7 @@ async fn unindex(cx: &Context, show: &ShowId, lot: &AuctionId, bidder: &Id, is_c
     if !is_closed && !placed.value.is_withdrawn && !cx.ports.cluster.pre_bidders(lot).await?.contains(bidder) {
         let key = format!("{lot}.{}", placed.value.placed_at_ms);
         let notice = Activity::new(ActivityKind::PreBidDiscarded, key, cx.now_ms());
-        let notice = notice.titled(&placed.value.title).in_show(show.as_id().as_str());
+        let notice = notice.titled(&placed.value.title).in_show(show.as_id(), lot);
         inbox::deliver(cx, bidder, notice).await?;
     }
     let is_deleted = cx.records.delete_unchanged(&placed).await?;
@@ -317,6 +437,8 @@ mod tests {
         let placed = r#"{"show":"show-012345678944ph","title":"t","placed_at_ms":1,"is_withdrawn":false}"#;
         assert_format::<PlacedPreBid>(placed);
         assert_format::<LotPreBidders>(r#"{"bidders":["ann"]}"#);
+        assert_format::<ScheduledPreBids>(r#"{"auctions":["tea"]}"#);
+        assert_format::<PreBidWithdrawal>(r#"{"at_ms":1}"#);
         assert_format::<ReviewPreBids>(r#"{"lot":"tea","is_fallback":true}"#);
     }
 }

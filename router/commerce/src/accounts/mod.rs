@@ -1,6 +1,9 @@
 //! What a ban and the erasure of an account do to its sales and its records.
 
+mod pre_bids;
 mod restored;
+
+pub use pre_bids::{pre_bid_auctions, withdraw_pre_bids};
 
 use crate::processor;
 use async_trait::async_trait;
@@ -17,9 +20,9 @@ use commerce_orders::{effects::ErasePurchases, guests::party_ids, handover::hand
 use commerce_shows as shows;
 use commerce_types::{
     error::{Error, Result},
-    ids::system_actor,
+    ids::{RoomId, system_actor},
 };
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
 use marketplace::{
     account::{Account, AccountOp, Relations},
     outbox::{ACCOUNT_CHANGED, ACCOUNT_QUEUE},
@@ -32,7 +35,7 @@ const MAX_CONCURRENT_READS: usize = 16;
 const ERASURE_WAIT: Duration = Duration::from_secs(3);
 
 pub(crate) fn register(registry: &mut Registry) {
-    registry.job::<AccountChanged>();
+    registry.job::<AccountChanged>().job::<pre_bids::ReviewBidder>();
     registry.operation::<RefreshSeller>().operation::<EraseUser>();
     restored::register(registry);
 }
@@ -87,14 +90,57 @@ impl Job for AccountChanged {
     }
 }
 
-/// Copies the account's ban to its partition, and stops its shows and sales if it is banned.
+/// Copies the account's ban to its partition, and stops its shows and sales if it is banned or erased.
 async fn enforce_ban(cx: &Context, seller: &Id) -> Result<()> {
-    if !cx.call(&RefreshSeller(seller.clone())).await?.is_banned {
-        return Ok(());
+    let status = cx.call(&RefreshSeller(seller.clone())).await?;
+    if status.is_banned {
+        // Not `try_join`: a show's unavailable shard must not keep the seller's orders open.
+        let (shows, sales) = tokio::join!(shows::end_all(cx, seller), stop_sales(cx, seller));
+        return shows.and(sales).and(cancel_in_all_shards(cx, seller).await);
     }
-    // Not `try_join`: a show's unavailable shard must not keep the seller's orders open.
-    let (shows, sales) = tokio::join!(shows::end_all(cx, seller), stop_sales(cx, seller));
-    shows.and(sales)
+    if status.erased_ms.is_some() && !has_account(cx, seller).await? {
+        cancel_in_all_shards(cx, seller).await?;
+    }
+    Ok(())
+}
+
+async fn has_account(cx: &Context, user: &Id) -> Result<bool> {
+    let account = cx.ports.cluster.account(user, AccountOp::Read).await?;
+    Ok(account.is_ok_and(|account| !account.issuer.is_empty()))
+}
+
+/// Cancels the open auctions that the account does not list. Its list is bounded, and is written after the auction.
+async fn cancel_in_all_shards(cx: &Context, seller: &Id) -> Result<()> {
+    let cancel = |shard| async move {
+        for view in cx.ports.cluster.unclosed_auctions(shard).await? {
+            if view.definition.seller == *seller && is_open(&view) && RoomId::of(&view.id).auction().is_some() {
+                cx.ports.cluster.submit(cancel_command(view.id)).await?;
+            }
+        }
+        Ok::<(), Error>(())
+    };
+    let results = join_all((1..=cx.ports.cluster.shard_count()).map(cancel)).await;
+    results.into_iter().collect()
+}
+
+/// Marks a seller's video streams in one shard as down. Their origins then disconnect the publishers.
+#[erased::boxed]
+pub async fn end_streams(cx: &Context, seller: &Id, shard: u32) -> Result<()> {
+    for view in cx.ports.cluster.unclosed_auctions(shard).await? {
+        let is_own = view.definition.seller == *seller;
+        if let Some((_, stream)) = view.stream.filter(|_| is_own) {
+            let command = Command {
+                auction: view.id,
+                actor: system_actor(),
+                // The key under which the origin reports the same event.
+                id: Id::parse(&format!("down-{stream}")),
+                first_sent: None,
+                action: Action::StreamDown { stream },
+            };
+            cx.ports.cluster.submit(command).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Cancels a banned seller's open auctions and unpaid orders.
@@ -177,39 +223,6 @@ pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
         match sellers::open_order_count(cx, &id).await? {
             0 => {}
             count => return Err(unfinished_sales(count)),
-        }
-    }
-    Ok(())
-}
-
-/// Withdraws the pre-bids of an account that is about to be erased, which could otherwise win weeks later.
-#[erased::boxed]
-pub async fn withdraw_pre_bids(cx: &Context, account: &Account) -> Result<()> {
-    if !cx.has_outbox() {
-        return Ok(());
-    }
-    let mut bid_on = Vec::new();
-    for (id, entry) in &account.auctions {
-        if entry.relations.any(Relations::BIDS) {
-            bid_on.push(id.clone());
-        }
-    }
-    for view in read_auctions(cx, &bid_on).await? {
-        if matches!(view.phase, Phase::Draft | Phase::Scheduled) {
-            // The review that this schedules corrects the seller's count.
-            shows::pre_bids::before_withdrawal(cx, &account.id, &view.id).await?;
-            let command = Command {
-                auction: view.id,
-                actor: Actor {
-                    id: account.id.clone(),
-                    rights: Rights::default(),
-                },
-                id: None,
-                first_sent: None,
-                action: Action::WithdrawPreBid,
-            };
-            // A rejection means that there is no pre-bid, or that it has become a bid.
-            cx.ports.cluster.submit(command).await?;
         }
     }
     Ok(())

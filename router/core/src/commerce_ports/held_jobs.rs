@@ -11,6 +11,7 @@ const HOUSEKEEPING: &[&str] = &[
     MIGRATION_QUEUE,
     SHOW_PUBLISH_QUEUE,
     "bidders",
+    commerce_core::bidders::REVIEW_QUEUE,
     "erasure",
     "indexes",
 ];

@@ -1,7 +1,7 @@
 //! Endpoints that change an auction. Each request becomes one command, which is retried until it has a verdict.
 
 use super::{
-    AuctionsState,
+    AuctionsState, audit,
     new_id::{IdKind, ShardQuery, new_id},
     show_rules,
     submit::max_bid,
@@ -284,28 +284,10 @@ async fn submit_and_read(
     key: IdempotencyKey,
     action: Action,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
-    let what = user.rights.has(Rights::OPERATOR).then(|| audit_text(&action)).flatten();
-    let verdict = submit_action(&state, &user, auction.clone(), key, action).await?;
-    let body = read_after(&state, &auction, &verdict).await;
-    let is_own = body.as_ref().is_ok_and(|body| body.seller == user.id.as_str());
-    if let Some((what, why)) = what.filter(|_| !is_own) {
-        state
-            .audit
-            .record(&user, &format!("{what} {auction}"), why.as_deref())
-            .await?;
-    }
-    body.map(axum::Json)
-}
-
-/// The audit text and reason for actions that operators may take on other sellers' auctions.
-fn audit_text(action: &Action) -> Option<(&'static str, Option<String>)> {
-    Some(match action {
-        Action::Pause { .. } => ("pause", None),
-        Action::Resume => ("resume", None),
-        Action::Extend { .. } => ("extend", None),
-        Action::Cancel { reason } => ("cancel", Some(reason.clone())),
-        _ => return None,
-    })
+    let entry = audit::begin(&state, &user, &auction, &action).await?;
+    let result = submit_action(&state, &user, auction.clone(), key, action).await;
+    let verdict = entry.finish(result).await?;
+    read_after(&state, &auction, &verdict).await.map(axum::Json)
 }
 
 /// A user who lost the seller role cannot start auctions, but can still pause and cancel running ones.
@@ -400,7 +382,11 @@ pub(crate) async fn delete(
     // A malformed ETag must match nothing, and version 0 never exists.
     let has_condition = headers.get(header::IF_MATCH).is_some_and(|tag| tag.as_bytes() != b"*");
     let version = if_match_version(&headers).or(has_condition.then_some(0));
-    let deleted = submit_action(&state, &user, auction.clone(), key, Action::Delete { version }).await;
+    Box::pin(super::shared_media::check_deletable(&state, &user, &auction)).await?;
+    let action = Action::Delete { version };
+    let entry = audit::begin(&state, &user, &auction, &action).await?;
+    let result = submit_action(&state, &user, auction.clone(), key, action).await;
+    let deleted = entry.finish(result).await;
     deleted.map_err(|problem| as_precondition_failure(version, problem))?;
     // The seller is likely to reload the list next.
     state.auction_lists.invalidate().await;
@@ -410,11 +396,7 @@ pub(crate) async fn delete(
         .map_err(|_| Problem::edge(EdgeCode::Timeout))?
         .definition
         .seller;
-    let is_own = seller == user.id;
-    state.accounts.unindex_auction(seller, auction.clone());
-    if !is_own {
-        state.audit.record(&user, &format!("delete {auction}"), None).await?;
-    }
+    state.accounts.unindex_auction(seller, auction);
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -1,5 +1,6 @@
 //! Auctions: the submission of commands and bids, cached lists, and the HTTP endpoints built on them.
 
+mod audit;
 pub mod bidders;
 pub mod commands;
 pub mod dispatch;
@@ -7,6 +8,7 @@ pub mod lists;
 pub mod new_id;
 pub(crate) mod pre_bids;
 pub mod queries;
+pub mod shared_media;
 mod show_rules;
 pub mod standing;
 pub mod submit;
@@ -18,7 +20,7 @@ use lists::AuctionLists;
 use router_auth::rate_limits::RateLimits;
 use router_core::{
     options::Options,
-    ports::{Admin, Chats},
+    ports::{Admin, Chats, MediaJobs},
     routing::ShardRouter,
 };
 use router_services::{account_store::AccountStore, audit::AuditLog};
@@ -35,6 +37,7 @@ pub struct AuctionsState {
     pub submitter: Arc<CommandSubmitter>,
     pub auction_lists: Arc<AuctionLists>,
     pub commerce: Arc<Commerce>,
+    pub media_jobs: Arc<dyn MediaJobs>,
     pub chats: Arc<dyn Chats>,
     /// Reports the replica's position for a local export.
     pub admin: Arc<dyn Admin>,

@@ -6,7 +6,7 @@
 use super::AuctionsState;
 use auction::{
     Action, Actor, ApprovalStatus, AuctionId, AuctionView, Command, Id, Money, Phase, Reason, Rights, Verdict,
-    rules::pre_bid::PRE_BIDS_MAX,
+    rules::pre_bid::PRE_BIDS_MAX, standing::SUSPENDED,
 };
 use axum::{extract::State, http::StatusCode};
 use commerce::{
@@ -24,6 +24,7 @@ use router_core::{
     ports::Freshness,
     util::ids::base32,
 };
+use router_services::vetting::standing;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -84,11 +85,16 @@ pub(crate) async fn place(
     let show = Box::pin(check_show(&state, &view, &user.id)).await?;
     Box::pin(check_card(&state, &view, &user.id)).await?;
     // The token has the bidder's standing, but only the account knows whether they may still bid.
-    let actor = if user.rights.has(Rights::BIDDER) {
+    let mut actor = if user.rights.has(Rights::BIDDER) {
         bidder
     } else {
         user.actor()
     };
+    if view.definition.terms.vetting.is_some() {
+        // A token from before a suspension must not bring back the pre-bids that the suspension has dropped.
+        actor.rights.0 |= standing::for_token(&state.options, &state.commerce, &user.id).await & SUSPENDED;
+    }
+    let earlier = state.routes.standing(&auction, &user.id).await?.pre_bid;
     let action = Action::PreBid {
         maximum,
         salt: rand::random(),
@@ -105,13 +111,17 @@ pub(crate) async fn place(
         currency: view.definition.terms.currency,
     };
     // The pre-bid stands, so a failure from here on must make the client retry, and not read as a rejection.
+    let lowered = match earlier {
+        Some(earlier) if earlier > maximum => pre_bids::record_withdrawal(&state.commerce, &user.id, &auction).await,
+        _ => Ok(()),
+    };
     let capped = Box::pin(state.commerce.call(&cap)).await;
     let replaced = Box::pin(withdraw_as_guest(&state, &auction, &user.id)).await;
     let indexed = match show {
         Some(show) => pre_bids::after_placing(&state.commerce, &user.id, &show, &auction, &view.definition.title).await,
-        None => Ok(()),
+        None => pre_bids::index_scheduled(&state.commerce, &user.id, &auction).await,
     };
-    if capped.is_err() || replaced.is_err() || indexed.is_err() {
+    if lowered.is_err() || capped.is_err() || replaced.is_err() || indexed.is_err() {
         return Err(Problem::edge(EdgeCode::Timeout));
     }
     Ok(axum::Json(PreBidBody { amount: Some(maximum) }))
@@ -193,13 +203,16 @@ async fn withdraw_as_guest(state: &AuctionsState, auction: &AuctionId, user: &Id
 
 async fn withdraw_as(state: &AuctionsState, auction: &AuctionId, actor: Actor, key: Option<Id>) -> Result<(), Problem> {
     let show = pre_bids::before_withdrawal(&state.commerce, &actor.id, auction).await?;
-    let verdict = submit(state, auction, actor, key, Action::WithdrawPreBid).await?;
+    let verdict = submit(state, auction, actor.clone(), key, Action::WithdrawPreBid).await?;
     if let Some(show) = show {
         pre_bids::after_change(&state.commerce, &show, auction).await;
     }
     match verdict.outcome {
-        // `stale` means that there was nothing to withdraw.
-        Ok(()) | Err(Reason::Stale) => Ok(()),
+        // `stale` means that there was nothing to withdraw, as in a retry.
+        Ok(()) | Err(Reason::Stale) => {
+            let recorded = pre_bids::record_withdrawal(&state.commerce, &actor.id, auction).await;
+            recorded.map_err(|_| Problem::edge(EdgeCode::Timeout))
+        }
         Err(reason) => Err(Problem::reason(reason)),
     }
 }
@@ -232,5 +245,10 @@ fn rejection(verdict: &Verdict) -> Problem {
         Err(Reason::Rate) => format!("the auction has {PRE_BIDS_MAX} pre-bids, or has rejected too many of yours"),
         _ => return Problem::from(verdict),
     };
-    Problem::from(verdict).with_detail(detail)
+    let mut problem = Problem::from(verdict).with_detail(detail);
+    if verdict.outcome == Err(Reason::Low) {
+        problem.title = "A pre-bid must be at least the start price.";
+        problem.ko = "사전 입찰 금액은 시작가 이상이어야 합니다.";
+    }
+    problem
 }

@@ -1,4 +1,4 @@
-//! Overrides the standing in the tokens of bidders whose charge has just failed, or who have just removed their card.
+//! Overrides the standing in the tokens of bidders with a failed charge, a removed card or too many unpaid wins.
 
 use super::BiddersState;
 use auction::standing;
@@ -9,7 +9,8 @@ use std::{sync::Weak, time::Duration};
 fn override_of(restriction: &Restriction) -> StandingOverride {
     let bit = |is_set: bool, bit: u16| if is_set { bit } else { 0 };
     StandingOverride {
-        added: bit(restriction.has_failed_charge, standing::SUSPENDED),
+        added: bit(restriction.has_failed_charge, standing::SUSPENDED)
+            | bit(restriction.is_at_limit, standing::AT_LIMIT),
         removed: bit(restriction.lacks_card, standing::HAS_CARD),
     }
 }

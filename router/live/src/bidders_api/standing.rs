@@ -11,6 +11,7 @@ use router_auth::AuthUser;
 use router_core::{
     http::problem::{Problem, Problems},
     options::BidderPolicy,
+    sentence,
     util::ids::is_guest,
 };
 use router_services::vetting::{levels, standing};
@@ -107,9 +108,9 @@ impl BidderRecord {
         BidderRecord {
             paid_orders: history.paid_orders as u64,
             paid_orders_needed: policy.paid_orders as u64,
-            established: standing::is_established(policy, user, history),
+            established: history.is_established(user, policy.paid_orders),
             strikes: history.strikes.iter().map(strike).collect(),
-            suspended_until_ms: standing::suspended_until_ms(policy, history),
+            suspended_until_ms: history.suspended_until_ms(policy.suspension_strikes),
             failed_charges: (!failed.is_empty()).then_some(failed),
             shared_card,
             banned: None,
@@ -161,11 +162,9 @@ pub(crate) async fn clear_strikes(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<BidderRecord>, Problem> {
     let (bidder, cx) = (state.authorize_staff(&user, &id)?, &state.auctions.commerce);
-    history::clear_strikes(cx, &standing::own_ids(cx, &bidder).await?).await?;
-    state
-        .auctions
-        .audit
-        .record(&user, &format!("clear the strikes of {bidder}"), None)
-        .await?;
+    let ids = standing::own_ids(cx, &bidder).await?;
+    let what = sentence!("Cleared the strikes of user {}", bidder);
+    let entry = state.auctions.audit.begin(&user, what, None).await?;
+    entry.finish(history::clear_strikes(cx, &ids).await).await?;
     BidderRecord::for_staff(&state, &bidder).await
 }

@@ -163,3 +163,13 @@ async fn a_ban_reaches_every_edge_and_later_lots_and_can_be_lifted() {
     wait_for_renewal(&polling, &guest, 200).await;
     assert_eq!(bid(&polling, "jar", &guest, amount).await, "ok");
 }
+
+#[tokio::test]
+async fn an_order_names_its_guests_before_checkout() {
+    let shop = super::shop().await;
+    let guest = shop.edge.guest("bidder").await;
+    shop.sell("jar", &guest).await;
+    let order = shop.get("orders/jar", &guest).await;
+    assert_eq!(order["buyer"]["name"], "bidder");
+    assert_eq!(order["seller"]["name"], "seller");
+}

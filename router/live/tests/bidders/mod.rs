@@ -4,6 +4,7 @@ mod guests;
 mod levels;
 mod pre_bids;
 mod strikes;
+mod total_limit;
 
 use auction::{Currency, Id};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};

@@ -2,6 +2,7 @@
 
 use super::{Member, lot, strict_options};
 use reqwest::Method;
+use router::ports::Records as _;
 use router_testkit::{
     fake::Fake,
     harness::{TestEdge, TestUser, item, options, send_json},
@@ -266,4 +267,37 @@ async fn no_pre_bid_reaches_a_shard_below_cluster_version_6() {
     assert_eq!(queue.place(&ann, 5_000).await, "unavailable");
     assert_eq!(queue.withdraw(&ann).await, 503);
     assert_eq!(queue.edge.fake.command_count(), commands);
+}
+
+#[tokio::test]
+async fn withdrawing_or_lowering_a_pre_bid_leaves_evidence_for_a_restore() {
+    let queue = Queue::new().await;
+    let [ann, bob, cyd] = ["ann", "bob", "cyd"].map(|name| queue.edge.member(name));
+    for (who, amount) in [
+        (&ann, 5_000),
+        (&bob, 5_000),
+        (&bob, 4_000),
+        (&cyd, 5_000),
+        (&cyd, 6_000),
+    ] {
+        assert_eq!(queue.place(who, amount).await, amount);
+    }
+    assert_eq!(queue.withdraw(&ann).await, 204);
+    let records = queue.edge.fake.led_records("pre_bid_withdrawal");
+    let keys = records
+        .iter()
+        .map(|record| (record.partition.as_str(), record.name.as_str()));
+    assert_eq!(Vec::from_iter(keys), [("pot", "m-ann"), ("pot", "m-bob")]);
+}
+
+#[tokio::test]
+async fn a_low_pre_bid_is_told_about_the_start_price() {
+    let queue = Queue::new().await;
+    let (ann, path) = (queue.edge.member("ann"), "/api/v1/auctions/pot/pre-bid");
+    let (_, problem) = queue
+        .edge
+        .call(Method::PUT, path, Some(&ann), json!({"amount": 999}))
+        .await;
+    assert_eq!(problem["code"], "low");
+    assert_eq!(problem["title"], "A pre-bid must be at least the start price.");
 }

@@ -7,7 +7,7 @@
 use super::{
     ItemMediaState,
     gallery::{self, signing_purpose},
-    worker,
+    pre_bids, unlisted, worker,
 };
 use auction::{Id, Reason, Rights};
 use axum::{
@@ -16,7 +16,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use marketplace::item_media::{ItemMedia, MediaAction};
+use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
 use router_auth::{AuthUser, Caller, visibility::read_visible};
 use router_core::{
     dto::MediaBody,
@@ -119,6 +119,13 @@ pub(crate) async fn delete(
         Id::parse(&auction).ok_or_else(not_found)?,
         Id::parse(&media).ok_or_else(not_found)?,
     );
+    let before = Box::pin(worker::read_gallery(&state, &auction)).await?;
+    if before
+        .iter()
+        .any(|media| media.id == id && media.status == JobStatus::Ready)
+    {
+        pre_bids::discard(&state, &auction, &user.id).await?;
+    }
     let action = MediaAction::Delete { id: id.clone() };
     let gallery = match worker::command(&state, &auction, user.actor(), action).await? {
         Err(Reason::NotFound) => {
@@ -244,9 +251,10 @@ async fn send_one(
     cache_control: &str,
 ) -> Result<Response, Problem> {
     let not_found = || Problem::reason(Reason::NotFound).with_detail("no such file");
-    if Id::parse(auction).is_none() || Id::parse(media).is_none() || !is_public_file(name) {
-        return Err(not_found());
-    }
+    let ids = Id::parse(auction)
+        .zip(Id::parse(media))
+        .filter(|_| is_public_file(name));
+    let (auction_id, media_id) = ids.ok_or_else(not_found)?;
     let unavailable = |why: object_store::Error| {
         tracing::warn!(%why, "failed to read an item media file");
         Problem::edge(EdgeCode::Unavailable).with_detail("the media store is unavailable")
@@ -268,6 +276,9 @@ async fn send_one(
         .map_err(unavailable)?
         .filter(|size| *size > 0);
     let size = size.ok_or_else(not_found)?;
+    if Box::pin(unlisted::is_unlisted(state, store, &auction_id, &media_id)).await {
+        return Err(not_found());
+    }
     let etag = format!("{media}.{name}");
     // Check existence first, so that a deleted file is never revalidated.
     if etag_matches(headers, &etag) {

@@ -4,8 +4,10 @@ pub mod gallery;
 pub(crate) mod handlers;
 pub(crate) mod jobs;
 pub mod lost;
+mod pre_bids;
 mod quota;
 pub mod tus;
+mod unlisted;
 pub mod worker;
 
 use commerce::Commerce;

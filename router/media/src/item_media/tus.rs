@@ -11,7 +11,7 @@
 //! The file type is sniffed from the first bytes. Uploads are never served as they are: [`super::worker`] converts
 //! them.
 
-use super::{ItemMediaState, quota, worker};
+use super::{ItemMediaState, pre_bids, quota, worker};
 use auction::{
     Id, Reason,
     rules::phase::{self, check_access},
@@ -348,6 +348,7 @@ async fn complete(
     if is_registered(state, upload, meta).await? {
         return Ok(());
     }
+    pre_bids::discard(state, &auction, &user.id).await?;
     let action = MediaAction::Add {
         id: id.clone(),
         kind,

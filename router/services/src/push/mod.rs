@@ -5,8 +5,8 @@
 //! ```
 //!
 //! The leader of an account's shard notifies that user, so responsibility fails over with leadership. Polling every
-//! `push_poll_ms` coalesces a burst of bids into one notification. Delivery is best effort: nothing waits for it, and
-//! changes during a leader election may be missed.
+//! `push_poll_ms` coalesces a burst of bids into one notification. Delivery is best effort: nothing waits for it. A
+//! new leader does not know what its predecessor has sent, so it reports the last `RECENT_MS` again.
 //!
 //! Second-chance offers are not polled, because an order can be idle for weeks. The order service sends that
 //! notification once. An open page shows the same notifications immediately (`notices.ts`), and the browser suppresses
@@ -20,17 +20,17 @@ mod triggers;
 pub use sender::PushSender;
 
 use crate::account_store::AccountStore;
-use auction::{AuctionId, AuctionView, Id, Money, Phase};
+use auction::{AuctionId, AuctionView, Event, Id, Money, Phase};
 use futures_util::{StreamExt, future::join_all, stream};
 use marketplace::{
-    account::{Account, AccountOp, AuctionRef, PushSubscription},
+    account::{Account, AccountOp, AuctionRef, PushSubscription, Relations},
     order::Order,
 };
 use router_auth::signer::Signer;
 use router_core::{metrics, ports::Freshness, routing::ShardRouter, util::time::wall_ms};
 use sender::SendOutcome;
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -43,7 +43,7 @@ use triggers::{NotificationKind, PollState};
 
 /// Maximum polling interval for an auction that has not started. Its start time may change.
 const IDLE_POLL_MS: u64 = 30_000;
-/// On the first poll of an auction, only users who joined it this recently are notified of being outbid.
+/// How far the first poll for a subscriber looks back. It covers a failover.
 const RECENT_MS: u64 = 30_000;
 /// Only this many of a user's newest auctions are polled.
 const MAX_AUCTIONS_PER_USER: usize = 50;
@@ -77,6 +77,17 @@ struct Notification {
 struct TrackedAuction {
     polled: PollState,
     next: u64,
+    /// The users for whom it was polled.
+    subscribers: HashSet<Id>,
+}
+
+/// The result of polling an auction.
+struct AuctionPoll {
+    view: AuctionView,
+    /// The first event, which is read only for new subscribers.
+    opening: Option<Arc<Event>>,
+    /// The latest events.
+    events: Vec<Arc<Event>>,
 }
 
 /// Polls and notifies until the edge is dropped.
@@ -117,60 +128,87 @@ async fn poll(
     tracked.retain(|auction, _| subscribers.contains_key(auction));
     let now = wall_ms();
     let mut polls = Vec::new();
-    for auction in subscribers.keys().copied() {
-        if tracked.get(auction).is_some_and(|tracked| tracked.next > now) {
-            continue;
+    for (auction, users) in &subscribers {
+        let knows_all = |known: &&TrackedAuction| users.iter().all(|(user, _)| known.subscribers.contains(&user.id));
+        let known = tracked.get(*auction);
+        let has_newcomer = known.filter(knows_all).is_none();
+        if has_newcomer || known.is_some_and(|known| known.next <= now) {
+            let (state, auction) = (state.clone(), (*auction).clone());
+            let seq = known.map_or(0, |known| known.polled.seq);
+            polls.push(async move { read(&state, &auction, seq, has_newcomer).await });
         }
-        let (state, auction) = (state.clone(), auction.clone());
-        let before = tracked.get(&auction).map(|tracked| tracked.polled.clone());
-        polls.push(async move {
-            let (view, leaders) = read(&state, &auction, before.as_ref()).await?;
-            Some((view, leaders, before))
-        });
     }
     let results: Vec<_> = stream::iter(polls)
         .buffer_unordered(MAX_CONCURRENT_READS)
         .collect()
         .await;
-    for (view, leaders, before) in results.into_iter().flatten() {
-        let polled = PollState::of(&view, now);
-        let is_first = before.is_none();
-        let before = before.unwrap_or_else(|| polled.at_first());
-        for (account, entry) in subscribers.get(&view.id).into_iter().flatten() {
-            let is_old = is_first && entry.since_ms + RECENT_MS < now;
-            let leaders = if is_old { &[] } else { leaders.as_slice() };
-            if let Some(kind) = triggers::notification_for(
-                (&before, &polled),
-                leaders,
-                (&account.id, entry.relations),
-                &view.definition.seller,
-            ) {
-                enqueue(queue, account, &view, kind);
-            }
+    for result in results.into_iter().flatten() {
+        let id = &result.view.id;
+        if let Some(users) = subscribers.get(id) {
+            let next = notify(queue, &result, tracked.get(id), users, now);
+            tracked.insert(id.clone(), next);
         }
-        let next = match view.phase {
-            Phase::Closed(_) => u64::MAX,
-            Phase::Draft | Phase::Scheduled => now + triggers::wait(&view, now).min(IDLE_POLL_MS),
-            _ => now,
-        };
-        tracked.insert(view.id, TrackedAuction { polled, next });
     }
 }
 
-/// Reads an auction and its leading bidders since the previous poll. `None` if it is unreadable.
-async fn read(state: &PushService, auction: &AuctionId, before: Option<&PollState>) -> Option<(AuctionView, Vec<Id>)> {
-    let since = before.map_or(0, |polled| polled.seq);
-    let view = state.routes.read(auction, Freshness::AtLeast(since)).await.ok()?;
-    let from = since.max(view.seq.saturating_sub(MAX_EVENTS as u64));
+/// Queues the notifications of one poll, and returns what the next one compares with.
+fn notify(
+    queue: &mpsc::Sender<Notification>,
+    poll: &AuctionPoll,
+    known: Option<&TrackedAuction>,
+    users: &[(&Account, AuctionRef)],
+    now: u64,
+) -> TrackedAuction {
+    let (view, events) = (&poll.view, &poll.events);
+    let polled = PollState::of(view, now);
+    let seen = events.partition_point(|event| known.is_some_and(|known| event.seq <= known.polled.seq));
+    let mut leaders = triggers::leaders_in(&events[seen..]);
+    leaders.extend(known.and_then(|known| known.polled.leader.clone()));
+    for (account, entry) in users {
+        let (who, seller) = ((&account.id, entry.relations), &view.definition.seller);
+        let kind = if let Some(known) = known.filter(|known| known.subscribers.contains(&account.id)) {
+            triggers::notification_for((&known.polled, &polled), &leaders, who, seller)
+        } else {
+            let since_ms = now.saturating_sub(RECENT_MS).max(entry.since_ms);
+            let (mut before, mut missed) = polled.rewound(poll.opening.as_deref(), events, since_ms);
+            // A first bid is indexed after its verdict, by which time it may have been outbid, or have won.
+            if since_ms == entry.since_ms {
+                missed = triggers::leaders_in(events);
+                if missed.contains(&account.id) && entry.relations.any(Relations::BIDS) {
+                    before.phase = Phase::Live;
+                }
+            }
+            triggers::notification_for((&before, &polled), &missed, who, seller)
+        };
+        if let Some(kind) = kind {
+            enqueue(queue, account, view, kind);
+        }
+    }
+    let next = match view.phase {
+        Phase::Closed(_) => u64::MAX,
+        Phase::Draft | Phase::Scheduled => now + triggers::wait(view, now).min(IDLE_POLL_MS),
+        _ => now,
+    };
+    let subscribers = users.iter().map(|(account, _)| account.id.clone()).collect();
+    TrackedAuction {
+        polled,
+        next,
+        subscribers,
+    }
+}
+
+/// Reads an auction and its events after `seq`, or earlier ones too if it `has_newcomer`. `None` if it is unreadable.
+async fn read(state: &PushService, auction: &AuctionId, seq: u64, has_newcomer: bool) -> Option<AuctionPoll> {
+    let view = state.routes.read(auction, Freshness::AtLeast(seq)).await.ok()?;
+    let oldest = view.seq.saturating_sub(MAX_EVENTS as u64);
+    let from = if has_newcomer { oldest } else { oldest.max(seq) };
     let events = state.routes.events(auction, from, MAX_EVENTS, view.seq).await.ok()?;
-    let meanwhile = events.iter().filter_map(|event| event.leader.clone());
-    let mut leaders: Vec<Id> = before
-        .and_then(|polled| polled.leader.clone())
-        .into_iter()
-        .chain(meanwhile)
-        .collect();
-    leaders.dedup();
-    Some((view, leaders))
+    let opening = match from {
+        _ if !has_newcomer => None,
+        0 => events.first().cloned(),
+        _ => state.routes.events(auction, 0, 1, 1).await.ok()?.pop(),
+    };
+    Some(AuctionPoll { view, opening, events })
 }
 
 fn enqueue(queue: &mpsc::Sender<Notification>, account: &Account, view: &AuctionView, kind: NotificationKind) {

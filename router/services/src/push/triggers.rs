@@ -1,7 +1,8 @@
 //! Decides which notification a change between two polls triggers. Mirrors the per-event rules in `notices.ts`.
 
-use auction::{AuctionView, Id, Outcome, Phase};
+use auction::{AuctionView, Event, Id, Outcome, Phase};
 use marketplace::account::Relations;
+use std::sync::Arc;
 
 /// How long before its start an auction is announced.
 const SOON_MS: u64 = 5 * 60_000;
@@ -37,7 +38,7 @@ impl NotificationKind {
 pub(super) struct PollState {
     pub(super) seq: u64,
     pub(super) leader: Option<Id>,
-    phase: Phase,
+    pub(super) phase: Phase,
     is_soon: bool,
 }
 
@@ -59,6 +60,29 @@ impl PollState {
         }
     }
 
+    /// The baseline for a user who has missed what happened after `since_ms`, and the leading bidders since then.
+    ///
+    /// Only the opening has a Unix time, so the latest `events` are dated from it. A clock stall makes them seem older,
+    /// and never makes an old one seem new.
+    pub(super) fn rewound(
+        &self,
+        opening: Option<&Event>,
+        events: &[Arc<Event>],
+        since_ms: u64,
+    ) -> (PollState, Vec<Id>) {
+        let mut before = self.at_first();
+        let Some((opened_ms, opened)) = opening.and_then(|event| Some((event.at_ms?, event.shard_time))) else {
+            return (before, Vec::new());
+        };
+        let seen = events.partition_point(|event| opened_ms + event.shard_time.0.saturating_sub(opened.0) <= since_ms);
+        if opened_ms > since_ms {
+            before.phase = Phase::Scheduled;
+        } else if seen < events.len() {
+            before.phase = Phase::Live;
+        }
+        (before, leaders_in(&events[seen.saturating_sub(1)..]))
+    }
+
     fn is_closed(&self) -> bool {
         matches!(self.phase, Phase::Closed(_))
     }
@@ -66,6 +90,13 @@ impl PollState {
     fn has_begun(&self) -> bool {
         !matches!(self.phase, Phase::Draft | Phase::Scheduled)
     }
+}
+
+/// The bidders who led at one of the events.
+pub(super) fn leaders_in(events: &[Arc<Event>]) -> Vec<Id> {
+    let mut leaders: Vec<Id> = events.iter().filter_map(|event| event.leader.clone()).collect();
+    leaders.dedup();
+    leaders
 }
 
 /// Milliseconds until the auction should be announced, or `u64::MAX` without a start time.

@@ -5,12 +5,9 @@ use auction::Id;
 use router_auth::lookalike::{NameReadings, Title};
 use router_core::{
     http::problem::{EdgeCode, Problem},
-    util::ids::is_registered,
+    util::ids::{is_registered, name_in_guest_id},
 };
 use std::time::Duration;
-
-/// The length of the random part that ends a guest's id.
-const RANDOM_CHARS: usize = 8;
 
 /// What a sender is in one room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,16 +37,6 @@ pub async fn of_seller(accounts: &AccountStore, seller: &Id, timeout: Duration) 
     if is_registered(seller) {
         accounts.recent_name_of(seller, timeout).await
     } else {
-        Ok(name_in_guest_id(seller))
+        Ok(name_in_guest_id(seller.as_str()))
     }
-}
-
-/// Decodes the name from an id that `accounts::guest` generated.
-fn name_in_guest_id(id: &Id) -> Option<String> {
-    let (plain, rest) = id.as_str().strip_prefix("guest-")?.split_once('-')?;
-    let encoded = rest.get(..rest.len().saturating_sub(RANDOM_CHARS))?;
-    let full = hex::decode(encoded)
-        .ok()
-        .and_then(|bytes| String::from_utf8(bytes).ok());
-    Some(full.filter(|name| !name.is_empty()).unwrap_or_else(|| plain.to_owned()))
 }

@@ -2,10 +2,7 @@
 
 use auction::{Id, standing};
 use commerce::{Context, Error, bidders::history::BidderHistory, orders::guests::party_ids, wallet::Wallet};
-use router_core::{
-    options::{BidderPolicy, Options},
-    util::ids::{is_guest, is_registered},
-};
+use router_core::{options::Options, util::ids::is_registered};
 use std::time::Duration;
 
 /// A user's own id, and those of the guests that they have claimed.
@@ -22,21 +19,6 @@ pub async fn own_ids(cx: &Context, user: &Id) -> Result<Vec<Id>, Error> {
 #[erased::boxed]
 pub async fn history(cx: &Context, user: &Id) -> Result<BidderHistory, Error> {
     BidderHistory::of(cx, &own_ids(cx, user).await?).await
-}
-
-/// Whether a user is exempt from the limit for new bidders. A guest never is: their token outlasts any later strike.
-pub fn is_established(policy: &BidderPolicy, user: &Id, history: &BidderHistory) -> bool {
-    !is_guest(user) && history.strike_expiries_ms().is_empty() && history.paid_orders >= policy.paid_orders
-}
-
-/// If a user is suspended: when enough of their strikes will have expired.
-pub fn suspended_until_ms(policy: &BidderPolicy, history: &BidderHistory) -> Option<u64> {
-    let mut expiries = history.strike_expiries_ms();
-    expiries.sort_unstable();
-    expiries
-        .into_iter()
-        .rev()
-        .nth(policy.suspension_strikes.checked_sub(1)?)
 }
 
 /// The `auction::standing` bits for a user's next token.
@@ -56,8 +38,9 @@ pub async fn for_token(options: &Options, cx: &Context, user: &Id) -> u16 {
     };
     let record = async {
         let (policy, history) = (&options.bidders, history(cx, user).await?);
-        let is_suspended = history.is_stopped() || suspended_until_ms(policy, &history).is_some();
-        Ok(bit(is_established(policy, user, &history), standing::ESTABLISHED) | bit(is_suspended, standing::SUSPENDED))
+        let is_suspended = history.is_stopped() || history.suspended_until_ms(policy.suspension_strikes).is_some();
+        let is_established = history.is_established(user, policy.paid_orders);
+        Ok(bit(is_established, standing::ESTABLISHED) | bit(is_suspended, standing::SUSPENDED))
     };
     let (readiness, record) = tokio::join!(or_none(options, user, readiness), or_none(options, user, record));
     readiness | record

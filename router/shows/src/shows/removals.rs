@@ -13,6 +13,7 @@ use router_core::http::{
     Json,
     problem::{EdgeCode, Problem, Problems},
 };
+use router_live::auctions::shared_media::dependent_copy;
 use serde::Deserialize;
 use std::{collections::BTreeSet, sync::Arc};
 use utoipa::{ToSchema, openapi::ArrayBuilder};
@@ -64,23 +65,32 @@ pub(crate) async fn remove(
 
 async fn delete_drafts(state: &ShowsState, user: &User, show: &Show, lots: BTreeSet<AuctionId>) -> Result<(), Problem> {
     let shared: BTreeSet<&str> = show.lots.iter().filter_map(|lot| lot.media_of.as_deref()).collect();
-    let drafts: Vec<AuctionId> = lots.into_iter().filter(|lot| !shared.contains(lot.as_str())).collect();
-    for batch in drafts.chunks(BATCH_SIZE) {
-        let mut deletions = Vec::new();
-        for draft in batch {
-            deletions.push(delete_draft(state, user, draft));
+    let mut drafts: Vec<AuctionId> = lots.into_iter().filter(|lot| !shared.contains(lot.as_str())).collect();
+    // The second pass deletes the originals whose copies the first one has deleted.
+    for _ in 0..2 {
+        let mut originals = Vec::new();
+        for batch in drafts.chunks(BATCH_SIZE) {
+            let mut deletions = Vec::new();
+            for draft in batch {
+                deletions.push(delete_draft(state, user, draft));
+            }
+            originals.extend(try_join_all(deletions).await?.into_iter().flatten());
         }
-        try_join_all(deletions).await?;
+        drafts = originals;
     }
     state.auctions.auction_lists.invalidate().await;
     Ok(())
 }
 
-async fn delete_draft(state: &ShowsState, user: &User, id: &AuctionId) -> Result<(), Problem> {
+/// Returns the draft if it stays because a copy shows its media.
+async fn delete_draft(state: &ShowsState, user: &User, id: &AuctionId) -> Result<Option<AuctionId>, Problem> {
     let view = shows::read_lot(&state.commerce, id).await?;
     let is_own_draft = view.is_some_and(|view| view.phase == Phase::Draft && view.definition.seller == user.id);
     if !is_own_draft || shows::show_of(&state.commerce, id).await?.is_some() {
-        return Ok(());
+        return Ok(None);
+    }
+    if dependent_copy(&state.auctions, id).await?.is_some() {
+        return Ok(Some(id.clone()));
     }
     let command = Command {
         auction: id.clone(),
@@ -93,5 +103,5 @@ async fn delete_draft(state: &ShowsState, user: &User, id: &AuctionId) -> Result
     if state.auctions.submitter.submit(command).await?.outcome.is_ok() {
         state.auctions.accounts.unindex_auction(user.id.clone(), id.clone());
     }
-    Ok(())
+    Ok(None)
 }

@@ -143,3 +143,30 @@ async fn a_pre_bid_from_before_the_upgrade_is_counted_and_gets_its_notice() {
     assert_eq!(show.edit_field("a", 1, "title", json!("A jug")).await, 200);
     assert_eq!(show.notices(&ann).await, 1);
 }
+
+#[tokio::test]
+async fn deleting_a_photo_discards_the_pre_bids_on_every_lot_that_shows_it() {
+    let show = TestShow::with_lots(&["a"]).await;
+    let (kit, ann) = (&show.kit, show.kit.member("ann"));
+    for copy in ["copy", "own"] {
+        kit.draft(&show.seller, copy).await;
+        show.post("/lot-batches", json!({"lots": [{"auction": copy, "media_of": "a"}]}))
+            .await;
+    }
+    for lot in ["a", "own"] {
+        kit.fake.media.add_ready(lot, &show.seller.id, "photo");
+    }
+    for lot in ["a", "copy", "own"] {
+        show.pre_bid(Method::PUT, &ann, lot, 2_000).await;
+    }
+    for (who, media, notices) in [
+        (&ann, "photo", 0),
+        (&show.seller, "unknown", 0),
+        (&show.seller, "photo", 2),
+    ] {
+        let path = format!("/api/v1/auctions/a/media/{media}");
+        kit.call(Method::DELETE, &path, Some(who), json!({})).await;
+        assert_eq!(show.notices(&ann).await, notices);
+    }
+    assert_eq!(show.counts("").await, json!({"own": 1}));
+}

@@ -162,3 +162,22 @@ async fn a_category_is_not_stored_while_older_nodes_may_run() {
         .await;
     assert_eq!((edited["title"].as_str(), edited.get("category")), (Some("Tea"), None));
 }
+
+#[tokio::test]
+async fn a_draft_is_not_deleted_while_a_copy_shows_its_photos() {
+    let show = with_drafts(&["a"], &["copy"]).await;
+    let (kit, seller, path) = (&show.kit, Some(&show.seller), "/api/v1/auctions/a");
+    kit.fake.media.add_ready("a", &show.seller.id, "photo");
+    show.post("/lot-batches", json!({"lots": [{"auction": "copy", "media_of": "a"}]}))
+        .await;
+    show.post("/lot-removals", json!({"lots": ["copy"]})).await;
+    show.post("/lot-removals", json!({"lots": ["a"], "delete_drafts": true}))
+        .await;
+    let (status, problem) = kit.call(Method::DELETE, path, seller, json!({})).await;
+    assert_eq!(status, 409, "{problem}");
+    assert!(problem["detail"].as_str().unwrap().starts_with("auction copy shows"));
+
+    show.post("/lot-removals", json!({"lots": ["a", "copy"], "delete_drafts": true}))
+        .await;
+    assert_eq!(kit.call(Method::GET, path, seller, json!({})).await.0, 404);
+}

@@ -2,6 +2,7 @@
 
 use super::{operator, set, try_set};
 use reqwest::Method;
+use router::ports::Records as _;
 use router_testkit::{shop::Shop, staff::audit_log};
 use serde_json::{Value, json};
 
@@ -71,4 +72,20 @@ async fn a_higher_shipping_rate_is_accepted_and_capped_and_a_started_lot_keeps_i
     let ann = &shop.edge.member("ann");
     shop.win("jar", ann).await;
     assert_eq!(shop.check_out("jar", ann).await["amount_due"], 3_000);
+}
+
+#[tokio::test]
+async fn a_lot_gets_a_commission_that_its_node_has_not_polled_yet() {
+    let shop = Shop::at_version(7).await;
+    set(&shop, json!({"commission_bps": 100})).await;
+    let fake = &shop.edge.fake;
+    let read = |kind: &str| serde_json::from_slice::<Value>(&fake.led_records(kind)[0].value).unwrap();
+    // Another node's edit.
+    let mut site = read("site");
+    site["revision"] = json!(site["revision"].as_u64().unwrap() + 1);
+    site["settings"]["commission_bps"] = json!(900);
+    fake.put_record("site", "site-settings", "", &site);
+    shop.edge.live(&shop.seller, "jar").await;
+    fake.finish_jobs().await;
+    assert_eq!(read("sale_terms")["commission_bps"], 900);
 }

@@ -1,6 +1,6 @@
 /**
  * Names of people. Ids of guests carry a readable one in plain letters (`guest-mina-x7k2…`, `guest-anon-…` for a name of
- * other letters), and a short name with other characters as hex before the last eight. The name as its owner writes it also comes with
+ * other letters), and a name with other characters as hex or packed before the last eight. The name as its owner writes it also comes with
  * chat lines and sessions, and is remembered here.
  */
 
@@ -9,7 +9,11 @@ const known = new Map<string, string>();
 
 /** The only user seen under each name, or `null` if there were several. */
 const owners = new Map<string, string | null>();
-const foldName = (name: string): string => name.normalize('NFKC').replace(/[\s\p{Default_Ignorable_Code_Point}]/gu, '').toLowerCase();
+const foldName = (name: string): string =>
+  name
+    .normalize('NFKC')
+    .replace(/[\s\p{Default_Ignorable_Code_Point}]/gu, '')
+    .toLowerCase();
 
 /** Sets an entry of a bounded map; the oldest is forgotten first. */
 function remember<T>(map: Map<string, T>, key: string, value: T): void {
@@ -44,12 +48,19 @@ export const isMember = (id: string) => /^m-[0-9a-f]{32}$/.test(id);
 
 export const isGuest = (id: string): boolean => id.startsWith('guest-');
 
-/** The full name in a guest's id, if there is a valid one. */
+const PACKED_DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
+
+/** Three letters are one UTF-16 code unit. Mirrors `pack_name` in `router/core/src/util/ids.rs`. */
+function unpackUnit(letters: string): number {
+  return Array.from(letters).reduce((unit, letter) => unit * PACKED_DIGITS.length + PACKED_DIGITS.indexOf(letter), 0);
+}
+
+/** The hex-encoded or packed name in a guest's id, if there is a valid one. */
 function encodedName(id: string): string | undefined {
-  const hex = /^guest-[a-z0-9]+-((?:[0-9a-f]{2})+)[a-z0-9]{8}$/.exec(id)?.[1];
-  if (hex === undefined) return undefined;
-  const bytes = Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
-  const name = new TextDecoder().decode(bytes);
+  const [, hex, packed] = /^guest-[a-z0-9]+-(?:((?:[0-9a-f]{2})+)|Z((?:[A-Za-z]{3})+))[a-z0-9]{8}$/.exec(id) ?? [];
+  const name = hex
+    ? new TextDecoder().decode(Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16)))
+    : String.fromCharCode(...(packed?.match(/.../g) ?? []).map(unpackUnit));
   return isValidName(name) ? name : undefined;
 }
 

@@ -52,6 +52,9 @@ impl FailedCharges {
         if self.wins.contains(&win) == is_listed {
             return Ok(());
         }
+        if self.wins.is_empty() {
+            super::review_pre_bids(tx, super::PAYMENT_GRACE_MS);
+        }
         self.wins.retain(|other| *other != win);
         self.wins.extend(is_listed.then_some(win));
         self.wins.truncate(MAX_WINS);

@@ -21,7 +21,7 @@ use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_types::{
     error::{Error, Result},
-    ids::is_registered,
+    ids::{is_guest, is_registered},
 };
 use futures_util::future::{try_join, try_join_all};
 use marketplace::outbox::OUTBOX_VERSION;
@@ -196,6 +196,20 @@ impl BidderHistory {
         own.chain(self.shared_card.strike_expiries_ms.iter().copied()).collect()
     }
 
+    /// Whether `user` is exempt from the limit for new bidders. A guest never is: their token outlasts any later strike.
+    #[must_use]
+    pub fn is_established(&self, user: &Id, paid_orders: usize) -> bool {
+        !is_guest(user) && self.strike_expiries_ms().is_empty() && self.paid_orders >= paid_orders
+    }
+
+    /// If they have `strikes` strikes or more: when they will have fewer. 0 disables suspensions.
+    #[must_use]
+    pub fn suspended_until_ms(&self, strikes: usize) -> Option<u64> {
+        let mut expiries = self.strike_expiries_ms();
+        expiries.sort_unstable();
+        expiries.into_iter().rev().nth(strikes.checked_sub(1)?)
+    }
+
     /// Whether a failed charge or a blocked card keeps them from bidding.
     #[must_use]
     pub fn is_stopped(&self) -> bool {
@@ -258,6 +272,7 @@ impl RecordOutcome {
         });
         strikes.drain(..strikes.len().saturating_sub(MAX_ENTRIES));
         let next_ms = Strikes { strikes }.write(tx).await?;
+        super::review_pre_bids(tx, 0);
         tx.schedule_at(&ExpireStrikes {}, next_ms.unwrap_or(expires_ms))
     }
 }

@@ -3,8 +3,13 @@
 //! A token lasts for many lots of a show, and a bid reads nothing. A failed charge and the removal of a card are
 //! therefore copied into one site-wide record, which each edge polls. An entry is needed only until the tokens from
 //! before the change have expired.
+//!
+//! That a new bidder has reached the limit is only in this record and in no token, so paying lifts it without a refresh.
 
-use super::failed_charges::FailedCharges;
+use super::{
+    failed_charges::FailedCharges,
+    unpaid_wins::{RECHECK_MS, UnpaidWins},
+};
 use crate::{
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome},
@@ -15,10 +20,13 @@ use crate::{
 };
 use async_trait::async_trait;
 use auction::{Id, Reason};
-use commerce_types::error::{Error, Result};
+use commerce_types::{
+    error::{Error, Result},
+    ids::is_guest,
+};
 use serde::{Deserialize, Serialize};
 
-/// Bounds the record that every edge polls. Beyond it, the oldest entries take effect only with the next token.
+/// Bounds the record that every edge polls. Beyond it, the oldest entry of a guest is dropped, or else the oldest.
 const MAX_ENTRIES: usize = 2_000;
 
 pub(super) fn register(registry: &mut Registry) {
@@ -35,6 +43,9 @@ pub struct Restriction {
     pub has_failed_charge: bool,
     /// It has no saved card.
     pub lacks_card: bool,
+    /// Its unpaid wins reach the limit for new bidders.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_at_limit: bool,
     until_ms: u64,
 }
 
@@ -56,10 +67,10 @@ fn partition() -> Result<Id> {
     Id::parse("bidder-restrictions").ok_or_else(|| Error::rejected(Reason::Invalid))
 }
 
-/// The restrictions in force, as the leader's replica has them. A site without cards has none, and reads nothing.
+/// The restrictions in force, as the leader's replica has them. A site without cards or limits reads nothing.
 #[erased::boxed]
 pub async fn list(cx: &Context) -> Result<Vec<Restriction>> {
-    if !super::is_enabled(cx) || cx.ports.payments.cards().is_none() {
+    if !super::is_enabled(cx) || (cx.ports.payments.cards().is_none() && cx.options.new_bidder_limits.is_empty()) {
         return Ok(Vec::new());
     }
     let records = cx.records.with_consistency(Consistency::Leader);
@@ -95,16 +106,24 @@ impl Operation for CopyRestriction {
         tx.force_commit();
         let (cx, bidder, now_ms) = (tx.context(), &self.bidder, tx.now_ms());
         let (wallet, failed) = tokio::try_join!(Wallet::of(cx, bidder), cx.records.get::<FailedCharges>(bidder, ""))?;
+        let unpaid = cx.records.get::<UnpaidWins>(bidder, "").await?;
+        let is_at_limit = unpaid.is_some_and(|stored| stored.value.is_at_limit);
+        // Each recheck of the wins renews the entry.
+        let renewal_ms = if is_at_limit { RECHECK_MS } else { 0 };
         let entry = Restriction {
             bidder: bidder.clone(),
             has_failed_charge: failed.is_some(),
-            lacks_card: wallet.card.is_none(),
-            until_ms: now_ms + 2 * cx.options.access_token_ttl_ms,
+            lacks_card: wallet.card.is_none() && cx.ports.payments.cards().is_some(),
+            is_at_limit,
+            until_ms: now_ms + 2 * cx.options.access_token_ttl_ms.max(renewal_ms),
         };
         let Restrictions { mut entries } = tx.get("").await?.unwrap_or_default();
         entries.retain(|other| other.bidder != *bidder && other.until_ms > now_ms);
-        entries.extend(Some(entry).filter(|entry| entry.has_failed_charge || entry.lacks_card));
-        entries.drain(..entries.len().saturating_sub(MAX_ENTRIES));
+        entries.extend(Some(entry).filter(|entry| entry.has_failed_charge || entry.lacks_card || entry.is_at_limit));
+        if entries.len() > MAX_ENTRIES {
+            let guest = entries.iter().position(|entry| is_guest(&entry.bidder));
+            entries.remove(guest.unwrap_or(0));
+        }
         if entries.is_empty() {
             tx.delete::<Restrictions>("").await
         } else {

@@ -20,7 +20,7 @@ use crate::{context::Context, ports::Consistency, registry::Registry};
 use auction::{Currency, Id, Reason};
 use commerce_types::error::{Error, Result};
 use marketplace::outbox::OUTBOX_VERSION;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 /// Registers this feature's record kinds, operations and jobs.
 pub fn register(registry: &mut Registry) {
@@ -63,6 +63,14 @@ pub async fn refresh(cx: &Context, consistency: Consistency) -> Result<Arc<Site>
     let site = Arc::new(stored.map(|stored| stored.value).unwrap_or_default());
     cx.site.store_read(site.clone(), edit_count);
     Ok(site)
+}
+
+/// The revision of the settings at their leader. `None` if it does not answer in time, so that sales go on without it.
+#[erased::boxed]
+pub async fn latest_revision(cx: &Context) -> Option<u64> {
+    const TIMEOUT: Duration = Duration::from_millis(500);
+    let read = tokio::time::timeout(TIMEOUT, refresh(cx, Consistency::Leader)).await;
+    Some(read.ok()?.ok()?.revision)
 }
 
 /// The commission of a lot that opens at `at_ms`: the site's, or else the configured one.

@@ -54,6 +54,7 @@ codes! {
     IdentityTaken = CONFLICT, "identity_taken", "That sign-in already belongs to another active account.", "이미 이용 내역이 있는 다른 계정의 로그인입니다.", "The identity is linked to another account, or its own account has auctions, bids or roles.", Stop;
     HandleTaken = CONFLICT, "handle_taken", "That handle is already taken.", "다른 분이 쓰고 있는 아이디입니다.", "Handles are unique, and this one is in use or reserved.", FixRequest;
     InShow = CONFLICT, "in_show", "This item is part of a show.", "방송에 등록된 상품입니다.", "The auction is a lot of a show, which alone can start it. Remove it from the show first.", CheckState;
+    MediaInUse = CONFLICT, "media_in_use", "Another lot uses these photos. Delete that lot or the photos first.", "다른 상품이 이 사진을 사용하고 있습니다. 그 상품이나 사진을 먼저 삭제해 주세요.", "A copy of the draft shows its media. The detail names the copy.", CheckState;
     LotRunning = CONFLICT, "lot_running", "The current lot is still running.", "아직 진행 중인 경매가 있습니다.", "The show's current lot must close or be cancelled first.", CheckState;
     QueueEmpty = CONFLICT, "queue_empty", "There are no more lots in the queue.", "대기 중인 상품이 없습니다.", "The show has no queued lot.", CheckState;
     ShowEnded = CONFLICT, "show_ended", "This show has ended.", "이미 종료된 방송입니다.", "An ended show cannot be changed.", Stop;

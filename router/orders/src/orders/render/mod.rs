@@ -20,7 +20,7 @@ use commerce::orders::{
 use marketplace::order::OrderStatus as Stage;
 use router_core::{
     records::SaleRecord,
-    util::ids::{is_guest, is_registered},
+    util::ids::{is_guest, is_registered, name_in_guest_id},
 };
 
 pub(super) fn non_empty(text: &str) -> Option<String> {
@@ -132,7 +132,7 @@ impl OrdersState {
         } else if is_guest(id) && !guest_name.is_empty() {
             guest_name.to_owned()
         } else {
-            String::from(id)
+            name_in_guest_id(id.as_str()).unwrap_or_else(|| String::from(id))
         };
         OrderParty {
             id: String::from(id),

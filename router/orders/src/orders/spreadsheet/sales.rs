@@ -2,7 +2,6 @@
 
 use super::{Amount, Cell};
 use crate::orders::dto::{OrderDetails, OrderState};
-use router_core::util::ids::name_in_guest_id;
 use router_services::fulfillment::address::ShippingAddress;
 
 /// A column's name, and how to get its cell from an order.
@@ -90,13 +89,8 @@ pub(super) fn name(value: impl serde::Serialize) -> Cell {
     optional(serde_json::to_value(value).unwrap_or_default().as_str())
 }
 
-/// An order learns a guest's name at checkout. Until then the API gives the id, which contains the name.
 pub(super) fn buyer(order: &OrderDetails) -> Cell {
-    let party = &order.buyer;
-    match name_in_guest_id(&party.id) {
-        Some(name) if party.name == party.id => Cell::Text(name),
-        _ => text(&party.name),
-    }
+    text(&order.buyer.name)
 }
 
 fn combined_with(order: &OrderDetails) -> Cell {

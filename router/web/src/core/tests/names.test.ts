@@ -10,6 +10,7 @@ describe('guest names', () => {
   });
   it.each([
     ['guest-anon-ebafbceca780x7k2abcd', '민지'],
+    ['guest-anon-ZQOoQlUx7k2m9qa', '가나'],
     ['guest-jr-4a2e522e23456723', 'J.R.'],
     // A right-to-left override falls back to the plain letters.
     ['guest-ab-61e280ae62x7k2abcd', 'Ab'],

@@ -19,7 +19,7 @@ export const prepare = {
   'prepare.added': 'Added “{title}”',
   'prepare.duplicate': 'Duplicate',
   'prepare.sharesPhotos': 'Uses the original’s photos unless you add others.',
-  'prepare.preBidsNote': 'Changing the title, description or currency discards any pre-bids.',
+  'prepare.preBidsNote': 'Changing the title, description, photos or currency discards any pre-bids.',
 
   'import.template':
     'Title,Starting bid,Quantity,Description,Bid increment,Reserve price,Buy now price,Duration (seconds),Photos',

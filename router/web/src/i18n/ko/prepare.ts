@@ -21,7 +21,7 @@ export const prepare: Record<keyof typeof en, string> = {
   'prepare.added': '‘{title}’{을/를} 추가했어요',
   'prepare.duplicate': '복제',
   'prepare.sharesPhotos': '새 사진을 넣지 않으면 원본의 사진을 사용해요.',
-  'prepare.preBidsNote': '상품명, 설명, 통화를 바꾸면 사전 입찰이 취소돼요.',
+  'prepare.preBidsNote': '상품명, 설명, 사진, 통화를 바꾸면 사전 입찰이 취소돼요.',
 
   'import.template': '상품명,시작가,수량,설명,입찰 단위,최저 낙찰가,즉시 구매가,경매 시간(초),사진',
   'import.reading': '파일을 이렇게 읽었어요',

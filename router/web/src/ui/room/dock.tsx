@@ -168,6 +168,7 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
       </span>
     );
   }
+  if (limit != null && bid.amount <= limit) return <span class="refused">{t('ready.totalLimit')}</span>;
   if (limit != null)
     return (
       <span class="refused">

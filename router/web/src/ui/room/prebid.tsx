@@ -53,8 +53,9 @@ export function ScheduledPreBid({ auction }: { auction: Auction }): VNode {
   );
 }
 
-function refusalText(problem: Problem, { new_bidder_limit: limit, currency }: Auction): string {
+function refusalText(problem: Problem, { new_bidder_limit: limit, currency }: Auction, amount: number): string {
   if (problem.code === 'new_bidder_limit' && limit != null) {
+    if (amount <= limit) return t('ready.totalLimit');
     return t(hasAccount.value ? 'ready.limit' : 'ready.guestLimit', { amount: money(limit, currency) });
   }
   const key = `prebid.refused.${problem.code}`;
@@ -77,6 +78,7 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
   const [text, setText] = useState('');
   const [isChecked, setChecked] = useState(false);
   const [unconfirmed, setUnconfirmed] = useState<{ amount: number; version: number } | undefined>(undefined);
+  const [sentAmount, setSentAmount] = useState(0);
   const status = useRef<HTMLDivElement>(null);
   const { isBusy, problem, run } = useSingleAction();
   const send = (request: () => Promise<void>) =>
@@ -98,6 +100,7 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
   const place = (bid: { amount: number; version: number }) =>
     send(async () => {
       setUnconfirmed(undefined);
+      setSentAmount(bid.amount);
       setOwn(await placePreBid(id, bid.amount, bid.version));
       edit('');
     });
@@ -147,7 +150,7 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
       </Readiness>
       {problem && (
         <p class="field-error" role="alert">
-          {refusalText(problem, auction)}
+          {refusalText(problem, auction, sentAmount)}
         </p>
       )}
       {unconfirmed && (

@@ -1,0 +1,107 @@
+//! Finds a user's pre-bids, and removes them when the user is erased or may no longer bid.
+
+use super::read_auctions;
+use async_trait::async_trait;
+use auction::{ApprovalStatus, AuctionView, Id, Phase};
+use commerce_core::{
+    bidders::{self, history::BidderHistory, unpaid_wins::UnpaidWins},
+    context::Context,
+    jobs::{Job, JobAttempt, JobOutcome},
+};
+use commerce_orders::guests::{party_ids, same_person};
+use commerce_shows::pre_bids;
+use commerce_types::{
+    error::Result,
+    ids::{is_guest, is_registered},
+};
+use marketplace::account::{Account, AccountOp, Relations};
+use serde::{Deserialize, Serialize};
+
+/// The unopened auctions on which an account or a guest may have a pre-bid.
+#[erased::boxed]
+pub async fn pre_bid_auctions(cx: &Context, bidder: &Id) -> Result<Vec<AuctionView>> {
+    if !cx.has_outbox() {
+        return Ok(Vec::new());
+    }
+    let mut ids = pre_bids::indexed_auctions(cx, bidder).await?;
+    // Only the account lists the pre-bids from before cluster version 7.
+    if is_registered(bidder)
+        && let Ok(account) = cx.ports.cluster.account(bidder, AccountOp::Read).await?
+    {
+        let all = account.auctions.iter();
+        let bid_on = all.filter(|(_, entry)| entry.relations.any(Relations::BIDS));
+        ids.extend(bid_on.map(|(id, _)| id.clone()));
+    }
+    let mut views = read_auctions(cx, &Vec::from_iter(ids)).await?;
+    views.retain(|view| matches!(view.phase, Phase::Draft | Phase::Scheduled));
+    Ok(views)
+}
+
+/// Withdraws the pre-bids of an account that is about to be erased, and those of its guests. They could otherwise win
+/// weeks later.
+#[erased::boxed]
+pub async fn withdraw_pre_bids(cx: &Context, account: &Account) -> Result<()> {
+    if !cx.has_outbox() {
+        return Ok(());
+    }
+    for bidder in party_ids(cx, &account.id).await? {
+        for view in pre_bid_auctions(cx, &bidder).await? {
+            // The review that this schedules corrects the seller's count.
+            pre_bids::before_withdrawal(cx, &bidder, &view.id).await?;
+            pre_bids::withdraw(cx, &bidder, &view.id).await?;
+            pre_bids::record_withdrawal(cx, &bidder, &view.id).await?;
+        }
+    }
+    Ok(())
+}
+
+/// In the partition of a bidder whose standing has become worse: drops the pre-bids that would now be rejected.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ReviewBidder {}
+
+#[async_trait]
+impl Job for ReviewBidder {
+    const TYPE: &'static str = bidders::REVIEW_PRE_BIDS;
+
+    fn queue(&self) -> String {
+        bidders::REVIEW_QUEUE.into()
+    }
+
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let history = review_person(cx, attempt.partition).await?;
+        for account in &history.shared_card.accounts {
+            review_person(cx, account).await?;
+        }
+        Ok(JobOutcome::Done)
+    }
+}
+
+/// Reviews all ids of one person, and returns their history.
+async fn review_person(cx: &Context, user: &Id) -> Result<BidderHistory> {
+    let mut ids = same_person(cx, user).await?;
+    ids.sort_by_key(is_guest);
+    let history = BidderHistory::of(cx, &ids).await?;
+    let is_suspended = history.is_stopped() || history.suspended_until_ms(cx.options.suspension_strikes).is_some();
+    for bidder in &ids {
+        let unpaid = cx.records.get::<UnpaidWins>(bidder, "").await?;
+        let is_at_limit = unpaid.is_some_and(|stored| stored.value.is_at_limit)
+            && !history.is_established(bidder, cx.options.established_orders);
+        if !is_suspended && !is_at_limit {
+            continue;
+        }
+        for view in pre_bid_auctions(cx, bidder).await? {
+            if view.definition.terms.vetting.is_some() && (is_suspended || has_limit(&view, bidder)) {
+                pre_bids::discard_of(cx, &view.id, std::slice::from_ref(bidder)).await?;
+            }
+        }
+    }
+    Ok(history)
+}
+
+/// Whether a lot applies the limit for new bidders to this bidder. The seller's approval replaces it.
+fn has_limit(view: &AuctionView, bidder: &Id) -> bool {
+    let (mut statuses, vetting) = (view.bidders.iter(), view.definition.terms.vetting);
+    let is_approved =
+        statuses.any(|(user, status)| user == bidder && matches!(status, ApprovalStatus::Approved { .. }));
+    !is_approved && vetting.is_some_and(|vetting| vetting.new_bidder_limit.is_some())
+}
