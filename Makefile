@@ -8,7 +8,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # ARGS if the current target was named on the command line, and nothing if it runs as a prerequisite.
 goal_args = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full quick dev test test-full test-release web demo-build build dist fix lint api alerts bench bench-compare bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full quick dev test test-full test-release web demo-build build dist fix lint api alerts bench bench-report bench-compare bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## list the targets (ARGS: a word to filter by)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(goal_args)"
@@ -67,6 +67,10 @@ fix: ## format the Rust, TypeScript, JavaScript and Python code
 
 bench: build ## run a benchmark: ARGS="core", "bids --clients 64 --seconds 10", "failover --kills 20"; ARGS="--help" lists them
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench $(ARGS)
+
+# The script runs `make build` itself, after it has checked that the tree has no uncommitted changes.
+bench-report: ## measure the headline figures in about 45 minutes, and write them into the docs; needs root (ARGS: "--short", "--help")
+	PYTHONPATH=chaos/bench python3 -B -m report --target-dir $(TARGET) $(ARGS)
 
 bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.3.0 (built once per machine): ARGS="--costs sale --rounds 6"
 	.ci/release 0.3.0 out/rushroom-0.3.0

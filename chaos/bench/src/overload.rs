@@ -2,7 +2,7 @@
 //!
 //! A closed loop slows down with the server, so it finds the peak but cannot exceed it. The overload is an open loop
 //! (Schroeder et al., "Open Versus Closed: A Cautionary Tale", NSDI 2006), and latency counts from when an operation
-//! was due. `docs/benchmarks.md` describes the method.
+//! was due. `chaos/bench/README.md` describes the method.
 
 mod http;
 mod loops;

@@ -1,0 +1,291 @@
+"""Renders results as Markdown. Pure."""
+
+import re
+from dataclasses import dataclass
+from math import inf
+
+from .plan import OVERLOADS
+from .results import Figures, ReportError, Result, Results
+
+
+def number(value: object) -> str:
+    """Whole numbers from 100, and three significant digits below."""
+    if isinstance(value, int | float):
+        return f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}"
+    return str(value)
+
+
+def fill(template: str, figures: Figures) -> str:
+    """Replaces each `{key}` with that figure."""
+
+    def figure(match: re.Match[str]) -> str:
+        if figures.get(match[1]) is None:
+            raise ReportError(f"the benchmark reported no `{match[1]}`")
+        return number(figures[match[1]])
+
+    return re.sub(r"\{(\w+)\}", figure, template)
+
+
+def judged(template: str, figures: Figures, at_least: float = -inf, at_most: float = inf) -> str:
+    """Fills a template, in bold if its first figure misses the target. A figure such as "never" always does."""
+    text, value = fill(template, figures), figures[re.findall(r"\{(\w+)\}", template)[0]]
+    if isinstance(value, str):
+        return f"**{value.capitalize()}**"
+    return text if at_least <= value <= at_most else f"**{text}**"
+
+
+@dataclass(frozen=True)
+class Row:
+    label: str
+    value: str
+    at_most: float = inf
+    in_readme: bool = False
+
+    def cells(self, figures: Figures) -> list[str]:
+        return [fill(self.label, figures), judged(self.value, figures, at_most=self.at_most)]
+
+
+ROWS = {
+    "bids": [
+        Row("Durable bids, 256 clients", "{ours_256_per_s}/s, p99 {ours_256_p99_ms} ms (etcd: {etcd_256_p99_ms} ms)"),
+        Row("CPU per bid, three nodes together", "{ours_256_cpu_us_per_op} µs (etcd: {etcd_256_cpu_us_per_op} µs)"),
+        Row(
+            "Durable bids relative to etcd's puts, 256 clients",
+            "{ratio_etcd_256} times; {ratio_etcd_each_256} with a connection per etcd client",
+            in_readme=True,
+        ),
+        Row("The same with 1,024 clients", "{ratio_etcd_1024} times; {ratio_etcd_each_1024}"),
+        Row("The same with 64 clients", "{ratio_etcd_64} times"),
+        Row("Durable bids relative to BullMQ's jobs, 256 clients", "{ratio_bullmq_256} times"),
+    ],
+    "failover": [
+        Row(
+            "Failover after `SIGKILL`, {shards} shards",
+            "p50 {failover_ms_p50} ms, p99 {failover_ms_p99} ms",
+            in_readme=True,
+        ),
+        Row("Longest of {shards_lost} shard failovers", "{failover_ms_max} ms"),
+        Row("Acknowledged bids lost in them", "{acked_lost} of {acked}", at_most=0),
+    ],
+    "sales": [
+        Row("Sales, from the listing to the payment", "{sales_per_s}/s", in_readme=True),
+        Row("Log entries per sale", "{entries_per_sale}", at_most=8),
+        Row("The same after a snapshot", "{entries_per_sale_after_snapshot}", at_most=8),
+        Row(
+            "Quorum reads per sale, for {linearizable_reads_per_sale} linearizable reads",
+            "{quorum_reads_per_sale}",
+            at_most=8,
+        ),
+        Row("Unary gRPC calls per sale", "{unary_calls_per_sale}", at_most=2),
+        Row("CPU time per sale, in bids", "{cpu_per_sale_in_bids}", at_most=40),
+        Row("CPU time per sale after a snapshot, relative to before", "{cpu_after_snapshot_ratio}", at_most=1.1),
+        Row("Log entries per checkout, with one seller and {clients} clients", "{entries_per_checkout}", at_most=0.25),
+        Row(
+            "Distant checkout of ten lots relative to its confirmation",
+            "{distant_checkout_ratio} ({distant_checkout_ms} and {distant_confirmation_ms} ms)",
+            at_most=1.5,
+        ),
+        Row(
+            "The same, sent as soon as the last lot closes",
+            "{distant_checkout_ratio_at_close} ({distant_checkout_ms_at_close} and "
+            "{distant_confirmation_ms_at_close} ms)",
+            at_most=1.5,
+        ),
+    ],
+    "restore": [
+        Row(
+            "Restore of {auctions} sold auctions",
+            "{seconds} s; {node_peak_mib} MiB on the largest node",
+            in_readme=True,
+        ),
+        Row("Its time relative to a restore of a tenth of them", "{seconds_ratio}", at_most=10),
+    ],
+    "audience": [
+        Row("Viewers of one auction, on {crowd_edges} edge processes", "{crowd_viewers}", in_readme=True),
+        Row("Time until a killed edge's {crowd_displaced} viewers are all back", "{crowd_rejoin_s} s"),
+        Row("Viewers with a wrong result", "{wrong_results}", at_most=0),
+        Row("Gaps in the viewers' events", "{viewer_gaps}", at_most=0),
+    ],
+    "delay": [
+        Row("Video, glass to glass across two emulated regions", "p50 {p50_ms} ms, p99 {p99_ms} ms", in_readme=True),
+    ],
+    "media": [
+        Row(
+            "Time a packet spends in the SFU, {viewers} viewers", "p50 {residence_ms_p50} ms, p99 {residence_ms_p99} ms"
+        ),
+    ],
+}
+# Each peer, with the target for its CPU per viewer relative to ours.
+SFU_PEERS = {"str0m": 2, "Medooze": 2, "LiveKit": 4, "MediaMTX": 2, "Janus": 2}
+# Counts that qualify a result, by the end of their keys.
+CAVEATS = {
+    "distant_failures": "distant checkouts failed",
+    "distant_failures_at_close": "distant checkouts failed at the close",
+    "g5_broken": "failovers broke G5",
+    "rate_limited_percent": "percent were rate-limited",
+    "starved_viewers": "viewers were starved",
+    "_failed": "runs of a peer failed",
+}
+
+
+def table(header: list[str], rows: list[list[str]]) -> str:
+    lines = [f"| {' | '.join(cells)} |" for cells in [header, *rows]]
+    return "\n".join([lines[0], "|---" * len(header) + "|", *lines[1:]])
+
+
+def measured(result: Result) -> str:
+    return f"{result.date}, {result.commit}" + (", dev build" if result.figures.get("debug_build") else "")
+
+
+def with_prefix(figures: Figures, prefix: str) -> Figures:
+    return {key.removeprefix(prefix): value for key, value in figures.items() if key.startswith(prefix)}
+
+
+def overload_figures(results: Results) -> dict[str, Figures]:
+    loads = [load for load in OVERLOADS if f"overload-{load}" in results]
+    return {load: with_prefix(results[f"overload-{load}"].figures, f"{load}_") for load in loads}
+
+
+def headline_table(results: Results) -> str:
+    rows = [
+        [*row.cells(results[name].figures), number(row.at_most) if row.at_most < inf else "", measured(results[name])]
+        for name in ROWS
+        if name in results
+        for row in ROWS[name]
+    ]
+    return table(["Measurement", "Result", "Target, at most", "Measured"], rows)
+
+
+def overload_table(results: Results) -> str:
+    rows = []
+    for load, figures in overload_figures(results).items():
+        goodput = judged("{goodput_percent}%", figures, at_least=80 if load in ("sales", "checkouts") else 50)
+        if load == "drop":
+            goodput += "; bids " + judged("{bid_goodput_percent}%", figures, at_least=50)
+        cells = [
+            fill("{peak_per_s}/s", figures),
+            goodput,
+            fill("{refused_percent}%", figures),
+            judged("{unanswered_percent}% ({not_sent_percent}%)", figures, at_most=5),
+            judged("{new_epochs}", figures, at_most=0),
+            judged("{stall_max_ms} ms", figures, at_most=250),
+            judged("{close_late_max_ms} ms", figures, at_most=250),
+            judged("{recovery_ms} ms", figures, at_most=3_000),
+        ]
+        rows.append([f"`{load}`", *cells, measured(results[f"overload-{load}"])])
+    header = ["Peak", "Goodput", "Refused", "Unanswered (not sent)", "Epochs", "Stall", "Latest close", "Recovery"]
+    return table(["Load", *header, "Measured"], rows)
+
+
+def peer_cell(template: str, figures: Figures, at_least: float = -inf) -> str:
+    """A peer that fails has no figures, which does not invalidate those of the others."""
+    try:
+        return judged(template, figures, at_least)
+    except ReportError:
+        return "no result"
+
+
+def peer_cpu(figures: Figures, peer: str) -> str:
+    return peer_cell(f"{{ratio_{peer.lower()}}}", figures, SFU_PEERS[peer])
+
+
+def sfu_table(results: Results) -> str:
+    rows = []
+    if result := results.get("media"):
+        figures = result.figures
+        peers = {peer: with_prefix(figures, f"{peer.lower()}_") for peer in SFU_PEERS}
+        memory, first_frame, frozen = "{kib_per_viewer} KiB", "{first_frame_ms_p50} ms", "{frozen_percent}% ({freezes})"
+        ours = [
+            f"1 ({number(100 * figures['cpu_per_viewer_second'])}% of a core)",
+            fill(memory, figures),
+            judged(first_frame, figures, at_most=min(peer.get("first_frame_ms_p50", inf) for peer in peers.values())),
+            judged(frozen, figures, at_most=min(peer.get("frozen_percent", inf) for peer in peers.values())),
+        ]
+        rows.append(["Rushroom", *ours, measured(result)])
+        for peer, theirs in peers.items():
+            cells = [peer_cell(template, theirs) for template in (memory, first_frame, frozen)]
+            rows.append([peer, peer_cpu(figures, peer), *cells, measured(result)])
+    header = [
+        "CPU per viewer, relative to ours",
+        "Memory per viewer",
+        "First frame, p50",
+        "Frozen at 2% loss (freezes)",
+    ]
+    return table(["Server", *header, "Measured"], rows)
+
+
+def notes(result: Result) -> str:
+    found = [result.note] if result.note else []
+    if result.violates_guarantee:
+        found.append("**A guarantee was violated**")
+    if result.figures.get("quiet") is False:
+        found.append("The machine was not quiet")
+    for key, value in result.figures.items():
+        found += [f"{number(value)} {text} (`{key}`)" for end, text in CAVEATS.items() if value and key.endswith(end)]
+    return "; ".join(found)
+
+
+def runs_table(results: Results) -> str:
+    rows = [[f"`{run.command}`", measured(run), run.machine, notes(run)] for _, run in sorted(results.items())]
+    return table(["Command", "Measured", "Machine", "Notes"], rows)
+
+
+def provenance(results: Results) -> str:
+    sources = {(result.commit, result.machine) for result in results.values()}
+    if len(sources) != 1:
+        return "These figures come from several commits or machines, so they cannot be compared with each other."
+    commit, machine = sources.pop()
+    return f"These figures were measured at commit {commit}, on one machine:\n{machine}."
+
+
+def overload_summary(loads: dict[str, Figures]) -> list[list[str]]:
+    """The README's rows, each of which gives the worst of the loads."""
+    lateness = [figures["close_late_max_ms"] for figures in loads.values()]
+    slowest = min(loads, key=lambda load: loads[load]["goodput_percent"])
+    least_answered = max(loads, key=lambda load: loads[load]["unanswered_percent"])
+    worst = {
+        "late": "never" if "never" in lateness else max(lateness),
+        "epochs": sum(figures["new_epochs"] for figures in loads.values()),
+    }
+    clock = [judged("{late} ms late", worst, at_most=250), judged("{epochs} leader changes", worst, at_most=0)]
+    service = [
+        fill("{goodput_percent}% of the peak", loads[slowest]) + f" ({slowest})",
+        judged("{unanswered_percent}%", loads[least_answered], at_most=5) + f" ({least_answered})",
+    ]
+    return [
+        [f"Latest close under {len(loads)} kinds of load, each at four times its peak", "; ".join(clock)],
+        ["Their lowest goodput; their largest share without a response", "; ".join(service)],
+    ]
+
+
+def readme_table(results: Results) -> str:
+    results = {name: result for name, result in results.items() if not result.figures.get("debug_build")}
+    rows = [row.cells(results[name].figures) for name in ROWS if name in results for row in ROWS[name] if row.in_readme]
+    if media := results.get("media"):
+        ratios = [f"{peer} {peer_cpu(media.figures, peer)}" for peer in ("str0m", "LiveKit", "MediaMTX")]
+        rows.append(["CPU per viewer of other SFUs, relative to ours", ", ".join(ratios)])
+    if loads := overload_figures(results):
+        rows += overload_summary(loads)
+    violations = [name for name, result in results.items() if result.violates_guarantee]
+    rows += [[f"The `{name}` benchmark", "**A guarantee was violated**"] for name in violations]
+    return f"{provenance(results)}\n\n{table(['Measurement', 'Result'], rows)}"
+
+
+def benchmark_blocks(results: Results) -> dict[str, str]:
+    return {
+        "headline": f"{provenance(results)}\n\n{headline_table(results)}",
+        "overload": overload_table(results),
+        "sfus": sfu_table(results),
+        "runs": runs_table(results),
+    }
+
+
+def replace_blocks(page: str, blocks: dict[str, str]) -> str:
+    for name, text in blocks.items():
+        start, end = f"<!-- bench-report: {name} -->\n", f"<!-- bench-report: end of {name} -->"
+        before, _, rest = page.partition(start)
+        _, found, after = rest.partition(end)
+        if not found:
+            raise ReportError(f"a page lacks `{start.strip()}` or `{end}`")
+        page = f"{before}{start}{text}\n{end}{after}"
+    return page

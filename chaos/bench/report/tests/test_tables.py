@@ -1,0 +1,75 @@
+"""Reading the benchmarks' output, and rendering it."""
+
+import unittest
+from dataclasses import replace
+from pathlib import Path
+
+from report import checkout, plan, results, tables
+from report.results import ReportError, Result, Results
+
+ROOT = Path(__file__).resolve().parents[4]
+
+
+def published_with(name: str, **figures: object) -> Results:
+    published = results.load(ROOT / checkout.PUBLISHED)
+    return published | {name: replace(published[name], figures=published[name].figures | figures)}
+
+
+class TablesTest(unittest.TestCase):
+    def test_the_docs_match_the_published_results(self) -> None:
+        for path, text in checkout.rendered_pages(ROOT, results.load(ROOT / checkout.PUBLISHED)).items():
+            self.assertEqual(path.read_text(), text, "run `make bench-report ARGS=--render`")
+
+    def test_every_benchmark_has_rows(self) -> None:
+        rendered = [*tables.ROWS, *(f"overload-{load}" for load in plan.OVERLOADS)]
+        self.assertCountEqual([benchmark.name for benchmark in plan.benchmarks(16, short=False)], rendered)
+
+    def test_a_missed_target_is_bold(self) -> None:
+        for value, cell in [(250, "250 ms"), (1250.4, "**1,250 ms**"), (0.5, "**0.5 ms**"), ("never", "**Never**")]:
+            self.assertEqual(tables.judged("{late} ms", {"late": value}, at_least=1, at_most=250), cell)
+
+    def test_the_readme_shows_the_worst_overload(self) -> None:
+        for late, text in [(99_000, "**99,000 ms late**"), ("never", "**Never**")]:
+            readme = tables.readme_table(
+                published_with("overload-joins", joins_close_late_max_ms=late, joins_goodput_percent=0)
+            )
+            self.assertIn(text, readme)
+            self.assertIn("| 0% of the peak (joins)", readme)
+
+    def test_the_readme_leaves_out_a_dev_build(self) -> None:
+        self.assertIn("Sales,", tables.readme_table(published_with("sales", debug_build=False)))
+        self.assertNotIn("Sales,", tables.readme_table(published_with("sales", debug_build=True)))
+
+    def test_a_failed_peer_leaves_the_other_peers(self) -> None:
+        blocks = tables.benchmark_blocks(published_with("media", ratio_janus=None, janus_failed=1, ratio_str0m=9))
+        self.assertIn("| Janus | no result |", blocks["sfus"])
+        self.assertIn("| str0m | 9 |", blocks["sfus"])
+        self.assertIn("janus_failed", blocks["runs"])
+
+    def test_one_commit_and_machine_are_claimed_only_if_all_results_share_them(self) -> None:
+        first = Result("aaaaaaa", "a laptop", "2030-01-01", "true", {})
+        self.assertIn("commit aaaaaaa, on one machine", tables.provenance({"a": first, "b": first}))
+        for other in (replace(first, commit="bbbbbbb"), replace(first, machine="a server")):
+            self.assertIn("several", tables.provenance({"a": first, "b": other}))
+
+    def test_a_page_without_its_end_marker_is_refused(self) -> None:
+        with self.assertRaisesRegex(ReportError, "end of runs"):
+            tables.replace_blocks("<!-- bench-report: runs -->\nThe rest of the page.", {"runs": ""})
+
+
+class PlanTest(unittest.TestCase):
+    def test_failover_uses_the_shard_count_of_cluster_init(self) -> None:
+        shards = plan.default_shards("  --days <D>  [default: 90]\n  --shards <N>\n    Shards\n\n    [default: 24]\n")
+        self.assertIn("failover --shards 24 ", plan.benchmarks(shards, short=False)[0].command)
+        with self.assertRaises(ReportError):
+            plan.default_shards("  --shards <N>  Shards\n  --days <D>  [default: 90]\n")
+
+    def test_the_largest_restore_is_reported(self) -> None:
+        figures = plan.parse_restore('{"seconds_9": 1, "seconds_10": 2, "seconds_ratio": 2, "node_peak_mib_10": 7}', 0)
+        self.assertEqual([figures[key] for key in ("auctions", "seconds", "node_peak_mib")], [10, 2, 7])
+
+    def test_the_delay_counts_only_if_its_test_passes(self) -> None:
+        output = "# glass to glass, 400 pictures: p50 / p99 / max 150.5 / 200.0 / 300.0 ms; the line: {}"
+        self.assertEqual(plan.parse_delay(output, 0), {"frames": 400, "p50_ms": 150.5, "p99_ms": 200})
+        with self.assertRaises(ReportError):
+            plan.parse_delay(output, 1)
