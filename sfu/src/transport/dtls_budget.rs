@@ -5,11 +5,12 @@
 //! over a lossy link needs, and DTLS beyond it is discarded unread.
 //!
 //! `ice_lite` applies the budget to viewers. A publisher's peer connection reads its own socket, so `BudgetedRuntime`
-//! wraps that socket.
+//! wraps that socket, and applies the `srtcp_guard` there too.
 //!
 //! The wrapper also ends each burst of reads at a DTLS datagram. The `webrtc` crate installs the SRTP keys only between
 //! bursts, so it would discard the media that directly follows the handshake: the publisher's first keyframe.
 
+use super::srtcp_guard::SrtcpGuard;
 use parking_lot::Mutex;
 use quinn_udp::{RecvMeta, Transmit};
 use std::future::Future;
@@ -83,8 +84,26 @@ pub(crate) struct BudgetedRuntime;
 struct BudgetedSocket {
     inner: Arc<dyn AsyncUdpSocket>,
     budget: Mutex<DtlsBudget>,
+    srtcp: Mutex<SrtcpGuard>,
     /// The last read returned DTLS, so the next one yields.
     ends_burst: AtomicBool,
+}
+
+impl BudgetedSocket {
+    fn admits(&self, datagram: &mut [u8]) -> bool {
+        match *datagram {
+            [20..=63, ..] => {
+                let is_allowed = self.budget.lock().allows(datagram);
+                if is_allowed {
+                    self.srtcp.lock().observe_dtls(datagram);
+                    self.ends_burst.store(true, Ordering::Relaxed);
+                }
+                is_allowed
+            }
+            [128..=191, 192..=223, ..] => self.srtcp.lock().admits(datagram),
+            _ => true,
+        }
+    }
 }
 
 impl AsyncUdpSocket for BudgetedSocket {
@@ -93,6 +112,7 @@ impl AsyncUdpSocket for BudgetedSocket {
     }
 
     fn poll_send(&self, cx: &mut Context<'_>, transmit: &Transmit<'_>) -> Poll<io::Result<usize>> {
+        self.srtcp.lock().observe_dtls(transmit.contents);
         self.inner.poll_send(cx, transmit)
     }
 
@@ -111,12 +131,7 @@ impl AsyncUdpSocket for BudgetedSocket {
             for (buffer, meta) in bufs.iter_mut().zip(meta.iter()).take(*count) {
                 let filled = buffer.get_mut(..meta.len).unwrap_or_default();
                 for datagram in filled.chunks_mut(meta.stride.max(1)) {
-                    if !matches!(datagram.first(), Some(20..=63)) {
-                        continue;
-                    }
-                    if self.budget.lock().allows(datagram) {
-                        self.ends_burst.store(true, Ordering::Relaxed);
-                    } else {
+                    if !self.admits(datagram) {
                         // No protocol starts with this byte (RFC 7983), so the demultiplexer discards the datagram.
                         datagram[0] = 0xff;
                     }
@@ -150,6 +165,7 @@ impl Runtime for BudgetedRuntime {
         Ok(Arc::new(BudgetedSocket {
             inner: TokioRuntime.wrap_udp_socket(socket)?,
             budget: Mutex::default(),
+            srtcp: Mutex::default(),
             ends_burst: AtomicBool::new(false),
         }))
     }
