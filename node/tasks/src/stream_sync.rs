@@ -11,7 +11,7 @@
 //! Stream events are delivered at least once and in order per auction, across leader changes. The idempotency key is
 //! derived from the stream id, so a duplicate has no effect.
 
-use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Phase, Reply, Rights};
+use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Outcome, Phase, Reply, Rights};
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
@@ -120,6 +120,11 @@ impl StreamReporter {
     }
 }
 
+/// A seller may keep talking to the room after a single auction's result, but not after its cancellation, as by a ban.
+fn ends_stream(auction: &AuctionId, outcome: Outcome) -> bool {
+    outcome == Outcome::Cancelled || matches!(router::RoomId::of(auction), router::RoomId::Show(_))
+}
+
 /// Exchanges stream events between this node's media plane and the shards.
 #[derive(Clone)]
 pub struct StreamSync {
@@ -196,11 +201,10 @@ impl StreamSync {
         });
     }
 
-    /// Disconnects a show's publisher, because the show has ended or its stream was reaped. A show's stage emits no
-    /// `stream` events.
-    fn stop_show_stream(&self, auction: &AuctionId, stream: Option<(u64, Id)>) {
-        if let (router::RoomId::Show(show), Some((_, stream))) = (router::RoomId::of(auction), stream) {
-            self.media.stop_publisher(show.as_id().as_str(), stream.as_str());
+    /// Disconnects the publisher of a stream, if this node is its origin.
+    fn stop_stream(&self, auction: &AuctionId, stream: Option<(u64, Id)>) {
+        if let Some((_, stream)) = stream {
+            self.media.stop_publisher(auction.as_str(), stream.as_str());
         }
     }
 
@@ -223,20 +227,22 @@ impl StreamSync {
                         let previous = std::mem::replace(&mut stream, view.stream);
                         self.media.set_origin(auction.as_str(), stream.as_ref().map(|(node, id)| (*node, id.as_str())));
                         if stream.is_none() {
-                            self.stop_show_stream(auction, previous);
-                        } else if matches!(view.phase, Phase::Closed(_)) {
-                            self.stop_show_stream(auction, stream.take());
+                            // A draft, such as a show's stage, emits no `stream` events.
+                            self.stop_stream(auction, previous);
+                        } else if matches!(view.phase, Phase::Closed(outcome) if ends_stream(auction, outcome)) {
+                            self.stop_stream(auction, stream.take());
                         }
                     }
                     Some(FeedItem::Event(event)) => match &event.kind {
-                        EventKind::Stream { node, stream } => {
-                            self.media.set_origin(auction.as_str(), node.map(|node| (node, stream.as_str())));
+                        EventKind::Stream { node, stream: id } => {
+                            stream = node.map(|node| (node, id.clone()));
+                            self.media.set_origin(auction.as_str(), node.map(|node| (node, id.as_str())));
                             if node.is_none() {
-                                self.media.stop_publisher(auction.as_str(), stream.as_str());
+                                self.media.stop_publisher(auction.as_str(), id.as_str());
                             }
                         }
-                        EventKind::Close { .. } => {
-                            self.stop_show_stream(auction, stream.take());
+                        EventKind::Close { outcome } => {
+                            self.stop_stream(auction, stream.take().filter(|_| ends_stream(auction, *outcome)));
                             return true;
                         }
                         _ => {}

@@ -150,9 +150,9 @@ async fn tokens_are_scoped_audited_and_revoked_on_every_edge() {
 
     let auditor = create(&nodes[0], "auditor", &["--scope", "audit:read"]);
     for entry in [
-        "created API token ci with scopes cluster:write",
+        "Created API token ci with scopes cluster:write",
         "\"token-ci\"",
-        "revoked API token ci",
+        "Revoked API token ci",
     ] {
         http.wait_for(&nodes[0], &auditor, "GET admin/audit", entry).await;
     }

@@ -224,7 +224,7 @@ async fn chat_and_audit_history_is_served_by_every_node() {
         let audit = |entries: &[Value]| {
             entries
                 .iter()
-                .any(|entry| entry["who"] == "olga" && entry["what"] == "pause jar")
+                .any(|entry| entry["who"] == "olga" && entry["what"] == "Paused auction jar")
         };
         wait_for_items(&cluster, index, "admin/audit", &operator, audit).await;
     }

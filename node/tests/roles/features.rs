@@ -64,7 +64,7 @@ async fn an_edge_serves_chat_orders_search_and_history_from_the_shard_nodes() {
     std::fs::remove_dir_all(cluster.nodes[EDGE].home.join("data")).unwrap();
     cluster.start_all().await;
     let (_, audit) = call_as_operator(&cluster.nodes[EDGE], "admin/audit", Value::Null).await;
-    assert_eq!(audit["items"][0]["what"], "pause lamp", "{audit}");
+    assert_eq!(audit["items"][0]["what"], "Paused auction lamp", "{audit}");
     cluster.assert_no_panic();
 }
 

@@ -1,14 +1,16 @@
 //! Role changes against a real node and identity provider. `router/edge/tests/access` has the rule of every operation.
 
 use crate::common::{
-    Cluster, SECRET, auction,
+    Cluster, SECRET, TIMEOUT, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
     create_users,
     oidc::Oidc,
+    poll_json, publish,
 };
 use auction::{Id, Rights};
 use router::auth::Tokens;
 use serde_json::{Value, json};
+use std::time::{Duration, Instant};
 
 /// A token issuer with the cluster's secret.
 fn tokens() -> Tokens {
@@ -16,6 +18,13 @@ fn tokens() -> Tokens {
         token_secret: router::Secret::of(SECRET.as_bytes()),
         ..router::Options::default()
     })
+}
+
+/// A token of a session's user that outlasts any revocation, as if the node had not learned of that yet.
+pub(super) fn unrevoked_token(session: &Value) -> String {
+    let id = Id::parse(session["user"]["id"].as_str().unwrap()).unwrap();
+    let rights = Rights::MEMBER.and(Rights::BIDDER).and(Rights::SELLER);
+    tokens().mint(&id, "Bob", rights).unwrap().0
 }
 
 /// An operator revokes and restores the bidder and seller roles, and then the operator role, which also suspends the
@@ -63,4 +72,47 @@ async fn an_operator_revokes_and_restores_roles() {
     assert_eq!(read().await, 200, "{created}");
     assert_eq!(set_roles(&json!(["bidder", "seller"])).await.0, 200);
     assert_eq!(read().await, 403);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_demotion_or_a_ban_disconnects_a_publisher() {
+    let home = tempfile::tempdir().unwrap();
+    let oidc = Oidc::start(home.path());
+    let cluster = Cluster::single_node(&oidc.config()).await;
+    let node = &cluster.nodes[0].http;
+    let operator = tokens().mint(&Id::parse("olga").unwrap(), "Olga", Rights::OPERATOR);
+    let operator = json!(operator.unwrap().0);
+    let has_publisher = async || {
+        let metrics = reqwest::get(format!("{node}/metrics"))
+            .await
+            .unwrap()
+            .text()
+            .await
+            .unwrap();
+        metrics
+            .lines()
+            .any(|line| line.starts_with("rushroom_media_publishers") && !line.ends_with(" 0"))
+    };
+    for (name, change) in [
+        ("sue", json!({"roles": ["bidder"]})),
+        ("tom", json!({"blocked": "fraud"})),
+    ] {
+        let (_, seller) = refresh(node, &refresh_token_of(&Browser::new().sign_in(node, name).await)).await;
+        let token = seller["token"].as_str().unwrap();
+        let selling = cluster.api(0).with_token(token);
+        selling.create(&auction(name, 600_000)).await.unwrap();
+        selling.start(name).await.unwrap();
+        let publisher = publish(&cluster, 0, name, token);
+        poll_json(&cluster, 0, name, |lot| lot["stream"].is_object()).await;
+        assert!(has_publisher().await);
+
+        let account = format!("/api/v1/admin/users/{}", seller["user"]["id"].as_str().unwrap());
+        assert_eq!(call_api(node, "PUT", &account, &operator, change).await.0, 200);
+        let deadline = Instant::now() + TIMEOUT;
+        while has_publisher().await {
+            assert!(Instant::now() < deadline, "{name} is still publishing");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        publisher.stop().await;
+    }
 }

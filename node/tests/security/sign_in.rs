@@ -5,9 +5,7 @@ use crate::common::{
     browser::{Browser, call_api, link_proof, link_ticket, me, post, refresh, refresh_token_of, whip_offer},
     create_users,
     oidc::Oidc,
-    poll_json,
-    service::Service,
-    tampering_proxy, wait_for_warning,
+    poll_json, tampering_proxy, wait_for_warning,
 };
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use client::{Api, ModerationAction, OrderAction, Search, Socket, SocketOptions};
@@ -280,13 +278,12 @@ async fn a_linked_identity_signs_in_to_the_same_account() {
     );
 }
 
-/// An access token stays valid for minutes unless its revocation reaches the other nodes through Redis.
+/// An access token stays valid for minutes unless its revocation reaches the other nodes, which needs no Redis.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn signing_out_everywhere_revokes_tokens_on_every_node() {
     let home = tempfile::tempdir().unwrap();
-    let (oidc, redis) = (Oidc::start(home.path()), Service::start("redis", home.path(), &[]));
-    let settings = format!("{}\n[redis]\nurl = '{}'", oidc.config(), redis.variable("REDIS"));
-    let cluster = Cluster::start(&settings).await;
+    let oidc = Oidc::start(home.path());
+    let cluster = Cluster::start(&oidc.config()).await;
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     let ann = refresh_token_of(&Browser::new().sign_in(&nodes[0], "ann").await);
     let ann = refresh(&nodes[0], &ann).await.1;
@@ -315,7 +312,7 @@ async fn new_session(node: &str, who: &str) -> Value {
     refresh(node, &refresh_token).await.1
 }
 
-/// An operator bans a user. Other nodes still accept the user's token, but every auction rejects the user at once.
+/// An operator bans a user. Every auction rejects the user at once, even through a node that still accepts the token.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_ban_applies_to_every_auction_immediately() {
     let home = tempfile::tempdir().unwrap();
@@ -329,7 +326,8 @@ async fn a_ban_applies_to_every_auction_immediately() {
     cluster.start_all().await;
     let alice = refresh(&node, alice["key"].as_str().unwrap()).await.1;
     let api = cluster.api(0);
-    let bob_bids = cluster.api(1).pinned(1).with_token(bob["token"].as_str().unwrap());
+    let lasting = super::authorization::unrevoked_token(&bob);
+    let bob_bids = cluster.api(1).pinned(1).with_token(&lasting);
     let selling = api.with_token(&create_users(&api, 0).await.0.token);
     for lot in ["lot-a", "lot-b"] {
         selling.create(&auction(lot, 600_000)).await.unwrap();
@@ -348,7 +346,7 @@ async fn a_ban_applies_to_every_auction_immediately() {
     assert!(!whip_offer(&encoder).await.contains("\"blocked\""));
     let (bob_socket, mut notices) = Socket::open(SocketOptions {
         nodes: vec![cluster.nodes[1].http.clone()],
-        token: bob["token"].as_str().map(Into::into),
+        token: Some(lasting),
         ..SocketOptions::default()
     });
     bob_socket.join("lot-a").await;

@@ -6,11 +6,9 @@
 
 use super::AccountsState;
 use auction::Id;
-use marketplace::account::{Account, AccountOp, LinkOp, home_ids};
-use router_core::{
-    http::problem::{EdgeCode, Problem},
-    util::home_shard::first_in_market,
-};
+use marketplace::account::{Account, AccountError, AccountOp, LinkOp, home_ids};
+use router_core::{http::problem::Problem, util::home_shard::first_in_market};
+use router_services::account_store::to_problem;
 use std::sync::Arc;
 
 fn alias_of(account: &Id) -> AccountOp {
@@ -18,21 +16,24 @@ fn alias_of(account: &Id) -> AccountOp {
     AccountOp::Link(LinkOp::SetAlias { to, from })
 }
 
-fn is_taken(problem: &Problem) -> bool {
-    problem.code == Problem::edge(EdgeCode::IdentityTaken).code
+/// Points a new identity to a home id in this edge's market. An identity that has an account keeps it.
+async fn claim_home(state: &AccountsState, identity: &Id) -> Result<(), Problem> {
+    let Some(home) = first_in_market(&state.routes.map(), &state.options.region, home_ids(identity)) else {
+        return Ok(());
+    };
+    // An erased account keeps its id. A new one would shed its strikes, ratings and bans by sellers.
+    if commerce::accounts::was_erased(&state.commerce, identity).await? {
+        return Ok(());
+    }
+    match state.accounts.try_command(identity, alias_of(&home)).await? {
+        Ok(_) | Err(AccountError::Taken) => Ok(()),
+        Err(refusal) => Err(to_problem(refusal)),
+    }
 }
 
 /// Runs a sign-in on the record that stands for an identity, and returns that record.
 pub(super) async fn sign_in(state: &AccountsState, identity: &Id, command: AccountOp) -> Result<Arc<Account>, Problem> {
-    let home = first_in_market(&state.routes.map(), &state.options.region, home_ids(identity));
-    // An erased account keeps its id. A new one would shed its strikes, ratings and bans by sellers.
-    if let Some(home) = home
-        && !commerce::accounts::was_erased(&state.commerce, identity).await?
-        && let Err(problem) = state.accounts.command(identity, alias_of(&home)).await
-        && !is_taken(&problem)
-    {
-        return Err(problem);
-    }
+    claim_home(state, identity).await?;
     let found = state.accounts.command(identity, command.clone()).await?;
     match found.home() {
         Some(home) => state.accounts.command(home, command).await,
@@ -42,13 +43,14 @@ pub(super) async fn sign_in(state: &AccountsState, identity: &Id, command: Accou
 
 /// Makes the record that stands for an identity an alias of `account`, and returns that record's id.
 pub(super) async fn link(state: &AccountsState, identity: &Id, account: &Id) -> Result<Id, Problem> {
-    let record = match state.accounts.command(identity, alias_of(account)).await {
-        Err(problem) if is_taken(&problem) => {
+    let record = match state.accounts.try_command(identity, alias_of(account)).await? {
+        // The identity may point to its home id, whose record then stands for it.
+        Err(AccountError::Taken) => {
             let found = state.accounts.command(identity, AccountOp::Read).await?;
-            let home = found.home().ok_or(problem)?;
+            let home = found.home().ok_or_else(|| to_problem(AccountError::Taken))?;
             state.accounts.command(home, alias_of(account)).await?
         }
-        result => result?,
+        result => result.map_err(to_problem)?,
     };
     Ok(record.id.clone())
 }

@@ -17,10 +17,16 @@ pub use routes::AccountRoutes;
 
 use auction::Id;
 use commerce::Commerce;
+use marketplace::account::{Account, AccountOp};
 use router_auth::{Authorizer, Tokens, login::ProviderEntry, rate_limits::RateLimits, signer::Signer};
-use router_core::{options::Options, routing::ShardRouter, util::time::wall_ms};
+use router_core::{http::problem::Problem, options::Options, routing::ShardRouter, util::time::wall_ms};
 use router_live::auctions::AuctionsState;
-use router_services::{account_store::AccountStore, audit::AuditLog, redis_state::RedisState};
+use router_services::{
+    account_store::AccountStore,
+    audit::AuditLog,
+    redis_state::RedisState,
+    revocations::{PlannedRevocation, Reach},
+};
 use router_site::social::Social;
 use std::sync::Arc;
 
@@ -42,11 +48,16 @@ pub struct AccountsState {
 }
 
 impl AccountsState {
-    /// Revokes all of a user's access tokens: immediately on this edge, and within a second on edges that share Redis.
-    fn revoke_tokens(&self, account: &Id) {
+    /// Runs a command that takes access away, and revokes the user's access tokens: immediately on this edge, and
+    /// through a job on all others. Redis also reaches the edges that cannot read the job's log.
+    async fn withdraw_access(&self, id: &Id, command: AccountOp, reach: Reach) -> Result<Arc<Account>, Problem> {
+        let revocation = PlannedRevocation::store(&self.commerce, id, reach).await?;
+        let account = self.accounts.command(id, command).await?;
         let until_ms = wall_ms() + self.options.access_token_ttl_ms;
-        self.tokens.revoke(account, until_ms);
-        let (redis, account) = (self.redis.clone(), account.clone());
-        erased::spawn(async move { redis.publish_revocations(&[(account, until_ms)]).await });
+        self.tokens.revoke(id, until_ms);
+        let (redis, id) = (self.redis.clone(), id.clone());
+        erased::spawn(async move { redis.publish_revocations(&[(id, until_ms)]).await });
+        revocation.start(&self.commerce, until_ms).await;
+        Ok(account)
     }
 }

@@ -29,7 +29,7 @@ use router_core::{
     },
     util::{ids::base32, renamed_fields::with_standard_names, time::wall_ms},
 };
-use router_services::vetting::standing;
+use router_services::{revocations::Reach, vetting::standing};
 use router_site::social::user_directory;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -283,7 +283,7 @@ async fn sign_in(
                 rotation,
             });
         }
-        Err(problem) if problem.code == "no_account" => {}
+        Err(problem) if problem.is(EdgeCode::NoAccount) => {}
         Err(problem) => return Err(failed(problem)),
     }
     // The link is dangling: the account was deleted or does not list this identity.
@@ -366,8 +366,8 @@ async fn token(state: &AccountsState, account: &Account) -> Result<(String, Veri
     minted.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))
 }
 
-/// Log out of one session or all of them. Logging out everywhere also revokes existing access tokens. Otherwise they
-/// expire within minutes.
+/// Log out of one session or all of them. Logging out everywhere also revokes access tokens and stream keys, and stops
+/// the user's video streams. Otherwise access tokens expire within minutes.
 #[utoipa::path(post, path = "/api/v1/auth/sign-out", tag = "signin", request_body = RefreshRequest,
     responses((status = 204), Problems<401, 429>))]
 pub(crate) async fn sign_out(
@@ -376,14 +376,25 @@ pub(crate) async fn sign_out(
 ) -> Result<StatusCode, Problem> {
     let refresh_token = RefreshToken::parse(&state.signer, &body.refresh_token)?;
     state.limits.check_account(&refresh_token.account)?;
-    let session = Some(refresh_token.session).filter(|_| !body.everywhere);
-    state
-        .accounts
-        .command(&refresh_token.account, AccountOp::SignOut { session })
-        .await?;
-    if body.everywhere {
-        state.revoke_tokens(&refresh_token.account);
+    let RefreshToken { account, session, .. } = refresh_token;
+    if !body.everywhere {
+        let session = Some(session);
+        state.accounts.command(&account, AccountOp::SignOut { session }).await?;
+        return Ok(StatusCode::NO_CONTENT);
     }
+    let current = state.accounts.command(&account, AccountOp::Read).await?;
+    let reach = if current.sessions.contains_key(&session) {
+        Reach::TokensAndStreams
+    } else if current.sessions.is_empty() {
+        // Probably a retry.
+        Reach::Tokens
+    } else {
+        // A stolen token would otherwise end its owner's later sessions and streams for ever.
+        return Err(Problem::edge(EdgeCode::SessionEnded));
+    };
+    state
+        .withdraw_access(&account, AccountOp::SignOut { session: None }, reach)
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -8,11 +8,14 @@ use axum::{
 };
 use marketplace::account::{Account, AccountOp};
 use router_auth::{AuthUser, TokenUser};
-use router_core::http::{
-    Json, Peer,
-    problem::{EdgeCode, Problem, Problems},
+use router_core::{
+    http::{
+        Json, Peer,
+        problem::{EdgeCode, Problem, Problems},
+    },
+    sentence,
 };
-use router_services::account_store::handles;
+use router_services::{account_store::handles, audit::PersonalData, revocations::Reach};
 use router_site::social::user_directory;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
@@ -160,7 +163,9 @@ pub(crate) async fn erase(
     Box::pin(state.social.erase_report_notes(&user.id)).await?;
     Box::pin(commerce::accounts::erase_records(&state.commerce, &user.id)).await?;
     state.social.erase(&user.id).await?;
-    let after = state.accounts.own_command(&user, AccountOp::Erase).await?;
+    let after = state
+        .withdraw_access(&user.id, AccountOp::Erase, Reach::TokensAndStreams)
+        .await?;
     // A banned account keeps its identities, so that they stay banned.
     let released: Vec<&Id> = before
         .linked
@@ -170,7 +175,6 @@ pub(crate) async fn erase(
         .collect();
     aliases::release(&state, &user.id, released).await;
     state.accounts.cache_name(&user.id, None);
-    state.revoke_tokens(&user.id);
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -203,7 +207,7 @@ pub(crate) async fn names(
     Ok(axum::Json(Names { names }))
 }
 
-/// Get any account. For operators and auditors.
+/// Get any account. For operators and auditors. Recorded in the audit log.
 #[utoipa::path(get, path = "/api/v1/admin/users/{id}", tag = "me", params(("id" = String, Path)),
     responses((status = 200, body = AccountBody), Problems<401, 403, 404>))]
 pub(crate) async fn get_any(
@@ -217,6 +221,10 @@ pub(crate) async fn get_any(
     }
     let id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
     let account = state.accounts.command(&id, AccountOp::Read).await?;
+    if id != user.id {
+        let owner = vec![id.to_string()];
+        state.audit.record_read(&user, PersonalData::Account, owner).await?;
+    }
     Ok(axum::Json(AccountBody::from(&*account)))
 }
 
@@ -249,39 +257,49 @@ pub(crate) async fn administer(
     let target_id = Id::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
     // The body may have been held back until after a demotion, in order to undo it.
     state.authorizer.recheck(&user).await?;
-    let before = state.accounts.command(&target_id, AccountOp::Read).await?;
+    let mut account = state.accounts.command(&target_id, AccountOp::Read).await?;
     let mut commands = Vec::new();
     if let Some(roles) = &request.roles {
         let known = "roles: bidder, seller, moderator, auditor, operator";
         let unknown = || Problem::reason(Reason::Invalid).with_detail(known);
         let rights = router_auth::rights(roles).ok_or_else(unknown)?;
-        let what = format!("roles of {target_id}: {}", router_auth::roles(rights).join(" "));
+        let names = router_auth::roles(rights).join(", ");
+        let names = if names.is_empty() { "none" } else { &names };
+        let what = sentence!("Set the roles of user {} to {}", target_id, names);
         commands.push((AccountOp::SetRights { rights }, what, None));
     }
     let blocked = request.blocked.as_ref().map(|reason| !reason.is_empty());
     if let Some(reason) = request.blocked {
         let reason = Some(reason).filter(|reason| !reason.is_empty());
         let what = match reason {
-            Some(_) => format!("ban {target_id}"),
-            None => format!("unban {target_id}"),
+            Some(_) => sentence!("Banned user {}", target_id),
+            None => sentence!("Unbanned user {}", target_id),
         };
         commands.push((AccountOp::Ban { reason: reason.clone() }, what, reason));
     }
-    let (mut account, mut entries) = (before.clone(), Vec::new());
     for (command, what, why) in commands {
         tracing::info!(who = %user.id, %target_id, ?command, "an operator is changing an account");
-        account = state.accounts.command(&target_id, command).await?;
-        entries.push(state.audit.record(&user, &what, why.as_deref()));
-    }
-    // Bids read no account, so only a revocation takes the bidder role from a token before it expires.
-    if blocked == Some(true) || !account.rights.has(before.rights) {
-        state.revoke_tokens(&target_id);
+        let entry = state.audit.begin(&user, what, why.as_deref()).await?;
+        let result = match revoked_by(&command, account.rights) {
+            Some(reach) => state.withdraw_access(&target_id, command, reach).await,
+            None => state.accounts.command(&target_id, command).await,
+        };
+        account = entry.finish(result).await?;
     }
     if let Some(blocked) = blocked {
         router_live::auctions::bidders::set_banned_everywhere(&state.auctions, &user, &target_id, blocked).await?;
     }
-    for entry in entries {
-        entry.await?;
-    }
     Ok(axum::Json(AccountBody::from(&*account)))
+}
+
+/// What an operator's command must revoke, because it does not read the account.
+fn revoked_by(command: &AccountOp, held: Rights) -> Option<Reach> {
+    match command {
+        AccountOp::Ban { reason: Some(_) } => Some(Reach::TokensAndStreams),
+        AccountOp::SetRights { rights } if held.has(Rights::SELLER) && !rights.has(Rights::SELLER) => {
+            Some(Reach::TokensAndStreams)
+        }
+        AccountOp::SetRights { rights } if !rights.and(Rights::MEMBER).has(held) => Some(Reach::Tokens),
+        _ => None,
+    }
 }

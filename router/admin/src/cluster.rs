@@ -19,6 +19,7 @@ use router_core::{
         query,
     },
     ports::PortError,
+    sentence,
 };
 use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
@@ -117,8 +118,8 @@ pub(crate) async fn stop(
     tracing::warn!(target: "rushroom::audit", who, node, "stopping a node from the cluster page");
     // The entry comes first, because the node to stop may be this one.
     if state.routes.map().nodes.contains_key(&NodeId(node)) {
-        let entry = state.audit.record_as(&who, &format!("stop node {node}"), None);
-        _ = tokio::time::timeout(AUDIT_TIMEOUT, entry.into_future()).await;
+        let entry = state.audit.record_ahead(&who, sentence!("Stopped node {}", node));
+        _ = tokio::time::timeout(AUDIT_TIMEOUT, entry).await;
     }
     match state.admin.stop_node(NodeId(node)).await {
         Ok(()) => Ok(StatusCode::ACCEPTED),

@@ -10,9 +10,12 @@ use commerce::{
     check::{self, Cursor, Outcome, RepairLog, Report, Violation},
 };
 use router_auth::{AuthUser, rate_limits::RateLimits};
-use router_core::http::{
-    problem::{EdgeCode, Problem, Problems},
-    query,
+use router_core::{
+    http::{
+        problem::{EdgeCode, Problem, Problems},
+        query,
+    },
+    sentence,
 };
 use router_services::audit::AuditLog;
 use serde::Deserialize;
@@ -71,7 +74,10 @@ struct OperatorLog<'a> {
 #[async_trait]
 impl RepairLog for OperatorLog<'_> {
     async fn record(&self, entry: &str) -> commerce::Result<()> {
-        let recorded = self.audit.record_as(self.who, entry, None).await;
+        let recorded = self
+            .audit
+            .record_ahead(self.who, sentence!("Started to {}", entry))
+            .await;
         recorded.map_err(|_| commerce::Error::Unavailable("the audit log is unavailable".into()))
     }
 }

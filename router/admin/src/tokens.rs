@@ -19,14 +19,16 @@ use router_auth::{
     invalid_token,
 };
 use router_core::{
+    audit_text::Sentence,
     http::{
         Json, Peer,
         problem::{Problem, Problems},
     },
     record_store::{Page, RecordStore},
+    sentence,
     util::time::wall_ms,
 };
-use router_services::audit::{AuditLog, PendingEntry};
+use router_services::audit::{AuditLog, AuditedAction};
 use std::sync::Arc;
 
 pub use api::admin::{ApiTokenInfo, NewApiToken};
@@ -77,10 +79,10 @@ impl ApiTokens {
             }
             _ => Ok(record.clone()),
         };
-        self.records.update::<TokenRecord>(&partition, name, insert).await?;
-        let scopes = record.scopes.join(", ");
-        self.record(who, &format!("created API token {name} with scopes {scopes}"))
-            .await?;
+        let what = sentence!("Created API token {} with scopes {}", name, record.scopes.join(", "));
+        let entry = self.begin(who, what).await?;
+        let result = self.records.update::<TokenRecord>(&partition, name, insert).await;
+        entry.finish(result).await?;
         Ok((token, describe(name.to_owned(), record)))
     }
 
@@ -100,14 +102,15 @@ impl ApiTokens {
             let detail = "there is no API token with this name";
             return Err(Problem::reason(Reason::NotFound).with_detail(detail).into());
         }
-        self.records.delete::<TokenRecord>(&partition, name).await?;
-        self.record(who, &format!("revoked API token {name}")).await?;
+        let entry = self.begin(who, sentence!("Revoked API token {}", name)).await?;
+        let result = self.records.delete::<TokenRecord>(&partition, name).await;
+        entry.finish(result).await?;
         Ok(())
     }
 
-    fn record(&self, who: &str, what: &str) -> PendingEntry {
-        tracing::info!(target: "rushroom::audit", who, "{what}");
-        self.audit.record_as(who, what, None)
+    async fn begin(&self, who: &str, what: Sentence) -> Result<AuditedAction, Problem> {
+        tracing::info!(target: "rushroom::audit", who, %what, "changing an API token");
+        self.audit.begin_as(who, what, None).await
     }
 }
 

@@ -5,10 +5,13 @@ use auction::{Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::{Commerce, webhooks::failed};
 use router_auth::{AuthUser, rate_limits::RateLimits};
-use router_core::http::{
-    Json,
-    problem::{Problem, Problems},
-    query,
+use router_core::{
+    http::{
+        Json,
+        problem::{Problem, Problems},
+        query,
+    },
+    sentence,
 };
 use router_services::audit::AuditLog;
 use serde::Deserialize;
@@ -38,17 +41,15 @@ impl FailedWebhooks {
     /// Replays one page, and records that in the audit log.
     #[erased::boxed]
     pub async fn replay(&self, who: &str, request: &WebhookReplay) -> Result<WebhookReplayPage, FailedWebhooksError> {
+        let to = request.to.as_deref().unwrap_or("their endpoints");
+        let what = sentence!("Replayed failed webhook events to {}", to);
+        let entry = self
+            .audit
+            .begin_as(who, what, None)
+            .await
+            .map_err(FailedWebhooksError)?;
         let page = failed::replay(&self.commerce, request).await;
-        let page = page.map_err(|error| FailedWebhooksError(error.into()))?;
-        if page.queued > 0 {
-            let to = request.to.as_deref().unwrap_or("their endpoints");
-            let entry = format!("replay {} webhook events to {to}", page.queued);
-            self.audit
-                .record_as(who, &entry, None)
-                .await
-                .map_err(FailedWebhooksError)?;
-        }
-        Ok(page)
+        entry.finish(page).await.map_err(FailedWebhooksError)
     }
 }
 

@@ -148,6 +148,18 @@ impl Authorizer {
         Ok(has_session.then(|| User::holding(key, rights)))
     }
 
+    /// Like [`Authorizer::confirm`], but `None` if the account has no session. A stream outlives its token, so it must
+    /// not start in the moment before this edge learns of a global logout.
+    #[erased::boxed]
+    pub async fn confirm_signed_in(&self, token: VerifiedToken) -> Result<Option<User>, Problem> {
+        if !is_registered(&token.id) {
+            return self.confirm(token).await.map(Some);
+        }
+        let (granted, signed_in_ms) = self.active_account(&token.id).await?;
+        let rights = intersection(token.claimed, granted);
+        Ok(signed_in_ms.map(|_| User::holding(token, rights)))
+    }
+
     /// Like [`Authorizer::confirm`], for public routes: a banned or erased account is merely unprivileged.
     pub(crate) async fn confirm_or_downgrade(&self, token: VerifiedToken) -> Result<User, Problem> {
         match self.confirmed_rights(&token.id, token.claimed).await {

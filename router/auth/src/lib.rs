@@ -6,8 +6,8 @@
 //!
 //! - A token's roles are claims, which handlers cannot read. The `authorizer` confirms them against the account.
 //! - Registered users log in through `login` and get short-lived access tokens plus a `refresh_token`.
-//! - A demotion, a ban or a global logout puts the user on the `revocation` list. On edges that miss it, tokens still
-//!   authenticate until they expire.
+//! - A demotion, a ban or a global logout puts the user on the `revocation` list. `router_services::revocations`
+//!   copies it to every edge.
 //! - A `stream_key` is a JWT with a different audience and is never accepted as an access token.
 //! - An `api_token` is not a JWT. It is looked up on each use, and is valid only in the admin API.
 //! - The `bidding` claim carries the holder's standing as a bidder. Releases without it ignore it. A
@@ -47,7 +47,7 @@ use serde::{Deserialize, Serialize};
 pub use signing_key::JsonWebKeySet;
 use signing_key::SigningKey;
 use std::{collections::HashMap, sync::Arc};
-pub use stream_key::gateway_key;
+pub use stream_key::{extended_gateway_key, gateway_key};
 
 /// The issuer and audience of access tokens. Other audiences are rejected even if the signature is valid.
 const AUDIENCE: &str = "rushroom";

@@ -15,11 +15,13 @@ use commerce::{
 };
 use router_auth::AuthUser;
 use router_core::{
+    audit_text::Sentence,
     http::{
         IdempotencyKey, Json,
         problem::{Problem, Problems},
         text::{invalid, text_line},
     },
+    sentence,
     util::currency::is_iso_4217,
 };
 use serde::Deserialize;
@@ -92,10 +94,21 @@ impl BalanceAction {
     }
 
     /// The action as the audit log names it.
-    fn describe(&self) -> String {
-        match (self.amount, &self.currency) {
-            (Some(amount), Some(currency)) => format!("{:?} {amount} {currency}", self.action),
-            _ => format!("{:?}", self.action),
+    fn describe(&self, seller: &auction::Id) -> Sentence {
+        let (amount, currency) = (
+            self.amount.unwrap_or_default(),
+            self.currency.as_deref().unwrap_or_default(),
+        );
+        let sum = format!("{amount} minor units of {currency}");
+        match self.action {
+            BalanceActionName::Hold => sentence!("Held the payouts of seller {}", seller),
+            BalanceActionName::Release => sentence!("Released the payouts of seller {}", seller),
+            BalanceActionName::EndDelay => sentence!("Ended the payout delay of seller {}", seller),
+            BalanceActionName::Adjust => sentence!("Adjusted the balance of seller {} by {}", seller, sum),
+            BalanceActionName::CommissionPaid => {
+                sentence!("Recorded that seller {} paid {} in commission", seller, sum)
+            }
+            BalanceActionName::DebtPaid => sentence!("Recorded that seller {} repaid a debt of {}", seller, sum),
         }
     }
 }
@@ -147,14 +160,10 @@ pub(crate) async fn act(
         reason: reason.clone(),
         key: key.map_or_else(|| rand::random::<u128>().to_string(), |key| String::from(&key)),
     };
-    let what = format!("balance of {seller}: {}", request.describe());
-    if let Err(error) = state.commerce.call(&operation).await {
-        if error.is_transient() {
-            let what = format!("{what} (outcome unknown)");
-            drop(state.audit.record(&user, &what, Some(&reason)));
-        }
-        return Err(error.into());
-    }
-    state.audit.record(&user, &what, Some(&reason)).await?;
+    let entry = state
+        .audit
+        .begin(&user, request.describe(&seller), Some(&reason))
+        .await?;
+    entry.finish(state.commerce.call(&operation).await).await?;
     Ok(axum::Json(balance::read(&state, &user, seller).await?))
 }

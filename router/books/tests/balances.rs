@@ -36,9 +36,14 @@ async fn a_new_sellers_money_is_pending_then_held_by_staff_and_then_repays_a_deb
     assert_eq!(site.get("balance", &site.seller).await["new_seller_delay_ms"], 0);
 
     let log = audit_log(&site.edge, "kind=action").await.join("\n");
-    for action in ["Hold", "Adjust -900 KRW", "Release", "EndDelay"] {
-        let entry = format!("olga: balance of {}: {action}", site.seller.id);
-        assert!(log.contains(&entry), "{log}");
+    for action in [
+        "Held the payouts of seller ID",
+        "Adjusted the balance of seller ID by -900 minor units of KRW",
+        "Released the payouts of seller ID",
+        "Ended the payout delay of seller ID",
+    ] {
+        let entry = format!("olga: {}", action.replace("ID", &site.seller.id));
+        assert!(log.lines().any(|line| line == entry), "{log}");
     }
 }
 

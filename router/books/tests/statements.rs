@@ -149,7 +149,9 @@ async fn the_sites_statement_closes_against_stripes_balance() {
     );
     let log = audit_log(&site.edge, "kind=action").await;
     assert_eq!(
-        log.iter().filter(|entry| entry.starts_with("audrey: export ")).count(),
+        log.iter()
+            .filter(|entry| entry.starts_with("audrey: Exported "))
+            .count(),
         2,
         "{log:?}"
     );

@@ -3,6 +3,7 @@
 
 #![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
 
+pub mod audit_text;
 pub mod bid_stats;
 pub mod commerce_ports;
 pub mod dto;

@@ -293,6 +293,8 @@ pub struct TaskIntervals {
     pub guest_bans_poll_ms: u64,
     /// Polling interval for the bidders whose charge has just failed, or who have just removed their card.
     pub restrictions_poll_ms: u64,
+    /// Polling interval for revoked access tokens.
+    pub revocations_poll_ms: u64,
     /// Polling interval for the site's settings, which an operator may have changed through another edge.
     pub site_poll_ms: u64,
 }
@@ -304,6 +306,7 @@ impl Default for TaskIntervals {
             settlement_retry_ms: 30_000,
             address_sweep_ms: 600_000,
             guest_bans_poll_ms: 10_000,
+            revocations_poll_ms: 1_000,
             restrictions_poll_ms: 2_000,
             site_poll_ms: 5_000,
         }

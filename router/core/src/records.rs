@@ -104,6 +104,7 @@ pub struct AuditRecord {
     /// Unix milliseconds.
     pub at_ms: u64,
     pub who: String,
+    /// A sentence in English. It ends in `(refused)` or `(outcome unknown)` unless the action succeeded.
     pub what: String,
     /// The reason given, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -242,18 +243,13 @@ pub fn own_chat_message(auction: &AuctionId, message: &ChatMessage) -> Option<Re
     })
 }
 
-/// The text of a moderation action's audit entry. The chat's seller and its own moderators get none.
-pub fn moderation_audit_text(order: &ChatCommand, settings: &ChatModeration) -> Option<String> {
-    let is_staff = !settings.is_seller_or_moderator(&order.actor().id);
-    is_staff.then(|| format!("chat of {}: {}", order.auction(), json(&ModerationAction::from(order))))
-}
-
 /// The moderation log record. Below cluster version 6 also the audit entry, which the edge writes from then on.
 #[must_use]
 pub fn moderation(order: &ChatCommand, settings: &ChatModeration, at_ms: u64, cluster_version: u32) -> Vec<Record> {
     let (auction, actor) = (order.auction(), order.actor());
     let request = json(&ModerationAction::from(order));
-    let what = moderation_audit_text(order, settings).filter(|_| cluster_version < OUTBOX_VERSION);
+    let is_audited = cluster_version < OUTBOX_VERSION && !settings.is_seller_or_moderator(&actor.id);
+    let what = is_audited.then(|| crate::audit_text::moderation(&order.into(), auction).to_string());
     let mut notes = Vec::from_iter(what.map(|what| audit_entry(at_ms, actor.id.as_str(), &what, None)));
     if let Ok(order) = RawValue::from_string(request) {
         let by = (&actor.id).into();

@@ -1,5 +1,6 @@
 //! What a full edge tells its clients, and that headers and frames do not grow with the cluster.
 
+use futures_util::StreamExt as _;
 use placement::roster::{Load, Member, Roster};
 use placement::{ClusterMap, NodeId};
 use router::{Options, Ports, ports::ClusterMapSource};
@@ -64,7 +65,9 @@ async fn a_full_edge_names_edges_with_room_unless_their_urls_are_internal() {
             ..options()
         };
         let kit = among(4, options).await;
-        let _only = kit.socket().await;
+        let (mut only, _) = connect_async(format!("ws://{}/ws", kit.addr)).await.unwrap();
+        let hello: Value = serde_json::from_slice(&only.next().await.unwrap().unwrap().into_data()).unwrap();
+        assert_eq!(hello["edges"], edges);
         let problem = refused_socket(&kit).await;
         assert_eq!((&problem["code"], &problem["edges"]), (&json!("unavailable"), &edges));
     }
@@ -100,7 +103,6 @@ async fn sockets_and_connections_share_the_descriptors() {
 
 #[tokio::test]
 async fn hello_and_the_csp_do_not_grow_with_the_cluster() {
-    use futures_util::StreamExt as _;
     let mut policies = Vec::new();
     for edges in [20, 1_000] {
         let kit = among(edges, options()).await;

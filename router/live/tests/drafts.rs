@@ -34,7 +34,10 @@ async fn a_staff_deletion_is_audited_despite_a_lost_response() {
         response = delete().await;
     }
     assert_eq!(response, 204);
-    assert_eq!(audit_log(&kit, "").await, ["olga: delete tea"]);
+    let mut log = audit_log(&kit, "").await;
+    assert_eq!(log.remove(0), "olga: Deleted auction tea");
+    log.dedup();
+    assert_eq!(log, ["olga: Deleted auction tea (outcome unknown)"]);
 }
 
 #[tokio::test]

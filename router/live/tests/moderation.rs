@@ -108,5 +108,8 @@ async fn moderators_see_and_unmute_muted_users() {
 
     let (moderator, slow) = (staff(&kit, "mo", Rights::MODERATOR), json!({"kind": "slow", "s": 5}));
     assert_eq!(kit.call(Method::POST, path, Some(&moderator), slow).await.0, 200);
-    assert_eq!(audit_log(&kit, "").await, [r#"mo: chat of tea: {"kind":"slow","s":5}"#]);
+    assert_eq!(
+        audit_log(&kit, "").await,
+        ["mo: Set slow mode to 5 s in the chat of tea"]
+    );
 }

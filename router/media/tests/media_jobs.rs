@@ -110,7 +110,17 @@ async fn a_failed_job_can_be_retried() {
     assert_eq!(work(&kit, &olga, "").await["items"], json!([]));
     assert_eq!(retry(&kit, &olga, "tea/photo").await, (409, "not_given_up".into()));
     // The retry is audited.
-    assert_eq!(audit_log(&kit, "").await, ["olga: retry photo of tea"; 2]);
+    let entries = [
+        "photo of auction tea (refused)",
+        "photo of auction tea",
+        "photo of auction tea",
+        "photo of auction none (refused)",
+        "none of auction tea (refused)",
+    ];
+    assert_eq!(
+        audit_log(&kit, "").await,
+        entries.map(|job| format!("olga: Retried media job {job}"))
+    );
 }
 
 #[tokio::test]
@@ -312,4 +322,51 @@ async fn a_scan_marks_a_photo_as_lost_only_after_an_outage_and_notices_its_retur
     assert!(until(JobStatus::Ready).await.is_err(), "one width is still missing");
     store.put("tea", "photo", "w1280.webp", "pixels".into()).await.unwrap();
     until(JobStatus::Ready).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_file_that_its_gallery_does_not_list_is_not_served() {
+    let store = store(Arc::new(InMemory::new()), false, &[]).await;
+    let kit = with(store.clone()).await;
+    kit.fake.media.add_ready("tea", "sue", "listed");
+    // The shard has dropped this gallery.
+    store
+        .put("sold", "gallery", "list.json", manifest(&[("listed", 1), ("copy", 2)]))
+        .await
+        .unwrap();
+    for (auction, media, status) in [
+        ("tea", "listed", 200),
+        ("tea", "deleted", 404),
+        ("sold", "listed", 200),
+        ("sold", "deleted", 404),
+        ("sold", "copy", 404),
+    ] {
+        store.put(auction, media, "w320.webp", "pixels".into()).await.unwrap();
+        let request = kit
+            .http
+            .get(kit.url(&format!("/item-media/{auction}/{media}/w320.webp")));
+        assert_eq!(request.send().await.unwrap().status(), status, "{auction}/{media}");
+    }
+}
+
+/// Lists images, each with the node that holds it.
+fn manifest(images: &[(&str, u64)]) -> Bytes {
+    let entries = images
+        .iter()
+        .map(|(id, node)| json!({"id": id, "film": false, "name": "", "node": node, "said": ""}));
+    entries.collect::<Value>().to_string().into()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scan_removes_photos_from_after_the_restored_moment_from_the_manifest() {
+    let store = store(Arc::new(InMemory::new()), true, &[]).await;
+    store
+        .put("tea", "gallery", "list.json", manifest(&[("later", 1)]))
+        .await
+        .unwrap();
+    let kit = with(store.clone()).await;
+    kit.fake.media.add_claimed("tea", "failed", ATTEMPTS_MAX + 1);
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let size = store.size("tea", "gallery", "list.json").await.unwrap();
+    assert_eq!(size, Some(manifest(&[]).len() as u64));
 }

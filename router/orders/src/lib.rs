@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
 
 pub mod aftersale;
+mod order_audit;
 pub mod orders;
 pub mod payments_api;
 mod routes;

@@ -11,6 +11,7 @@ pub mod history;
 pub mod message_client;
 pub mod push;
 pub mod redis_state;
+pub mod revocations;
 mod routes;
 pub mod vetting;
 pub mod webhooks;

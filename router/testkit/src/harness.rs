@@ -39,6 +39,7 @@ pub fn options() -> Options {
         // Tests count the edge's requests.
         intervals: router::TaskIntervals {
             guest_bans_poll_ms: 3_600_000,
+            revocations_poll_ms: 86_400_000,
             restrictions_poll_ms: 86_400_000,
             site_poll_ms: 86_400_000,
             ..router::TaskIntervals::default()

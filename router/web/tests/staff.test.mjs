@@ -31,7 +31,7 @@ async function find(page, who) {
 /** Waits until the newest deed that is written down says `text`: that takes a second or more. */
 const awaitDeed = (page, text) => b.until(page, async (text) => {
   const { token } = JSON.parse(localStorage.getItem('rushroom.account'));
-  const deeds = await (await fetch('/api/v1/admin/audit', { headers: { authorization: `Bearer ${token}` } })).json();
+  const deeds = await (await fetch('/api/v1/admin/audit?kind=action', { headers: { authorization: `Bearer ${token}` } })).json();
   return JSON.stringify(deeds.items.slice(0, 1)).includes(text);
 }, text);
 

@@ -165,7 +165,7 @@ impl StateReader<'_> {
     }
 
     async fn read_accounts(&mut self, token: &str) -> Result<()> {
-        let pages = read_pages(&self.client, token, "admin/audit?limit=50").await?;
+        let pages = read_pages(&self.client, token, "admin/audit?kind=action&limit=50").await?;
         let entries: Vec<_> = items(&pages).map(|entry| text(&entry["what"])).collect();
         let audited = self.inventory.subjects("audit").into_iter();
         let audited = audited.filter(|id| entries.iter().any(|what| what.contains(id)));

@@ -36,12 +36,12 @@ async fn each_reading_route_writes_one_entry_without_the_address() {
     let (seller, operator) = (&shop.seller, &shop.staff(Rights::OPERATOR));
     let mut expected = Vec::new();
     for (who, path, what) in [
-        (seller, "orders/jar", "order jar: read the address"),
-        (seller, "me/sales", "orders pot jar: read the addresses"),
-        (seller, "me/sales.csv", "export sales.csv: read the addresses"),
-        (seller, "me/sales.xlsx", "export sales.xlsx: read the addresses"),
-        (operator, "orders/jar", "order jar: read the address"),
-        (operator, "admin/orders", "orders pot jar: read the addresses"),
+        (seller, "orders/jar", "Read the address of order jar"),
+        (seller, "me/sales", "Read the addresses of orders pot, jar"),
+        (seller, "me/sales.csv", "Read the addresses in the export sales.csv"),
+        (seller, "me/sales.xlsx", "Read the addresses in the export sales.xlsx"),
+        (operator, "orders/jar", "Read the address of order jar"),
+        (operator, "admin/orders", "Read the addresses of orders pot, jar"),
     ] {
         shop.edge.fake.skip_wall_time(WINDOW_MS);
         shop.get(path, who).await;
@@ -87,8 +87,8 @@ async fn repeated_reads_share_an_entry_but_other_orders_readers_and_exports_do_n
     }
     shop.act("jar", seller, "confirm_payment", "paid").await;
     shop.get("orders/jar", operator).await;
-    let export = format!("{}: export sales.csv: read the addresses", seller.id);
-    let read = |who: &TestUser, lot: &str| format!("{}: order {lot}: read the address", who.id);
+    let export = format!("{}: Read the addresses in the export sales.csv", seller.id);
+    let read = |who: &TestUser, lot: &str| format!("{}: Read the address of order {lot}", who.id);
     assert_eq!(
         audit_log(&shop.edge, "").await,
         [
@@ -111,9 +111,9 @@ async fn the_response_to_an_action_counts_as_a_read() {
     assert_eq!(
         audit_log(&shop.edge, "").await,
         [
-            "olga: order pot: read the address".into(),
-            "olga: order pot: ConfirmPayment".into(),
-            format!("{}: order jar: read the address", seller.id),
+            "olga: Read the address of order pot".into(),
+            "olga: Confirmed the payment of order pot".into(),
+            format!("{}: Read the address of order jar", seller.id),
         ]
     );
 }
@@ -151,8 +151,33 @@ async fn a_read_that_cannot_be_recorded_is_refused_but_trade_continues() {
     assert_eq!(
         audit_log(&edge, "").await,
         [
-            "olga: order jar: read the address".into(),
-            format!("{}: order pot: read the address", seller.id)
+            "olga: Read the address of order jar".into(),
+            format!("{}: Read the address of order pot", seller.id)
+        ]
+    );
+}
+
+#[tokio::test]
+async fn staff_reads_of_accounts_and_email_addresses_are_recorded_or_refused() {
+    let (edge, outage) = Outage::edge(&router_testkit::fake::Fake::new(), &[1, 2], false).await;
+    let (ann, olga) = (edge.member("ann"), staff(&edge, "olga", Rights::OPERATOR));
+    let listed = json!({"name": "Ann", "email": "ann@example.com"});
+    edge.fake.put_record("user", "user-directory", &ann.id, &listed);
+    for expected in [503, 200] {
+        for path in ["admin/users?q=ann@example.com", "admin/users/m-ann"] {
+            assert_eq!(
+                call(&edge, Method::GET, path, &olga, json!({})).await.0,
+                expected,
+                "{path}"
+            );
+        }
+        outage.end();
+    }
+    assert_eq!(
+        audit_log(&edge, "kind=read").await,
+        [
+            "olga: Read the account of user m-ann",
+            "olga: Read the e-mail address of user m-ann"
         ]
     );
 }

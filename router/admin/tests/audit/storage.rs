@@ -30,7 +30,7 @@ async fn take_actions(edge: &TestEdge, count: usize) -> Vec<String> {
     let mut entries = Vec::new();
     for bidder in (0..count).map(|n| format!("guest-{n}")) {
         assert_eq!(clear_strikes(edge, &bidder).await, 200);
-        entries.insert(0, format!("olga: clear the strikes of {bidder}"));
+        entries.insert(0, format!("olga: Cleared the strikes of user {bidder}"));
     }
     entries
 }
@@ -91,11 +91,46 @@ async fn another_stripe_takes_the_entry_and_the_list_fails_rather_than_omit_a_st
 }
 
 #[tokio::test]
-async fn an_action_without_a_durable_entry_is_not_acknowledged_and_is_recorded_later() {
+async fn an_action_whose_entry_cannot_be_stored_is_not_taken() {
     let (edge, outage) = Outage::edge(&Fake::new(), &[1, 2], false).await;
-    assert_eq!(clear_strikes(&edge, "guest-1").await, 504);
+    let (ann, olga) = (edge.member("ann"), staff(&edge, "olga", Rights::OPERATOR));
+    let ban = json!({"blocked": "fraud"});
+    assert_eq!(call(&edge, Method::PUT, "admin/users/m-ann", &olga, ban).await.0, 503);
     outage.end();
-    assert_eq!(wait_for_entries(&edge, 1).await, ["olga: clear the strikes of guest-1"]);
+    let (status, account) = call(&edge, Method::GET, "me", &ann, json!({})).await;
+    assert_eq!((status, account.get("blocked")), (200, None));
+    assert!(audit_log(&edge, "").await.is_empty());
+}
+
+#[tokio::test]
+async fn the_entry_is_stored_while_its_action_is_in_flight() {
+    let edge = TestEdge::new().await;
+    edge.live(&edge.guest("seller").await, "tea").await;
+    let (olga, stall) = (staff(&edge, "olga", Rights::OPERATOR), edge.fake.stall().await);
+    let pause = call(&edge, Method::POST, "auctions/tea/pause", &olga, json!({}));
+    let observe = async {
+        assert_eq!(
+            wait_for_entries(&edge, 1).await,
+            ["olga: Paused auction tea (outcome unknown)"]
+        );
+        drop(stall);
+    };
+    let ((status, _), ()) = tokio::join!(pause, observe);
+    assert_eq!(status, 200);
+    assert_eq!(audit_log(&edge, "").await, ["olga: Paused auction tea"]);
+}
+
+#[tokio::test]
+async fn the_outcome_wins_over_a_provisional_entry_in_another_stripe() {
+    let edge = TestEdge::new().await;
+    for (id, stripes) in [("a", ["_shard-1", "_shard-2"]), ("b", ["_shard-2", "_shard-1"])] {
+        for (stripe, what) in stripes.into_iter().zip(["Paused", "Paused (outcome unknown)"]) {
+            let entry = json!({"at_ms": 1, "who": "olga", "what": what});
+            edge.fake
+                .put_record(KIND, stripe, &format!("action/{:016x}/{id}", !1_u64), &entry);
+        }
+    }
+    assert_eq!(audit_log(&edge, "limit=1").await, ["olga: Paused"; 2]);
 }
 
 #[tokio::test]

@@ -14,9 +14,12 @@ use axum::{
 };
 use commerce::statements::{self, Figures};
 use router_auth::{AuthUser, User};
-use router_core::http::{
-    problem::{Problem, Problems},
-    query,
+use router_core::{
+    http::{
+        problem::{Problem, Problems},
+        query,
+    },
+    sentence,
 };
 use router_orders::spreadsheet::{Cell, CsvWriter, RowPage, RowSource, SheetWriter, XlsxWriter, download};
 use std::{collections::BTreeMap, sync::Arc};
@@ -58,8 +61,8 @@ async fn export<W: SheetWriter>(
     let reader = SellerReader::open(&state, user, &seller, &month).await?;
     let name = format!("statement-{}", reader.period.month);
     if reader.seller != user.id {
-        let what = format!("export {name}.{} of {}", W::EXTENSION, reader.seller);
-        state.audit.record(user, &what, None).await?;
+        let what = sentence!("Exported {}.{} of seller {}", name, W::EXTENSION, reader.seller);
+        state.audit.record_ahead(user.id.as_str(), what).await?;
     }
     let mut header = vec![
         "date",

@@ -14,9 +14,12 @@ use axum::{
 };
 use commerce::statements::{BalanceCategory, BalanceEntry, Figures, SiteFigures, SiteProgress};
 use router_auth::{AuthUser, User};
-use router_core::http::{
-    problem::{Problem, Problems},
-    query,
+use router_core::{
+    http::{
+        problem::{Problem, Problems},
+        query,
+    },
+    sentence,
 };
 use router_orders::spreadsheet::{Cell, CsvWriter, RowPage, RowSource, SheetWriter, XlsxWriter, download};
 use std::sync::Arc;
@@ -51,8 +54,8 @@ async fn export<W: SheetWriter>(state: Arc<BooksState>, user: &User, month: Mont
     state.admit_staff(user)?;
     let period = month.period(state.commerce.now_ms())?;
     let name = format!("site-statement-{}", period.month);
-    let what = format!("export {name}.{}", W::EXTENSION);
-    state.audit.record(user, &what, None).await?;
+    let what = sentence!("Exported {}.{}", name, W::EXTENSION);
+    state.audit.record_ahead(user.id.as_str(), what).await?;
     let sheet = SiteSheet {
         state,
         period,

@@ -168,6 +168,10 @@ impl Cluster for MemoryCluster {
         Ok(Vec::new())
     }
 
+    async fn unclosed_auctions(&self, _: u32) -> Result<Vec<AuctionView>> {
+        Ok(Vec::new())
+    }
+
     async fn scan_keys(&self, _: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
         Ok(scan.in_memory(&auction::Shard::default(), &self.state.lock().records))
     }

@@ -84,7 +84,7 @@ pub(super) async fn unclosed<'a>(reader: &Reader<'a>, id: &AuctionId) -> Result<
     Ok(vec![suspect.unless_job(seller, account_job())])
 }
 
-/// Bans and erasures find a seller's auctions through this list.
+/// Sellers find their auctions through this list.
 fn missing_from_account<'a>(reader: &Reader<'a>, view: &AuctionView, user: &User) -> Option<Suspect<'a>> {
     let (cx, account) = (reader.cx, user.account.as_ref()?);
     let entry = account.auctions.get(&view.id);

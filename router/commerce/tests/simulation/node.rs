@@ -241,6 +241,11 @@ impl Cluster for Node {
         self.read(shard as usize - 1, Consistency::Leader, read).await
     }
 
+    async fn unclosed_auctions(&self, shard: u32) -> Result<Vec<AuctionView>> {
+        let read = |replica: &Replica| replica.auctions.unclosed_views().collect();
+        self.read(shard as usize - 1, Consistency::Leader, read).await
+    }
+
     async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
         let read = |replica: &Replica| scan.in_memory(&replica.auctions, &replica.records);
         self.read_led(shard as usize - 1, read).ok_or(Error::Timeout)

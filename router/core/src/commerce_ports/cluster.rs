@@ -144,6 +144,12 @@ impl Cluster for RoutedCluster {
         self.routes.read_at_leader(shard, call).await.map_err(to_error)
     }
 
+    async fn unclosed_auctions(&self, shard: u32) -> Result<Vec<AuctionView>> {
+        let shard = ShardId(shard);
+        let call = |node| self.routes.auctions.list(node, shard);
+        self.routes.read_at_leader(shard, call).await.map_err(to_error)
+    }
+
     async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
         let keys = self.records.scan_keys(ShardId(shard), scan).await;
         keys.map_err(|error| Error::Unavailable(format!("cannot scan shard {shard}: {error}")))

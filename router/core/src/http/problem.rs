@@ -120,6 +120,11 @@ impl Problem {
         }
     }
 
+    /// Whether the problem has this code.
+    pub fn is(&self, code: EdgeCode) -> bool {
+        self.code == Problem::edge(code).code
+    }
+
     pub fn with_detail(mut self, detail: impl Into<String>) -> Problem {
         self.detail = Some(detail.into().into());
         self

@@ -206,25 +206,31 @@ async fn common_headers(State(state): State<AppState>, request: Request, next: N
 /// Other origins that pages load from: the CDNs and the cluster's nodes. Behind one public URL the nodes' own addresses
 /// are internal, so they are listed only if pages need them: in the demo, and for item media in per-node stores.
 fn extra_origins(state: &AppState) -> Vec<String> {
-    // Proxies limit the size of a response's head, nginx to 4 KiB.
-    const LISTED_MAX: usize = 8;
     let options = &state.services.options;
     let has_own_store = state.item_media.store.as_ref().is_some_and(|store| !store.is_shared());
     let mut origins = if options.public_url.is_empty() || options.demo || has_own_store {
-        state.services.routes.peer_urls(LISTED_MAX + 1)
+        // Any node may hold an image or an upload. Failover alone needs only a few.
+        let limit = if has_own_store { 64 } else { 8 };
+        within_header_limit(state.services.routes.peer_urls(limit))
     } else {
         Vec::new()
     };
-    if origins.len() > LISTED_MAX && has_own_store {
-        // Any node may hold an image or an upload, and they are too many to name.
-        origins = vec!["http:".into(), "https:".into()];
-    }
-    origins.truncate(LISTED_MAX);
     origins.extend(Some(options.urls.media_cdn.clone()).filter(|url| !url.is_empty()));
     // Without the path, which as a CSP source would match only itself.
     let hls_origin: Vec<&str> = options.hls_base().split('/').take(3).collect();
     origins.extend(Some(hls_origin.join("/")).filter(|url| !url.is_empty()));
     origins
+}
+
+/// The first URLs that fit. The policy names each four times, and nginx limits a response's head to 4 KiB.
+fn within_header_limit(mut urls: Vec<String>) -> Vec<String> {
+    const MAX_BYTES: usize = 560;
+    let mut bytes = 0;
+    urls.retain(|url| {
+        bytes += url.len() + 1;
+        bytes <= MAX_BYTES
+    });
+    urls
 }
 
 /// Builds the Content-Security-Policy. It allows scripts and styles from this origin only, connections and media from
@@ -254,7 +260,17 @@ fn content_security_policy(edges: &[String], bucket: Option<&str>) -> String {
 mod tests {
     mod body_schemas;
 
-    use super::content_security_policy;
+    use super::{content_security_policy, within_header_limit};
+
+    #[test]
+    fn csp_of_a_large_cluster_names_its_edges_and_fits_a_proxys_buffer() {
+        let edges = (1..=64).map(|n| format!("https://edge-{n}.example.com")).collect();
+        let policy = content_security_policy(&within_header_limit(edges), None);
+        assert!(
+            policy.contains("https://edge-20.example.com") && policy.len() < 2_600,
+            "{policy}"
+        );
+    }
 
     #[test]
     fn csp_allows_only_this_cluster() {

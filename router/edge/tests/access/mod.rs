@@ -3,6 +3,7 @@
 mod demotion;
 mod fixture;
 mod matrix;
+mod revocation;
 mod rules;
 
 use auction::{Id, Rights};

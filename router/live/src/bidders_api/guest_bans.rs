@@ -14,8 +14,10 @@ use router_core::{
         problem::{Problem, Problems},
         text::invalid,
     },
+    sentence,
     util::{ids::is_guest, text::checked_line},
 };
+use router_services::revocations::{PlannedRevocation, Reach};
 use serde::Deserialize;
 use std::{
     sync::{Arc, Weak},
@@ -77,14 +79,15 @@ async fn set_ban(
     let reason = reason.transpose().map_err(|why| invalid("reason", &why))?;
     let is_banned = reason.is_some();
     let token_ttl_ms = is_banned.then_some(auctions.options.token_ttl_ms);
-    let banned = guest_bans::set(&auctions.commerce, &guest, token_ttl_ms).await?;
-    state.tokens.set_banned_guests(banned);
-    let verb = if is_banned { "ban" } else { "unban" };
-    let entry = auctions
-        .audit
-        .record(user, &format!("{verb} {guest}"), reason.as_deref());
+    let what = sentence!("{} user {}", if is_banned { "Banned" } else { "Unbanned" }, guest);
+    let entry = auctions.audit.begin(user, what, reason.as_deref()).await?;
+    if is_banned {
+        // Left to its job, so that the streams end when every edge has polled the ban and refuses a reconnect.
+        drop(PlannedRevocation::store(&auctions.commerce, &guest, Reach::Streams).await?);
+    }
+    let banned = guest_bans::set(&auctions.commerce, &guest, token_ttl_ms).await;
+    state.tokens.set_banned_guests(entry.finish(banned).await?);
     set_banned_everywhere(auctions, user, &guest, is_banned).await?;
-    entry.await?;
     BidderRecord::for_staff(state, &guest).await
 }
 

@@ -1,22 +1,25 @@
 //! Chat moderation endpoints, for the seller, the chat's own moderators, site moderators and operators.
 
 use super::service::ChatService;
-use auction::{AuctionId, Id, Reason};
+use auction::{AuctionId, Id, Reason, Rights};
 use axum::extract::State;
 use futures_util::StreamExt;
 use marketplace::moderation::{ModerationAction, ModerationCommand};
 use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
+    audit_text,
     dto::ChatSettingsBody,
     http::{
         AuctionPath, IdempotencyKey, Json,
         problem::{EdgeCode, Problem, Problems},
     },
     ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
-    records::moderation_audit_text,
     util::{ids::base32, time::wall_ms},
 };
-use router_services::chat::{TEXT_MAX, word_filter};
+use router_services::{
+    audit::AuditedAction,
+    chat::{TEXT_MAX, word_filter},
+};
 use std::{sync::Arc, time::Duration};
 
 /// Maximum length of a banned word in characters.
@@ -105,22 +108,30 @@ pub async fn moderate(
     state.limits.check_command(&user)?;
     let shard = state.routes.shard_of(&auction);
     let order = to_command(request, &auction, &user, key.0)?;
-    let chats = &state.chats;
-    let result = state
-        .routes
-        .at_leader(shard, |node| chats.moderate(node, order.clone()))
-        .await?;
-    match result {
-        Ok(moderation) => {
-            if let Some(what) = moderation_audit_text(&order, &moderation).filter(|_| state.audit.is_replicated()) {
-                state.audit.record(&user, &what, None).await?;
-            }
-            Ok(axum::Json(ChatSettingsBody::for_moderators(&moderation, wall_ms())))
-        }
+    let entry = begin_audit(&state, &user, &order).await?;
+    let send = |node| state.chats.moderate(node, order.clone());
+    let result = match state.routes.at_leader(shard, send).await {
         // The message to delete does not exist.
-        Err(Reason::Stale) => Err(Problem::edge(EdgeCode::MessageNotFound)),
-        Err(reason) => Err(Problem::reason(reason)),
+        Ok(Err(Reason::Stale)) => Err(Problem::edge(EdgeCode::MessageNotFound)),
+        Ok(result) => result.map_err(Problem::reason),
+        Err(error) => Err(Problem::from(error)),
+    };
+    let moderation = entry.finish(result).await?;
+    Ok(axum::Json(ChatSettingsBody::for_moderators(&moderation, wall_ms())))
+}
+
+/// Records a staff member's action in another seller's chat. Below cluster version 6, the chat's leader does.
+async fn begin_audit(state: &ChatService, user: &User, command: &ChatCommand) -> Result<AuditedAction, Problem> {
+    let is_staff = user.rights.has(Rights::MODERATOR) || user.rights.has(Rights::OPERATOR);
+    if !is_staff || !state.audit.is_replicated() {
+        return Ok(AuditedAction::default());
     }
+    let view = Box::pin(state.routes.find(command.auction(), Freshness::AtLeast(0))).await;
+    if view.is_ok_and(|view| view.definition.seller == user.id) {
+        return Ok(AuditedAction::default());
+    }
+    let what = audit_text::moderation(&command.into(), command.auction());
+    state.audit.begin(user, what, None).await
 }
 
 /// How long to wait for the leader's first stream item, which holds the settings.

@@ -12,10 +12,13 @@ use axum::{
 use futures_util::future::join_all;
 use marketplace::item_media::{self, JobFilter, MediaAction, MediaJob};
 use router_auth::AuthUser;
-use router_core::http::{
-    pagination::{PageQuery, decode_cursor, encode_cursor},
-    problem::{EdgeCode, Problem, Problems},
-    query,
+use router_core::{
+    http::{
+        pagination::{PageQuery, decode_cursor, encode_cursor},
+        problem::{EdgeCode, Problem, Problems},
+        query,
+    },
+    sentence,
 };
 use serde::Serialize;
 use std::sync::Arc;
@@ -117,15 +120,14 @@ pub(crate) async fn retry(
     let not_found = || Problem::edge(EdgeCode::JobNotFound);
     let auction = Id::parse(&auction).ok_or_else(not_found)?;
     let id = Id::parse(&media).ok_or_else(not_found)?;
-    let result = worker::command(&state, &auction, user.actor(), MediaAction::Retry { id: id.clone() }).await?;
-    result.map_err(|reason| match reason {
+    let what = sentence!("Retried media job {} of auction {}", id, auction);
+    let entry = state.audit.begin(&user, what, None).await?;
+    let result = worker::command(&state, &auction, user.actor(), MediaAction::Retry { id }).await?;
+    let result = result.map_err(|reason| match reason {
         Reason::NotFound => not_found(),
         Reason::Stale => Problem::edge(EdgeCode::JobNotFailed),
         reason => Problem::reason(reason),
-    })?;
-    state
-        .audit
-        .record(&user, &format!("retry {id} of {auction}"), None)
-        .await?;
+    });
+    entry.finish(result).await?;
     Ok(StatusCode::NO_CONTENT)
 }

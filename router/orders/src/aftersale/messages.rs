@@ -5,6 +5,7 @@ use super::{
     dto::{OrderActor, OrderLink, OrderMessage, OrderProblemReason},
     photos,
 };
+use crate::order_audit;
 use auction::Id;
 use axum::{
     extract::{Query, Request, State, rejection::QueryRejection},
@@ -19,15 +20,18 @@ use commerce::orders::{
     model::Role,
 };
 use router_auth::{AuthUser, User};
-use router_core::http::{
-    AuctionPath, IdempotencyKey, Json,
-    extract::json_body,
-    pagination::PageQuery,
-    problem::{EdgeCode, Problem, Problems},
-    query,
-    text::{invalid, text_block},
+use router_core::{
+    http::{
+        AuctionPath, IdempotencyKey, Json,
+        extract::json_body,
+        pagination::PageQuery,
+        problem::{EdgeCode, Problem, Problems},
+        query,
+        text::{invalid, text_block},
+    },
+    sentence,
 };
-use router_services::audit::PersonalData;
+use router_services::{audit::AuditedAction, audit::PersonalData};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -69,7 +73,7 @@ pub(crate) async fn list(
     let limit = limit.unwrap_or(DEFAULT_PAGE_SIZE).clamp(1, MAX_PAGE_SIZE);
     let page = messages::list(&state.commerce, &target, &caller, before, limit).await?;
     if page.role == Role::Operator && !page.messages.is_empty() {
-        let order = vec![super::audit_label(&target)];
+        let order = vec![order_audit::label(&target)];
         state.audit.record_read(&user, PersonalData::Messages, order).await?;
     }
     let oldest = page.messages.last().map(|message| message.number);
@@ -94,17 +98,18 @@ impl AfterSaleState {
             messages::list(&self.commerce, &target, &caller, u32::MAX, 1).await?;
             message.photos = photos::convert(uploads).await?;
         }
-        let what = message.problem.map_or("sent a message", |_| "reported a problem");
+        let entry = if order_audit::acts_as_operator(&self.commerce, &target, &caller).await {
+            let verb = message
+                .problem
+                .map_or("Sent a message about", |_| "Reported a problem with");
+            let what = sentence!("{} order {}", verb, order_audit::label(&target));
+            self.audit.begin(user, what, None).await?
+        } else {
+            AuditedAction::default()
+        };
         let key = key.0.as_ref().map(Id::as_str);
         let result = Box::pin(messages::send(&self.commerce, &target, &caller, message, key)).await;
-        match &result {
-            Ok(message) if message.by == Role::Operator => self.audit_order(user, &target, what).await?,
-            Err(error) if error.is_transient() && caller.is_operator => {
-                drop(self.audit_order(user, &target, &format!("{what} (outcome unknown)")));
-            }
-            _ => {}
-        }
-        Ok(axum::Json(result?.into()))
+        Ok(axum::Json(entry.finish(result).await?.into()))
     }
 }
 

@@ -22,10 +22,7 @@ use commerce::{
 use marketplace::outbox::OUTBOX_VERSION;
 use router_auth::{User, rate_limits::RateLimits};
 use router_core::http::{problem::Problem, query};
-use router_services::{
-    account_store::AccountStore,
-    audit::{AuditLog, PendingEntry, order_label},
-};
+use router_services::{account_store::AccountStore, audit::AuditLog};
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::IntoParams;
@@ -68,13 +65,4 @@ impl AfterSaleState {
         };
         Ok((OrderRef { auction, offer }, caller))
     }
-
-    fn audit_order(&self, user: &User, target: &OrderRef, what: &str) -> PendingEntry {
-        let what = format!("order {}: {what}", audit_label(target));
-        self.audit.record(user, &what, None)
-    }
-}
-
-fn audit_label(target: &OrderRef) -> String {
-    order_label(target.auction.as_str(), target.offer.unwrap_or(1))
 }

@@ -1,6 +1,7 @@
 //! The private photos of an order's messages. Each is re-encoded, which removes its metadata, such as a GPS position.
 
 use super::{AfterSaleState, OfferParams, OfferQuery};
+use crate::order_audit;
 use auction::{Id, Reason};
 use axum::{
     extract::{Path, State},
@@ -72,7 +73,7 @@ pub(crate) async fn get(
     let webp = STANDARD.decode(photo.ok_or_else(not_found)?.webp);
     let webp = webp.map_err(|_| commerce::Error::Corrupt("order_photo".into()))?;
     if role == Role::Operator {
-        let order = vec![super::audit_label(&target)];
+        let order = vec![order_audit::label(&target)];
         state.audit.record_read(&user, PersonalData::Messages, order).await?;
     }
     Ok(([(header::CONTENT_TYPE, "image/webp")], webp).into_response())

@@ -4,6 +4,7 @@
 //! [`MAX_AGE`], and serves the same encoded bytes to everyone.
 
 use super::{AfterSaleState, OfferParams, OfferQuery, dto::OrderRating};
+use crate::order_audit;
 use auction::{Id, Reason};
 use axum::{
     extract::{Path, State},
@@ -20,6 +21,7 @@ use router_core::{
         public_json::PublicJson,
         text::text_block,
     },
+    sentence,
     util::{ids::is_registered, shared_cache::SharedCache},
 };
 use serde::{Deserialize, Serialize};
@@ -169,11 +171,9 @@ pub(crate) async fn remove(
     if !caller.is_operator {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
     }
+    let what = sentence!("Removed the rating of order {}", order_audit::label(&target));
+    let entry = state.audit.begin(&user, what, None).await?;
     let result = ratings::remove(&state.commerce, &target, &caller).await;
-    if result.as_ref().is_err_and(commerce::Error::is_transient) {
-        drop(state.audit_order(&user, &target, "removed the rating (outcome unknown)"));
-    }
-    state.reputations.invalidate(&result?);
-    state.audit_order(&user, &target, "removed the rating").await?;
+    state.reputations.invalidate(&entry.finish(result).await?);
     Ok(StatusCode::NO_CONTENT)
 }

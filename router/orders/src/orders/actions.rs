@@ -5,13 +5,10 @@ use super::{
     checkout::validated_address,
     dto::{OfferQuery, OrderPage, parse_lots},
 };
+use crate::order_audit;
 use auction::{Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
-use commerce::orders::{
-    OrderRef, OrderView, actions,
-    aftersale::external_refunds,
-    model::{Action, Role},
-};
+use commerce::orders::{OrderRef, OrderView, actions, aftersale::external_refunds, model::Action};
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
@@ -22,8 +19,9 @@ use router_core::{
     },
     ports::Freshness,
     routing::RouteError,
+    sentence,
 };
-use router_services::fulfillment::address::ShippingAddress;
+use router_services::{audit::AuditedAction, fulfillment::address::ShippingAddress};
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -147,25 +145,26 @@ impl OrdersState {
         action: Action,
         key: &IdempotencyKey,
     ) -> Result<OrderView, Problem> {
-        let (caller, name) = (caller(user), action.name());
+        let caller = caller(user);
         let reference = match &action {
             Action::MarkPaid { reference, .. } if !reference.is_empty() => Some(reference.clone()),
             _ => None,
         };
+        // An operator takes these as staff even on their own order.
+        let is_staff_decision = caller.is_operator
+            && matches!(
+                action,
+                Action::MarkPaid { .. } | Action::ResolveDispute { refund: true }
+            );
+        let entry = if is_staff_decision || order_audit::acts_as_operator(&self.commerce, target, &caller).await {
+            let what = order_audit::describe(&action, target);
+            self.audit.begin(user, what, reference.as_deref()).await?
+        } else {
+            AuditedAction::default()
+        };
         let key = key.0.as_ref().map(Id::as_str);
         let result = Box::pin(actions::act(&self.commerce, target, &caller, action, key)).await;
-        let outcome = match &result {
-            Ok(view) => (view.actor.role == Role::Operator).then_some(""),
-            Err(error) => (error.is_transient() && caller.is_operator).then_some(" (outcome unknown)"),
-        };
-        if let Some(outcome) = outcome {
-            let what = format!("order {}: {name:?}{outcome}", target.auction);
-            let entry = self.audit.record(user, &what, reference.as_deref());
-            if result.is_ok() {
-                entry.await?;
-            }
-        }
-        Ok(result?)
+        Box::pin(entry.finish(result)).await
     }
 }
 
@@ -287,18 +286,23 @@ pub(crate) async fn mark_refunded(
         amount: amount.into(),
     };
     let target = OrderRef { auction, offer };
-    let what = format!("order {}: MarkRefunded {amount}", target.auction);
-    let mut view = match external_refunds::record(&state.commerce, &target, &caller(&user), refund).await {
-        Ok(view) => view,
-        Err(error) => {
-            if error.is_transient() {
-                let what = format!("{what} (outcome unknown)");
-                drop(state.audit.record(&user, &what, Some(&reference)));
-            }
-            return Err(distinguish_unknown_auction(&state, &target.auction, error.into()).await);
-        }
+    // Anybody else is refused below, and must not be able to fill the log.
+    let entry = if user.rights.has(Rights::OPERATOR) {
+        let order = order_audit::label(&target);
+        let what = sentence!(
+            "Recorded an external refund of {} minor units for order {}",
+            amount,
+            order
+        );
+        state.audit.begin(&user, what, Some(&reference)).await?
+    } else {
+        AuditedAction::default()
     };
-    state.audit.record(&user, &what, Some(&reference)).await?;
+    let result = external_refunds::record(&state.commerce, &target, &caller(&user), refund).await;
+    let mut view = match Box::pin(entry.finish(result)).await {
+        Ok(view) => view,
+        Err(problem) => return Err(distinguish_unknown_auction(&state, &target.auction, problem).await),
+    };
     // An API token with this scope must not read the buyer's personal data.
     view.order.guest_name.clear();
     let mut page = Box::pin(state.page(&view)).await;

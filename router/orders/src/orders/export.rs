@@ -10,7 +10,11 @@ use super::{
 use async_trait::async_trait;
 use axum::{extract::State, response::Response};
 use router_auth::{AuthUser, User};
-use router_core::http::problem::{Problem, Problems};
+use router_core::{
+    audit_text::Sentence,
+    http::problem::{Problem, Problems},
+    sentence,
+};
 use std::sync::Arc;
 
 /// Export all of the caller's sales as CSV. If a read fails, the response is aborted instead of truncated.
@@ -40,7 +44,7 @@ async fn export_sales<W: SheetWriter>(state: Arc<OrdersState>, user: &User) -> R
     let sales = SalesReader {
         state,
         seller: user.clone(),
-        unrecorded: Some(format!("export sales.{}: read the addresses", W::EXTENSION)),
+        unrecorded: Some(sentence!("Read the addresses in the export sales.{}", W::EXTENSION)),
     };
     stream_export::<W, _>(sales).await
 }
@@ -85,7 +89,7 @@ struct SalesReader {
     state: Arc<OrdersState>,
     seller: User,
     /// The export's audit entry, until a page has an address.
-    unrecorded: Option<String>,
+    unrecorded: Option<Sentence>,
 }
 
 #[async_trait]

@@ -1,18 +1,22 @@
 //! Second-chance offers.
 
 use super::{OrdersState, caller, dto::OrderPage};
+use crate::order_audit;
 use auction::AuctionId;
 use axum::extract::State;
 use commerce::orders::{
     OrderRef, OrderView, actions,
-    model::Role,
     offers::{self, OfferConsent},
 };
 use router_auth::{AuthUser, User};
-use router_core::http::{
-    AuctionPath, Json,
-    problem::{Problem, Problems},
+use router_core::{
+    http::{
+        AuctionPath, Json,
+        problem::{Problem, Problems},
+    },
+    sentence,
 };
+use router_services::audit::AuditedAction;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -24,13 +28,19 @@ impl OrdersState {
         user: &User,
         consent: OfferConsent,
     ) -> Result<OrderView, Problem> {
-        let view = Box::pin(offers::offer_to_next(&self.commerce, auction, &caller(user), consent)).await?;
-        if view.actor.role == Role::Operator {
-            self.audit
-                .record(user, &format!("order {auction}: Offer"), None)
-                .await?;
-        }
-        Ok(view)
+        let caller = caller(user);
+        let target = OrderRef {
+            auction: auction.clone(),
+            offer: None,
+        };
+        let entry = if order_audit::acts_as_operator(&self.commerce, &target, &caller).await {
+            let what = sentence!("Offered lot {} to the next bidder", auction);
+            self.audit.begin(user, what, None).await?
+        } else {
+            AuditedAction::default()
+        };
+        let result = Box::pin(offers::offer_to_next(&self.commerce, auction, &caller, consent)).await;
+        Box::pin(entry.finish(result)).await
     }
 }
 

@@ -11,10 +11,13 @@ use commerce::{
     processor::onboarding::{self, NewAccount},
 };
 use router_auth::AuthUser;
-use router_core::http::{
-    Json, Peer,
-    problem::{EdgeCode, Problem, Problems},
-    text::{invalid, text_line},
+use router_core::{
+    http::{
+        Json, Peer,
+        problem::{EdgeCode, Problem, Problems},
+        text::{invalid, text_line},
+    },
+    sentence,
 };
 use router_services::fulfillment::address::parse_country;
 use serde::{Deserialize, Serialize};
@@ -199,20 +202,9 @@ pub(crate) async fn reset(
     }
     let (seller, account) = (seller_id(&id)?, text_line("account", &request.account, 255, true)?);
     let reason = text_line("reason", &request.reason, MAX_REASON_CHARS, true)?;
-    let record = |outcome: &str| {
-        let what = format!("payout account of {seller}: reset {account}{outcome}");
-        state.audit.record(&user, &what, Some(&reason))
-    };
-    match onboarding::reset(&state.commerce, &seller, &account).await {
-        Ok(true) => record("").await?,
-        // An earlier attempt may have failed between the reset and its entry.
-        Ok(false) => record(" (already gone)").await?,
-        Err(error) => {
-            if error.is_transient() {
-                drop(record(" (outcome unknown)"));
-            }
-            return Err(error.into());
-        }
-    }
+    let what = sentence!("Reset payout account {} of seller {}", account, seller);
+    let entry = state.audit.begin(&user, what, Some(&reason)).await?;
+    let result = onboarding::reset(&state.commerce, &seller, &account).await;
+    entry.finish(result).await?;
     Ok(StatusCode::NO_CONTENT)
 }

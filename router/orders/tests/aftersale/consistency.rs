@@ -40,7 +40,10 @@ async fn an_auditor_finds_a_violation_and_an_operator_repairs_it() {
     let repaired = violations(&shop, Method::POST, "consistency/repair", operator).await;
     assert_eq!(column(&repaired, "outcome"), json!(["repaired"]));
     assert_eq!(check().await["items"], json!([]));
-    let entry = format!("{}: repair paid_order_missing of user {}: ", operator.id, ann.id);
+    let entry = format!(
+        "{}: Started to repair paid_order_missing of user {}: ",
+        operator.id, ann.id
+    );
     let log = audit_log(&shop.edge, "").await;
     assert!(log.iter().any(|logged| logged.starts_with(&entry)), "{log:?}");
 }

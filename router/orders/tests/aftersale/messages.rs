@@ -141,7 +141,10 @@ async fn what_staff_read_and_write_is_audited_without_its_text() {
     }
     assert_eq!(
         audit_log(edge, "").await,
-        ["olga: order jar: sent a message", "olga: order jar: read the messages"]
+        [
+            "olga: Sent a message about order jar",
+            "olga: Read the messages of order jar"
+        ]
     );
     let stored = edge.fake.led_records("audit_entry");
     assert!(

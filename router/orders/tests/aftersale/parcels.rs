@@ -59,7 +59,7 @@ async fn lots_that_ship_together_are_one_row_with_paid_and_unpaid_totals() {
     shop.act("d", bob, "cancel", "canceled").await;
     assert_eq!(rows(&shop, "").await, json!([[["a", "b", "c"], 5_500, 1_500]]));
     // Confirming the payment has recorded the read of `a` already.
-    assert!(is_audited(&shop, "orders b c: read the addresses"));
+    assert!(is_audited(&shop, "Read the addresses of orders b, c"));
 
     let show = only_show(&shop).await;
     let expected = json!([[["d"], 0, 0], [["a", "b", "c"], 5_500, 1_500]]);
@@ -207,7 +207,7 @@ async fn the_shipping_list_has_only_paid_parcels_and_is_audited() {
     for text in ["tracking_number", reference.as_str().unwrap(), "06236", STREET] {
         assert!(sheet.contains(&format!(">{text}</t>")), "{text}: {sheet}");
     }
-    assert!(is_audited(&shop, "export parcels.xlsx: read the addresses"));
+    assert!(is_audited(&shop, "Read the addresses in the export parcels.xlsx"));
 }
 
 #[tokio::test]

@@ -178,7 +178,7 @@ async fn after_a_reset_a_refused_payout_goes_to_the_new_account_which_a_retry_do
     };
     assert_eq!([reset().await, reset().await], [204; 2]);
     assert_eq!(site.get(&path, &operator).await, json!({"status": "none"}));
-    let entry = format!("olga: payout account of {}: reset {old}", site.seller.id);
+    let entry = format!("olga: Reset payout account {old} of seller {}", site.seller.id);
     assert!(audit_log(&site.edge, "").await.contains(&entry));
 
     site.onboard_seller().await;

@@ -20,5 +20,5 @@ async fn stopping_a_node_of_a_demo_is_audited() {
         let stop = demo.http.post(demo.url(&format!("/api/v1/admin/nodes/{node}/stop")));
         assert_eq!(send_json(stop).await.0.as_u16(), status);
     }
-    assert_eq!(audit_log(&demo, "").await, ["anonymous: stop node 2"]);
+    assert_eq!(audit_log(&demo, "").await, ["anonymous: Stopped node 2"]);
 }

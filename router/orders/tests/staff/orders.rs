@@ -187,7 +187,10 @@ async fn the_export_follows_the_search_has_no_address_and_is_audited() {
     assert!(rows[1].contains(r#""shipped","'=Moon 달항아리""#), "{csv}");
     assert!(rows[1].contains(r#""ann","KRW",1000,3000,4000,0,0,"#), "{csv}");
     assert!(!csv.contains(STREET));
-    assert_eq!(audit_log(&shop.edge, "kind=action").await, ["olga: export orders.csv"]);
+    assert_eq!(
+        audit_log(&shop.edge, "kind=action").await,
+        ["olga: Exported orders.csv"]
+    );
 }
 
 #[tokio::test]

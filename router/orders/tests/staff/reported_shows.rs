@@ -50,8 +50,8 @@ async fn a_moderator_ends_a_reported_show_and_its_running_lot() {
     let (status, _) = shop.send(Method::GET, "orders/jar", ann, json!({})).await;
     assert_eq!(status, 404, "the leading bid buys nothing");
     let entries = [
-        format!("olga: resolve report {case}: Actioned"),
-        format!("olga: end {id}"),
+        format!("olga: Acted on report {case}"),
+        format!("olga: Ended show {id}"),
     ];
     assert_eq!(audit_log(&shop.edge, "kind=action").await, entries);
 }

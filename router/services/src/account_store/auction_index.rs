@@ -9,7 +9,7 @@
 //! and each edge deduplicates the ones it remembers. After `MAX_ATTEMPTS` failures an update is forgotten, so that the
 //! next bid sends it again.
 //!
-//! Bans and erasures find a seller's auctions through the index, so a creation is acknowledged only once it is indexed.
+//! A creation is acknowledged only once it is indexed. Bans and erasures do not rely on that: they search the shards.
 
 use super::AccountStore;
 use auction::{AuctionId, Id};

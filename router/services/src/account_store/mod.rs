@@ -31,24 +31,18 @@ impl AccountStore {
     /// Runs an account command or query at the leader of the account's shard.
     #[erased::boxed]
     pub async fn command(&self, account: &Id, command: account::AccountOp) -> Result<Arc<account::Account>, Problem> {
+        self.try_command(account, command).await?.map_err(to_problem)
+    }
+
+    /// Like [`AccountStore::command`], for a caller that handles some of the shard's rejections.
+    #[erased::boxed]
+    pub async fn try_command(&self, account: &Id, command: AccountOp) -> Result<account::AccountResult, Problem> {
         let shard = self.routes.shard_of(account);
         let response = self.routes.call_leader(shard, account_effect(&command), |node| {
             let command = command.clone();
             async move { self.port.account_command(node, shard, account, command).await }
         });
-        response.await?.map_err(|refusal| match refusal {
-            account::AccountError::NotFound => Problem::edge(EdgeCode::NoAccount),
-            account::AccountError::SessionEnded | account::AccountError::TokenReused => {
-                Problem::edge(EdgeCode::SessionEnded)
-            }
-            account::AccountError::Banned => Problem::edge(EdgeCode::Blocked),
-            account::AccountError::TooLong => Problem::edge(EdgeCode::TooLarge),
-            account::AccountError::Taken => Problem::edge(EdgeCode::IdentityTaken),
-            account::AccountError::TooMany => {
-                let most = format!("at most {} linked identities", account::LINKS_MAX);
-                Problem::reason(Reason::Invalid).with_detail(most)
-            }
-        })
+        Ok(response.await?)
     }
 
     /// Runs a rate-limited command on the caller's own account.
@@ -59,5 +53,22 @@ impl AccountStore {
             return Err(Problem::reason(Reason::Auth).with_detail("guests have no account"));
         }
         self.command(&user.id, command).await
+    }
+}
+
+/// The response to a rejected account command.
+pub fn to_problem(refusal: account::AccountError) -> Problem {
+    match refusal {
+        account::AccountError::NotFound => Problem::edge(EdgeCode::NoAccount),
+        account::AccountError::SessionEnded | account::AccountError::TokenReused => {
+            Problem::edge(EdgeCode::SessionEnded)
+        }
+        account::AccountError::Banned => Problem::edge(EdgeCode::Blocked),
+        account::AccountError::TooLong => Problem::edge(EdgeCode::TooLarge),
+        account::AccountError::Taken => Problem::edge(EdgeCode::IdentityTaken),
+        account::AccountError::TooMany => {
+            let most = format!("at most {} linked identities", account::LINKS_MAX);
+            Problem::reason(Reason::Invalid).with_detail(most)
+        }
     }
 }

@@ -9,6 +9,10 @@ use serde::Deserialize;
 use std::cmp::Reverse;
 use utoipa::ToSchema;
 
+/// Ends the text of an action's entry until its outcome is stored.
+pub(super) const OUTCOME_UNKNOWN: &str = " (outcome unknown)";
+pub(super) const REFUSED: &str = " (refused)";
+
 /// What an audit entry records: a change (`action`), or a read of another user's personal data (`read`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -23,6 +27,8 @@ impl AuditKind {
     /// The kind of an entry in the archive, which stores only the text.
     pub(crate) fn of_text(what: &str) -> AuditKind {
         match what.rsplit_once(": ") {
+            _ if what.starts_with("Read ") => AuditKind::Read,
+            // The wording of releases up to 0.3.0.
             Some((_, "read the address" | "read the addresses" | "read the messages")) => AuditKind::Read,
             _ => AuditKind::Action,
         }
@@ -92,6 +98,16 @@ impl AuditEntry {
             id: id.into(),
             record: stored.value,
         })
+    }
+
+    pub(super) fn with_suffix(mut self, suffix: &str) -> AuditEntry {
+        self.record.what.push_str(suffix);
+        self
+    }
+
+    /// Whether another version of this entry may have the action's outcome.
+    pub(super) fn is_provisional(&self) -> bool {
+        self.record.what.ends_with(OUTCOME_UNKNOWN)
     }
 
     pub fn name(&self) -> String {

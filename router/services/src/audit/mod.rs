@@ -9,7 +9,7 @@ mod log;
 mod store;
 
 pub use entry::AuditKind;
-pub use log::{AuditLog, PendingEntry, PersonalData};
+pub use log::{AuditLog, AuditedAction, PersonalData};
 
 use commerce::registry::Registry;
 use router_core::records::AuditRecord;

@@ -1,7 +1,8 @@
 //! The audit entries in the shards.
 //!
-//! The log is striped over the own partitions of the first [`STRIPES`] shards. An entry is written once under a unique
-//! name, so writers share no head record and any stripe can take it. A list merges the stripes and drops repeated names.
+//! The log is striped over the own partitions of the first [`STRIPES`] shards. An entry has a unique name, so
+//! writers share no head record and any stripe can take it. An action's entry is written twice: provisionally, and then
+//! with its outcome. A list merges the stripes, and keeps the final version of each name.
 
 use super::entry::{AuditEntry, AuditKind};
 use archive::Cursor;
@@ -55,7 +56,7 @@ fn partition(shard: u32) -> Result<Id> {
     shard_partition(shard).ok_or_else(|| Error::Unavailable(format!("shard {shard} has no partition")))
 }
 
-/// An unconditional write. A name always has the same value, so a repeat changes nothing.
+/// An unconditional write. A name has one final value, so a repeat changes nothing.
 fn put<T: RecordKind>(name: String, value: &T) -> Result<RecordWrite> {
     Ok(RecordWrite {
         kind: T::KIND.into(),
@@ -81,7 +82,12 @@ impl AuditStore {
     /// Commits an entry. The write is hedged: each tenth of the deadline without success adds another stripe.
     #[erased::boxed]
     pub async fn append(&self, entry: &AuditEntry) -> Result<()> {
-        let (write, stripes) = (&put(entry.name(), &entry.record)?, self.stripes());
+        let write = &RecordWrite {
+            // A delayed attempt must not replace the final version.
+            if_version: entry.is_provisional().then_some(0),
+            ..put(entry.name(), &entry.record)?
+        };
+        let stripes = self.stripes();
         let first = (stable_hash(&entry.id) % u64::from(stripes)) as u32;
         let attempts = (0..stripes).map(|turn| {
             Box::pin(async move {
@@ -127,7 +133,7 @@ impl AuditStore {
             }
         }
         let mut entries: Vec<AuditEntry> = try_join_all(reads).await?.into_iter().flatten().collect();
-        entries.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
+        entries.sort_by(|a, b| (a.sort_key(), a.is_provisional()).cmp(&(b.sort_key(), b.is_provisional())));
         entries.dedup_by(|a, b| a.sort_key() == b.sort_key());
         entries.truncate(limit);
         Ok(entries)

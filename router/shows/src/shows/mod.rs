@@ -23,7 +23,10 @@ use commerce::{
 };
 pub use directory::ShowDirectory;
 use router_auth::User;
-use router_core::http::{AuctionPath, problem::Problem};
+use router_core::{
+    http::{AuctionPath, problem::Problem},
+    sentence,
+};
 use router_live::auctions::AuctionsState;
 use std::sync::Arc;
 
@@ -48,7 +51,7 @@ pub struct ShowsState {
 
 impl ShowsState {
     /// Reads a show that the user may change.
-    async fn authorize(&self, id: &ShowId, user: &User, action: &str) -> Result<StoredShow, Problem> {
+    async fn authorize(&self, id: &ShowId, user: &User, action: &'static str) -> Result<StoredShow, Problem> {
         self.auctions.limits.check_command(user)?;
         let stored = shows::get(&self.commerce, id).await?;
         self.check_access(&stored.value, user, action).await?;
@@ -56,15 +59,13 @@ impl ShowsState {
     }
 
     /// Admits the seller, and an operator, whose access to another seller's show is audited.
-    async fn check_access(&self, show: &Show, user: &User, action: &str) -> Result<(), Problem> {
+    async fn check_access(&self, show: &Show, user: &User, action: &'static str) -> Result<(), Problem> {
         if show.seller != user.id {
             if !user.rights.has(Rights::OPERATOR) {
                 return Err(Problem::reason(Reason::Auth).with_detail("only the show's seller can change it"));
             }
-            self.auctions
-                .audit
-                .record(user, &format!("{action} {}", show.id), None)
-                .await?;
+            let what = sentence!("Asked to {} show {}", action, show.id);
+            self.auctions.audit.record_ahead(user.id.as_str(), what).await?;
         }
         Ok(())
     }
@@ -74,7 +75,7 @@ impl ShowsState {
         &self,
         id: &ShowId,
         user: &User,
-        action: &str,
+        action: &'static str,
         change: impl Fn(&mut Show) -> commerce::Result<()> + Send,
     ) -> Result<axum::Json<api::Show>, Problem> {
         self.authorize(id, user, action).await?;

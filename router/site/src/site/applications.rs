@@ -12,6 +12,7 @@ use router_core::{
         query,
         text::{invalid, text_block},
     },
+    sentence,
     util::ids::is_registered,
 };
 use router_services::vetting::gate;
@@ -208,12 +209,15 @@ pub(crate) async fn decide(
         None
     };
     let (status, verb) = if request.approved {
-        (ApplicationStatus::Approved, "approve")
+        (ApplicationStatus::Approved, "Approved")
     } else {
-        (ApplicationStatus::Rejected, "reject")
+        (ApplicationStatus::Rejected, "Rejected")
     };
-    let application = applications::decide(&state.commerce, &seller, name.as_deref(), status, &note).await?;
-    let what = format!("{verb} seller {seller}");
-    state.audit.record(&user, &what, None).await?;
+    let entry = state
+        .audit
+        .begin(&user, sentence!("{} seller {}", verb, seller), None)
+        .await?;
+    let result = applications::decide(&state.commerce, &seller, name.as_deref(), status, &note).await;
+    let application = entry.finish(result).await?;
     Ok(axum::Json(ApplicationBody::new(&seller, application)))
 }

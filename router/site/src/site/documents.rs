@@ -12,13 +12,16 @@ use axum::{
 };
 use commerce::site::{Document, DocumentText, SiteEdit};
 use router_auth::AuthUser;
-use router_core::http::{
-    Peer,
-    extract::json_body,
-    problem::{Problem, Problems},
-    public_json::PublicJson,
-    query,
-    text::{invalid, text_block},
+use router_core::{
+    http::{
+        Peer,
+        extract::json_body,
+        problem::{Problem, Problems},
+        public_json::PublicJson,
+        query,
+        text::{invalid, text_block},
+    },
+    sentence,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -132,8 +135,8 @@ pub(crate) async fn publish(
         text,
         is_minor: input.minor,
     };
-    let what = format!("site {name}: publish");
-    let site = state.edit(&user, edit, &what).await?;
+    let what = sentence!("Published the site's {} page", name);
+    let site = state.edit(&user, edit, what).await?;
     Ok(axum::Json(SiteSummary::of(&state, &site)))
 }
 
@@ -148,7 +151,7 @@ pub(crate) async fn withdraw(
 ) -> Result<axum::Json<SiteSummary>, Problem> {
     state.require_operator(&user)?;
     let edit = SiteEdit::Withdraw(parse_document(&name)?);
-    let what = format!("site {name}: withdraw");
-    let site = state.edit(&user, edit, &what).await?;
+    let what = sentence!("Withdrew the site's {} page", name);
+    let site = state.edit(&user, edit, what).await?;
     Ok(axum::Json(SiteSummary::of(&state, &site)))
 }

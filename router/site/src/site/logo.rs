@@ -14,11 +14,14 @@ use bytes::Bytes;
 use commerce::site::{Logo, LogoRef, SiteEdit};
 use ring::digest::{SHA256, digest};
 use router_auth::AuthUser;
-use router_core::http::{
-    Peer,
-    extract::json_body,
-    problem::{Problem, Problems},
-    text::invalid,
+use router_core::{
+    http::{
+        Peer,
+        extract::json_body,
+        problem::{Problem, Problems},
+        text::invalid,
+    },
+    sentence,
 };
 use serde::Deserialize;
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
@@ -82,7 +85,7 @@ pub(crate) async fn put(
     let NewLogo { png } = json_body::<NewLogo>(request, MAX_BODY_BYTES).await?;
     let reference = identify(&png)?;
     let edit = SiteEdit::Logo(Some((reference, Logo { png })));
-    let site = state.edit(&user, edit, "site logo: replace").await?;
+    let site = state.edit(&user, edit, sentence!("Replaced the site's logo")).await?;
     Ok(axum::Json(SiteSummary::of(&state, &site)))
 }
 
@@ -94,7 +97,9 @@ pub(crate) async fn delete(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<SiteSummary>, Problem> {
     state.require_operator(&user)?;
-    let site = state.edit(&user, SiteEdit::Logo(None), "site logo: remove").await?;
+    let site = state
+        .edit(&user, SiteEdit::Logo(None), sentence!("Removed the site's logo"))
+        .await?;
     Ok(axum::Json(SiteSummary::of(&state, &site)))
 }
 

@@ -30,6 +30,7 @@ use commerce::{
 };
 use router_auth::{User, rate_limits::RateLimits};
 use router_core::{
+    audit_text::Sentence,
     http::{problem::Problem, public_json::PublicJson, static_files::WebApp},
     options::Options,
     routing::ShardRouter,
@@ -69,10 +70,9 @@ impl SiteState {
     }
 
     /// Applies an operator's edit, and records `what` in the audit log.
-    async fn edit(&self, operator: &User, edit: SiteEdit, what: &str) -> Result<Arc<Site>, Problem> {
-        let site = commerce::site::edit(&self.commerce, edit).await?;
-        self.audit.record(operator, what, None).await?;
-        Ok(site)
+    async fn edit(&self, operator: &User, edit: SiteEdit, what: Sentence) -> Result<Arc<Site>, Problem> {
+        let entry = self.audit.begin(operator, what, None).await?;
+        entry.finish(commerce::site::edit(&self.commerce, edit).await).await
     }
 }
 

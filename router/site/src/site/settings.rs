@@ -21,6 +21,7 @@ use router_core::{
         problem::{Problem, Problems},
         text::{invalid, text_line},
     },
+    sentence,
     util::currency::is_iso_4217,
 };
 use serde::{Deserialize, Serialize};
@@ -189,15 +190,19 @@ pub(crate) async fn put(
         Selling::Open => "open",
         Selling::Approval => "by approval",
     };
-    let mut what = format!("site settings: commission {commission}, selling {selling}");
+    let mut what = sentence!(
+        "Saved the site settings: commission {}, selling {}",
+        commission,
+        selling
+    );
     if let Some(fees) = &fees {
-        what = format!("{what}, {}", fees::describe(fees));
+        what = sentence!("{}, {}", what, fees::describe(fees));
     }
     let edit = SiteEdit::Settings {
         settings,
         fees,
         if_revision: request.revision,
     };
-    let site = state.edit(&user, edit, &what).await?;
+    let site = state.edit(&user, edit, what).await?;
     Ok(axum::Json(SiteSettings::of(&site)))
 }

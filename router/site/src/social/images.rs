@@ -24,6 +24,7 @@ use router_core::{
         range::with_cache_headers,
     },
     record_store::{Erasure, Export, RecordKind, RecordStore, Retention},
+    sentence,
     util::{ids::is_registered, rate_limit::RateLimiter, shared_cache::SharedCache, time::Uptime},
 };
 use serde::{Deserialize, Serialize};
@@ -250,11 +251,10 @@ pub(crate) async fn take_down(
     }
     let owner = Id::parse(&id).filter(is_registered);
     let owner = owner.ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    // The entry comes first, so that no removal can go unrecorded.
-    let action = format!("remove the images of {owner}");
-    state.audit.record(&user, &action, None).await?;
+    let what = sentence!("Removed the images of user {}", owner);
+    let entry = state.audit.begin(&user, what, None).await?;
     for kind in ImageKind::ALL {
         remove(&state, &owner, kind).await?;
     }
-    Ok(StatusCode::NO_CONTENT)
+    entry.finish(Ok::<_, Problem>(StatusCode::NO_CONTENT)).await
 }

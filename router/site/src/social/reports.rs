@@ -21,6 +21,7 @@ use router_core::{
     },
     ports::Freshness,
     record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Write},
+    sentence,
     util::{ids::is_guest, time::wall_ms},
 };
 use serde::{Deserialize, Serialize};
@@ -410,9 +411,13 @@ async fn end_show(state: &Social, user: &User, case: &Case, outcome: CaseOutcome
     let show = shows::get(&state.commerce, &id.ok_or_else(shows::no_such_show)?)
         .await?
         .value;
-    let (what, why) = (format!("end {}", show.id), Some(note).filter(|note| !note.is_empty()));
-    state.audit.record(user, &what, why).await?;
-    Box::pin(shows::end(&state.commerce, show, true)).await?;
+    let (what, why) = (
+        sentence!("Ended show {}", show.id),
+        Some(note).filter(|note| !note.is_empty()),
+    );
+    let entry = state.audit.begin(user, what, why).await?;
+    let result = Box::pin(shows::end(&state.commerce, show, true)).await;
+    entry.finish(result).await?;
     Ok(())
 }
 
@@ -439,7 +444,12 @@ pub(crate) async fn resolve(
         end_show(&state, &user, &stored.value, request.outcome, &note).await?;
     }
     let (outcome, at_ms) = (request.outcome, wall_ms());
-    let what = format!("resolve report {id}: {outcome:?}");
+    let what = match outcome {
+        CaseOutcome::Actioned => sentence!("Acted on report {}", id),
+        CaseOutcome::Dismissed => sentence!("Dismissed report {}", id),
+    };
+    let why = Some(note.as_str()).filter(|note| !note.is_empty());
+    let entry = state.audit.begin(&user, what, why).await?;
     let case = Case {
         resolution: Some(Resolution {
             outcome,
@@ -450,10 +460,7 @@ pub(crate) async fn resolve(
         ..stored.value
     };
     let name = sort_key(at_ms, &id);
-    state.records.put(&closed, &name, &case).await?;
-    let entry = state
-        .audit
-        .record(&user, &what, Some(note.as_str()).filter(|note| !note.is_empty()));
+    entry.finish(state.records.put(&closed, &name, &case).await).await?;
     // A report that arrived meanwhile keeps the case open, so that it is not lost.
     let mut writes = vec![Write::delete::<Case>(&id).if_version(stored.version)];
     writes.extend(report_quota::free(&state.records, &open, &id).await?);
@@ -465,6 +472,5 @@ pub(crate) async fn resolve(
         let reporters: Vec<Id> = without_note.filter_map(|report| Id::parse(&report.by)).collect();
         erase_notes_in(&state.records, &closed, &name, &reporters).await?;
     }
-    entry.await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -16,7 +16,7 @@ use router_core::{
     },
     record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention},
 };
-use router_services::account_store::handles;
+use router_services::{account_store::handles, audit::PersonalData};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::{IntoParams, ToSchema};
@@ -118,7 +118,7 @@ pub(crate) struct UserMatches {
 
 /// Search the accounts that have signed in since cluster version 5. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/users", tag = "user_directory", params(UserQuery),
-    responses((status = 200, body = UserMatches), Problems<400, 401, 403, 422>))]
+    responses((status = 200, body = UserMatches), Problems<400, 401, 403, 422, 503>))]
 pub(crate) async fn search(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,
@@ -155,5 +155,10 @@ pub(crate) async fn search(
         }
     }
     items.truncate(RESULTS_MAX);
+    let shown = items
+        .iter()
+        .filter(|item| item.email.is_some() && item.id != user.id.as_str());
+    let owners: Vec<String> = shown.map(|item| item.id.clone()).collect();
+    state.audit.record_read(&user, PersonalData::Email, owners).await?;
     Ok(axum::Json(UserMatches { items }))
 }

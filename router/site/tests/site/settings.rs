@@ -50,7 +50,13 @@ async fn a_change_is_replicated_and_audited_and_an_outdated_one_is_refused() {
     assert_eq!(other.get("/api/v1/site").await.1["name"], "Kiln");
     assert_eq!(other.get("/api/v1/payments").await.1["commission_bps"], 800);
     let log = audit_log(&shop.edge, "").await;
-    assert_eq!(log, ["olga: site settings: commission 800 bps, selling open"]);
+    assert_eq!(
+        log,
+        [
+            "olga: Saved the site settings: commission 800 bps, selling open (refused)",
+            "olga: Saved the site settings: commission 800 bps, selling open"
+        ]
+    );
 }
 
 #[tokio::test]

@@ -103,14 +103,18 @@ impl SocketState {
         }
     }
 
-    /// The 503 response of a full or draining edge. It names other edges unless a load balancer hides them.
-    pub(crate) fn refusal(&self, cause: &str) -> Response {
-        let are_urls_public = self.options.public_url.is_empty() || self.options.demo;
-        let edges = if are_urls_public {
+    /// Other edges that a client may try. Behind a load balancer their URLs are internal.
+    pub(crate) fn public_edges(&self) -> Vec<String> {
+        if self.options.public_url.is_empty() || self.options.demo {
             self.routes.suggested_edges(&self.options.region)
         } else {
             Vec::new()
-        };
+        }
+    }
+
+    /// The 503 response of a full or draining edge.
+    pub(crate) fn refusal(&self, cause: &str) -> Response {
+        let edges = self.public_edges();
         let problem = Problem {
             retry_after_s: Some(2),
             ..Problem::edge(EdgeCode::Unavailable).with_detail(format!("{cause}; retry on a new connection"))

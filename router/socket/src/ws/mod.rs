@@ -233,7 +233,7 @@ impl Session {
             s: self.state.uptime.fractional_ms(),
             unix_ms: wall_ms(),
             hls_base_url: self.state.options.hls_base(),
-            edges: self.state.routes.suggested_edges(&self.state.options.region),
+            edges: self.state.public_edges(),
             capabilities: latency::CAPABILITIES,
             hears: latency::CAPABILITIES,
         });

@@ -77,6 +77,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// Up to `limit` ids of a shard's closed auctions, sorted and starting after `after`, from its leader.
     async fn closed_auctions(&self, shard: u32, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>>;
 
+    /// A shard's auctions and stages that have not closed, from its leader's replica.
+    async fn unclosed_auctions(&self, shard: u32) -> Result<Vec<AuctionView>>;
+
     /// A page of the keys of a shard that this node leads. A local read.
     async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>>;
 

@@ -1,10 +1,13 @@
 //! The actions after checkout: first written to the fulfillment records, and then to each lot's order.
 
 use super::shipment::Shipment;
-use crate::orders::{
-    OrdersState,
-    dto::{FIRST_ACTIONS, OrderActionName, OrderPage, OrderRole},
-    needs_upgrade,
+use crate::{
+    order_audit,
+    orders::{
+        OrdersState,
+        dto::{FIRST_ACTIONS, OrderActionName, OrderPage, OrderRole},
+        needs_upgrade,
+    },
 };
 use auction::{Actor, Id, Money, Reason, Rights};
 use commerce::orders::{
@@ -13,8 +16,8 @@ use commerce::orders::{
 };
 use marketplace::order::{OrderAction, OrderStatus as Stage};
 use router_auth::User;
-use router_core::{http::problem::Problem, util::time::wall_ms};
-use router_services::fulfillment::Lot;
+use router_core::{http::problem::Problem, sentence, util::time::wall_ms};
+use router_services::{audit::AuditedAction, fulfillment::Lot};
 
 /// Updates a lot's fulfillment. Returns whether the action has anything to store.
 fn record(action: &Action, lot: &mut Lot, now_ms: u64) -> bool {
@@ -132,12 +135,14 @@ impl OrdersState {
             OrderActionName::Cancel => vec![shipment.lot],
             _ => shipment.targets(),
         };
-        self.perform(action, lots, role).await?;
-        if role == OrderRole::Operator {
+        let entry = if role == OrderRole::Operator {
             self.audit
-                .record(user, &format!("order {auction}: {name:?}"), None)
-                .await?;
-        }
+                .begin(user, order_audit::describe(action, target), None)
+                .await?
+        } else {
+            AuditedAction::default()
+        };
+        entry.finish(self.perform(action, lots, role).await).await?;
         self.legacy_page_for(auction, user).await
     }
 
@@ -157,11 +162,11 @@ impl OrdersState {
             check_amount(&shipment, amount)?;
             let lots = shipment.targets();
             let ids: Vec<&str> = lots.iter().map(|lot| lot.auction.as_str()).collect();
-            // Written first, because a request that fails midway may still have marked some of the lots.
-            let what = format!("mark orders as paid: {}", ids.join(" "));
+            let what = sentence!("Recorded an external payment of orders {}", ids.join(", "));
             let why = Some(reference).filter(|reference| !reference.is_empty());
-            self.audit.record(user, &what, why).await?;
-            self.perform(&Action::ConfirmPayment { amount }, lots, role).await?;
+            let entry = self.audit.begin(user, what, why).await?;
+            let result = self.perform(&Action::ConfirmPayment { amount }, lots, role).await;
+            entry.finish(result).await?;
             shipment = self.shipment(&target.auction).await?;
         }
         shipment.lot.fulfillment = shipment.lot.fulfillment.redacted();

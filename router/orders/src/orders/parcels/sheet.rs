@@ -16,9 +16,12 @@ use commerce::orders::{
     parcels::{self, LotGroup, ParcelScope},
 };
 use router_auth::AuthUser;
-use router_core::http::{
-    problem::{Problem, Problems},
-    query,
+use router_core::{
+    http::{
+        problem::{Problem, Problems},
+        query,
+    },
+    sentence,
 };
 use serde::Deserialize;
 use std::{io, sync::Arc};
@@ -124,8 +127,8 @@ pub(crate) async fn shipping_list(
         }
     }
     if !rows.is_empty() {
-        let what = "export parcels.xlsx: read the addresses";
-        state.audit.record_bulk_read(&user, what).await?;
+        let what = sentence!("Read the addresses in the export parcels.xlsx");
+        state.audit.record_bulk_read(&user, &what).await?;
     }
     let Ok(Ok(bytes)) = tokio::task::spawn_blocking(move || workbook(&rows)).await else {
         return Err(commerce::Error::Unavailable("cannot write the workbook".into()).into());

@@ -17,9 +17,12 @@ use axum::{
     response::Response,
 };
 use router_auth::{AuthUser, User};
-use router_core::http::{
-    problem::{Problem, Problems},
-    query,
+use router_core::{
+    http::{
+        problem::{Problem, Problems},
+        query,
+    },
+    sentence,
 };
 use std::sync::Arc;
 
@@ -57,8 +60,8 @@ async fn export<W: SheetWriter>(
     authorize(&state, user)?;
     state.check_upgraded()?;
     let search = OrderSearch::new(params, user)?;
-    let what = format!("export orders.{}", W::EXTENSION);
-    state.audit.record(user, &what, None).await?;
+    let what = sentence!("Exported orders.{}", W::EXTENSION);
+    state.audit.record_ahead(user.id.as_str(), what).await?;
     stream_export::<W, _>(SearchReader { state, search }).await
 }
 

@@ -80,6 +80,8 @@ export const staff = {
   'staff.audit.ban': 'Banned',
   'staff.audit.unban': 'Unbanned',
   'staff.audit.roles': 'Changed the roles of',
+  'staff.audit.outcome.refused': 'Refused',
+  'staff.audit.outcome.unknown': 'Outcome unknown',
   'staff.audit.noRoles': 'no roles',
   'staff.audit.read.address': 'Read the address of order',
   'staff.audit.read.addresses': 'Read the addresses of orders',

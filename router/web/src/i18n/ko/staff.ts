@@ -81,6 +81,8 @@ export const staff: Record<keyof typeof english, string> = {
   'staff.audit.ban': '이용 정지',
   'staff.audit.unban': '정지 해제',
   'staff.audit.roles': '권한 변경',
+  'staff.audit.outcome.refused': '거부됨',
+  'staff.audit.outcome.unknown': '결과 미확인',
   'staff.audit.noRoles': '권한 없음',
   'staff.audit.read.address': '주문 배송지 조회',
   'staff.audit.read.addresses': '여러 주문의 배송지 조회',

@@ -1,7 +1,7 @@
 /** The staff's view of the audit log, newest first. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { type AuditRead, parseAuditAction, parseAuditRead } from '../../core/audit';
+import { type AuditRead, parseAuditAction, parseAuditRead, splitOutcome } from '../../core/audit';
 import { href } from '../../core/routes';
 import { isKey, t, when } from '../../i18n';
 import { listDeeds, listNames } from '../../net/api';
@@ -35,8 +35,8 @@ function ReadText({ data, orders }: AuditRead): VNode {
 function AuditText({ text }: { text: string }): VNode {
   const read = parseAuditRead(text);
   if (read) return <ReadText {...read} />;
-  if (/^export orders\.\w+$/.test(text)) return <strong>{t('dashboard.audit.export')}</strong>;
-  const [, show] = /^end ([\w-]+)$/.exec(text) ?? [];
+  if (/^(Exported|export) orders\.\w+$/.test(text)) return <strong>{t('dashboard.audit.export')}</strong>;
+  const [, show] = /^(?:Ended show|Asked to end show|end) ([\w-]+)$/.exec(text) ?? [];
   if (show)
     return (
       <>
@@ -55,6 +55,16 @@ function AuditText({ text }: { text: string }): VNode {
   );
 }
 
+function EntryText({ what }: { what: string }): VNode {
+  const { text, outcome } = splitOutcome(what);
+  return (
+    <>
+      {outcome && <strong>{t(`staff.audit.outcome.${outcome}`)}: </strong>}
+      <AuditText text={text} />
+    </>
+  );
+}
+
 const AUDIT_FILTERS = ['all', 'action', 'read'] as const;
 type AuditFilter = (typeof AUDIT_FILTERS)[number];
 
@@ -62,7 +72,7 @@ function AuditEntries({ filter }: { filter: AuditFilter }): VNode {
   const list = usePaged(async (cursor) => {
     const page = await listDeeds(cursor, filter === 'all' ? undefined : filter);
     void findNames(
-      page.items.flatMap((entry) => [entry.who, parseAuditAction(entry.what)?.target ?? entry.who]),
+      page.items.flatMap((entry) => [entry.who, parseAuditAction(splitOutcome(entry.what).text)?.target ?? entry.who]),
       listNames,
     );
     return page;
@@ -75,7 +85,7 @@ function AuditEntries({ filter }: { filter: AuditFilter }): VNode {
           <li key={index} class="staff-row">
             <div class="staff-row-text">
               <p>
-                <AuditText text={entry.what} />
+                <EntryText what={entry.what} />
                 {entry.why && <span class="muted"> ({entry.why})</span>}
               </p>
               <p class="hint">
