@@ -1,6 +1,6 @@
 //! Types, reader and writer for `rushroom-history/1`, the record of a run under test.
 //!
-//! The format is JSON Lines and is specified in `docs/history-format.md`. Field names here are those of the format.
+//! The format is JSON Lines and is specified in `chaos/judge/README.md`. Field names here are those of the format.
 //! Fields that do not apply are omitted, and readers ignore unknown ones. Each record keeps its file and line number,
 //! so that a violation can be reported with the lines that show it.
 

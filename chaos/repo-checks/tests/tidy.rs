@@ -428,11 +428,11 @@ fn quoted(text: &str) -> Vec<String> {
     text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-/// Every test and file that `docs/guarantees.md` cites must exist.
+/// Every test and file that `chaos/README.md` cites must exist.
 #[test]
 fn tests_cited_by_the_guarantees_exist() {
     let texts: Vec<String> = sources().into_iter().map(|source| source.text).collect();
-    let page = std::fs::read_to_string(root().join("docs/guarantees.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("chaos/README.md")).unwrap();
     let words = quoted(&page).into_iter().filter(|word| !word.contains(' '));
     let (files, words): (BTreeSet<String>, BTreeSet<String>) = words.partition(|word| word.contains('/'));
     let tests: Vec<&String> = words.iter().filter(|word| word.contains('_')).collect();

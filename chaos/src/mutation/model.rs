@@ -1,7 +1,7 @@
 //! A discrete-event model of a small auction service. It produces the history of a correct run, or of a run with one
 //! bug.
 //!
-//! It is written from `docs/history-format.md` alone. Each shard has a clock that stops during faults and stalls. A bid
+//! It is written from `chaos/judge/README.md` alone. Each shard has a clock that stops during faults and stalls. A bid
 //! is evaluated on arrival, and its response and events take a few milliseconds. After an unknown outcome a client
 //! retries under a new process id with the same idempotency key. Viewers reconnect and resume.
 //!

@@ -351,6 +351,9 @@ mod tests {
         let mut names = Vec::new();
         for entry in std::fs::read_dir(dir).unwrap() {
             let path = entry.unwrap().path();
+            if path.ends_with("README.md") {
+                continue;
+            }
             let plan = Plan::load(Some(&path)).unwrap();
             assert_eq!(path.file_stem().unwrap().to_str().unwrap(), plan.name);
             names.push(plan.name);

@@ -1,6 +1,6 @@
 //! C6: replaying the auction rules over the log gives the logged prices and deadlines.
 //!
-//! The rules are implemented from `docs/history-format.md`, independently of the product, in `u128` with integer
+//! The rules are implemented from `chaos/judge/README.md`, independently of the product, in `u128` with integer
 //! division. `prev` is the previous price, or the start price for the first bid. C8 checks the close.
 //!
 //! ```text

@@ -1,6 +1,6 @@
 //! C13: coverage. A run that exercised too little is inconclusive.
 //!
-//! `docs/history-format.md` lists the minimums. The `smoke` profile is exempt from the counts, but still needs an
+//! `chaos/judge/README.md` lists the minimums. The `smoke` profile is exempt from the counts, but still needs an
 //! accepted bid, an operation during a fault, mostly definite responses and an effect of each required fault.
 
 use super::CheckResult;

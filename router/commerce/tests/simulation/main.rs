@@ -1,5 +1,5 @@
 //! A deterministic simulation of orders and shows: real `Commerce` nodes and real shard state machines on virtual time, under
-//! faults that a seed chooses. A linearizable stand-in replaces Raft. See docs/testing.md.
+//! faults that a seed chooses. A linearizable stand-in replaces Raft. See the README beside this file.
 //!
 //! ```text
 //!   workload -> clients -> Commerce -> node (faults) -> world (shards, history) -> checkers
