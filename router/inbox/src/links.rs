@@ -16,7 +16,10 @@ pub(crate) fn path_of(activity: &Activity) -> String {
             let role = if activity.area == Area::Sales { "&as=seller" } else { "" };
             format!("/orders/{}?offer={}{role}", order.auction, order.offer)
         }
-        (None, Some(room)) if ShowId::parse(room).is_some() => format!("/s/{room}"),
+        (None, Some(room)) if ShowId::parse(room).is_some() => match &activity.lot {
+            Some(lot) => format!("/s/{room}?lot={lot}"),
+            None => format!("/s/{room}"),
+        },
         (None, Some(room)) => format!("/a/{room}"),
         (None, None) if activity.area == Area::Account => "/studio".into(),
         (None, None) => INBOX.into(),

@@ -145,6 +145,9 @@ pub struct Activity {
     pub order: Option<OrderLink>,
     /// Otherwise the show, or the auction outside a show.
     pub room: Option<Id>,
+    /// The lot within that show.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lot: Option<AuctionId>,
     /// The amount due, paid or refunded.
     pub amount: Option<(Money, Currency)>,
     /// The deadline of a task. It is not stored, because it can move.
@@ -164,6 +167,7 @@ impl Activity {
             title: String::new(),
             order: None,
             room: None,
+            lot: None,
             amount: None,
             due_ms: None,
         }
@@ -176,10 +180,11 @@ impl Activity {
         self
     }
 
-    /// Links to a show, or to an auction that is in none.
+    /// Links to a lot in a show.
     #[must_use]
-    pub fn in_show(mut self, id: impl AsRef<str>) -> Activity {
-        self.room = Id::parse(id.as_ref());
+    pub fn in_show(mut self, show: &Id, lot: &AuctionId) -> Activity {
+        self.room = Some(show.clone());
+        self.lot = Some(lot.clone());
         self
     }
 

@@ -3,6 +3,7 @@
 use super::{format, render::render};
 use auction::Currency;
 use commerce::{
+    ids::{ShowId, fixed_id},
     inbox::{Activity, ActivityKind},
     ports::mail::{Brand, Language, Locale, Mail, MailContent},
 };
@@ -32,6 +33,13 @@ fn deadlines_are_in_the_readers_time() {
         };
         assert_eq!(format::date_time(1_798_761_600_000, locale).unwrap(), expected);
     }
+}
+
+#[test]
+fn a_discarded_pre_bid_links_to_its_lot() {
+    let show = ShowId::parse(&fixed_id("show-e661q1twnx87a4")).unwrap();
+    let notice = Activity::new(ActivityKind::PreBidDiscarded, "", 0).in_show(show.as_id(), &fixed_id("jar"));
+    assert_eq!(crate::links::path_of(&notice), "/s/show-e661q1twnx87a4?lot=jar");
 }
 
 #[test]
