@@ -48,6 +48,14 @@ impl Order {
         flows.any(|flow| !flow.paying.is_zero() && flow.paying + flow.credited() > flow.entitlement())
     }
 
+    /// Whether the money of a requested payout has since gone back to the buyer: through the bank, in the dashboard, or
+    /// before a restore. The caller must withdraw it: paying and then reversing it lets the seller take it in between.
+    #[must_use]
+    pub fn would_payout_overdraw(&self, line: LineIndex) -> bool {
+        let mut paying = self.flows(line).into_iter().filter(|flow| !flow.paying.is_zero());
+        paying.any(|flow| flow.paying + flow.credited() + flow.returned() > flow.amount + flow.reversed)
+    }
+
     fn is_ready(&self, transfer: &Transfer) -> bool {
         let line = transfer.line;
         match transfer.kind {

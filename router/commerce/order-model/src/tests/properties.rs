@@ -84,6 +84,9 @@ struct World {
     backup: Option<Shop>,
     /// The amount and the activity of each hold.
     charges: BTreeMap<String, (u64, ChargeActivity)>,
+    /// The largest part of each hold that a line has had in any history. A cancellation moves the base fee.
+    shares: BTreeMap<(String, String), u64>,
+    is_restored: bool,
     objects: usize,
     /// Whether anyone but the buyer and the seller has moved money.
     has_outside_help: bool,
@@ -150,7 +153,7 @@ impl World {
         }
     }
 
-    /// Like the job, it reads the charge first.
+    /// Like the job, it reads the charge first, and withdraws a payout whose money is gone.
     fn call(&mut self, is_answered: Option<bool>) {
         self.read();
         let (id, order) = (self.new_id(), &self.shop.order);
@@ -158,6 +161,9 @@ impl World {
             return;
         };
         let (made, key) = (&order.transfers[at], order.transfer_key(at));
+        if made.kind == Payout && order.would_payout_overdraw(made.line) {
+            return self.act(System, 0, &Action::WithdrawPayout { transfer: at });
+        }
         let (line, amount) = (order.lines[made.line].transfer_name(), made.net().get());
         let (total, activity) = self.charges.get_mut(&made.hold).unwrap();
         let is_too_much = made.kind == Refund && activity.refunded() + amount > *total;
@@ -239,6 +245,7 @@ impl World {
                 if let Some(backup) = self.backup.clone() {
                     let now_ms = self.shop.now_ms;
                     self.shop = Shop { now_ms, ..backup };
+                    self.is_restored = true;
                     // Charges that the order has lost are adopted outside the model.
                     self.charges
                         .retain(|hold, _| self.shop.order.payment_with_hold(hold).is_some());
@@ -258,12 +265,6 @@ impl World {
         let is_owed = |line: &&Line| line.state().is_unshipped() && line.state() != LineState::Paid;
         let owed: Money = order.lines.iter().filter(is_owed).map(Line::total).sum();
         assert_eq!(ledger.of(Account::Receivable), owed.into());
-        for (total, activity) in self.charges.values().filter(|_| !self.has_outside_help) {
-            assert!(
-                activity.refunded() + activity.paid_out() <= *total,
-                "the operator has paid"
-            );
-        }
         for at in order.lines_where(|line| line.is_payable() && line.state() == LineState::AwaitingPayment) {
             let has_base_fee = !order.parcel_lines(at, |other| other.has_base_fee).is_empty();
             assert!(has_base_fee, "line {at} would ship for the additional fee");
@@ -274,6 +275,24 @@ impl World {
             is_retained || !order.parcels.iter().any(has_data),
             "personal data would never expire"
         );
+    }
+
+    /// If two histories give the base fee to different lots, both can spend it. The seller then owes it, which
+    /// `check_against_processor` verifies.
+    fn check_spending(&mut self) {
+        let order = &self.shop.order;
+        for (hold, (total, activity)) in self.charges.iter().filter(|_| !self.has_outside_help) {
+            for flow in order.flows_of_payment(order.payment_with_hold(hold).unwrap()) {
+                let (name, mut own) = (order.lines[flow.line].transfer_name(), activity.clone());
+                own.refunds.retain(|refund| refund.line == name);
+                own.payouts.retain(|payout| payout.line == name);
+                let share = self.shares.entry((hold.clone(), name.clone())).or_default();
+                *share = flow.amount.get().max(*share);
+                assert!(own.refunded() + own.paid_out() <= *share, "{name} is overdrawn");
+            }
+            let is_covered = activity.refunded() + activity.paid_out() <= *total;
+            assert!(is_covered || self.is_restored, "the operator has paid");
+        }
     }
 
     fn check_against_processor(&mut self) {
@@ -290,6 +309,62 @@ impl World {
     }
 }
 
+fn run_steps(start: usize, steps: &[(usize, Step)]) -> World {
+    let mode = if start == 0 {
+        PaymentMode::Direct
+    } else {
+        PaymentMode::Provider
+    };
+    let terms = SaleTerms {
+        processing_bps: 300,
+        min_commission: 200.into(),
+        ..NEW_TERMS
+    };
+    let mut world = World {
+        shop: Shop::with(LOTS, mode, OrderFormat::V2, if start == 1 { TERMS } else { terms }),
+        backup: None,
+        charges: BTreeMap::new(),
+        shares: BTreeMap::new(),
+        is_restored: false,
+        objects: 0,
+        has_outside_help: false,
+    };
+    // Half of the runs start with delivered lots, which random steps would rarely reach.
+    if start >= 2 {
+        world.act(System, 0, &win());
+        world.collect(true);
+        world.backup = Some(world.shop.clone());
+        world.act(Seller, 0, &ship("1", Some(&[1])));
+        world.act(Buyer, 0, &Action::ConfirmDelivery);
+        world.act(System, 0, &release());
+    }
+    world.check_spending();
+    for (line, step) in steps {
+        world.run(*line, step);
+        world.check();
+        world.check_spending();
+    }
+    world.check_against_processor();
+    world
+}
+
+#[test]
+fn a_payout_is_withdrawn_if_its_money_was_refunded_before_a_restore() {
+    let act = |role, action| Step::Act(role, Box::new(action));
+    let steps = [
+        Step::Backup,
+        act(Seller, Action::RefundPart { amount: 6_000 }),
+        Step::Call(None),
+    ];
+    let calls = vec![Step::Call(Some(true)); 2];
+    let steps = [&steps[..], &calls, &[Step::Restore], &calls].concat();
+    let world = run_steps(2, &Vec::from_iter(steps.into_iter().map(|step| (0, step))));
+    let (_, activity) = world.charges.values().next().unwrap();
+    assert_eq!(activity.refunded(), 6_000);
+    assert!(activity.payouts.iter().all(|payout| payout.line != "lot0.1"));
+    assert!(world.shop.order.next_payout_ms().is_some());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
@@ -298,28 +373,6 @@ proptest! {
         start in 0..4_usize,
         steps in proptest::collection::vec((0..LOTS, step()), 1..60),
     ) {
-        let mode = if start == 0 { PaymentMode::Direct } else { PaymentMode::Provider };
-        let terms = SaleTerms { processing_bps: 300, min_commission: 200.into(), ..NEW_TERMS };
-        let mut world = World {
-            shop: Shop::with(LOTS, mode, OrderFormat::V2, if start == 1 { TERMS } else { terms }),
-            backup: None,
-            charges: BTreeMap::new(),
-            objects: 0,
-            has_outside_help: false,
-        };
-        // Half of the runs start with delivered lots, which random steps would rarely reach.
-        if start >= 2 {
-            world.act(System, 0, &win());
-            world.collect(true);
-            world.backup = Some(world.shop.clone());
-            world.act(Seller, 0, &ship("1", Some(&[1])));
-            world.act(Buyer, 0, &Action::ConfirmDelivery);
-            world.act(System, 0, &release());
-        }
-        for (line, step) in &steps {
-            world.run(*line, step);
-            world.check();
-        }
-        world.check_against_processor();
+        run_steps(start, &steps);
     }
 }

@@ -13,7 +13,7 @@ use commerce_types::{
     error::{Error, Result},
     payments::{PaymentError, TransferRequest},
 };
-use order_model::{Action, Flow, Order, TransferIndex, TransferKind, TransferStatus};
+use order_model::{Action, Order, TransferIndex, TransferKind, TransferStatus};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -72,12 +72,6 @@ pub(crate) async fn make_transfers(cx: &Context, order: &mut Order) -> Result<()
     }
 }
 
-/// Whether the money of a requested payout has since gone back to the buyer: through the bank, in the dashboard, or
-/// before a restore. Paying and then reversing it would let the seller withdraw it in between.
-fn would_overdraw(flow: &Flow) -> bool {
-    !flow.paying.is_zero() && flow.paying + flow.credited() + flow.returned() > flow.amount + flow.reversed
-}
-
 /// Reads the charge, whose webhooks may be late or lost. Returns whether the transfer is still to be made.
 async fn check_charge(cx: &Context, order: &mut Order, at: TransferIndex) -> Result<bool> {
     let hold = order.transfers[at].hold.clone();
@@ -91,7 +85,7 @@ async fn check_charge(cx: &Context, order: &mut Order, at: TransferIndex) -> Res
     let is_ready = order.ready_transfers().contains(&at);
     if transfer.kind == TransferKind::Payout {
         let destination = cx.call(&ReadDestination(order.seller.clone())).await?;
-        let is_overdrawn = order.flows(transfer.line).iter().any(would_overdraw);
+        let is_overdrawn = order.would_payout_overdraw(transfer.line);
         if !is_ready || is_overdrawn || destination.as_ref() != Some(&transfer.destination) {
             store_result(cx, order, Action::WithdrawPayout { transfer: at }).await?;
             return Ok(false);
