@@ -92,7 +92,7 @@ it('knows what iOS 16 lacks', () => {
 });
 
 it('documents the browsers that the build targets', () => {
-  const docs = readFileSync(new URL('../../../docs/limitations.md', import.meta.url), 'utf8')
+  const docs = readFileSync(new URL('../../../docs/web-app.md', import.meta.url), 'utf8')
     .toLowerCase()
     .replace(/\s/g, '');
   expect(BROWSERS.filter((browser) => !docs.includes(browser))).toEqual([]);

@@ -173,7 +173,10 @@ impl CommandSubmitter {
         // Older nodes would ignore the new fields or halt on the entry.
         if command.action.min_rules_version() >= RULES_V3 && version < BIDDERS_SINCE {
             let problem = Problem::edge(EdgeCode::Unavailable);
-            return Err(problem.with_detail("this feature needs cluster version 4"));
+            return Err(problem.with_detail(match self.routes.map().epoch {
+                0 => "this node has not loaded the cluster map yet",
+                _ => "this feature needs cluster version 4",
+            }));
         }
         // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
         let backdate_ms = if version >= BACKDATING_SINCE {

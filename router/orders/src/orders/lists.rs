@@ -99,7 +99,9 @@ impl OrdersState {
         number: Option<&str>,
     ) -> Result<Rows<ListedLine>, Problem> {
         let after = decode_cursor(cursor)?;
-        let mut rows = history::handlers::read_records(&self.history, "orders", after, limit + 1, false).await?;
+        let mut rows =
+            history::handlers::read_records(&self.history, "orders", after, limit + 1, history::Coverage::EveryShard)
+                .await?;
         let next = (rows.len() > limit).then(|| encode_cursor(rows[limit - 1].at_ms, &rows[limit - 1].id));
         rows.truncate(limit);
         let ids = |sale: SaleRecord| Id::parse(&sale.seller).zip(Id::parse(&sale.auction));

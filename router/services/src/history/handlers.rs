@@ -3,7 +3,7 @@
 //! A shared archive is queried directly. With one archive per node, a record is stored on the node that wrote it, so
 //! all nodes are queried and the results merged. From cluster version 6, the audit log is read from the shards.
 
-use super::{HistoryState, archive_unavailable};
+use super::{Coverage, HistoryState, archive_unavailable};
 use crate::audit::AuditKind;
 use archive::{Cursor, Record};
 use auction::{Id, Reason, Rights};
@@ -44,7 +44,7 @@ pub async fn page<T: DeserializeOwned>(
 ) -> Result<(Vec<T>, Option<String>), Problem> {
     let after = decode_cursor(cursor)?;
     let limit = page_size(limit);
-    let notes = read_records(state, list, after, limit, require_all).await?;
+    let notes = read_records(state, list, after, limit, Coverage::every_node_if(require_all)).await?;
     let next = notes.last().filter(|_| notes.len() == limit);
     let next = next.map(|note| encode_cursor(note.at_ms, &note.id));
     let items = notes.iter().filter_map(|note| serde_json::from_str(&note.body).ok());
@@ -58,14 +58,14 @@ pub async fn read_records(
     list: &str,
     after: Option<Cursor>,
     limit: usize,
-    require_all: bool,
+    coverage: Coverage,
 ) -> Result<Vec<Record>, Problem> {
     let archive = state.archive.as_ref().ok_or_else(archive_unavailable)?;
     if archive.is_shared() {
         let records = archive.records(list, after, limit).await;
         records.map_err(|_| archive_unavailable())
     } else {
-        merge_from_all_nodes(state, list, after, limit, require_all).await
+        merge_from_all_nodes(state, list, after, limit, coverage).await
     }
 }
 
@@ -75,13 +75,14 @@ async fn merge_from_all_nodes(
     list: &str,
     after: Option<Cursor>,
     limit: usize,
-    require_all: bool,
+    coverage: Coverage,
 ) -> Result<Vec<Record>, Problem> {
     let (map, chats) = (state.routes.map(), &state.chats);
     let nodes = map.nodes.keys();
     let responses = join_all(nodes.map(|node| chats.archive_records(*node, list, after.clone(), limit))).await;
-    let failed = responses.iter().filter(|responses| responses.is_err()).count();
-    if failed == responses.len() || (require_all && failed > 0) {
+    let by_node = map.nodes.keys().zip(&responses);
+    let responding = by_node.filter_map(|(node, response)| response.is_ok().then_some(*node));
+    if !coverage.is_met(&map, &responding.collect()) {
         return Err(archive_unavailable());
     }
     let mut notes: BTreeMap<(Reverse<u64>, String), Record> = BTreeMap::new();

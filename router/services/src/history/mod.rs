@@ -1,6 +1,9 @@
 //! Endpoints that page through archived [`records`](router_core::records): chat history, sales and the audit log.
 
+mod coverage;
 pub mod handlers;
+
+pub use coverage::Coverage;
 
 use crate::{account_store::AccountStore, audit::AuditLog};
 use router_auth::rate_limits::RateLimits;

@@ -77,8 +77,13 @@ impl OrdersState {
         for _ in 0..MAX_SCANS {
             let mut reads = Vec::new();
             for list in &lists {
-                let read =
-                    history::handlers::read_records(&self.history, list, after.clone(), PAGE_MAX, filter.require_all);
+                let read = history::handlers::read_records(
+                    &self.history,
+                    list,
+                    after.clone(),
+                    PAGE_MAX,
+                    history::Coverage::every_node_if(filter.require_all),
+                );
                 reads.push(read);
             }
             let records = try_join_all(reads).await?.into_iter().flatten();
