@@ -25,7 +25,7 @@ pub(super) const VIEW_ALL: Text = Text("View all", "모두 보기");
 pub(super) const AMOUNT: Text = Text("Amount: {}", "금액: {}");
 pub(super) const DEADLINE: Text = Text("Deadline: {}", "기한: {}");
 pub(super) const REASON: Text = Text(
-    "You get this email because of your account at {}. Our emails never ask you to send money to a bank account.",
+    "You get this email because of your account at {}. Our emails never include a bank account to pay into.",
     "{} 계정의 알림 설정에 따라 보내 드린 메일입니다. 메일로는 계좌번호를 안내하지 않습니다.",
 );
 pub(super) const SETTINGS: Text = Text("Email settings", "이메일 설정");
@@ -85,8 +85,8 @@ pub(super) fn advice(kind: ActivityKind) -> Text {
             "청구된 금액은 없습니다. 주문을 유지하려면 다시 시도하거나 다른 카드로 결제해 주세요."),
         PaymentRejected => Text("Check your transfer against the details on the order page.",
             "주문 페이지의 계좌 정보와 송금 내역을 확인해 주세요."),
-        Shipped => Text("If it does not arrive, report a problem on the order page.",
-            "상품이 도착하지 않으면 주문 페이지에서 문제를 신고해 주세요."),
+        Shipped => Text("Track it on the order page, and report a problem there if it does not arrive.",
+            "주문 페이지에서 배송을 조회하고, 도착하지 않으면 문제를 신고해 주세요."),
         Delivered => Text("If it has not arrived, or something is wrong, report a problem now.",
             "상품을 받지 못했거나 문제가 있다면 지금 신고해 주세요."),
         Refunded => Text("It can take several days to reach you.",
