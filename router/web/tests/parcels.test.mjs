@@ -1,14 +1,16 @@
 // After a show: its recap, transfers, the parcels by buyer, packing slips, tracking numbers, and photos of a problem.
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
+import { ARTIFACTS, startEmptyNode } from './lib/cluster.mjs';
 import { stageWithProvider } from './lib/oidc.mjs';
 import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
 import { photo } from './lib/pottery.mjs';
 import { PHONE } from './lib/screens.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 
-const stage = stageWithProvider('parcels', () => ({ RUSHROOM_PAYMENTS_PROVIDER: 'direct' }));
+const stage = stageWithProvider('parcels', {}, 'direct', startEmptyNode);
 const { url, member, post, look, openOrder } = shopOf(stage, 'parcels');
 const LOT = { currency: 'KRW', start_price: 10_000, buy_now: 20_000, increments: [[0, 1_000]], duration_ms: 600_000 };
 
@@ -131,7 +133,7 @@ test('a buyer pays once, and the seller confirms in the list and picks by number
   await page.waitForSelector('[data-slip]:has-text("Pottery"):has-text("도자예술로"):has-text("United States")');
   assert.match(await page.textContent(b.at('pick-list')), /#1.*김민지.*#2.*Dan Lee.*#3.*김민지.*#4.*Dan Lee/);
   await look(page, 'pick-list');
-  const printed = await page.pdf({ width: '4in', height: '6in' });
+  const printed = await page.pdf({ width: '4in', height: '6in', path: join(ARTIFACTS, 'parcels-slips.pdf') });
   assert.equal(printed.toString('latin1').match(/\/Type \/Page\b/g).length, 3);
   await leave(seller, cho, dan);
 });
@@ -141,6 +143,8 @@ test('a problem report carries photos to the seller', { timeout: 120_000 }, asyn
   const { lots } = await runShow(seller, [eun]);
   await pay(seller, eun, lots);
   const { page } = eun;
+  await seller.page.goto(url('/sales'));
+  await seller.page.waitForSelector('[data-parcel]');
   await openOrder(eun, lots[0], 'paid');
   await page.click('[data-action=open_dispute]');
   await page.check('input[value=damaged]');
@@ -152,7 +156,9 @@ test('a problem report carries photos to the seller', { timeout: 120_000 }, asyn
   await page.click(`${b.at('problem')} button[type=submit]`);
   await awaitStatus(page, 'disputed');
 
-  await openOrder(seller, lots[0], 'disputed');
+  // The seller's page has stayed open.
+  await seller.page.click(`${b.at('unread-orders')} a`);
+  await awaitStatus(seller.page, 'disputed');
   await seller.page.waitForSelector(`${b.at('sent-photo')} img`);
   await look(seller.page, 'thread');
   await seller.page.click(b.at('sent-photo'));

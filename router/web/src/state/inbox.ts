@@ -25,6 +25,7 @@ export type InboxArea = 'purchases' | 'sales' | 'account';
 export const inboxHats = computed<Hat[]>(() =>
   hasAccount.value ? ['bidder'] : (['bidder', 'seller'] as const).filter((hat) => users[hat].value),
 );
+export const inboxHatOf = (area: InboxArea): Hat => (area === 'sales' && !hasAccount.value ? 'seller' : 'bidder');
 /** An empty inbox has no entry. */
 export const unread = signal<{ [H in Hat]?: UnreadCounts | undefined }>({});
 export const staffQueues = signal<StaffQueues | undefined>(undefined);
@@ -65,6 +66,16 @@ export function followStaffQueues(): () => void {
     unwatch();
     fetcher.stop();
     staffQueues.value = undefined;
+  };
+}
+
+/** Runs `load` now, and whenever the unread counts change. Returns the function that stops it. */
+export function refetchWithInbox(load: (signal: AbortSignal) => Promise<void>): () => void {
+  const fetcher = refetcher(load);
+  const unsubscribe = unread.subscribe(() => fetcher.run());
+  return () => {
+    unsubscribe();
+    fetcher.stop();
   };
 }
 

@@ -1,13 +1,12 @@
 /** The user's activities, below the staff's queues. The list reloads whenever the unread counts do. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { refetcher } from '../../core/refetch';
 import { isKey, money, t, when } from '../../i18n';
 import { type InboxItem, listActivity } from '../../net/inbox';
 import type { Hat } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { badges, badgeText } from '../../state/badges';
-import { inboxHats, markRead, staffQueues, unread } from '../../state/inbox';
+import { inboxHats, markRead, refetchWithInbox, staffQueues } from '../../state/inbox';
 import { Bell, Box, Check, Close, CreditCard, Flag, Send, Shield, Tag, Trophy, Truck, Warning } from '../icons';
 import { EmptyState, ErrorLine, SkeletonRows } from '../kit/states';
 
@@ -63,7 +62,7 @@ function useListing(pages: number): [Listing | undefined, hasFailed: boolean] {
   const [listing, setListing] = useState<Listing>();
   const [hasFailed, setFailed] = useState(false);
   useEffect(() => {
-    const fetcher = refetcher(async (stopped) => {
+    return refetchWithInbox(async (stopped) => {
       const lists = await Promise.all(inboxHats.peek().map((hat) => loadPages(hat, pages, stopped))).catch(
         (error: unknown) => {
           setFailed(!stopped.aborted);
@@ -76,11 +75,6 @@ function useListing(pages: number): [Listing | undefined, hasFailed: boolean] {
       setListing({ rows, hasMore: lists.some((list) => list.hasMore) });
       setFailed(false);
     });
-    const unsubscribe = unread.subscribe(() => fetcher.run());
-    return () => {
-      unsubscribe();
-      fetcher.stop();
-    };
   }, [pages]);
   return [listing, hasFailed];
 }

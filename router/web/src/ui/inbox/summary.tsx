@@ -1,13 +1,12 @@
 /** Explains the badge of Purchases or Sales on that page, and clears it. */
 import type { VNode } from 'preact';
 import { t } from '../../i18n';
-import { hasAccount } from '../../net/session';
 import { useSingleAction } from '../../state/action';
-import { markRead, unread } from '../../state/inbox';
+import { inboxHatOf, markRead, unread } from '../../state/inbox';
 import { ErrorLine } from '../kit/states';
 
 export function UnreadSummary({ area }: { area: 'purchases' | 'sales' }): VNode | null {
-  const hat = area === 'sales' && !hasAccount.value ? 'seller' : 'bidder';
+  const hat = inboxHatOf(area);
   const counts = unread.value[hat];
   const { problem, run } = useSingleAction();
   if (!counts?.[area]) return null;
