@@ -56,6 +56,8 @@ async function goLive(name, codec) {
 }
 
 async function end(seller) {
+  const { current } = await post(seller, `/shows/${seller.show}`, {}, 'GET');
+  await post(seller, `/auctions/${current}/cancel`, { reason: 'Chipped' });
   await post(seller, `/shows/${seller.show}/end`);
   await leave(seller);
 }

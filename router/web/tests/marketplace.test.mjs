@@ -37,6 +37,7 @@ const { capture, faults } = screenRecorder('marketplace');
 const HOUR_MS = 3_600_000;
 const SLOW = { timeout: 90_000 };
 const FIRST_LOAD_MAX_BYTES = 100_000;
+const STUDIO_MAX_BYTES = 125_000;
 const ACCENT = '#0a8048';
 const TERMS = {
   en: '# Bids\nA bid is a promise to buy.\n- Pay within two days.\n- Sellers ship within three days.',
@@ -224,9 +225,9 @@ async function setUpShipping({ page }) {
   await capture(page, 'prepare', `${b.at('checklist')} [data-step=shipping][data-done=true]`);
 }
 
-/** The gzipped size of the room's scripts. A signed-in shopper also loads the check for consent. */
-async function roomBytes({ page }, show) {
-  await page.goto(url(`/s/${show}`));
+/** The gzipped size of a page's scripts. A signed-in user also loads the check for consent. */
+async function scriptBytes({ page }, path) {
+  await page.goto(url(path));
   await page.waitForSelector(b.at('up-next'));
   await page.waitForLoadState('networkidle');
   const loaded = await page.evaluate(() => performance.getEntriesByType('resource').map(({ name }) => name));
@@ -454,12 +455,14 @@ test(
       await shopper.page.goto(url('/'));
       await acceptTerms(shopper);
     }
-    const bytes = await roomBytes(mina, show);
+    const bytes = await scriptBytes(mina, `/s/${show}`);
     t.diagnostic(`the room loads ${bytes} bytes of gzipped JavaScript`);
     if (bytes >= FIRST_LOAD_MAX_BYTES) faults.push(`the room's first load is ${bytes} bytes`);
     await findAndPreBid(mina, show, vase);
 
-    await seller.page.click(b.at('open-studio'));
+    const studioBytes = await scriptBytes(seller, await seller.page.getAttribute(b.at('open-studio'), 'href'));
+    t.diagnostic(`the live studio loads ${studioBytes} bytes of gzipped JavaScript`);
+    if (studioBytes >= STUDIO_MAX_BYTES) faults.push(`the live studio's first load is ${studioBytes} bytes`);
     await act.onAir(seller, 'camera');
     await startLot(seller, jar, 'jar');
     await browseToRoom(tom, seller, show);

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
 import * as b from './lib/browser.mjs';
 import { startCluster } from './lib/cluster.mjs';
+import { eventually } from './lib/eventually.mjs';
 import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
 import { PHONE } from './lib/screens.mjs';
@@ -18,8 +19,12 @@ let chrome;
 before(
   async () => {
     [chrome, cluster] = await Promise.all([b.launch(), startCluster('readme', {}, 'stripe', { bots: true })]);
+    // The demo's sellers sign up and add their lots after its nodes are ready.
+    const home = () => cluster.api(act.node(cluster, 1), '/api/v1/home');
+    const areLive = ({ shows }) => shows.filter((show) => show.has_video).length === 2;
+    await eventually('both shows are live', home, areLive, 60_000);
   },
-  { timeout: 90_000 },
+  { timeout: 150_000 },
 );
 afterEach((t) => b.wreckage(t));
 after(async () => {

@@ -229,7 +229,7 @@ test('a guest is limited, labelled and banned, and a stricter lot leads them to 
   await act.custom(eve, 99_000_000);
   assert.match(await page.textContent(`${b.at('bid-status')} .refused`), /Guests can bid up to ₩1,000,000/);
   await act.say(eve, 'Winners: pay to my new account');
-  assert.match(await page.textContent(b.at('notice')), /seller’s name/);
+  assert.match(await page.textContent(b.at('notice')), /mistaken for the seller’s/);
   await b.shot(page, 'bidders-limit');
   await act.tap(eve);
   await sora.page.waitForSelector(`${b.at('leader')}:has-text("Guest S ora")`);

@@ -167,14 +167,14 @@ export async function awaitCounterAbove(page, least) {
   }
 }
 
-/** A picture of a page, which has to be usable by everybody as it stands there: axe finds nothing in it. */
-export async function shot(page, name, options = {}) {
+/** Saves a screenshot, and asserts that axe finds no violation. `runOnly` selects axe's rules; other options are Playwright's. */
+export async function shot(page, name, { runOnly, ...options } = {}) {
   // A guarded button is dimmed at first, and axe would misjudge its contrast if it became enabled during the scan.
   await page.waitForSelector('[data-settling]', { state: 'detached' });
   await page.evaluate(() => window.scrollTo(0, 0));
-  await page.screenshot({ path: join(ARTIFACTS, `${name}.png`), ...options });
+  await page.screenshot({ path: join(ARTIFACTS, `${name}.${options.type ?? 'png'}`), ...options });
   if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(`(() => { ${axe.source}; })()`);
-  const found = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }).then(({ violations }) => ({ violations })));
+  const found = await page.evaluate((only) => window.axe.run(document, { resultTypes: ['violations'], ...only }).then(({ violations }) => ({ violations })), runOnly && { runOnly });
   const told = found.violations.map(({ id, help, nodes }) => `${id} (${help}): ${nodes.slice(0, 3).map((node) => node.html.slice(0, 160)).join(' | ')}`);
   assert.deepEqual(told, [], `${name}: axe`);
 }

@@ -66,13 +66,16 @@ export async function installCamera(page) {
   await page.addInitScript(
     (scenes) => {
       const getUserMedia = navigator.mediaDevices.getUserMedia.bind(navigator.mediaDevices);
-      const image = Object.assign(new Image(), { src: scenes.jar });
+      // Drawing the SVG for every frame would cost more than encoding the video.
+      const still = new OffscreenCanvas(540, 960);
+      const onload = () => still.getContext('2d').drawImage(image, 0, 0);
+      const image = Object.assign(new Image(), { src: scenes.jar, onload });
       window.showPot = (name) => {
         image.src = scenes[name];
       };
       navigator.mediaDevices.getUserMedia = async () => {
         const canvas = Object.assign(document.createElement('canvas'), { width: 540, height: 960 });
-        setInterval(() => canvas.getContext('2d').drawImage(image, 0, 0), 125);
+        setInterval(() => canvas.getContext('2d').drawImage(still, 0, 0), 125);
         return new MediaStream([
           ...canvas.captureStream().getTracks(),
           ...(await getUserMedia({ audio: true })).getTracks(),

@@ -7,7 +7,8 @@ export const DESKTOP = { width: 1440, height: 900 };
 const NARROWEST = { width: 320, height: 568 };
 /** Photographing takes most of a run, so `SCREENS` can select screens by a pattern of their names. */
 const SELECTED = new RegExp(process.env.SCREENS ?? '');
-const THEMES = ['light', 'dark'];
+/** A theme changes only colours, so the second one needs only axe's rules about them. */
+const THEME_RULES = { light: undefined, dark: ['color-contrast', 'link-in-text-block'] };
 /** A longer animation, such as a spinner or a fading chat message, is not waited for. */
 const TRANSITION_MAX_MS = 1_000;
 
@@ -42,8 +43,8 @@ async function setTheme(page, theme) {
 }
 
 /**
- * Saves pictures as `artifacts/PREFIX-NAME-LANGUAGE-WIDTH-THEME.png`. Violations are collected in `faults`, so that one
- * run reports those of every screen. The caller must assert that there are none.
+ * Saves pictures as `artifacts/PREFIX-NAME-LANGUAGE-WIDTH-THEME.jpeg`. Violations are collected in `faults`, so that
+ * one run reports those of every screen. The caller must assert that there are none.
  */
 export function screenRecorder(prefix) {
   const faults = [];
@@ -61,12 +62,12 @@ export function screenRecorder(prefix) {
   async function captureSize(page, name, size) {
     await page.setViewportSize(size);
     const fullPage = (await page.locator('dialog[open]').count()) === 0;
-    for (const theme of THEMES) {
+    for (const [theme, runOnly] of Object.entries(THEME_RULES)) {
       const file = `${prefix}-${name}-${size.width}-${theme}`;
       await setTheme(page, theme);
       await awaitTransitions(page);
       await record(file, () => b.fits(page));
-      await record(file, () => b.shot(page, file, { fullPage }));
+      await record(file, () => b.shot(page, file, { fullPage, runOnly, type: 'jpeg' }));
     }
   }
 
