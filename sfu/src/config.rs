@@ -59,7 +59,7 @@ pub struct Options {
     pub keyframe_request_interval: Duration,
     /// ICE consent timeout: a viewer that sends nothing for this long is removed.
     pub viewer_timeout: Duration,
-    /// Timeout for the ICE and DTLS handshake.
+    /// Timeout for the ICE and DTLS handshake. A publisher must send media within twice this time.
     pub handshake_timeout: Duration,
     /// The stream goes down when its publisher has sent no STUN, RTP or RTCP for 2 s plus this long.
     pub publisher_grace: Duration,

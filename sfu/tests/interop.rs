@@ -410,3 +410,20 @@ async fn h264_parameter_sets_sent_once_reach_late_viewers() {
 async fn h264_parameter_sets_in_the_sdp_reach_viewers_and_the_recording() {
     check_parameter_sets(&format!("packetization-mode=1;{SPROP}"), &[]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_publisher_that_connects_but_sends_no_media_is_dropped() {
+    let nodes = nodes(&["east"]).await;
+    let (mut peer, offer, pending) = Str0mPeer::offer(Direction::SendOnly);
+    let answer = nodes[0].media.publish("lamp", &offer).await.unwrap();
+    peer.accept(pending, &answer.sdp);
+    let (deadline, mut has_connected) = (Instant::now() + Duration::from_secs(22) + TIMEOUT, false);
+    let [ufrag, _] = credentials(&offer);
+    while nodes[0].media.patch(&answer.session, &ufrag).await.is_ok() {
+        assert!(Instant::now() < deadline, "the session is still open");
+        let event = tokio::task::block_in_place(|| peer.next(Instant::now() + Duration::from_millis(100)));
+        has_connected |= matches!(event, Some(Event::Connected));
+    }
+    assert!(has_connected);
+    nodes[0].stop().await;
+}

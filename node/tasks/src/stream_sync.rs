@@ -34,6 +34,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval for checking whether this node still carries a followed auction's video.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
+/// How long a stream may outlast its auction. Bans and sign-outs find only the streams of unclosed auctions.
+const LINGER_AFTER_CLOSE: Duration = Duration::from_secs(60);
 
 /// Submits stream events to their auctions' shards.
 #[derive(Clone)]
@@ -120,7 +122,7 @@ impl StreamReporter {
     }
 }
 
-/// A seller may keep talking to the room after a single auction's result, but not after its cancellation, as by a ban.
+/// A seller may talk to the room briefly after a single auction's result, but not after its cancellation, as by a ban.
 fn ends_stream(auction: &AuctionId, outcome: Outcome) -> bool {
     outcome == Outcome::Cancelled || matches!(router::RoomId::of(auction), router::RoomId::Show(_))
 }
@@ -187,16 +189,24 @@ impl StreamSync {
         }
         let (sync, auction) = (self.clone(), auction.clone());
         erased::spawn(async move {
-            loop {
+            let is_closed = loop {
                 let is_closed = sync.apply_origin_changes(&auction).await;
-                let mut following = sync.following.lock();
-                let carried = sync.media.stats().iter().any(|s| s.auction == auction.as_str());
-                if is_closed || !carried {
-                    following.remove(&auction);
-                    return;
+                {
+                    let mut following = sync.following.lock();
+                    let carried = sync.media.stats().iter().any(|s| s.auction == auction.as_str());
+                    if is_closed || !carried {
+                        following.remove(&auction);
+                        break is_closed;
+                    }
                 }
-                drop(following);
                 tokio::time::sleep(RETRY_DELAY).await;
+            };
+            if is_closed {
+                tokio::time::sleep(LINGER_AFTER_CLOSE).await;
+                // The auction does not know the id of a stream that started after its close.
+                for stream in sync.media.origin_streams() {
+                    sync.media.stop_publisher(auction.as_str(), &stream);
+                }
             }
         });
     }
@@ -229,8 +239,10 @@ impl StreamSync {
                         if stream.is_none() {
                             // A draft, such as a show's stage, emits no `stream` events.
                             self.stop_stream(auction, previous);
-                        } else if matches!(view.phase, Phase::Closed(outcome) if ends_stream(auction, outcome)) {
-                            self.stop_stream(auction, stream.take());
+                        }
+                        if let Phase::Closed(outcome) = view.phase {
+                            self.stop_stream(auction, stream.take().filter(|_| ends_stream(auction, outcome)));
+                            return true;
                         }
                     }
                     Some(FeedItem::Event(event)) => match &event.kind {

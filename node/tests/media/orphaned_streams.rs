@@ -42,3 +42,18 @@ async fn peers_end_the_stream_of_a_dead_node() {
 async fn a_restarted_node_ends_its_orphaned_stream() {
     assert_orphaned_stream_pauses(true).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_does_not_outlast_its_auction_for_long() {
+    let cluster = Cluster::single_node("").await;
+    let (seller, _) = create_users(&cluster.api(0), 0).await;
+    let selling = cluster.api(0).with_token(&seller.token);
+    selling.create(&auction("lamp", 15_000)).await.unwrap();
+    selling.start("lamp").await.unwrap();
+    let publisher = publish(&cluster, 0, "lamp", &seller.token);
+    let closed = poll_json(&cluster, 0, "lamp", |lot| lot["phase"] == "closed").await;
+    assert!(closed["stream"].is_object(), "{closed:#}");
+    tokio::time::sleep(std::time::Duration::from_secs(60)).await;
+    poll_json(&cluster, 0, "lamp", |lot| lot["stream"].is_null()).await;
+    publisher.stop().await;
+}

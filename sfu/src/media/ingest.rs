@@ -330,6 +330,8 @@ async fn supervise(
     (grace, handshake): (Duration, Duration),
 ) {
     let mut deadline = Some(Instant::now() + handshake);
+    // The auction learns of a session only from its media, so a silent one could otherwise outwait a revocation.
+    let media_deadline = Instant::now() + handshake * 2;
     let mut rtt_tick = tokio::time::interval(RTT_INTERVAL);
     let reason = loop {
         let expired = async {
@@ -347,6 +349,9 @@ async fn supervise(
                 }
             }
             _ = rtt_tick.tick() => {
+                if Instant::now() >= media_deadline && publication.live.lock().is_none() {
+                    break "no media";
+                }
                 if let Some(rtt) = sender_reports::round_trip(&connection).await {
                     publication.uplink.on_round_trip(rtt);
                 }

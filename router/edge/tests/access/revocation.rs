@@ -135,6 +135,15 @@ async fn a_stream_ends_with_the_right_to_publish() {
     );
     edge.fake.skip_wall_time(20_000);
     assert!(!is_streaming(&edge, "jar").await);
+
+    // A session from before the demotion sends its first packet.
+    let (node, stream) = (2, id("late"));
+    edge.fake
+        .act_as_system("tea", Action::StreamUp { node, stream })
+        .outcome
+        .unwrap();
+    edge.fake.skip_wall_time(10_000);
+    assert!(!is_streaming(&edge, "tea").await);
     assert!(is_streaming(&edge, "cup").await, "she may still sell");
 }
 

@@ -29,6 +29,8 @@ use token_log::{AppendRevocation, TokenRevocation, is_enabled};
 
 /// Longer than a request may take, and than an edge takes to learn of a guest's ban.
 const FALLBACK_DELAY_MS: u64 = 20_000;
+/// Longer than an SFU waits for a new publisher's first packet.
+const LATE_STREAMS_DELAY_MS: u64 = 30_000;
 
 pub fn register(registry: &mut Registry) {
     registry.kind::<TokenRevocation>().operation::<AppendRevocation>();
@@ -42,6 +44,8 @@ pub enum Reach {
     Tokens,
     Streams,
     TokensAndStreams,
+    /// The streams of sessions that were authorized in time, but had not sent media yet.
+    LateStreams,
     /// The streams in a shard that was unavailable. A retry in all shards would interrupt the user's new streams.
     StreamsInShard(u32),
 }
@@ -139,7 +143,16 @@ impl Job for Revoke {
         }
         match self.reach {
             Reach::Tokens => {}
-            Reach::Streams | Reach::TokensAndStreams => end_all_streams(cx, user).await?,
+            Reach::Streams | Reach::TokensAndStreams => {
+                let again = Revoke {
+                    key: "late".into(),
+                    reach: Reach::LateStreams,
+                    until_ms: None,
+                };
+                schedule(cx, user, again, LATE_STREAMS_DELAY_MS).await?;
+                end_all_streams(cx, user).await?;
+            }
+            Reach::LateStreams => end_all_streams(cx, user).await?,
             Reach::StreamsInShard(shard) => end_streams(cx, user, shard).await?,
         }
         Ok(JobOutcome::Done)
@@ -171,6 +184,7 @@ mod tests {
         for reach in [
             r#""tokens""#,
             r#""streams""#,
+            r#""late_streams""#,
             r#""tokens_and_streams""#,
             r#"{"streams_in_shard":2}"#,
         ] {
