@@ -12,6 +12,8 @@ export const NO_OWN_BIDS: OwnBids = { hasBid: false, max: 0 };
 export interface Standing {
   is: 'none' | 'leading' | 'outbid';
   max?: number;
+  /** The user leads with a bid from before they signed in. A bid from their account would compete with it. */
+  asGuest?: true;
 }
 
 /** Returns `known` itself if `more` adds nothing. */
@@ -24,8 +26,10 @@ export function standingOf(
   { leader, price }: Pick<Auction, 'leader' | 'price'>,
   me: string | undefined,
   own: OwnBids,
+  isClaimedBy?: (account: string, guest: string) => boolean,
 ): Standing {
   if (me === undefined || leader == null) return { is: 'none' };
+  if (isClaimedBy?.(me, leader)) return { is: 'leading', asGuest: true };
   if (leader !== me) return { is: own.hasBid ? 'outbid' : 'none' };
   // A max bid below the price was beaten earlier, and a later bid took the lead back.
   return own.max > 0 && own.max >= price ? { is: 'leading', max: own.max } : { is: 'leading' };

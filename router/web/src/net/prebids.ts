@@ -10,8 +10,8 @@ export type PreBid = components['schemas']['PreBid'];
 const PRE_BID = '/api/v1/auctions/{id}/pre-bid';
 const hat = 'bidder';
 
-export const getLotDetails = (id: string, lot: string, signal: AbortSignal): Promise<LotDetails> =>
-  ask('get', '/api/v1/shows/{id}/lots/{lot}', { at: { id, lot }, signal });
+export const getLotDetails = (id: string, lot: string, signal?: AbortSignal): Promise<LotDetails> =>
+  ask('get', '/api/v1/shows/{id}/lots/{lot}', { at: { id, lot }, ...(signal && { signal }) });
 /** Waits for the claim, so that a shopper who has just signed in sees the pre-bid that they placed as a guest. */
 export const getPreBid = (id: string, signal: AbortSignal): Promise<PreBid> =>
   claimGuest().then(() => ask('get', PRE_BID, { at: { id }, hat, signal }));

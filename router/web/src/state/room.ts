@@ -14,6 +14,7 @@ import { NO_OWN_BIDS, standingOf } from '../core/standing';
 import type { Auction, AuctionEvent, ChatLine, Good, Problem, ServerMessage } from '../core/types';
 import { getAuction, getSnapshot, listEvents, listGoods } from '../net/api';
 import type { DelayMeter } from '../net/delay';
+import { isClaimedBy } from '../net/orders';
 import type { Hat } from '../net/session';
 import { watch } from '../net/watch';
 import { tabStore } from '../storage';
@@ -27,7 +28,12 @@ export interface LotHost {
   announce(lines: ChatLine[]): void;
 }
 
-export interface Shown { event: AuctionEvent; key: number; leftBefore: number | undefined; fromLeader: string | undefined }
+export interface Shown {
+  event: AuctionEvent;
+  key: number;
+  leftBefore: number | undefined;
+  fromLeader: string | undefined;
+}
 
 const TICK_MS = 250;
 /** Events of history that a page wants to show. */
@@ -62,8 +68,10 @@ export class Room extends Channel {
   readonly isBehind = computed(() => this.#ownSeq.value > (this.auction.value?.seq ?? 0));
   readonly ownBids = computed(() => this.#tracker.value?.own.value ?? NO_OWN_BIDS);
   readonly standing = computed(() => {
-    const newest = this.isBehind.value ? this.bids.value.list.findLast((bid) => bid.status === 'accepted')?.verdict : undefined;
-    return standingOf(newest ?? this.auction.value ?? { price: 0 }, this.me.value?.id, this.ownBids.value);
+    const newest = this.isBehind.value
+      ? this.bids.value.list.findLast((bid) => bid.status === 'accepted')?.verdict
+      : undefined;
+    return standingOf(newest ?? this.auction.value ?? { price: 0 }, this.me.value?.id, this.ownBids.value, isClaimedBy);
   });
   /** The item's images and videos, for viewers. */
   readonly media = signal<Good[] | undefined>(undefined);
@@ -108,7 +116,9 @@ export class Room extends Channel {
 
   protected override isUrgent(): boolean {
     if (this.pending.peek()) return true;
-    return this.auction.peek()?.phase === 'live' && (this.hat === 'seller' || (this.left() ?? Infinity) < LAST_SECONDS_MS);
+    return (
+      this.auction.peek()?.phase === 'live' && (this.hat === 'seller' || (this.left() ?? Infinity) < LAST_SECONDS_MS)
+    );
   }
 
   protected override hasPriority(): boolean {
@@ -126,9 +136,12 @@ export class Room extends Channel {
     // A pre-bid that is outbid at the opening may have no event.
     const isOpening = before.auction?.phase === 'scheduled' && auction?.phase === 'live';
     if (isOpening && !this.isPushed.peek()) this.#tracker.peek()?.refresh();
-    const own = events.filter(({ ty, actor, seq }) => (ty === 'bid' || ty === 'raise') && actor === me && seq > before.offset);
+    const own = events.filter(
+      ({ ty, actor, seq }) => (ty === 'bid' || ty === 'raise') && actor === me && seq > before.offset,
+    );
     // State mode may skip the bid with which the user took the lead.
-    const newestSeq = own.at(-1)?.seq ?? (auction?.leader === me && before.auction?.leader !== me ? auction.seq : undefined);
+    const newestSeq =
+      own.at(-1)?.seq ?? (auction?.leader === me && before.auction?.leader !== me ? auction.seq : undefined);
     if (newestSeq === undefined) return;
     this.#tracker.peek()?.learn({ hasBid: true, max: 0 });
     // A `standing` frame follows the opening and each snapshot.
@@ -141,7 +154,8 @@ export class Room extends Channel {
       this.media.value = await listGoods(this.id, undefined, stopped);
     });
     const unwatch = watch(this.hat, { what: 'media', a: this.id }, MEDIA_POLL_MS, (change) => {
-      if (change.t === 'media') [this.media.value, this.originalMedia.value] = [change.items, change.original_items ?? undefined];
+      if (change.t === 'media')
+        [this.media.value, this.originalMedia.value] = [change.items, change.original_items ?? undefined];
       else if (change.t === 'poll') poll.run();
     });
     return () => {
@@ -267,14 +281,23 @@ export class Room extends Channel {
         const { do: _, ...from } = effect;
         // The seller's console keeps every event, and is not counted as a viewer.
         if (this.#host) this.#host.rejoin();
-        else this.connection.send({ t: 'join', a: this.id, ...from, ...(this.hat === 'bidder' ? { mode: 'state', viewer_state: true } : { background: true }) });
+        else
+          this.connection.send({
+            t: 'join',
+            a: this.id,
+            ...from,
+            ...(this.hat === 'bidder' ? { mode: 'state', viewer_state: true } : { background: true }),
+          });
       } else {
         this.#shownCount += 1;
         const leftBefore = this.left();
         if (effect.event.ty === 'held') this.countdown.held();
         if (effect.event.ty === 'close') this.#hammer(effect.event.ct);
         // Our own bid may be among those that one `state` stands for.
-        const led = effect.before.seq < this.#ownSeq.peek() && this.#ownSeq.peek() <= effect.event.seq && this.latest.peek()?.verdict?.leader === this.#bidder;
+        const led =
+          effect.before.seq < this.#ownSeq.peek() &&
+          this.#ownSeq.peek() <= effect.event.seq &&
+          this.latest.peek()?.verdict?.leader === this.#bidder;
         this.shown.value = {
           event: effect.event,
           key: this.#shownCount,
@@ -289,7 +312,8 @@ export class Room extends Channel {
   #hammer(ct: number): void {
     const now = this.connection.edgeTime();
     const reading = now === undefined ? undefined : this.countdown.reading(now);
-    if (now !== undefined && reading !== undefined && !this.countdown.isHeld) (this.#host ?? this).meter.peek()?.hammer(now - (reading - ct));
+    if (now !== undefined && reading !== undefined && !this.countdown.isHeld)
+      (this.#host ?? this).meter.peek()?.hammer(now - (reading - ct));
   }
 
   #receiveViewerState(message: ServerMessage): void {
@@ -309,7 +333,8 @@ export class Room extends Channel {
     // A rejoin reads the feed's new position.
     this.feed.value = step.feed;
     this.#effects(step.effects);
-    if (step.feed.chat !== before.chat) this.#host?.announce(step.feed.chat.filter((line) => !before.chat.includes(line)));
+    if (step.feed.chat !== before.chat)
+      this.#host?.announce(step.feed.chat.filter((line) => !before.chat.includes(line)));
     if (step.feed !== before) {
       const auction = step.feed.auction;
       if (auction) {
@@ -320,17 +345,25 @@ export class Room extends Channel {
       }
     }
     const ended = this.feed.value.auction;
-    if (ended?.outcome === 'cancelled' && ended.cancel_reason == null && !this.#askedWhy && !this.isPushed.peek()) void this.#why();
+    if (ended?.outcome === 'cancelled' && ended.cancel_reason == null && !this.#askedWhy && !this.isPushed.peek())
+      void this.#why();
     if ('a' in message && message.a === this.id) this.#receiveViewerState(message);
     if (message.t === 'snap' && message.a === this.id) {
       this.countdown.held();
       // After a restore, the feed may never reach it.
       this.#ownSeq.value = 0;
       if (!this.isPushed.peek()) this.#refreshOwnBids();
-      if (this.hat === 'seller' && message.offset > 0 && (message.recent ?? []).length === 0) void this.#history(message.epoch, message.offset);
+      if (this.hat === 'seller' && message.offset > 0 && (message.recent ?? []).length === 0)
+        void this.#history(message.epoch, message.offset);
     }
     if (message.t === 'clock' && message.a === this.id) {
-      this.countdown.clock({ now: message.now, s: message.s, held: message.held, errMs: message.err_ms, delayMs: message.delay_ms ?? 0 });
+      this.countdown.clock({
+        now: message.now,
+        s: message.s,
+        held: message.held,
+        errMs: message.err_ms,
+        delayMs: message.delay_ms ?? 0,
+      });
       this.held.value = message.held;
       // Of a clock that stands nobody knows how old its number is.
       if (!message.held) this.#told = { now: message.now, at: performance.now() };
@@ -338,16 +371,29 @@ export class Room extends Channel {
     } else if (message.t === 'verdict' && message.a === this.id) {
       const { verdict, problem } = message;
       if (verdict?.ok) this.#ownSeq.value = Math.max(this.#ownSeq.peek(), verdict.seq);
-      const next = bids.answer(this.bids.value, message.id, { ...(verdict && { verdict }), ...(problem && { problem }) }, performance.now());
+      const next = bids.answer(
+        this.bids.value,
+        message.id,
+        { ...(verdict && { verdict }), ...(problem && { problem }) },
+        performance.now(),
+      );
       this.#keep({ bids: next, send: [] });
-      this.#tracker.peek()?.learn({ hasBid: next.list.some((bid) => bid.status === 'accepted'), max: bids.maximum(next) ?? 0 });
+      this.#tracker
+        .peek()
+        ?.learn({ hasBid: next.list.some((bid) => bid.status === 'accepted'), max: bids.maximum(next) ?? 0 });
     } else if (message.t === 'problem' && message.id && this.bids.value.list.some(({ id }) => id === message.id)) {
-      this.#keep({ bids: bids.answer(this.bids.value, message.id, { problem: message.problem }, performance.now()), send: [] });
+      this.#keep({
+        bids: bids.answer(this.bids.value, message.id, { problem: message.problem }, performance.now()),
+        send: [],
+      });
     } else if (message.t === 'pong') {
       const best = this.connection.clock.best(performance.now());
       const edge = this.countdown.errMs;
       this.clockErr.value = best && edge !== undefined ? best.errMs + edge : undefined;
     }
-    if (message.t === 'clock' || message.t === 'pong') this.allowanceMs.value = Math.round(allowanceFor(this.connection.clock.uplinkMs(performance.now()), this.countdown.delayMs));
+    if (message.t === 'clock' || message.t === 'pong')
+      this.allowanceMs.value = Math.round(
+        allowanceFor(this.connection.clock.uplinkMs(performance.now()), this.countdown.delayMs),
+      );
   }
 }

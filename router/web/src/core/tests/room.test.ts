@@ -83,3 +83,11 @@ it('shows a lot’s result before the show reports it', () => {
   // The highest bidder of a lot that missed its reserve has not won.
   expect(wonBy(withResult(show, { ...auction, phase: 'closed', outcome: 'unsold' }).lots, 'me')).toEqual([]);
 });
+
+it('counts the lead of a claimed guest as the account’s own', () => {
+  const claims = ['me guest-a'];
+  const under = (leader: string) =>
+    standingOf({ leader, price: 100 }, 'me', NO_OWN_BIDS, (account, guest) => claims.includes(`${account} ${guest}`));
+  expect(under('guest-a')).toEqual({ is: 'leading', asGuest: true });
+  expect(under('guest-b')).toEqual({ is: 'none' });
+});

@@ -14,6 +14,7 @@ export const bidders = {
   'ready.card': 'Set up payment to bid',
   'ready.limit': 'You can bid up to {amount} for now. Paid orders lift this limit, and unpaid wins bring it back.',
   'ready.totalLimit': 'Your unpaid wins have reached the limit for new bidders. Pay for them to bid again.',
+  'ready.leadsAsGuest': 'Your bid from before you signed in is winning. You can bid again if you’re outbid.',
   'ready.guestLimit': 'Guests can bid up to {amount} on this item.',
   'ready.suspendedUntil': 'You can’t bid until {when} because of unpaid orders. Contact support if this is a mistake.',
   'ready.failedCharge': 'We couldn’t charge your card for an item you won. Pay for it to bid again.',

@@ -17,6 +17,7 @@ export const bidders: Record<keyof typeof english, string> = {
   'ready.limit':
     '지금은 {amount}까지 입찰할 수 있어요. 결제한 주문이 쌓이면 한도가 풀리고, 미결제가 있으면 다시 적용돼요.',
   'ready.totalLimit': '미결제 낙찰 금액이 신규 입찰자 한도에 도달했어요. 결제하면 다시 입찰할 수 있어요.',
+  'ready.leadsAsGuest': '로그인 전에 한 입찰이 최고가예요. 더 높은 입찰이 나오면 다시 입찰할 수 있어요.',
   'ready.guestLimit': '게스트는 이 상품에 {amount}까지 입찰할 수 있어요.',
   'ready.suspendedUntil': '미결제 주문 때문에 {when}까지 입찰할 수 없어요. 잘못된 제한이라면 고객센터에 문의해 주세요.',
   'ready.failedCharge': '낙찰받은 상품의 카드 결제에 실패했어요. 결제를 마치면 다시 입찰할 수 있어요.',

@@ -29,6 +29,8 @@ interface PreBidProps {
   auction: Auction;
   /** Called after a refusal, which may mean that the seller has edited the lot. */
   onRefused?: () => void;
+  /** Reloads photos that are not pushed, and returns whether they have changed. The lot's version does not cover them. */
+  refreshMedia?: () => Promise<boolean>;
 }
 
 /** Renders nothing for the lot's seller. */
@@ -71,7 +73,7 @@ function inputError(text: string, auction: Auction): string {
   return t(`amount.${checked.why}`, { amount });
 }
 
-function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
+function PreBidForm({ auction, onRefused, refreshMedia }: PreBidProps): VNode {
   const { id, version, currency, least, increments } = auction;
   // An edit of the lot can discard its pre-bids.
   const [own, setOwn, hasFailed, reload] = useLooks(POLL_MS, (signal) => getPreBid(id, signal), [id, version]);
@@ -79,6 +81,7 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
   const [isChecked, setChecked] = useState(false);
   const [unconfirmed, setUnconfirmed] = useState<{ amount: number; version: number } | undefined>(undefined);
   const [sentAmount, setSentAmount] = useState(0);
+  const [hasNewMedia, setHasNewMedia] = useState(false);
   const status = useRef<HTMLDivElement>(null);
   const { isBusy, problem, run } = useSingleAction();
   const send = (request: () => Promise<void>) =>
@@ -101,6 +104,9 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
     send(async () => {
       setUnconfirmed(undefined);
       setSentAmount(bid.amount);
+      const isChanged = (await refreshMedia?.()) ?? false;
+      setHasNewMedia(isChanged);
+      if (isChanged) return reload();
       setOwn(await placePreBid(id, bid.amount, bid.version));
       edit('');
     });
@@ -148,9 +154,9 @@ function PreBidForm({ auction, onRefused }: PreBidProps): VNode {
           </GuardedButton>
         </form>
       </Readiness>
-      {problem && (
+      {(problem || hasNewMedia) && (
         <p class="field-error" role="alert">
-          {refusalText(problem, auction, sentAmount)}
+          {problem ? refusalText(problem, auction, sentAmount) : t('prebid.refused.stale')}
         </p>
       )}
       {unconfirmed && (

@@ -18,7 +18,7 @@ const POLL_MS = 60_000;
 export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
   const { auction: id, title, start_price: startPrice, currency, cover } = lot;
   const load = (signal: AbortSignal) => getLotDetails(show.id, id, signal);
-  const [details, , hasFailed, reload] = useLooks(POLL_MS, load, [id, title, startPrice, cover]);
+  const [details, setDetails, hasFailed, reload] = useLooks(POLL_MS, load, [id, title, startPrice, cover]);
   if (!details && !hasFailed) return <SkeletonRows count={2} />;
   if (!details) {
     return (
@@ -34,6 +34,11 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
   }
   const { auction, media, shipping_fee, additional_shipping_fee } = details;
   const terms = { currency, shipping_fee, additional_shipping_fee, commission_bps: 0, frozen: false };
+  const refreshMedia = async () => {
+    const latest = await getLotDetails(show.id, id);
+    setDetails(latest);
+    return latest.media.length !== media.length || latest.media.some((item, index) => item.id !== media[index]?.id);
+  };
   const ahead = upcoming(show).indexOf(lot);
   return (
     <>
@@ -51,7 +56,7 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
           <TermsLine terms={terms} />
         </div>
       </section>
-      <PreBidSection auction={auction} onRefused={reload} />
+      <PreBidSection auction={auction} onRefused={reload} refreshMedia={refreshMedia} />
       <section class="room-section">
         <h2>{auction.title}</h2>
         {auction.description !== '' && <p class="room-prose">{auction.description}</p>}
