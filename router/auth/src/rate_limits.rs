@@ -59,6 +59,7 @@ pub struct RateLimits {
     provider_reads: RateLimiter<Id>,
     /// By a key's seller and expiry.
     gateway_checks: RateLimiter<(Id, u64)>,
+    refused_keys: RateLimiter<()>,
     loopback_unlimited: bool,
     uptime: Uptime,
 }
@@ -87,6 +88,7 @@ impl RateLimits {
             provider_pages: buckets(shared, 1, PROVIDER_PAGES_BURST),
             provider_pages_by_address: address(PROVIDER_PAGES_PER_MIN),
             provider_reads: buckets(false, PROVIDER_READS_PER_MIN, PROVIDER_READS_PER_MIN),
+            refused_keys: buckets(false, GATEWAY_CHECKS_PER_MIN, GATEWAY_CHECKS_BURST),
             gateway_checks: buckets(false, GATEWAY_CHECKS_PER_MIN, GATEWAY_CHECKS_BURST),
             reads: buckets(
                 shared,
@@ -126,6 +128,11 @@ impl RateLimits {
     pub fn check_expired_key(&self, auction: &Id) -> Result<(), Problem> {
         let bucket = (auction.clone(), 0);
         check_quota("gateway_key", self.gateway_checks.take(&bucket, self.uptime.ms()))
+    }
+
+    /// Anyone can send a wrong key, so all of them share one quota for warning sellers.
+    pub fn check_refused_key(&self) -> Result<(), Problem> {
+        check_quota("gateway_key", self.refused_keys.take(&(), self.uptime.ms()))
     }
 
     pub fn check_guest(&self, peer: IpAddr) -> Result<(), Problem> {

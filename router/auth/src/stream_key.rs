@@ -5,6 +5,9 @@
 //!
 //! A JWT can exceed the 512 bytes of an SRT stream ID, and hardware encoders' fields are shorter still. RTMP and SRT
 //! encoders therefore get a gateway key with the same rights: `SELLER.EXPIRY.HMAC`, signed for one auction.
+//!
+//! An encoder cannot fetch a new key, so the gateway gets `SELLER.EXPIRY.UNTIL.HMAC` for a stream that outlasts its key.
+//! That key is valid until `UNTIL`. It keeps `EXPIRY`, from which revocation derives the time of issue.
 
 use super::{TokenError, Tokens, User, VerifiedToken, signer::Signer};
 use auction::{AuctionId, Id, Rights};
@@ -13,6 +16,10 @@ use router_core::util::time::wall_ms;
 pub(super) const AUDIENCE: &str = "rushroom-publish";
 /// A key is pasted into an encoder's settings, where it may leak.
 const MAX_LIFETIME_MS: u64 = 12 * 3_600_000;
+/// How long a stream that has outlasted its key may take to reconnect.
+const EXTENSION_MS: u64 = 10 * 60_000;
+/// The most that extensions add up to. The holder of a leaked key can also extend it while the seller is live.
+const EXTENSION_MAX_MS: u64 = 36 * 3_600_000;
 
 fn gateway_purpose(auction: &AuctionId) -> String {
     format!("gateway key {auction}")
@@ -21,6 +28,14 @@ fn gateway_purpose(auction: &AuctionId) -> String {
 /// Issues a gateway key, which consists of `[A-Za-z0-9._-]`.
 pub fn gateway_key(signer: &Signer, seller: &Id, auction: &AuctionId, expires_ms: u64) -> String {
     signer.sign(&gateway_purpose(auction), &format!("{seller}.{expires_ms}"))
+}
+
+/// Extends a verified gateway key for a short time. `None` if the key itself lasts longer.
+pub fn extended_gateway_key(signer: &Signer, auction: &AuctionId, key: &VerifiedToken) -> Option<String> {
+    let (seller, expires_ms, until_ms) = (&key.id, key.expires_at_ms, wall_ms() + EXTENSION_MS);
+    let until_ms = until_ms.min(expires_ms + EXTENSION_MAX_MS);
+    (until_ms > expires_ms)
+        .then(|| signer.sign(&gateway_purpose(auction), &format!("{seller}.{expires_ms}.{until_ms}")))
 }
 
 impl Tokens {
@@ -38,7 +53,9 @@ impl Tokens {
     ) -> Result<VerifiedToken, TokenError> {
         let signed = signer.verify(&gateway_purpose(auction), key);
         let text = signed.ok_or(TokenError::Signature)?.text;
-        let (seller, expiry) = text.split_once('.').ok_or(TokenError::Malformed)?;
+        let (seller, times) = text.split_once('.').ok_or(TokenError::Malformed)?;
+        let (expiry, until) = times.split_once('.').unwrap_or((times, times));
+        let until_ms: u64 = until.parse().map_err(|_| TokenError::Malformed)?;
         let token = VerifiedToken {
             id: Id::parse(seller).ok_or(TokenError::Malformed)?,
             name: String::new(),
@@ -46,7 +63,7 @@ impl Tokens {
             standing: 0,
             expires_at_ms: expiry.parse().map_err(|_| TokenError::Malformed)?,
         };
-        if token.expires_at_ms <= wall_ms() {
+        if until_ms <= wall_ms() {
             return Err(TokenError::Expired);
         }
         if self.revocations.is_banned(&token.id) {
@@ -119,6 +136,24 @@ mod tests {
         assert!(tokens.verify(&key).is_err(), "it is no access token");
         tokens.set_banned_guests(vec![ann]);
         assert_eq!(verify(&tea, &key), Err(TokenError::Denied));
+    }
+
+    #[test]
+    fn an_extended_key_outlasts_the_expiry_and_keeps_its_time_of_issue() {
+        let options = Options::default();
+        let (tokens, signer) = (Tokens::new(&options), Signer::new(&options));
+        let [ann, tea] = ["ann", "tea"].map(|text| Id::parse(text).unwrap());
+        let verify = |key: &str| tokens.verify_gateway_key(&signer, &tea, key);
+        let mut token = verify(&gateway_key(&signer, &ann, &tea, wall_ms() + 3_600_000)).unwrap();
+        assert_eq!(extended_gateway_key(&signer, &tea, &token), None);
+        token.expires_at_ms = wall_ms() - 3_600_000;
+        let extended = extended_gateway_key(&signer, &tea, &token).unwrap();
+        assert_eq!(verify(&extended).as_ref(), Ok(&token));
+        token.expires_at_ms = wall_ms() - EXTENSION_MAX_MS;
+        let lapsed = extended_gateway_key(&signer, &tea, &token).unwrap();
+        assert_eq!(verify(&lapsed), Err(TokenError::Expired));
+        tokens.set_banned_guests(vec![ann]);
+        assert_eq!(verify(&extended), Err(TokenError::Denied));
     }
 
     #[test]

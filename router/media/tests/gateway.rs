@@ -16,13 +16,17 @@ const ENCODER: &str = "203.0.113.7";
 
 /// An edge with a gateway, and a registered seller with the live auctions `tea` and `cup`.
 async fn with_gateway() -> (TestEdge, TestUser) {
+    with_gateway_and(options()).await
+}
+
+async fn with_gateway_and(base: Options) -> (TestEdge, TestUser) {
     let kit = TestEdge::with(Options {
         urls: ExternalUrls {
             rtmp_gateway: "rtmp://ingest.example:1935/".into(),
             srt_gateway: "srt://ingest.example:8890".into(),
             ..ExternalUrls::default()
         },
-        ..options()
+        ..base
     })
     .await;
     let mut seller = kit.member("sue");
@@ -163,6 +167,76 @@ async fn signing_out_everywhere_revokes_a_gateway_key_for_good() {
         assert_eq!(status, 401, "{reply}");
     }
     assert_eq!(encoder_problem(&kit, &seller, "tea").await, "key_expired");
+}
+
+#[tokio::test]
+async fn a_refused_key_reaches_the_seller_but_hides_no_other_problem() {
+    let (kit, seller) = with_gateway().await;
+    let tea = stream_key(&kit, &seller, "tea").await;
+    assert_eq!(authorize(&kit, "publish", "live/tea", "typo", ENCODER).await.0, 401);
+    assert_eq!(encoder_problem(&kit, &seller, "tea").await, "key_refused");
+    assert_eq!(encoder_problem(&kit, &seller, "cup").await, Value::Null);
+
+    let offer = kit
+        .http
+        .post(kit.url("/whip/cup"))
+        .bearer_auth(tea["token"].as_str().unwrap());
+    assert_eq!(
+        send_json(offer.header("content-type", "application/sdp").body("v=0"))
+            .await
+            .0,
+        403
+    );
+    assert_eq!(encoder_problem(&kit, &seller, "cup").await, "key_refused");
+    publish(&kit, "cup", 2);
+    assert_eq!(encoder_problem(&kit, &seller, "cup").await, Value::Null);
+
+    let query = format!("key={}", gateway_key(&tea));
+    let poll = json!({"action": "publish", "path": "live/tea", "query": query, "report": {"problem": "b_frames"}});
+    kit.call(Method::POST, "/api/v1/gateway/authorize", None, poll).await;
+    authorize(&kit, "publish", "live/tea", "typo", ENCODER).await;
+    assert_eq!(encoder_problem(&kit, &seller, "tea").await, "b_frames");
+}
+
+#[tokio::test]
+async fn the_key_of_an_ended_auction_is_reported_in_the_sellers_next_studio() {
+    let (kit, seller) = with_gateway().await;
+    let tea = stream_key(&kit, &seller, "tea").await;
+    let reason = "broken".into();
+    kit.fake.act("tea", "op", Action::Cancel { reason });
+    assert_eq!(
+        authorize(&kit, "publish", "live/tea", gateway_key(&tea), ENCODER)
+            .await
+            .0,
+        403
+    );
+    assert_eq!(encoder_problem(&kit, &seller, "cup").await, "key_refused");
+}
+
+#[tokio::test]
+async fn only_a_live_streams_key_is_extended_and_signing_out_revokes_the_extension() {
+    let (kit, seller) = with_gateway_and(Options {
+        token_ttl_ms: 300_000,
+        ..options()
+    })
+    .await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    let poll = || authorize(&kit, "publish", "live/tea", gateway_key(&body), ENCODER);
+    assert_eq!(poll().await, (200, json!({"live": false})));
+    publish(&kit, "tea", 2);
+    let (_, grant) = poll().await;
+    let extended = grant["extended_key"].as_str().unwrap();
+    let offer = || {
+        let request = kit.http.post(kit.url("/whip/tea")).bearer_auth(extended);
+        send_json(request.header("content-type", "application/sdp").body("v=0"))
+    };
+    assert_eq!(offer().await.0, 201);
+    let id = Id::parse(&seller.id).unwrap();
+    kit.fake
+        .accounts
+        .apply(&id, AccountOp::SignOut { session: None })
+        .unwrap();
+    assert_eq!(offer().await.0, 401);
 }
 
 #[tokio::test]

@@ -7,6 +7,9 @@ use forward::Codec;
 use forward::stream::encoder::EncoderReport;
 use std::sync::Arc;
 
+/// How long video may be absent before it has stalled. A browser repeats a still screen every second.
+const STALL_MS: u64 = 2_500;
+
 impl Media {
     /// The reports that this node keeps for the edges.
     pub fn ingest_reports(&self) -> &IngestReports {
@@ -41,6 +44,17 @@ impl Media {
     pub fn codec_unfit_for_hls(&self, auction: &str) -> bool {
         let video = self.ingested_stream(auction).and_then(|(_, live)| live.video());
         video.is_some_and(|track| track.codec != Codec::H264)
+    }
+
+    /// Whether this node is the origin of video whose layers have all stopped. Audio and padding do not count.
+    pub fn is_video_stalled(&self, auction: &str) -> bool {
+        let Some((_, live)) = self.ingested_stream(auction) else {
+            return false;
+        };
+        let tracks = live.tracks.load_full();
+        let last_packet_at_ms = |track: &Arc<Track>| track.read(|state| state.encoder.last_packet_at_ms());
+        let newest_ms = tracks.iter().filter_map(last_packet_at_ms).max();
+        newest_ms.is_some_and(|at_ms| self.inner.clock.ms() > at_ms + STALL_MS)
     }
 
     /// The findings for the auction's encoder, with the timing of its worst video track. `None` unless this node is the

@@ -131,6 +131,7 @@ impl Streams for StreamAdapter {
             large_packets: report.large_packets,
             unsupported_audio: report.unsupported_audio,
             codec_unfit_for_hls: self.media.codec_unfit_for_hls(auction.as_str()),
+            video_stalled: self.media.is_video_stalled(auction.as_str()),
             unwatched_layers: self.media.unwatched_layers(auction.as_str()),
         })
     }

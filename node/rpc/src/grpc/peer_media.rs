@@ -131,6 +131,7 @@ impl PeerClient {
         Ok(EncoderStatus {
             b_frames: reply.b_frames,
             keyframe_interval_ms: reply.keyframe_interval_ms,
+            video_stalled: reply.video_stalled,
             ignores_keyframe_requests: reply.ignores_keyframe_requests,
             delays_viewers: reply.delays_viewers,
             large_packets: reply.large_packets,
@@ -274,7 +275,8 @@ impl PeerMedia for PeerMediaService {
         &self,
         _: Request<pb::ListOriginStreamsRequest>,
     ) -> Result<Response<pb::ListOriginStreamsReply>, Status> {
-        let streams = self.sfu()?.origin_streams();
+        // A node that restarted without the role has lost its streams, and the stream reaper must learn that.
+        let streams = self.sfu().map(SfuBackend::origin_streams).unwrap_or_default();
         Ok(Response::new(pb::ListOriginStreamsReply { streams }))
     }
 
@@ -324,6 +326,7 @@ impl PeerMedia for PeerMediaService {
         Ok(Response::new(pb::GetEncoderStatusReply {
             b_frames: status.b_frames,
             keyframe_interval_ms: status.keyframe_interval_ms,
+            video_stalled: status.video_stalled,
             ignores_keyframe_requests: status.ignores_keyframe_requests,
             delays_viewers: status.delays_viewers,
             large_packets: status.large_packets,

@@ -47,6 +47,8 @@ pub struct EncoderStatus {
     pub codec_unfit_for_hls: bool,
     /// The simulcast layers that nobody watches. Bit 0 is the lowest layer.
     pub unwatched_layers: u8,
+    /// The video has stopped, although the publisher is still connected.
+    pub video_stalled: bool,
 }
 
 /// A request for one file of a live stream's HLS presentation.
@@ -147,6 +149,10 @@ pub trait Streams: Send + Sync + 'static {
     }
     /// Whether the region's SFUs can take a viewer without using the capacity reserved for bidders. Must not block.
     fn has_spare_capacity(&self, _region: Option<&str>) -> bool {
+        true
+    }
+    /// Whether more than half of that reserve is free, so that a spectator without HLS may use it. Must not block.
+    fn can_lend_reserve(&self, _region: Option<&str>) -> bool {
         true
     }
     /// Returns a viewer's RTP timestamp mapping, or `None` if the session is unknown or has no video yet. Must not

@@ -88,6 +88,12 @@ pub async fn status(
         None => Ok(EncoderStatus::default()),
     };
     let status = status.map_err(to_problem)?;
-    let problem = current_problem(&*state.streams, &auction, view.stream.is_some().then_some(status)).await;
+    let problem = current_problem(
+        &*state.streams,
+        &auction,
+        &user.id,
+        view.stream.is_some().then_some(status),
+    )
+    .await;
     Ok(axum::Json(EncoderBody::new(status, problem)))
 }

@@ -4,12 +4,12 @@
 
 use super::{
     VideoState,
-    ingest_report::{EncoderProblem, IngestReport},
+    ingest_report::{EncoderProblem, IngestReport, report_refused_key},
     whip_whep::authorize,
 };
 use auction::{AuctionView, Id, Reason, rules::phase::Access};
 use axum::{extract::State, http::StatusCode};
-use router_auth::{TokenError, invalid_token, visibility::authorize_read};
+use router_auth::{TokenError, extended_gateway_key, invalid_token, visibility::authorize_read};
 use router_core::{
     http::{
         Json,
@@ -23,12 +23,14 @@ use utoipa::ToSchema;
 
 /// The first segment of a stream's path at the gateway, which RTMP calls the application.
 pub(super) const APPLICATION: &str = "live";
+/// The cluster version from which every edge accepts an extended key.
+const EXTENDED_KEYS_VERSION: u32 = 7;
 
 /// A client's attempt to use the gateway. Other fields are ignored.
 // Not `Debug`, because it contains a key.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct GatewayRequest {
-    /// `publish` for an encoder, or `read` for the process that republishes its stream by WHIP.
+    /// `publish` for an encoder, or `read` for the republishing process in the gateway of release 0.3.0.
     #[serde(default)]
     action: String,
     /// `live/` and the id of the show or auction.
@@ -58,6 +60,11 @@ impl GatewayRequest {
         Some((auction, key))
     }
 
+    /// The seller that the key names. Trust it only after checking the key's signature.
+    fn claimed_seller(&self) -> Option<Id> {
+        Id::parse(self.auction_and_key()?.1.split_once('.')?.0)
+    }
+
     fn is_allowed_action(&self) -> bool {
         let is_local = self
             .ip
@@ -72,6 +79,9 @@ impl GatewayRequest {
 pub(crate) struct GatewayGrant {
     /// Whether the show or auction has a publisher, which may be this gateway.
     live: bool,
+    /// The key to use from now on, for a live stream whose key is about to expire. It lasts ten minutes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    extended_key: Option<String>,
 }
 
 /// Gives every final refusal the status 403. The gateway retries after other statuses, such as an older node's 404.
@@ -90,12 +100,17 @@ fn key_problem(why: TokenError) -> Problem {
     }
 }
 
-/// Tells the seller that an encoder tried to connect with a key that was once valid. A key that never was is not
-/// reported, because anyone could then put a warning in a seller's studio.
+/// Tells the seller that an encoder tried to connect with a key that was once valid. The key may be an earlier show's, so
+/// the seller's other studios learn of it too.
 async fn report_expired_key(state: &VideoState, auction: &Id, request: &GatewayRequest) {
-    if request.report.is_none() && state.limits.check_expired_key(auction).is_ok() {
-        let report = IngestReport::Refused(EncoderProblem::KeyExpired);
-        report.store(&*state.streams, auction).await;
+    if request.report.is_some() || state.limits.check_expired_key(auction).is_err() {
+        return;
+    }
+    let report = IngestReport::Refused(EncoderProblem::KeyExpired);
+    report.store(&*state.streams, auction).await;
+    if let Some(seller) = request.claimed_seller() {
+        let report = IngestReport::Refused(EncoderProblem::KeyRefused);
+        report.store(&*state.streams, &seller).await;
     }
 }
 
@@ -111,12 +126,15 @@ pub(crate) async fn authorize_client(
     let token = state.tokens.verify_gateway_key(&state.signer, &auction, key);
     if token == Err(TokenError::Expired) {
         report_expired_key(&state, &auction, &request).await;
+    } else if token == Err(TokenError::Signature) && request.report.is_none() {
+        report_refused_key(&state, &auction).await;
     }
     let token = token.map_err(key_problem)?;
     state.limits.check_gateway_key(&token)?;
     if !request.is_allowed_action() {
         return Err(Problem::reason(Reason::Auth).with_detail("the gateway is only for publishing"));
     }
+    let extended_key = extended_gateway_key(&state.signer, &auction, &token);
     let seller = state.authorizer.confirm_gateway_key(token).await.map_err(refusal)?;
     // Not a refusal, because a seller who signs out of their only browser does not mean to end the stream.
     let Some(seller) = seller else {
@@ -125,11 +143,16 @@ pub(crate) async fn authorize_client(
     };
     let check = |view: &AuctionView| authorize(view, Some(&seller), Access::Publish);
     let view = authorize_read(&state.routes, &auction, Freshness::AtLeast(0), check).await;
-    let live = view.map_err(refusal)?.stream.is_some();
+    let view = view.map_err(refusal);
+    if matches!(&view, Err(problem) if problem.status == StatusCode::FORBIDDEN.as_u16()) {
+        report_expired_key(&state, &auction, &request).await;
+    }
+    let live = view?.stream.is_some();
+    let extended_key = extended_key.filter(|_| live && state.routes.map().cluster_version() >= EXTENDED_KEYS_VERSION);
     if let Some(GatewayReport { problem }) = request.report {
         IngestReport::Gateway(problem).store(&*state.streams, &auction).await;
     }
-    Ok(axum::Json(GatewayGrant { live }))
+    Ok(axum::Json(GatewayGrant { live, extended_key }))
 }
 
 #[cfg(test)]

@@ -3,9 +3,9 @@
 //! The edge that handles an encoder's request stores a report, and the edge that the studio polls reads it. Reports are
 //! advisory: if one cannot be stored or read in time, the request continues without it.
 
-use super::ice_session;
-use auction::AuctionId;
-use router_core::ports::{EncoderStatus, MediaAnswer, MediaRefusal, PortError, Refusal, Streams};
+use super::{VideoState, ice_session};
+use auction::{AuctionId, Id};
+use router_core::ports::{EncoderStatus, Freshness, MediaAnswer, MediaRefusal, PortError, Refusal, Streams};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -38,6 +38,8 @@ pub(crate) enum EncoderProblem {
     MediaBlocked,
     /// The stream key has expired or was revoked.
     KeyExpired,
+    /// An encoder, which need not be the seller's, sent a key that is not valid for this auction.
+    KeyRefused,
     /// No SFU takes the stream, through no fault of the encoder.
     ServerUnavailable,
     /// The stream or the offer is malformed, or the cause is unknown to this node.
@@ -99,14 +101,54 @@ impl IngestReport {
     }
 }
 
+async fn latest_report(streams: &dyn Streams, id: &Id) -> Option<(IngestReport, Duration)> {
+    let (json, age) = timeout(CALL_TIMEOUT, streams.ingest_report(id)).await.ok()??;
+    Some((serde_json::from_str(&json).ok()?, age))
+}
+
+/// Tells an auction's seller that a key was refused. Anyone can cause this, so it never replaces another diagnosis, and
+/// stores nothing for an auction that has a stream or does not exist.
+pub(super) async fn report_refused_key(state: &VideoState, auction: &AuctionId) {
+    if state.limits.check_refused_key().is_err() {
+        return;
+    }
+    let view = timeout(CALL_TIMEOUT, state.routes.read(auction, Freshness::AtLeast(0))).await;
+    if !matches!(view, Ok(Ok(view)) if view.stream.is_none()) {
+        return;
+    }
+    let (streams, refused) = (&*state.streams, EncoderProblem::KeyRefused);
+    let shown = reported_problem(streams, auction, None).await;
+    if shown.is_none_or(|problem| problem == refused) {
+        IngestReport::Refused(refused).store(streams, auction).await;
+    }
+}
+
 /// The problem to show to an auction's seller now.
 pub(super) async fn current_problem(
     streams: &dyn Streams,
     auction: &AuctionId,
+    seller: &Id,
     live: Option<EncoderStatus>,
 ) -> Option<EncoderProblem> {
-    let (json, age) = timeout(CALL_TIMEOUT, streams.ingest_report(auction)).await.ok()??;
-    let report: IngestReport = serde_json::from_str(&json).ok()?;
+    if let Some(problem) = reported_problem(streams, auction, live).await {
+        return Some(problem);
+    }
+    if let Some(status) = live {
+        return status.video_stalled.then_some(EncoderProblem::NoVideo);
+    }
+    // An encoder that still has an earlier show's key does not name this auction, so its report has the seller's id.
+    let (report, age) = latest_report(streams, seller).await?;
+    report
+        .problem(age, None)
+        .filter(|problem| *problem == EncoderProblem::KeyRefused)
+}
+
+async fn reported_problem(
+    streams: &dyn Streams,
+    auction: &AuctionId,
+    live: Option<EncoderStatus>,
+) -> Option<EncoderProblem> {
+    let (report, age) = latest_report(streams, auction).await?;
     let problem = report.problem(age, live)?;
     let IngestReport::Accepted { session } = report else {
         return Some(problem);

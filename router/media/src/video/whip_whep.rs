@@ -6,7 +6,11 @@
 //!
 //! A spectator who can play HLS is refused when the SFUs near capacity, which reserves the rest for bidders.
 
-use super::{VideoState, ice_session, ingest_report::IngestReport, reserve::Client};
+use super::{
+    VideoState, ice_session,
+    ingest_report::{IngestReport, report_refused_key},
+    reserve::Client,
+};
 use auction::{
     AuctionId, AuctionView, Reason, Rights,
     rules::phase::{Access, check_access},
@@ -51,6 +55,16 @@ where
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Publisher, Problem> {
         let AuctionPath(auction) = AuctionPath::from_request_parts(parts, state).await?;
         let state = Arc::<VideoState>::from_ref(state);
+        let publisher = Publisher::authenticate(&state, auction.clone(), parts).await;
+        if matches!(&publisher, Err(problem) if matches!(problem.status, 401 | 403)) {
+            report_refused_key(&state, &auction).await;
+        }
+        publisher
+    }
+}
+
+impl Publisher {
+    async fn authenticate(state: &VideoState, auction: AuctionId, parts: &Parts) -> Result<Publisher, Problem> {
         let token = bearer(&parts.headers)?.ok_or_else(missing_token)?;
         let gateway_key = state.tokens.verify_gateway_key(&state.signer, &auction, token);
         if gateway_key != Err(TokenError::Signature) {
@@ -59,10 +73,14 @@ where
             return seller.map(Publisher).ok_or_else(|| invalid_token(TokenError::Denied));
         }
         let (token, scope) = state.tokens.verify_publisher(token).map_err(invalid_token)?;
-        if scope.is_some_and(|scope| scope != auction) {
+        if scope.as_ref().is_some_and(|scope| *scope != auction) {
             return Err(Problem::reason(Reason::Auth).with_detail("this stream key is for another auction"));
         }
-        state.authorizer.confirm(token).await.map(Publisher)
+        let seller = match scope {
+            Some(_) => state.authorizer.confirm_gateway_key(token).await?,
+            None => state.authorizer.confirm_signed_in(token).await?,
+        };
+        seller.map(Publisher).ok_or_else(|| invalid_token(TokenError::Denied))
     }
 }
 
@@ -96,12 +114,14 @@ enum Fallback {
 }
 
 /// The part of an offer's query that only viewers send.
-#[derive(serde::Deserialize, utoipa::IntoParams)]
+#[derive(Default, serde::Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct ViewerQuery {
     /// Marks a spectator who can play HLS, and who gets `busy` when the SFUs near capacity. Bidders omit it.
     #[param(inline)]
     fallback: Option<Fallback>,
+    /// Marks a spectator for whom HLS does not work, and who gets `busy` once half of the bidders' reserve is in use.
+    spectator: Option<bool>,
 }
 
 /// Handles a WHIP or WHEP offer. Starts a trace, or continues the caller's.
@@ -140,9 +160,9 @@ async fn negotiate(
 ) -> Result<Response, Problem> {
     state.limits.check_offer(peer)?;
     let OfferQuery { region } = query(Query::try_from_uri(request.uri()))?;
-    let ViewerQuery { fallback } = match action {
+    let ViewerQuery { fallback, spectator } = match action {
         Access::Watch => query(Query::try_from_uri(request.uri()))?,
-        _ => ViewerQuery { fallback: None },
+        _ => ViewerQuery::default(),
     };
     let sdp = text(state, request, "application/sdp").await?;
     let check = |view: &AuctionView| authorize(view, user, action);
@@ -162,7 +182,10 @@ async fn negotiate(
         let is_seller = user.is_some_and(|user| user.id == view.definition.seller);
         let mut reserved = None;
         if !is_seller && !streams.has_spare_capacity(region.as_deref()) {
-            reserved = enter_reserve(state, user, peer, fallback.is_some() && origin.is_some()).await?;
+            let can_play_hls = fallback.is_some() && origin.is_some();
+            let is_spectator = fallback.is_some() || spectator == Some(true);
+            let must_yield = can_play_hls || (is_spectator && !streams.can_lend_reserve(region.as_deref()));
+            reserved = enter_reserve(state, user, peer, must_yield).await?;
         }
         let answer = streams.watch(auction, origin, region.as_deref(), sdp).await;
         if let (Ok(answer), Some(mut sessions)) = (&answer, reserved) {
@@ -182,7 +205,7 @@ async fn enter_reserve(
     state: &VideoState,
     user: Option<&User>,
     peer: IpAddr,
-    can_play_hls: bool,
+    must_yield: bool,
 ) -> Result<Option<OwnedMutexGuard<Vec<String>>>, Problem> {
     let refusal = || {
         metrics::hls_overflow();
@@ -191,7 +214,7 @@ async fn enter_reserve(
             ..Problem::edge(EdgeCode::Busy).with_detail("the remaining capacity is reserved for bidders; play HLS")
         }
     };
-    if can_play_hls {
+    if must_yield {
         return Err(refusal());
     }
     let Some(address) = state.limits.rate_limit_key(peer) else {

@@ -11,6 +11,7 @@ export const ENCODER_PROBLEMS = [
   'undecodable_audio',
   'media_blocked',
   'key_expired',
+  'key_refused',
   'server_unavailable',
   'other',
 ] as const;

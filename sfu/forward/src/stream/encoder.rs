@@ -13,6 +13,8 @@ const REORDERED_TTL_MS: u64 = 10_000;
 const INTERVAL_MAX_MS: u64 = 3_000;
 /// A keyframe request that is pending for longer was ignored.
 const RESPONSE_TIMEOUT_MS: u64 = 2_000;
+/// A keyframe that follows a request by more than this was probably scheduled.
+const PROMPT_RESPONSE_MS: u64 = 1_000;
 /// Consecutive responses that show that the encoder honours requests. Fewer may be scheduled keyframes.
 const RESPONSES_MIN: u8 = 3;
 /// The most that a pause between packets counts for, so that a network outage is not blamed on the encoder.
@@ -54,6 +56,8 @@ pub struct EncoderMonitor {
     keyframe_at_ms: u64,
     interval_ms: u64,
     scheduled_interval_ms: u64,
+    longest_interval_ms: u64,
+    keyframes: u8,
     requested_at_ms: Option<u64>,
     responses: u8,
     ignores_requests: bool,
@@ -81,7 +85,12 @@ impl EncoderMonitor {
         if starts_keyframe && self.keyframe_timestamp.replace(timestamp) != Some(timestamp) {
             self.interval_ms = self.active_ms - self.keyframe_at_ms;
             self.keyframe_at_ms = self.active_ms;
-            if self.ignores_requests || self.requested_at_ms.is_none() {
+            self.keyframes = self.keyframes.saturating_add(1);
+            self.longest_interval_ms = self.longest_interval_ms.max(self.interval_ms);
+            if self
+                .requested_at_ms
+                .is_none_or(|at_ms| self.active_ms - at_ms > PROMPT_RESPONSE_MS)
+            {
                 self.scheduled_interval_ms = self.interval_ms;
             }
             if self.requested_at_ms.take().is_some() {
@@ -107,9 +116,24 @@ impl EncoderMonitor {
         !is_known && self.requested_at_ms.is_none() && self.report().keyframe_interval_ms > INTERVAL_MAX_MS
     }
 
-    /// The latest keyframe interval that the encoder chose by itself. 0 if there has been none.
+    /// The keyframe interval that the encoder chooses by itself, or 0 if it has shown none. For an encoder that ignores
+    /// requests this is the longest, because a scene change shortens an interval.
     pub fn scheduled_interval_ms(&self) -> u64 {
-        self.scheduled_interval_ms
+        if self.ignores_requests {
+            self.longest_interval_ms
+        } else {
+            self.scheduled_interval_ms
+        }
+    }
+
+    /// The time since the first keyframe, until there is a second.
+    pub fn first_gop_ms(&self) -> Option<u64> {
+        (self.keyframes == 1).then_some(self.active_ms - self.keyframe_at_ms)
+    }
+
+    /// When the newest packet arrived. `None` before the first.
+    pub fn last_packet_at_ms(&self) -> Option<u64> {
+        self.newest.map(|(_, _, at_ms)| at_ms)
     }
 
     /// The current findings.
@@ -160,6 +184,27 @@ mod tests {
             assert!(!report.b_frames);
         }
         assert_eq!(observe(100, false).0.keyframe_interval_ms, 10_000);
+    }
+
+    #[test]
+    fn the_schedule_is_told_apart_from_responses_and_scene_changes() {
+        // At 10 fps: the keyframes, the frame after which one is requested, and the scheduled interval.
+        for (keyframes, request, expected_ms) in
+            [(&[0, 30][..], 28, 0), (&[0, 30], 15, 3_000), (&[0, 80, 90], 5, 8_000)]
+        {
+            let mut monitor = EncoderMonitor::default();
+            for frame in 0..100_u64 {
+                monitor.on_packet(frame, frame as u32 * 9_000, keyframes.contains(&frame), frame * 100);
+                if frame == request {
+                    assert_eq!(monitor.first_gop_ms(), Some(frame * 100));
+                    monitor.on_request();
+                }
+            }
+            assert_eq!(
+                (monitor.scheduled_interval_ms(), monitor.first_gop_ms()),
+                (expected_ms, None)
+            );
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! The process decodes a publisher's packets, so its output is untrusted.
 
 use super::adts::{self, FRAME_SAMPLES};
-use super::frame_queue::FrameQueue;
+use super::frame_queue::{FrameQueue, LOOKAHEAD_FRAMES_MAX};
 use super::opus::{OggWriter, OpusPacket};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -21,8 +21,6 @@ const BACKOFF_MAX: Duration = Duration::from_secs(8);
 const STABLE_AFTER: Duration = Duration::from_secs(30);
 /// A process has stalled if it has not encoded, after this long, the input that it had before.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Frames that a working encoder may hold back until it gets more input.
-const LOOKAHEAD_FRAMES_MAX: u64 = 16;
 /// A process gets at most this much audio plus twice its running time. Otherwise a publisher's timestamps could keep a
 /// core busy.
 const INPUT_BURST_MAX: Duration = Duration::from_secs(30);

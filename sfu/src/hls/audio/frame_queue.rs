@@ -1,4 +1,7 @@
 //! The AAC frames whose input is complete, in order. Each waits for the encoder until its deadline.
+//!
+//! An encoder holds its last few frames back until it gets more input. Audio from MPEG-TS arrives in bursts, so the
+//! deadline of those frames starts with the next burst.
 
 use super::adts::SILENT_FRAME;
 use std::collections::VecDeque;
@@ -11,6 +14,10 @@ const ENCODE_TIMEOUT: Duration = Duration::from_millis(500);
 const DEADLINE_SPACING: Duration = Duration::from_millis(5);
 /// How long a frame waits at the end of a burst.
 pub(super) const ENCODE_TIMEOUT_MAX: Duration = Duration::from_secs(2);
+/// Frames that a working encoder may hold back until it gets more input.
+pub(super) const LOOKAHEAD_FRAMES_MAX: u64 = 16;
+/// A longer pause in the input ends a burst.
+const BURST_GAP: Duration = Duration::from_millis(100);
 /// Most frames kept, about 22 s. Beyond it, the oldest is dropped.
 pub(super) const FRAMES_MAX: usize = 1_024;
 
@@ -35,6 +42,7 @@ struct PendingFrame {
 pub(super) struct FrameQueue {
     first_index: u64,
     pending: VecDeque<PendingFrame>,
+    reserved_at: Option<Instant>,
     silenced: u64,
 }
 
@@ -44,8 +52,20 @@ impl FrameQueue {
         self.first_index + self.pending.len() as u64
     }
 
+    /// How long the input has paused, if the encoder may need more of it for every pending frame.
+    fn starved_for(&self, now: Instant) -> Option<Duration> {
+        let pause = now.saturating_duration_since(self.reserved_at?);
+        (pause > BURST_GAP && self.pending.len() as u64 <= LOOKAHEAD_FRAMES_MAX).then_some(pause)
+    }
+
     /// Adds a frame that awaits its data.
     pub(super) fn reserve(&mut self, ticks: u64, now: Instant) {
+        if self.starved_for(now).is_some() {
+            for frame in &mut self.pending {
+                frame.deadline = now + ENCODE_TIMEOUT;
+            }
+        }
+        self.reserved_at = Some(now);
         if self.pending.len() == FRAMES_MAX {
             self.pending.pop_front();
             self.first_index += 1;
@@ -68,7 +88,8 @@ impl FrameQueue {
 
     /// Removes the first frame if it is encoded or overdue.
     pub(super) fn pop(&mut self, now: Instant) -> Option<AacFrame> {
-        let is_ready = |frame: &mut PendingFrame| frame.data.is_some() || frame.deadline <= now;
+        let awaits_input = self.starved_for(now).is_some_and(|pause| pause < ENCODE_TIMEOUT_MAX);
+        let is_ready = |frame: &mut PendingFrame| frame.data.is_some() || (frame.deadline <= now && !awaits_input);
         let frame = self.pending.pop_front_if(is_ready)?;
         self.first_index += 1;
         self.silenced += u64::from(frame.data.is_none());

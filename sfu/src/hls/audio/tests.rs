@@ -20,6 +20,8 @@ const PACKET_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Clone, Debug)]
 enum Behaviour {
     Works,
+    /// Keeps this many frames until more input follows, as ffmpeg does.
+    HoldsBack(usize),
     FailsToStart,
     StartsAfter(Duration),
     ExitsAfterPackets(usize),
@@ -60,10 +62,11 @@ impl AacEncoder for FakeEncoder {
 }
 
 async fn fake_process(behaviour: Behaviour, mut stdin: DuplexStream, mut stdout: DuplexStream) -> io::Result<()> {
-    let mut packets = usize::MAX;
+    let (mut packets, mut held_frames) = (usize::MAX, 0);
     match behaviour {
         Behaviour::StartsAfter(delay) => sleep(delay).await,
         Behaviour::ExitsAfterPackets(count) => packets = count,
+        Behaviour::HoldsBack(count) => held_frames = count,
         Behaviour::Hangs(bytes) => {
             stdout.write_all(&bytes).await?;
             std::future::pending::<()>().await;
@@ -82,7 +85,7 @@ async fn fake_process(behaviour: Behaviour, mut stdin: DuplexStream, mut stdout:
         let value = if is_silent { 0 } else { *packet.last().unwrap() };
         samples.extend(std::iter::repeat_n(value, count.saturating_sub(pre_skip)));
         pre_skip = pre_skip.saturating_sub(count);
-        while samples.len() >= 1_024 {
+        while samples.len() >= (held_frames + 1) * 1_024 {
             stdout.write_all(&adts_frame(&samples[..1_024])).await?;
             samples = samples.split_off(1_024);
         }
@@ -324,6 +327,21 @@ async fn a_burst_gets_more_time() {
     assert_eq!(harness.frames.len(), 21);
     harness.wait(PACKET_INTERVAL).await;
     assert_eq!(harness.audible(), [(23, 224)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_a_burst_waits_for_the_next_one() {
+    let mut harness = Harness::new(vec![Behaviour::HoldsBack(3)]);
+    for burst in 0..4 {
+        for number in burst * 32..(burst + 1) * 32 {
+            harness.push(number);
+        }
+        harness.frames.extend(harness.converter.pop());
+        harness.wait(Duration::from_millis(700)).await;
+    }
+    assert_eq!(harness.audible(), [(0, 124)]);
+    harness.wait(ENCODE_TIMEOUT_MAX).await;
+    assert_eq!(harness.frames.len(), 120, "silence replaces them if no burst follows");
 }
 
 #[tokio::test(start_paused = true)]

@@ -185,6 +185,8 @@ export const studio = {
     'Your encoder reached the site, but its video does not arrive. Allow outgoing UDP in your firewall or VPN, or use another network.',
   'studio.problem.key_expired':
     'Your encoder’s stream key is no longer valid. Open Stream settings and paste the new key into the encoder.',
+  'studio.problem.key_refused':
+    'An encoder tried to connect with a wrong or outdated key. If it is yours, open Stream settings and paste the server and the key again.',
   'studio.problem.server_unavailable':
     'The site’s video servers cannot take your stream right now. Keep your encoder’s settings, and contact the site if this lasts.',
   'studio.problem.other':

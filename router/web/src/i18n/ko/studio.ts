@@ -186,6 +186,8 @@ export const studio: Record<keyof typeof english, string> = {
     '인코더가 접속했지만 영상이 도착하지 않아요. 방화벽이나 VPN에서 UDP 송신을 허용하거나 다른 네트워크를 사용해 주세요.',
   'studio.problem.key_expired':
     '인코더의 스트림 키가 더 이상 유효하지 않아요. 방송 설정에서 새 키를 복사해 인코더에 붙여 넣어 주세요.',
+  'studio.problem.key_refused':
+    '잘못되었거나 만료된 키로 접속하려는 인코더가 있어요. 내 인코더라면 방송 설정에서 서버 주소와 키를 다시 복사해 붙여 넣어 주세요.',
   'studio.problem.server_unavailable':
     '지금은 영상 서버가 방송을 받을 수 없어요. 인코더 설정은 그대로 두고, 계속되면 운영자에게 문의해 주세요.',
   'studio.problem.other':
