@@ -5,7 +5,6 @@
 OUT=${OUT:-$PWD/out}
 mkdir -p "$OUT"
 export WHIP_FFMPEG=${WHIP_FFMPEG:-$OUT/tools/ffmpeg/bin/ffmpeg}
-export MEDIAMTX=${MEDIAMTX:-$OUT/tools/mediamtx/bin/mediamtx}
 export GOHLSLIB=${GOHLSLIB:-$OUT/tools/bin/gohlslib}
 # The scripts in .ci/services that the default suite's Rust tests start.
 # shellcheck disable=SC2034
@@ -81,8 +80,8 @@ video_clients_ready() {
 
 gateway_ready() {
   need python3 python3 || return
-  command -v "$MEDIAMTX" >/dev/null || micromamba create -q -y -p "$OUT/tools/mediamtx" -c conda-forge mediamtx=1.17.1 ||
-    { echo "cannot install MediaMTX from conda-forge: install micromamba, or set MEDIAMTX"; return 1; }
+  # Debian's ffmpeg sends SRT, and depends on libsrt.
+  need ffmpeg ffmpeg
 }
 
 # Sets `go` to Go 1.26 or later. Debian's is too old.

@@ -91,6 +91,17 @@ test("the gateway's unit is valid and confined, and its launcher names a missing
   assert.match(output, /set RUSHROOM_URL/);
 });
 
+test('the gateway of both packages listens for RTMP and SRT, and stops cleanly', async () => {
+  run(shell('mkdir unpacked; tar -xf dist/*.tar.gz -C unpacked --strip-components=1 --wildcards "*/gateway/*"'));
+  for (const prefix of ['/usr', `${WORK}/unpacked`]) {
+    // The launcher would insist on an ffmpeg with WHIP output, which Debian 12 does not have.
+    const command = ['env', '-C', `${prefix}/share/rushroom/gateway`, 'python3', '-Bm', 'rushroom_gateway'];
+    const gateway = start('gateway', host.command(command));
+    await eventually(() => assert.match(run(host.command(['ss', '-Hlntu'])), /^udp.*:8890 [^]*^tcp.*:1935 /m));
+    assert.equal(await gateway.stop(), 0);
+  }
+});
+
 test('the AppArmor profile is installed only for AppArmor 4, and is removed with the package', () => {
   const [profile, install] = ['/etc/apparmor.d/rushroom', shell('dpkg --no-triggers --install dist/*.deb')];
   run(shell(`rm -f ${profile} /etc/apparmor.d/abi/4.0`));

@@ -1,20 +1,19 @@
 // The RTMP and SRT gateway as it ships (node/deploy/gateway), between real encoders and a real cluster.
 import assert from 'node:assert/strict';
-import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
+import { createHash, createHmac, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import * as b from './lib/browser.mjs';
-import { ARTIFACTS, runs, startCluster } from './lib/cluster.mjs';
+import { ARTIFACTS, runs, startSmallCluster } from './lib/cluster.mjs';
+import { GATEWAY, GATEWAY_SETTINGS, post, startEncoderAuction, startGateway } from './lib/gateway.mjs';
 
-const GATEWAY = new URL('../../../node/deploy/gateway', import.meta.url).pathname;
-/** The encoders' address for the gateway. It is not loopback, from which the republisher reads. */
-const ADDRESS = '192.0.2.7';
-const [RTMP, SRT] = [`rtmp://${ADDRESS}:1935`, `srt://${ADDRESS}:8890`];
+const SECRET = randomBytes(32).toString('hex');
 const FPS = 10;
 const TONE_HZ = 440;
 const OPTIONS = { timeout: 180_000 };
@@ -23,7 +22,6 @@ const unhealthy = new Set();
 let cluster;
 let balancer;
 let gateway;
-let gatewayLog = '';
 let chromium;
 
 const balancedNode = () => cluster.nodes().find(({ id }) => !unhealthy.has(id));
@@ -44,28 +42,20 @@ async function until(signal, isDone) {
 }
 
 before(
-  async (t) => {
+  async () => {
     assert.equal(process.env.RUSHROOM_NETNS, '1', 'needs a network namespace: run `npm run test:browser`');
-    cluster = await startCluster('rtmp', { RUSHROOM_MEDIA_RTMP_URL: RTMP, RUSHROOM_MEDIA_SRT_URL: SRT });
-    execFileSync('ip', ['address', 'add', `${ADDRESS}/32`, 'dev', 'lo']);
+    cluster = await startSmallCluster('rtmp', { ...GATEWAY_SETTINGS, RUSHROOM_CLUSTER_SECRET: SECRET });
     balancer = createServer(forward).listen(0, '127.0.0.1');
     await once(balancer, 'listening');
     const [cert, key] = ['crt', 'key'].map((type) => join(ARTIFACTS, `rtmps.${type}`));
     const selfSigned = 'req -x509 -nodes -subj /CN=ingest -newkey ec -pkeyopt ec_paramgen_curve:P-256'.split(' ');
     execFileSync('openssl', [...selfSigned, '-out', cert, '-keyout', key], { stdio: 'ignore' });
-    const env = {
-      ...process.env,
+    gateway = await startGateway({
       RUSHROOM_URL: `http://127.0.0.1:${balancer.address().port}`,
       GATEWAY_TRANSCODE_CORES: '1',
       MTX_RTMPENCRYPTION: 'optional',
       MTX_RTMPSERVERCERT: cert,
       MTX_RTMPSERVERKEY: key,
-    };
-    gateway = spawn(join(GATEWAY, 'rushroom-gateway'), { env, stdio: ['ignore', 'pipe', 'pipe'] });
-    for (const output of [gateway.stdout, gateway.stderr]) output.on('data', (chunk) => (gatewayLog += chunk));
-    await until(t.signal, () => {
-      assert.equal(gateway.exitCode, null, gatewayLog);
-      return gatewayLog.includes('[SRT] listener opened');
     });
     chromium = await b.launch();
   },
@@ -74,51 +64,18 @@ before(
 afterEach((t) => b.wreckage(t));
 after(async () => {
   await chromium?.close();
-  if (gateway?.kill('SIGINT')) await once(gateway, 'exit');
-  if (balancer) {
-    writeFileSync(join(ARTIFACTS, 'rtmp-gateway.log'), gatewayLog);
-    balancer.close().closeAllConnections();
-    execFileSync('ip', ['address', 'delete', `${ADDRESS}/32`, 'dev', 'lo']);
-  }
+  const status = await gateway?.stop();
+  balancer?.close().closeAllConnections();
   await cluster?.stop();
-  assert.doesNotMatch(gatewayLog, /Traceback/);
+  writeFileSync(join(ARTIFACTS, 'rtmp-gateway.log'), gateway.log);
+  assert.equal(status, 0);
+  assert.doesNotMatch(gateway.log, /Traceback/);
 });
 
 /** Viewers and API calls use the last node, which no test kills. */
 const lastNode = () => cluster.nodes().at(-1);
 
-function post(path, body, token) {
-  const headers = {
-    'Content-Type': 'application/json',
-    'Idempotency-Key': crypto.randomUUID(),
-    ...(token && { Authorization: `Bearer ${token}` }),
-  };
-  return cluster.api(lastNode(), `/api/v1${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
-}
-
-/** Starts an auction. Returns its seller's access token, the URLs for an encoder, and the secret in those URLs. */
-async function startAuction(id) {
-  const seller = await post('/auth/guest', { name: 'Sora', role: 'seller' });
-  const { token } = seller;
-  const rush = { cut_per_raise_ppm: 300_000, cut_ppm_max: 200_000, floor_ms: 10_000 };
-  await post(
-    '/auctions',
-    { id, title: 'Desk lamp', currency: 'USD', start_price: 10_000, duration_ms: 600_000, guests: true, rush },
-    token,
-  );
-  await post(`/auctions/${id}/start`, {}, token);
-  const settings = await post(`/auctions/${id}/stream-key`, {}, token);
-  return {
-    id,
-    seller,
-    settings,
-    token,
-    rtmps: `rtmps://${ADDRESS}:1936/live/${settings.rtmp_key}`,
-    rtmp: `${settings.rtmp_url}/${settings.rtmp_key}`,
-    srt: settings.srt_url,
-    key: settings.rtmp_key.split('?key=')[1],
-  };
-}
+const startAuction = (id) => startEncoderAuction(cluster, id);
 
 /** Runs Debian's ffmpeg, which has SRT, until the test ends. */
 function ffmpeg(t, options, ...more) {
@@ -218,8 +175,8 @@ function descendants(pid) {
   }
 }
 
-const countLogged = (text) => gatewayLog.split(text).length - 1;
-const onlyMediaMtxRuns = () => descendants(gateway.pid).length === 1;
+const countLogged = (text) => gateway.log.split(text).length - 1;
+const hasNoChildren = () => descendants(gateway.child.pid).length === 0;
 
 for (const protocol of ['rtmp', 'rtmps', 'srt']) {
   test(
@@ -234,12 +191,12 @@ for (const protocol of ['rtmp', 'rtmps', 'srt']) {
       assert.equal(countLogged(`republish ${protocol}: transcoding`), 0);
       assert.deepEqual(errors, []);
 
-      const commands = descendants(gateway.pid).join('\n');
+      const commands = descendants(gateway.child.pid).join('\n');
       assert.ok(commands.includes(`/whip/${protocol}`));
       assert.ok(!commands.includes(auction.key), 'the key is in no command line');
       encoder.kill('SIGINT');
-      await until(t.signal, onlyMediaMtxRuns);
-      assert.ok(!gatewayLog.includes(auction.key), 'the key is not logged');
+      await until(t.signal, hasNoChildren);
+      assert.ok(!gateway.log.includes(auction.key), 'the key is not logged');
     },
   );
 }
@@ -249,6 +206,7 @@ for (const [id, reason, start] of [
   ['b-frames', 'b_frames', (t, auction) => sendFile(t, auction, 'b-frames')],
   ['hevc', 'unsupported_codec', (t, auction) => sendFile(t, auction, 'hevc')],
   ['srt-hevc', 'unsupported_codec', (t, auction) => publish(t, auction.srt, '-c:v libx265')],
+  ['srt-one-keyframe', 'rare keyframes', (t, auction) => publish(t, auction.srt, '-g 100000')],
   ['one-keyframe', 'rare keyframes', (t, auction) => publish(t, auction.rtmp, '-g 100000')],
 ]) {
   test(`the gateway transcodes the stream ${id} in one session`, OPTIONS, async (t) => {
@@ -277,12 +235,19 @@ for (const [id, fromS, toS] of [
   });
 }
 
+for (const codec of ['mp2', 'libopus', 'ac3']) {
+  test(`a viewer hears ${codec} audio that is published by SRT`, OPTIONS, async (t) => {
+    publish(t, (await startAuction(codec)).srt, `-c:a ${codec}`);
+    await plays((await watch(t, codec)).page);
+  });
+}
+
 test("an SRT stream's tone is whole on HLS", OPTIONS, async (t) => {
-  const [rate, skippedS, checkedS] = [8_000, 5, 6];
+  const [rate, skippedS, checkedS] = [8_000, 8, 8];
   publish(t, (await startAuction('tone')).srt);
   const index = `${cluster.base(lastNode())}/hls/tone/index.m3u8`;
   await until(t.signal, async () => (await fetch(index)).ok);
-  // The packager's audio encoder starts with the first request, so the first seconds are silent.
+  // ffmpeg starts in the 4 s of silence that pad a new playlist. Then the packager's audio encoder has to start.
   const args = `-nostdin -v error -i ${index} -ss ${skippedS} -t ${checkedS} -ac 1 -ar ${rate} -f s16le -`.split(' ');
   const { stdout } = await promisify(execFile)(process.env.WHIP_FFMPEG ?? 'ffmpeg', args, {
     encoding: 'buffer',
@@ -322,19 +287,52 @@ a=sendonly|a=rtcp-mux|a=rtpmap:96 ${codec}/90000|`.replaceAll(/[|\n]/g, '\r\n');
   return fetch(`${cluster.base(balancedNode())}/whip/${id}`, { method: 'POST', headers, body });
 }
 
-function publishAudioByWhip(t, { settings }) {
-  const args = `-nostdin -re -f lavfi -i sine -ar 48000 -ac 2 -f whip -authorization ${settings.token} ${settings.url}`;
+/** The auction's RTMP URL with a key as the cluster would have signed it 12 hours before `expiresMs`. */
+function urlExpiringAt({ id, rtmp, key }, expiresMs) {
+  const master = createHash('sha256').update(`rushroom token key 1\n${SECRET}`).digest();
+  const signingKey = createHmac('sha256', master).update('rushroom seals 1').digest();
+  const text = `${key.split('.')[0]}.${expiresMs}`;
+  const signature = createHmac('sha256', signingKey).update(`gateway key ${id}\n${text}`).digest('base64url');
+  return rtmp.replace(key, `${text}.${signature}`);
+}
+
+const BRIEF_VIDEO =
+  '-re -f lavfi -i testsrc2=size=160x120:duration=1 -c:v libx264 -tune zerolatency -max_interleave_delta 1';
+
+function publishByWhip(t, { settings }, video = '-vn') {
+  const args = `-nostdin -re -f lavfi -i sine ${video} -ar 48000 -ac 2 -f whip -authorization ${settings.token} ${settings.url}`;
   const child = spawn(process.env.WHIP_FFMPEG ?? 'ffmpeg', args.split(' '), { stdio: 'ignore' });
   t.after(() => child.kill('SIGKILL'));
 }
 
 for (const [id, problem, advice, start] of [
   ['rtmp-audio-only', 'no_video', /Check its camera/, (t, auction) => publish(t, auction.rtmp, '-vn')],
-  ['srt-one-keyframe', 'no_keyframe', /keyframe interval/, (t, auction) => publish(t, auction.srt, '-g 100000')],
-  ['srt-mp2', 'other', /audio codec to AAC/, (t, auction) => publish(t, auction.srt, '-c:a mp2')],
+  [
+    'srt-no-keyframe',
+    'no_keyframe',
+    /keyframe interval/,
+    (t, auction) => publish(t, auction.srt, '-bsf:v filter_units=remove_types=5-8'),
+  ],
+  ['srt-mpeg2', 'unsupported_codec', /codec to H.264/, (t, auction) => publish(t, auction.srt, '-c:v mpeg2video')],
+  [
+    'srt-latm',
+    'undecodable_audio',
+    /audio codec to AAC/,
+    (t, auction) => publish(t, auction.srt, '-mpegts_flags latm'),
+  ],
+  ['rtmp-wrong-key', 'key_refused', /paste/, (t, auction) => publish(t, auction.rtmp.slice(0, -4))],
+  ['srt-no-key', 'key_refused', /paste/, (t, auction) => publish(t, auction.srt.split(':key=')[0])],
+  ['rtmp-expired-key', 'key_expired', /paste/, (t, auction) => publish(t, urlExpiringAt(auction, Date.now()))],
+  [
+    'whip-wrong-key',
+    'key_refused',
+    /paste/,
+    (_, auction) => offerOnly({ ...auction, settings: { token: 'typo' } }, 'VP8'),
+  ],
   ['whip-h265', 'unsupported_codec', /codec to H.264/, (_, auction) => offerOnly(auction, 'H265')],
   ['whip-no-udp', 'media_blocked', /UDP/, (_, auction) => offerOnly(auction, 'VP8')],
-  ['whip-audio-only', 'no_video', /Check its camera/, publishAudioByWhip],
+  ['whip-audio-only', 'no_video', /Check its camera/, publishByWhip],
+  ['whip-video-stops', 'no_video', /Check its camera/, (t, auction) => publishByWhip(t, auction, BRIEF_VIDEO)],
 ]) {
   test(`the studio on another node explains the stream ${id}`, OPTIONS, async (t) => {
     const auction = await startAuction(id);
@@ -363,52 +361,64 @@ test("only the auction's own key publishes", OPTIONS, async (t) => {
   const urls = keys.flatMap((key) => [auction.rtmp, auction.srt].map((url) => url.replace(auction.key, key)));
   // An SRT stream ID is too short for an access token.
   urls.pop();
-  const refusals = countLogged('code 401');
+  const [refusals, unauthorized] = [countLogged('refused ('), countLogged('code 401')];
   const codes = await Promise.all(urls.map((url) => exitCode(publish(t, url))));
   assert.ok(
     codes.every((code) => code > 0),
     `exit codes: ${codes}`,
   );
-  await until(t.signal, () => countLogged('code 401') >= refusals + urls.length);
+  await until(t.signal, () => countLogged('refused (') >= refusals + urls.length);
+  assert.equal(countLogged('code 401') - unauthorized, 6, 'an empty key and an access token are malformed');
   assert.equal(countLogged('republish guarded'), 0);
   for (const secret of [extended, other.key, auction.token])
-    assert.ok(!gatewayLog.includes(secret), 'a refused key is not logged');
+    assert.ok(!gateway.log.includes(secret), 'a refused key is not logged');
 });
 
-test('reading from the gateway needs both the key and a loopback address', OPTIONS, async (t) => {
+test('a garbled URL is refused, and its key is not logged', OPTIONS, async (t) => {
+  const { rtmp, srt, key } = await startAuction('garbled');
+  const signature = key.split('.').at(-1);
+  const urls = [rtmp, srt].flatMap((url) => [url.replace(/.key=/, '/'), url.replace('garbled', signature)]);
+  const refusals = countLogged('refused (');
+  await Promise.all(urls.map((url) => exitCode(publish(t, url))));
+  await until(t.signal, () => countLogged('refused (') >= refusals + urls.length);
+  assert.equal(countLogged(signature), 0);
+});
+
+test('reading from the gateway is refused even with the key', OPTIONS, async (t) => {
   const auction = await startAuction('private');
   publish(t, auction.srt);
-  await until(t.signal, () => gatewayLog.includes("is reading from path 'live/private'"));
+  await until(t.signal, () => countLogged('republish private: publishing'));
   const read = (url) => exitCode(ffmpeg(t, '-i', url, '-frames:v', '1', '-f', 'null', '-'));
-  const local = auction.rtmp.replace(`${ADDRESS}:1935`, /\[RTMP] listener opened on (127\S+)/.exec(gatewayLog)[1]);
-  const refused = [auction.rtmp, auction.srt.replace('publish:', 'read:'), local.split('?')[0]];
-  assert.deepEqual(await Promise.all([...refused, local].map(read)), [1, 1, 1, 0]);
+  assert.deepEqual(await Promise.all([auction.rtmp, auction.srt.replace('publish:', 'read:')].map(read)), [1, 1]);
 });
 
-test('the republisher rejects shell syntax in a path or a key', OPTIONS, () => {
-  const marker = join(ARTIFACTS, `rtmp-marker-${process.pid}`);
-  for (const code of [`$(touch ${marker})`, `';touch ${marker};'`, `\nfile '${marker}'`]) {
-    for (const [path, query] of [
-      [`live/a${code}`, 'key=a'],
-      ['live/a', `key=a${code}`],
-    ]) {
-      const env = { PATH: process.env.PATH, MTX_PATH: path, MTX_QUERY: query };
-      const { status, stderr } = spawnSync(join(GATEWAY, 'republish'), { env, encoding: 'utf8' });
-      assert.deepEqual([status, stderr], [1, "republish: the stream's path or key is malformed\n"]);
-    }
-  }
-  assert.ok(!existsSync(marker));
+test('a stream that has outlasted its key reconnects with it', OPTIONS, async (t) => {
+  const auction = await startAuction('outlasts');
+  const { page } = await watch(t, auction.id);
+  const expiresMs = Date.now() + 20_000;
+  const url = urlExpiringAt(auction, expiresMs);
+  const first = publish(t, url);
+  await plays(page);
+  await until(t.signal, () => Date.now() > expiresMs);
+  first.kill('SIGKILL');
+  await until(t.signal, hasNoChildren);
+  publish(t, url);
+  await until(t.signal, () => countLogged('republish outlasts: publishing') > 1);
+  await plays(page);
 });
 
-test('the encoder is disconnected when the auction is cancelled', OPTIONS, async (t) => {
-  const auction = await startAuction('cancelled');
-  const exit = exitCode(publish(t, auction.rtmp));
-  await plays((await watch(t, 'cancelled')).page);
-  await post('/auctions/cancelled/cancel', { reason: 'The lot is damaged' }, auction.token);
-  await until(t.signal, () => gatewayLog.includes('republish cancelled: Rushroom refused the key'));
-  assert.notEqual(await exit, 0);
-  await until(t.signal, onlyMediaMtxRuns);
-});
+for (const protocol of ['rtmp', 'srt']) {
+  test(`an ${protocol.toUpperCase()} encoder is disconnected when the auction is cancelled`, OPTIONS, async (t) => {
+    const id = `cancelled-${protocol}`;
+    const auction = await startAuction(id);
+    const exit = exitCode(publish(t, auction[protocol]));
+    await plays((await watch(t, id)).page);
+    await post(cluster, `/auctions/${id}/cancel`, { reason: 'The lot is damaged' }, auction.token);
+    await until(t.signal, () => countLogged(`republish ${id}: Rushroom refused the key`));
+    assert.notEqual(await exit, 0);
+    await until(t.signal, hasNoChildren);
+  });
+}
 
 // A stopped process keeps its sockets open, so ffmpeg gets no error, as when a machine loses power.
 for (const signal of ['SIGSTOP', 'SIGKILL']) {

@@ -1,17 +1,21 @@
-"""Reads the settings, opens the RTMP listeners, and runs MediaMTX for SRT until either is told to stop."""
+"""Reads the settings, and serves RTMP and SRT until a signal arrives."""
 
 import asyncio
 import os
+import re
 import signal
-import socket
 import ssl
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from .server import IngestServer
+from .srt.transport import MissingLibraryError, SrtListener
 from .transcoder import Budget
 
 HTTP_THREADS = 128
+# The listeners' settings have the names of MediaMTX, which the gateway of release 0.3.0 runs.
+LISTENER_SETTING = re.compile(r"MTX_(RTMP(S?ADDRESS|ENCRYPTION|SERVERCERT|SERVERKEY)?|SRT(ADDRESS)?)")
+SRT_PASSPHRASE = "MTX_PATHDEFAULTS_SRTPUBLISHPASSPHRASE"
 
 
 def count_setting(name: str, default: int) -> int:
@@ -28,6 +32,10 @@ def address_setting(name: str, default: str) -> tuple[str | None, int]:
     return host.strip("[]") or None, int(port)
 
 
+def is_off(name: str) -> bool:
+    return os.environ.get(name, "").lower() in ("no", "false")
+
+
 def read_budget() -> Budget:
     cpus = sorted(os.sched_getaffinity(0), reverse=True)
     cores = count_setting("GATEWAY_TRANSCODE_CORES", max(1, len(cpus) // 2))
@@ -37,12 +45,11 @@ def read_budget() -> Budget:
 
 
 def read_listeners() -> list[tuple[str | None, int, ssl.SSLContext | None]]:
-    """The RTMP settings have MediaMTX's names, like those of SRT."""
     encryption = os.environ.get("MTX_RTMPENCRYPTION", "no")
     if encryption not in ("no", "false", "optional", "strict", "yes", "true"):
         raise ValueError("MTX_RTMPENCRYPTION must be no, optional or strict")
     listeners: list[tuple[str | None, int, ssl.SSLContext | None]] = []
-    if os.environ.get("MTX_RTMP", "").lower() in ("no", "false"):
+    if is_off("MTX_RTMP"):
         return listeners
     if encryption in ("no", "false", "optional"):
         listeners.append((*address_setting("MTX_RTMPADDRESS", ":1935"), None))
@@ -56,41 +63,51 @@ def read_listeners() -> list[tuple[str | None, int, ssl.SSLContext | None]]:
     return listeners
 
 
-async def start_mediamtx(rtmp_port: int, hook_port: int) -> asyncio.subprocess.Process:
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("MTX_RTMP")}
-    environment |= {"MTX_RTMPADDRESS": f"127.0.0.1:{rtmp_port}", "GATEWAY_HOOK_PORT": str(hook_port)}
-    # An orphan would keep the SRT port from the next gateway.
-    command = ["setpriv", "--pdeathsig", "INT", os.environ["MEDIAMTX"], "mediamtx.yml"]
-    return await asyncio.create_subprocess_exec(*command, env=environment)
+def open_srt_listener() -> SrtListener | None:
+    # Child processes must not inherit it.
+    passphrase = os.environ.pop(SRT_PASSPHRASE, "")
+    if is_off("MTX_SRT"):
+        return None
+    if passphrase and not 10 <= len(passphrase.encode()) <= 79:
+        raise ValueError(f"{SRT_PASSPHRASE} must have 10 to 79 bytes")
+    host, port = address_setting("MTX_SRTADDRESS", ":8890")
+    try:
+        listener = SrtListener(host, port, passphrase)
+    except MissingLibraryError as error:
+        sys.stderr.write(f"rushroom-gateway: SRT is off, because {error}\n")
+        return None
+    sys.stderr.write(f"listening for SRT on {host or ''}:{port}\n")
+    return listener
 
 
 async def main() -> int:
     loop = asyncio.get_running_loop()
     loop.set_default_executor(ThreadPoolExecutor(HTTP_THREADS))
-    with socket.create_server(("127.0.0.1", 0)) as unused:
-        mediamtx_port = unused.getsockname()[1]
+    stopping = asyncio.Event()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        loop.add_signal_handler(number, stopping.set)
     try:
-        ingest, listeners = IngestServer(read_budget(), mediamtx_port), read_listeners()
+        ingest, listeners = IngestServer(read_budget()), read_listeners()
         servers = [await asyncio.start_server(ingest.serve_rtmp, host, port, ssl=tls) for host, port, tls in listeners]
+        srt = open_srt_listener()
     except (ValueError, OSError) as error:
         sys.stderr.write(f"rushroom-gateway: {error}\n")
         return os.EX_CONFIG if isinstance(error, ValueError) else 1
     for host, port, tls in listeners:
         sys.stderr.write(f"listening for {'RTMPS' if tls else 'RTMP'} on {host or ''}:{port}\n")
-    hook = await asyncio.start_server(ingest.serve_srt_hook, "127.0.0.1", 0)
-    mediamtx = await start_mediamtx(mediamtx_port, hook.sockets[0].getsockname()[1])
-
-    def stop() -> None:
-        if mediamtx.returncode is None:
-            mediamtx.send_signal(signal.SIGINT)
-
-    for number in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(number, stop)
-    status = await mediamtx.wait()
-    for server in (*servers, hook):
+    for name in os.environ:
+        if name.startswith("MTX_") and not LISTENER_SETTING.fullmatch(name):
+            sys.stderr.write(f"rushroom-gateway: ignoring the unknown setting {name}\n")
+    accepting = asyncio.create_task(ingest.serve_srt(srt)) if srt else None
+    await stopping.wait()
+    for server in servers:
         server.close()
+    if accepting:
+        accepting.cancel()
     await ingest.close()
-    return 1 if status else 0
+    if srt:
+        srt.close()
+    return 0
 
 
 if __name__ == "__main__":

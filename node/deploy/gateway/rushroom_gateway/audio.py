@@ -15,7 +15,7 @@ SILENCE = Tag(AUDIO, 0, b"\x91Opus\xfc\xff\xfe")
 # Audio has paused once it is absent for this long. MPEG-TS delivers it in bursts up to 0.7 s apart.
 PAUSE_S = 1
 PAUSE_MS = 1_000 * PAUSE_S
-UNDECODABLE_AFTER_MS = 4_000
+UNDECODABLE_AFTER_MS = 2_500
 # By sampling frequency index, from ISO/IEC 14496-3.
 AAC_RATES = (96_000, 88_200, 64_000, 48_000, 44_100, 32_000, 24_000, 22_050, 16_000, 12_000, 11_025, 8_000)
 AAC_LC, AAC_FRAME_SAMPLES, AAC_SINGLE_CHANNEL_ELEMENT = 2, 1024, 0

@@ -28,6 +28,9 @@ Problem = Literal[
 STREAM_URL = re.compile(
     r"(?:rtmps?://[^/]*)?/?live/+([\w-]{1,64})\?(?:[^&]*&)*?key=([\w.-]{1,256})(?:[&/].*|\s*)", re.ASCII
 )
+# The latest extension of each key that a stream has outlasted, oldest first. The encoder reconnects with the original.
+_extended_keys: dict[str, str] = {}
+MAX_EXTENDED_KEYS = 4_096
 
 
 @dataclass
@@ -73,11 +76,29 @@ class Stream:
         found = STREAM_URL.fullmatch(url)
         return cls(found[1], found[2]) if found else None
 
+    @classmethod
+    def parse_room(cls, url: str) -> "Stream | None":
+        """The stream that a URL with a missing or garbled key is meant for."""
+        found = re.search(r"live/+([\w-]{1,64})", url, re.ASCII)
+        return cls(found[1], "") if found else None
+
+    @property
+    def _current_key(self) -> str:
+        return _extended_keys.get(self.key, self.key)
+
+    def _extend_key(self, extended: str) -> None:
+        _extended_keys.pop(self.key, None)
+        _extended_keys[self.key] = extended
+        if len(_extended_keys) > MAX_EXTENDED_KEYS:
+            del _extended_keys[next(iter(_extended_keys))]
+
     def log(self, message: str) -> None:
         sys.stderr.write(f"republish {self.room}: {message}\n")
 
     async def authorize(self, timeout_s: int, **fields: object) -> Response:
-        body = json.dumps({"action": "publish", "path": f"live/{self.room}", "query": f"key={self.key}", **fields})
+        body = json.dumps(
+            {"action": "publish", "path": f"live/{self.room}", "query": f"key={self._current_key}", **fields}
+        )
         return await call(
             "POST", "/api/v1/gateway/authorize", timeout_s, body.encode(), content_type="application/json"
         )
@@ -86,10 +107,13 @@ class Stream:
         """Tells the seller's studio what is wrong, and returns the stream's state."""
         response = await self.authorize(2, report={"problem": problem})
         if response.status == 200:
-            return "live" if json.loads(response.body)["live"] else "down"
+            grant = json.loads(response.body)
+            if extended := grant.get("extended_key"):
+                self._extend_key(extended)
+            return "live" if grant["live"] else "down"
         refusals: dict[int, State] = {401: "invalid_key", 403: "forbidden"}
         return refusals.get(response.status, "unknown")
 
     async def offer(self, sdp: bytes) -> Response:
-        bearer = f"Bearer {self.key}"
+        bearer = f"Bearer {self._current_key}"
         return await call("POST", f"/whip/{self.room}", 10, sdp, content_type="application/sdp", authorization=bearer)

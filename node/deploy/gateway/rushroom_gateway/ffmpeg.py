@@ -16,7 +16,7 @@ from .flv import Tag
 DECODERS = "h264,hevc,libdav1d,vp9,flv,aac,mp3float,opus,ac3,pcm_alaw,pcm_mulaw,pcm_s16le,pcm_u8,adpcm_swf"
 MAX_PIXELS = 4096 * 2304
 # Every input starts with the decoder's configuration and a keyframe, so there is nothing to wait for.
-INPUT = f"-hide_banner -loglevel error -probesize 32 -fpsprobesize 0 -codec_whitelist {DECODERS} -threads 1 -f flv"
+INPUT = f"-hide_banner -loglevel level+info -probesize 32 -fpsprobesize 0 -codec_whitelist {DECODERS} -threads 1 -f flv"
 FLV_OUTPUT = "-avoid_negative_ts disabled -flush_packets 1 -flvflags no_duration_filesize+no_metadata -f flv pipe:1"
 MAX_QUEUED_BYTES = 48 << 20
 MAX_LOG_LINES = 20
@@ -44,11 +44,14 @@ class Ffmpeg:
 
     def __init__(self, kinds: Sequence[int], options: str, sink: Sink, log: Log, launcher: Sequence[str] = ()) -> None:
         self.is_running = True
+        # Called once the output is open. For WHIP, that is after the ICE and DTLS handshakes.
+        self.on_ready: Callable[[], None] = lambda: None
         self._sink, self._log = sink, log
         self._queued = bytearray(flv.file_header(*kinds))
         self._has_input = asyncio.Event()
-        limit = f"-max_pixels:v {MAX_PIXELS}" if flv.VIDEO in kinds else ""
-        arguments = f"-nostdin -copyts {INPUT} {limit} -i pipe:0 {options}".split()
+        # FLV labels MP2 as MP3. The decoder takes both, but the demuxer starts a new track if its parser notices.
+        decoding = f"-max_pixels:v {MAX_PIXELS}" if flv.VIDEO in kinds else "-fflags +noparse"
+        arguments = f"-nostdin -nostats -copyts {INPUT} {decoding} -i pipe:0 {options}".split()
         self._task = asyncio.create_task(self._run([*launcher, os.environ["WHIP_FFMPEG"], *arguments]))
 
     def write(self, tag: Tag) -> None:
@@ -68,7 +71,7 @@ class Ffmpeg:
             async with _child(command, PIPE) as process:
                 assert process.stdin and process.stdout and process.stderr
                 helpers = asyncio.gather(
-                    self._feed(process.stdin), self._log_errors(process.stderr), return_exceptions=True
+                    self._feed(process.stdin), self._read_log(process.stderr), return_exceptions=True
                 )
                 try:
                     async for tag in flv.read_tags(process.stdout):
@@ -89,11 +92,13 @@ class Ffmpeg:
             stdin.write(queued)
             await stdin.drain()
 
-    async def _log_errors(self, stderr: asyncio.StreamReader) -> None:
+    async def _read_log(self, stderr: asyncio.StreamReader) -> None:
         logged = 0
         async for line in stderr:
-            # An error message includes the SDP, with its ICE password.
-            if logged < MAX_LOG_LINES and line.strip() and not re.match(b"[a-z]=", line):
+            if line.startswith(b"[info] Output #0"):
+                self.on_ready()
+            # Only a message's first line has its level. The rest may be the SDP, with its ICE password.
+            elif logged < MAX_LOG_LINES and re.search(rb"\[(error|fatal)] ", line):
                 logged += 1
                 self._log(line.decode(errors="replace").rstrip())
 

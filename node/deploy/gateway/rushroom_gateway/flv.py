@@ -59,7 +59,7 @@ class Tag:
     def is_keyframe(self) -> bool:
         """Whether ffmpeg can start decoding at this video frame."""
         if self.body[1:5] == b"hvc1":
-            # MediaMTX does not mark H.265 keyframes.
+            # Some senders, such as MediaMTX, do not mark H.265 keyframes.
             return any(header >> 1 in H265_RANDOM_ACCESS for header in self._nal_headers())
         return self.body[0] >> 4 & 7 == KEYFRAME
 

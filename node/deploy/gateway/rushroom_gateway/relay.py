@@ -75,7 +75,7 @@ class Relay:
         """Waits until the session ends or must give way to another publisher. Returns False if it failed to start.
 
         ffmpeg alone is slow to notice a node that has lost power or its network, so this polls the cluster. As with
-        WHIP, a running stream outlasts its key's expiry.
+        WHIP, a running stream outlasts its key until the cluster ends the session.
         """
         session, was_live = self._session, False
         while session.process.is_running:
@@ -84,6 +84,8 @@ class Relay:
             if session.started_at is None:
                 if state == "invalid_key" or (state == "live" and now > self._takeover_until):
                     return True
+            elif was_accepted and state == "invalid_key" and await session.has_ended():
+                raise KeyRefusedError(state)
             elif was_accepted and state in ("live", "invalid_key"):
                 was_live, self._is_unavailable = True, False
             elif was_live:

@@ -1,4 +1,4 @@
-"""An RTMP connection: the plain handshake, control messages, and the commands that start publishing or playing."""
+"""An RTMP connection: the plain handshake, control messages, and the commands that start publishing."""
 
 import asyncio
 import os
@@ -23,10 +23,11 @@ TURN_CPU_S = 0.005
 CONNECTION_ERRORS = (OSError, EOFError, ProtocolError, asyncio.TimeoutError)
 
 
-class Connection:
+class RtmpConnection:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
         self.writer = writer
+        self.peer: object = writer.get_extra_info("peername")
         self._parser = chunks.ChunkParser()
         self._messages: deque[Tag] = deque()
         self._received_bytes = self._acknowledged_bytes = 0
@@ -80,18 +81,16 @@ class Connection:
             pass
         return amf.decode(message.body.removeprefix(b"\0"))
 
-    async def _handshake(self, is_client: bool) -> None:
+    async def _handshake(self) -> None:
         hello = VERSION + bytes(8) + os.urandom(HANDSHAKE_BYTES - 8)
-        if is_client:
-            self.writer.write(hello)
         if await self._reader.readexactly(1) != VERSION:
             raise ProtocolError("the peer does not speak plain RTMP")
-        self.writer.write((b"" if is_client else hello) + await self._reader.readexactly(HANDSHAKE_BYTES))
+        self.writer.write(hello + await self._reader.readexactly(HANDSHAKE_BYTES))
         await self._reader.readexactly(HANDSHAKE_BYTES)
 
     async def accept(self) -> list[str]:
         """Serves a client until it asks to publish. Encoders split a URL differently, so this returns each reading."""
-        await self._handshake(is_client=False)
+        await self._handshake()
         prefixes: list[object] = []
         while True:
             match await self._receive_command():
@@ -117,18 +116,8 @@ class Connection:
     def refuse(self, reason: str) -> None:
         self._command("onStatus", 0, None, _status("error", "NetStream.Publish.BadName", reason), stream=STREAM_ID)
 
-    async def play(self, name: str) -> None:
-        """Asks MediaMTX for the stream `live/name`."""
-        self._is_trusted = True
-        await self._handshake(is_client=True)
-        self._control(chunks.SET_CHUNK_SIZE, CHUNK_BYTES)
-        # MediaMTX leaves out a track whose codec the client does not list.
-        codecs = ["avc1", "hvc1", "av01", "vp09", "mp4a", ".mp3", "Opus", "ac-3"]
-        self._command("connect", 1, {"app": "live", "tcUrl": "rtmp://127.0.0.1/live", "fourCcList": codecs})
-        await self._receive_command()
-        self._command("createStream", 2, None)
-        await self._receive_command()
-        self._command("play", 3, None, name, stream=STREAM_ID)
+    def abort(self) -> None:
+        self.writer.transport.abort()
 
 
 def _status(level: str, code: str, description: str) -> dict[str, object]:

@@ -8,7 +8,8 @@ import time
 from .amf import ProtocolError
 from .cluster import Stream
 from .relay import KeyRefusedError, Relay
-from .rtmp import CONNECTION_ERRORS, Connection
+from .rtmp import CONNECTION_ERRORS, RtmpConnection
+from .srt.transport import SrtConnection, SrtListener
 from .transcoder import Budget
 
 SETUP_TIMEOUT_S = 10
@@ -16,47 +17,41 @@ IDLE_TIMEOUT_S = 30
 # Keeps clients with wrong keys from occupying the threads that running streams poll with.
 MAX_CONCURRENT_AUTHORIZATIONS = 16
 
+Connection = RtmpConnection | SrtConnection
+
 
 class IngestServer:
-    def __init__(self, budget: Budget, mediamtx_port: int) -> None:
-        self._mediamtx_port = mediamtx_port
+    def __init__(self, budget: Budget) -> None:
         self._budget = budget
         self._authorizations = asyncio.Semaphore(MAX_CONCURRENT_AUTHORIZATIONS)
         # Each room's encoder, and an event that is set once its relay has closed.
         self._encoders: dict[str, tuple[Connection, asyncio.Event]] = {}
 
     async def serve_rtmp(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        connection, peer = Connection(reader, writer), writer.get_extra_info("peername")
         with contextlib.closing(writer):
-            try:
-                stream = await asyncio.wait_for(self._authorize(connection), SETUP_TIMEOUT_S)
-            except (EOFError, ConnectionResetError):
-                # A load balancer's health check.
-                return
-            except CONNECTION_ERRORS as error:
-                sys.stderr.write(f"refused {peer}: {str(error) or 'timed out'}\n")
-                return
-            stream.log(f"an encoder connected from {peer}")
-            connection.admit()
-            await self._take_over(connection, stream)
+            await self._serve(RtmpConnection(reader, writer))
 
-    async def serve_srt_hook(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Reads the stream that `republish` names from MediaMTX. Any local user can reach this listener."""
-        with contextlib.closing(writer), contextlib.suppress(*CONNECTION_ERRORS, ValueError):
-            line = await asyncio.wait_for(reader.readline(), SETUP_TIMEOUT_S)
-            stream = Stream.parse(line.decode())
-            if not stream or await self._check_key(stream) != 200:
-                return
-            connection = Connection(*await asyncio.open_connection("127.0.0.1", self._mediamtx_port))
-            with contextlib.closing(connection.writer), contextlib.suppress(*CONNECTION_ERRORS):
-                await asyncio.wait_for(connection.play(f"{stream.room}?key={stream.key}"), SETUP_TIMEOUT_S)
-                await self._take_over(connection, stream)
-                if connection.writer.is_closing():
-                    return
-            # If the hook outlives the stream, the encoder is still connected, but MediaMTX cannot pass its tracks on.
-            await asyncio.sleep(1)
-            if not reader.at_eof():
-                await stream.report("other")
+    async def serve_srt(self, listener: SrtListener) -> None:
+        # The event loop keeps only weak references to tasks.
+        connections: dict[asyncio.Task[None], SrtConnection] = {}
+        while True:
+            connection = await listener.accept()
+            task = asyncio.create_task(self._serve(connection))
+            connections[task] = connection
+            task.add_done_callback(lambda done: connections.pop(done).abort())
+
+    async def _serve(self, connection: Connection) -> None:
+        try:
+            stream = await asyncio.wait_for(self._authorize(connection), SETUP_TIMEOUT_S)
+        except (EOFError, ConnectionResetError):
+            # A load balancer's health check.
+            return
+        except CONNECTION_ERRORS as error:
+            sys.stderr.write(f"refused {connection.peer}: {str(error) or 'timed out'}\n")
+            return
+        stream.log(f"an encoder connected from {connection.peer}")
+        connection.admit()
+        await self._take_over(connection, stream)
 
     async def _take_over(self, connection: Connection, stream: Stream) -> None:
         """An encoder that changes networks reconnects before its old connection has timed out."""
@@ -77,7 +72,7 @@ class IngestServer:
     async def _disconnect(self, room: str) -> None:
         while room in self._encoders:
             connection, closed = self._encoders[room]
-            connection.writer.transport.abort()
+            connection.abort()
             await closed.wait()
 
     async def _check_key(self, stream: Stream) -> int:
@@ -85,11 +80,16 @@ class IngestServer:
             return (await stream.authorize(SETUP_TIMEOUT_S)).status
 
     async def _authorize(self, connection: Connection) -> Stream:
-        reason = "the stream's name must be live/ID?key=KEY"
-        if stream := next(filter(None, map(Stream.parse, await connection.accept())), None):
+        """Nothing that the client sent is in a refusal's reason, because a garbled URL can have the key anywhere."""
+        urls = await connection.accept()
+        reason = "the stream's name must be live/ID?key=KEY, or publish:live/ID:key=KEY for SRT"
+        if stream := next(filter(None, map(Stream.parse, urls)), None):
             if (status := await self._check_key(stream)) == 200:
                 return stream
-            reason = f"server replied with code {status} for live/{stream.room}"
+            reason = f"server replied with code {status}"
+        elif keyless := next(filter(None, map(Stream.parse_room, urls)), None):
+            # The refusal reaches the room's studio.
+            await self._check_key(keyless)
         connection.refuse(reason)
         raise ProtocolError(reason)
 

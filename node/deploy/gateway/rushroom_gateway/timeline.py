@@ -32,8 +32,8 @@ class Timeline:
 class SessionClock:
     """Fast-forwards through the frames that queued up while a session started.
 
-    ffmpeg's RTCP sender reports equate timestamp 0 with the session's start. With the backlog at its real duration,
-    every later frame would seem to be captured in the future.
+    ffmpeg's RTCP sender reports equate timestamp 0 with the end of its handshakes. With the backlog at its real
+    duration, every later frame would seem to be captured in the future, and HLS would drop parts of the audio.
     """
 
     def __init__(self, start_ms: int, now: float) -> None:

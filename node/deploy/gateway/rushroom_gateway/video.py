@@ -69,8 +69,7 @@ class VideoTrack:
     def problem(self) -> Problem | None:
         now = time.monotonic()
         if now - self._received_at > STALL_S:
-            # MediaMTX sends an SRT stream's configuration at once, and no frame before a keyframe.
-            return "no_keyframe" if self._config and self._newest_pts_ms < 0 else "no_video"
+            return "no_video"
         if now - self._failed_at < FAILURE_SHOWN_S and not self._is_copying:
             return self._failure
         if self._obstacle and not self._transcoder:

@@ -40,7 +40,7 @@ class WhipSession:
         self.path = ""
         self._stream = stream
         self._start_ms = self._backlog_bytes = 0
-        # The frames that arrive during the offer, each with its configuration.
+        # The frames that arrive during the offer and the handshakes, each with its configuration.
         self._backlog: list[tuple[Tag, Tag]] = []
         self._clock: SessionClock | None = None
         self._config: Tag | None = None
@@ -49,6 +49,7 @@ class WhipSession:
         self._server = asyncio.create_task(asyncio.start_server(self._pass_offer, sock=listener))
         options = f"{OPTIONS} http://127.0.0.1:{self._port}/whip/{stream.room}"
         self.process = Ffmpeg([AUDIO, VIDEO], options, lambda _: None, stream.log)
+        self.process.on_ready = self._on_connected
 
     def send_video(self, config: Tag, frame: Tag) -> None:
         if self._clock:
@@ -75,11 +76,16 @@ class WhipSession:
             self.process.write(config.at(frame.dts_ms))
         self.process.write(frame)
 
-    def _on_accepted(self) -> None:
+    def _on_connected(self) -> None:
         self._clock = SessionClock(self._start_ms, time.monotonic())
         for config, frame in self._backlog:
             self.send_video(config, frame)
         self._backlog.clear()
+
+    async def has_ended(self) -> bool:
+        """Asks the SFU without the key, by trickling to an ICE session that does not exist."""
+        headers = {"content_type": "application/trickle-ice-sdpfrag", "if_match": '"none"'}
+        return (await call("PATCH", self.path, 2, b"a=ice-ufrag:none\r\n", **headers)).status == 404
 
     async def close(self) -> None:
         self.process.stop()
@@ -94,7 +100,5 @@ class WhipSession:
             if length := re.search(rb"(?i)content-length: *(\d+)", await reader.readuntil(b"\r\n\r\n")):
                 response = await self._stream.offer(await reader.readexactly(int(length[1])))
                 self.path = response.location
-                if self.path:
-                    self._on_accepted()
                 head = f"HTTP/1.0 {response.status} \r\nContent-Length: {len(response.body)}\r\n\r\n"
                 writer.write(head.encode() + response.body)
