@@ -120,14 +120,17 @@ test('a buyer pays once, and the seller confirms in the list and picks by number
   await page.click('.seller-settings button[type=submit]');
   await page.waitForSelector(b.at('toast'));
   await page.goto(url('/sales'));
+  await page.waitForSelector(`${b.at('bell')}[data-badge="2"]`);
   await page.click(b.at('all-transfers'));
   await page.getByLabel('43,500').check();
   await look(page, 'transfers');
   await page.click(b.at('yes'));
   await page.waitForSelector(`[data-buyer="${cho.id}"] [data-ready=true]`);
+  await page.waitForSelector(`${b.at('bell')}[data-badge="1"]`);
   await page.click(`[data-buyer="${dan.id}"] [data-ready=false] [data-action=open-transfers]`);
   await page.click(`${b.at('yes')}:has-text("43,500")`);
   await page.waitForSelector('[data-figure=paid]:has-text("87,000")');
+  await page.waitForSelector(`${b.at('bell')}:not([data-badge])`);
 
   await page.click(b.at('open-slips'));
   await page.waitForSelector('[data-slip]:has-text("Pottery"):has-text("도자예술로"):has-text("United States")');

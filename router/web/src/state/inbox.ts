@@ -6,6 +6,7 @@ import {
   getStaffQueues,
   getUnread,
   type InboxSelection,
+  listActivity,
   postRead,
   type StaffQueues,
   type UnreadCounts,
@@ -83,6 +84,20 @@ export function refetchWithInbox(load: (signal: AbortSignal) => Promise<void>): 
 export async function markRead(hat: Hat, selection: InboxSelection): Promise<void> {
   await postRead(hat, selection);
   fetchers.get(hat)?.run();
+}
+
+/** Marks the reports of transfers for these lots as read, and leaves their orders' messages unread. */
+export async function markTransfersRead(auctions: string[], upTo: number): Promise<void> {
+  const hat = inboxHatOf('sales');
+  let cursor: string | undefined;
+  do {
+    const { items, next } = await listActivity(hat, cursor, new AbortController().signal);
+    for (const { kind, read, auction, number } of items) {
+      if (kind === 'payment_reported' && !read && number <= upTo && auctions.includes(auction ?? ''))
+        await markRead(hat, { from: number, up_to: number });
+    }
+    cursor = next ?? undefined;
+  } while (cursor);
 }
 
 /**

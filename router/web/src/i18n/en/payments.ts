@@ -43,7 +43,7 @@ export const payments = {
   'win.reported': 'Waiting for the seller to confirm your payment.',
   'win.canceled': 'Order canceled.',
   'win.attention': 'Payment failed',
-  'win.payOnce': 'Pay once, after the show.',
+  'win.payOnce': 'You can pay for all your wins after the show.',
 
   'charge.title': 'Charging {amount}',
   'charge.pending': 'We’re charging your card. You can leave this page.',

@@ -7,6 +7,7 @@ import { money, t, tn, when } from '../../i18n';
 import { actOnOrder } from '../../net/orders';
 import { useSingleAction } from '../../state/action';
 import { withinRateLimit } from '../../state/addlots';
+import { inboxHatOf, markTransfersRead, unread } from '../../state/inbox';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { partyName } from '../kit/names';
@@ -25,6 +26,7 @@ export function ConfirmTransfers({ parcels, onClose }: TransfersProps): VNode {
       reported.map((payment) => ({ payment, buyer, currency, key: orderKey(payment), isChosen: parcels.length === 1 })),
     ),
   );
+  const [latestSeen] = useState(unread.peek()[inboxHatOf('sales')]?.latest);
   const { isBusy, problem, run } = useSingleAction();
   const chosen = transfers.filter(({ isChosen }) => isChosen);
   const totals = totalsByCurrency(
@@ -39,6 +41,11 @@ export function ConfirmTransfers({ parcels, onClose }: TransfersProps): VNode {
       await withinRateLimit(() => actOnOrder(payment, 'seller', { action: 'confirm_payment', amount: payment.amount }));
       setTransfers((left) => left.filter((one) => one.key !== key));
     }
+    const waiting = new Set(transfers.filter(({ isChosen }) => !isChosen).map(({ payment }) => payment));
+    const settled = parcels.filter((parcel) => !parcel.reported_payments?.some((payment) => waiting.has(payment)));
+    const auctions = settled.flatMap(({ lots }) => lots.map(({ auction }) => auction));
+    // After a failure the activities stay unread.
+    if (latestSeen) markTransfersRead(auctions, latestSeen).catch(() => undefined);
     onClose();
   };
   return (
