@@ -2,9 +2,12 @@
 //!
 //! Samples are contiguous, with silence for lost packets, DTX and a missing microphone. A player stalls at a hole in a
 //! muxed track, and cannot add a track during playback.
+//!
+//! A part's audio ends within one frame of its video, because a discontinuity may follow any part. Chromium's player
+//! continues both tracks from the later end, and never gets past the hole that this leaves in the other.
 
 use crate::hls::MS;
-use crate::hls::audio::{AAC_FRAME_TICKS, AacConverter, packet_samples};
+use crate::hls::audio::{AAC_FRAME_TICKS, AacConverter, SILENT_FRAME, packet_samples};
 use crate::record::mp4::Sample;
 use crate::record::segment::{AUDIO_RATE, SILENCE, SILENCE_TICKS, VIDEO_RATE};
 use std::collections::VecDeque;
@@ -73,7 +76,10 @@ impl AudioTrack {
             self.fill(audio_ticks(video_at.saturating_sub(SILENCE_LAG)));
         }
         while let Some(frame) = self.converter.as_mut().and_then(AacConverter::pop) {
-            self.append(frame.ticks, AAC_FRAME_TICKS, frame.data);
+            // `take` may have put silence in its place.
+            if frame.ticks + SNAP_TICKS >= self.end_ticks {
+                self.append(frame.ticks, AAC_FRAME_TICKS, frame.data);
+            }
         }
     }
 
@@ -102,12 +108,20 @@ impl AudioTrack {
         });
     }
 
-    pub(super) fn has_reached(&self, at: u64) -> bool {
-        self.end_ticks >= audio_ticks(at)
+    /// Whether more audio from before `at` is expected.
+    pub(super) fn is_behind(&self, at: u64, now_us: u64) -> bool {
+        self.end_ticks < audio_ticks(at) && now_us < self.idle_at_us
     }
 
-    /// Removes and returns the samples that start before `end`.
+    /// Removes and returns the samples that start before `end`, with silence for those that have not arrived.
     pub(super) fn take(&mut self, end: u64) -> Vec<Sample> {
+        let (duration, silence) = match self.converter {
+            Some(_) => (AAC_FRAME_TICKS, &SILENT_FRAME[..]),
+            None => (SILENCE_TICKS, &SILENCE[..]),
+        };
+        while self.end_ticks < audio_ticks(end) {
+            self.append(self.end_ticks, duration, silence.to_vec());
+        }
         let count = self.samples.partition_point(|sample| sample.at < audio_ticks(end));
         self.samples.drain(..count).collect()
     }

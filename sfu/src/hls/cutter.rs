@@ -27,10 +27,10 @@ const KEYFRAME_SKEW: u64 = 100 * MS;
 const FRAME_SKEW: u64 = 10 * MS;
 /// A part is cut without its remaining frames when they are this late.
 const STALL: u64 = 1_000 * MS;
-/// How far a part's audio may end before its video. The rest goes in the next part, so conversion delays no video.
-const AUDIO_LAG_MAX: u64 = 200 * MS;
-/// How long parts wait for a slower layer or for audio.
-const WAIT_MAX_US: u64 = 600_000;
+/// How long parts wait for a slower layer.
+const LAYER_WAIT_US: u64 = 600_000;
+/// How long a part waits for its audio. It covers a burst from MPEG-TS and its conversion.
+const AUDIO_WAIT_US: u64 = 1_000_000;
 
 #[derive(Clone, Debug)]
 struct Rendition {
@@ -86,6 +86,7 @@ pub(super) struct Cutter {
     /// Whether the open segment starts with a keyframe in some rendition.
     is_independent: bool,
     waiting_since_us: Option<u64>,
+    audio_behind_since_us: Option<u64>,
     requested_at_us: Option<u64>,
 }
 
@@ -127,7 +128,12 @@ impl Cutter {
         }
         while let Some(cut) = self.next_cut(window, now_us) {
             let since_us = *self.waiting_since_us.get_or_insert(now_us);
-            if !self.has_all_media(cut, audio, window) && now_us < since_us + WAIT_MAX_US {
+            let is_audio_behind = audio.is_behind(cut.end, now_us);
+            self.audio_behind_since_us = is_audio_behind.then_some(self.audio_behind_since_us.unwrap_or(now_us));
+            let awaits_audio = self
+                .audio_behind_since_us
+                .is_some_and(|at_us| now_us < at_us + AUDIO_WAIT_US);
+            if awaits_audio || (!self.has_all_video(cut, window) && now_us < since_us + LAYER_WAIT_US) {
                 return Ok(());
             }
             self.publish(cut, audio, window)?;
@@ -135,7 +141,7 @@ impl Cutter {
                 self.open_segment(window)?;
             }
         }
-        self.waiting_since_us = None;
+        (self.waiting_since_us, self.audio_behind_since_us) = (None, None);
         Ok(())
     }
 
@@ -237,8 +243,8 @@ impl Cutter {
         Cut { end, ..cut }
     }
 
-    /// Whether every track has delivered its share of the part, or is not expected to.
-    fn has_all_media(&self, cut: Cut, audio: &AudioTrack, window: &Window) -> bool {
+    /// Whether every layer has delivered its share of the part, or is not expected to.
+    fn has_all_video(&self, cut: Cut, window: &Window) -> bool {
         let horizon = match cut.keyframe {
             Some(_) => cut.end + KEYFRAME_SKEW,
             None => self.limit(window),
@@ -250,7 +256,7 @@ impl Cutter {
             let is_expected = is_resuming || self.layers.is_active(*track);
             !is_expected || layer.has_passed(horizon) || cut.keyframe_in(layer).is_some()
         });
-        has_stalled || (has_video && audio.has_reached(cut.end.saturating_sub(AUDIO_LAG_MAX)))
+        has_stalled || has_video
     }
 
     fn publish(&mut self, cut: Cut, audio: &mut AudioTrack, window: &mut Window) -> Result<(), BoxError> {

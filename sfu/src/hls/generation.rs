@@ -171,21 +171,17 @@ impl<'a> Producer<'a> {
         if is_tick {
             self.follow_stream()?;
         }
-        if !self.feed.as_ref().is_some_and(|feed| feed.packager.has_started) {
+        if self.feed.is_none() && self.generation.closed_at().is_some() {
+            if self.window.end() + self.window.part_target <= now {
+                self.window.finish()?;
+            }
+        } else if !self.feed.as_ref().is_some_and(|feed| feed.packager.has_started) {
             self.window.fill(now.saturating_sub(SLATE_LAG))?;
         }
         if let Some(feed) = &mut self.feed {
             feed.advance(&mut self.window)?;
         }
-        if self.window.next_part == hinted {
-            return Ok(());
-        }
-        // The playlist ends together with a part, so that the last hint is kept too.
-        let closed_at = self.generation.closed_at();
-        if closed_at.is_some_and(|at| self.feed.is_none() || at.elapsed() >= CLOSE_TAIL) {
-            (self.window.has_ended, self.feed) = (true, None);
-        }
-        if self.window.is_playable() {
+        if self.window.next_part != hinted && self.window.is_playable() {
             self.generation.draft.send_replace(Some(Arc::new(self.window.clone())));
         }
         Ok(())
@@ -193,7 +189,8 @@ impl<'a> Producer<'a> {
 
     /// Leaves a stream that has ended, and taps the current one.
     fn follow_stream(&mut self) -> Result<(), BoxError> {
-        let live = self.generation.stream().ok();
+        let is_public = self.generation.closed_at().is_none_or(|at| at.elapsed() < CLOSE_TAIL);
+        let live = self.generation.stream().ok().filter(|_| is_public);
         let has_ended = |feed: &mut Feed| live.as_ref().is_none_or(|live| live.id != feed.live.id);
         if let Some(mut feed) = self.feed.take_if(has_ended) {
             feed.packager.finish(&mut self.window)?;

@@ -5,7 +5,7 @@ mod handover;
 
 use crate::hls::generation::{ENDED_RETAINED, Generation, Producer, packageable_stream};
 use crate::hls::resource::{DIRECTORY, INDEX, Resource};
-use crate::hls::window::Window;
+use crate::hls::window::{GOP_MAX_MS, Window};
 use crate::hls::{HlsError, HlsFile, HlsOptions, HlsPeers, HlsRequest};
 use crate::record::mp4::AudioCodec;
 use crate::record::segment::{VIDEO_RATE, us};
@@ -25,6 +25,7 @@ const HOLD_MAX: Duration = Duration::from_secs(9);
 const LEAD_IN_MS: u64 = 100_000;
 /// Generations for each of `max_streams`. The extra ones continue timelines that already have viewers.
 const GENERATIONS_PER_STREAM: usize = 4;
+const KEYFRAME_POLL: Duration = Duration::from_millis(25);
 
 /// The timelines that this node extends, and its copies of other nodes' timelines.
 pub(crate) struct HlsOrigin {
@@ -117,6 +118,9 @@ impl HlsOrigin {
 
     async fn run(&self, generation: &Generation) -> Result<(), HlsError> {
         let inherited = self.claim_from_peers(generation).await?;
+        if inherited.is_none() && generation.closed_at().is_none() {
+            let _ = tokio::time::timeout(Duration::from_millis(GOP_MAX_MS), end_of_first_gop(generation)).await;
+        }
         let unix_ms = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default()
@@ -176,6 +180,25 @@ impl HlsOrigin {
             .send_replace((!is_new).then(|| Arc::new(window.clone())));
         generation.term.get_or_init(|| term);
         Ok(())
+    }
+}
+
+/// Requests a new stream's second keyframe and waits for it. The target duration must cover the keyframe interval
+/// (Apple's rule 7.4), and cannot change later.
+async fn end_of_first_gop(generation: &Generation) {
+    let mut is_requested = false;
+    while let Ok(live) = generation.stream()
+        && let Some(video) = live.video()
+        && video
+            .read(|state| state.encoder.first_gop_ms())
+            .is_some_and(|age_ms| age_ms < GOP_MAX_MS)
+    {
+        if !std::mem::replace(&mut is_requested, true) {
+            for track in live.tracks.load_full().iter().filter(|track| track.codec.is_video()) {
+                live.source.request_keyframe(track.number);
+            }
+        }
+        tokio::time::sleep(KEYFRAME_POLL).await;
     }
 }
 

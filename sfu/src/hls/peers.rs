@@ -7,6 +7,7 @@ use proto::shard::v1::{ClaimHlsTimelineReply, ClaimHlsTimelineRequest, HlsTimeli
 #[async_trait]
 pub trait HlsPeers: Send + Sync {
     /// The few other nodes that may have a copy of the auction's timeline, in an order that all nodes agree on.
+    /// A node without any may name itself, and keep the copy on its disk.
     fn standbys(&self, auction: &str) -> Vec<u64>;
     /// Calls `Media::save_hls` on `node`.
     async fn save(&self, node: u64, timeline: HlsTimeline) -> Option<SaveHlsTimelineReply>;

@@ -8,6 +8,7 @@ mod packaging;
 mod playlists;
 
 use super::MS;
+use super::audio_track::audio_ticks;
 use super::packager::Packager;
 use super::playlist::MediaPlaylist;
 use super::window::{Fragment, Part, SEGMENT_BYTES_MAX, Segment, Window};
@@ -325,7 +326,7 @@ fn demux(fragment: &Fragment) -> DemuxedPart {
     part
 }
 
-/// Checks the specification's limits on durations, and that each part's video has exactly the listed times.
+/// Checks the specification's limits on durations, and that each part's video and audio have the listed times.
 #[track_caller]
 fn check_timing(window: &Window, rendition: usize) {
     let mut at = window.segments[0].start;
@@ -343,7 +344,10 @@ fn check_timing(window: &Window, rendition: usize) {
                 part.number
             );
             if let Some(fragment) = part.fragment(rendition) {
-                let video = demux(fragment).video;
+                let DemuxedPart { video, audio } = demux(fragment);
+                // A part that is shorter than an audio frame may have none.
+                let audio_end = audio.last().map_or(audio_ticks(at), |last| last.end);
+                assert!(audio_end.abs_diff(audio_ticks(at + part.duration)) <= 1_024);
                 assert_eq!((video[0].at, video.last().unwrap().end), (at, at + part.duration));
                 assert!(video.iter().all(|sample| sample.at < sample.end));
                 assert_eq!(

@@ -23,6 +23,8 @@ const TARGET_MIN_S: u64 = 2;
 const TARGET_MAX_S: u64 = 10;
 /// How far a segment may exceed the target duration, to which it must round.
 const TARGET_EXCESS_MS: u64 = 400;
+/// The longest keyframe interval with which every segment can start with a keyframe.
+pub(super) const GOP_MAX_MS: u64 = TARGET_MAX_S * 1_000 + TARGET_EXCESS_MS;
 /// Above this size, segments are dropped before their time.
 pub(super) const WINDOW_BYTES_MAX: usize = 64 << 20;
 /// Maximum size of one rendition's segment.

@@ -1,7 +1,12 @@
 // Third-party HLS players with their default settings. Each is given one URL once, and reports the colours that it shows.
 import { spawn } from 'node:child_process';
+import { appendFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { FFMPEG, SHOWN_COLOUR, colourOf } from './broadcast.mjs';
+import { ARTIFACTS } from './cluster.mjs';
+
+/** The pages' requests and console messages. */
+const TRACE = `${ARTIFACTS}/hls-players-${process.pid}.log`;
 
 /** @typedef {{ seconds: Record<string, number>, hasEnded: boolean, errors: string[] }} Report Seconds played, by colour. */
 /** @typedef {() => Promise<Report>} Player */
@@ -21,7 +26,11 @@ const IN_CHROMIUM = {
     script: 'video.js/dist/video.min.js',
     load: (video, url) => {
       const player = window.videojs(video);
-      player.on('error', () => video.errors.push(player.error().message));
+      player.on('error', () => {
+        video.errors.push(player.error().message);
+        // The error does not name its cause.
+        for (const entry of window.videojs.log.history()) console.log(entry.join(' '));
+      });
       player.src({ src: url, type: 'application/x-mpegURL' });
     },
   },
@@ -77,6 +86,9 @@ function startFfmpeg(t, url) {
  */
 export async function openPlayers(t, chrome, base) {
   const page = await chrome.newPage({ viewport: { width: 200, height: 200 } });
+  const log = (text) => appendFileSync(TRACE, `${new Date().toISOString()} ${text}\n`);
+  page.on('console', (message) => log(message.text()));
+  page.on('response', (response) => log(`${response.status()} ${response.url()}`));
   t.after(() => page.close());
   // The cache's own error page has the stream's origin. Routing a request instead would disable the browser's cache.
   await page.goto(`${base}/blank`);

@@ -155,6 +155,19 @@ async fn first_playlist_comes_from_the_packet_cache_and_is_shared() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn new_timeline_waits_for_the_keyframe_interval() {
+    let mut node = Node::new(1, HlsOptions::default());
+    node.connect(10);
+    let mut request = Box::pin(node.get(PLAYLIST, None));
+    assert!(request.as_mut().now_or_never().is_none());
+    sleep(Duration::from_secs(3)).await;
+    let Stream { track, counts, .. } = node.stream.as_ref().unwrap();
+    assert!(track.hls_tap.load().is_none() && counts.keyframe_requests.load(Ordering::Relaxed) > 0);
+    node.publish(67);
+    assert!(request.await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
 async fn hinted_part_is_held_until_it_is_listed() {
     let (mut node, playlist) = packaging().await;
     let hinted = uris(&playlist, "PRELOAD-HINT").remove(0);
@@ -214,6 +227,8 @@ async fn close_ends_the_playlist_with_its_hinted_part_and_it_then_expires() {
         playlist = node.playlist().await;
     }
     assert!(playlist.ends_with(".m4s\n#EXT-X-ENDLIST\n"), "{playlist}");
+    let (_, last_segment) = playlist.rsplit_once("#EXT-X-PROGRAM-DATE-TIME").unwrap();
+    assert_eq!(uris(last_segment, "PART").len(), 1, "{playlist}");
     let last = uris(&playlist, "PART").pop().unwrap();
     let number: u64 = last["live/r0-p".len()..last.len() - 4].parse().unwrap();
     assert_eq!(

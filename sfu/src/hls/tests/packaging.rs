@@ -177,6 +177,17 @@ fn audio_that_arrives_in_bursts_is_whole() {
 }
 
 #[test]
+fn stream_that_ends_before_its_audio_has_arrived_ends_with_silence() {
+    let mut simulation = Simulation::new(&[SMALL]);
+    simulation.audio_burst_ms = 700;
+    simulation.run_to(3_400);
+    simulation.packager.finish(&mut simulation.window).unwrap();
+    assert_eq!(simulation.window.end(), (START_MS + 3_360) * MS);
+    assert_eq!(simulation.speech().last(), Some(&(2_800, 2_800)));
+    check_timing(&simulation.window, 0);
+}
+
+#[test]
 fn target_duration_fits_a_long_keyframe_interval() {
     for (gop_ms, target_s) in [(2_400, 2), (3_000, 3), (8_320, 8)] {
         let mut simulation = Simulation::new(&[SMALL]);
@@ -222,7 +233,7 @@ fn absent_audio_is_silence_until_it_starts() {
     simulation.has_audio = false;
     simulation.run_to(1_060);
     let first = demux(simulation.window.segments[0].parts[0].fragment(0).unwrap());
-    assert_eq!((first.audio[0].at, first.audio.len()), (START_MS * 48, 47));
+    assert_eq!((first.audio[0].at, first.audio.len()), (START_MS * 48, 50));
     simulation.run_to(3_000);
     simulation.has_audio = true;
     simulation.run_to(6_000);

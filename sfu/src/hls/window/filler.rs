@@ -9,6 +9,7 @@ use std::sync::Arc;
 const SEGMENT_MAX: u64 = (TARGET_MIN_S * 1_000 + TARGET_EXCESS_MS) * MS;
 /// A shorter hole before a stream is covered by its first frame.
 const PART_MIN: u64 = 50 * MS;
+const LAST_PART: u64 = 200 * MS;
 /// The most video that a timeline's first viewer waits for.
 const FIRST_WAIT_MAX: u64 = 3_000 * MS;
 
@@ -38,6 +39,16 @@ impl Window {
             self.push_slate(self.end() + self.part_target)?;
         }
         Ok(())
+    }
+
+    /// Ends the playlists with the hinted part, in a segment of its own. Once a playlist has ended, hls.js loads no
+    /// more parts of a segment that it has begun, and would never reach the end.
+    pub(in crate::hls) fn finish(&mut self) -> Result<(), BoxError> {
+        if let Some(inits) = self.segments.back().map(|open| open.inits.clone()) {
+            self.open_segment(self.end(), inits);
+        }
+        self.has_ended = true;
+        self.push_slate(self.end() + LAST_PART)
     }
 
     /// Fills the time before a stream whose first keyframe is at `start`. Returns where its first segment starts.
