@@ -275,6 +275,7 @@ impl Parts<'_> {
             map.clone(),
             roster.clone(),
             reserve_percent,
+            self.config.node_dir.join("hls"),
         );
         let shards = Arc::new(self.shards.clone());
         Ports {

@@ -315,6 +315,24 @@ async fn only_spectators_who_can_play_hls_are_kept_out_of_the_reserve() {
 }
 
 #[tokio::test]
+async fn spectators_without_hls_leave_half_of_the_reserve_to_bidders() {
+    let (kit, seller) = streaming(options()).await;
+    kit.live(&seller, "cup").await;
+    let status = async |path: &str| {
+        let offer = kit.http.post(kit.url(&format!("/whep/{path}"))).body("v=0");
+        let (status, _) = send_json(offer.header("content-type", "application/sdp")).await;
+        status.as_u16()
+    };
+    kit.fake.sfu.fill_region("eu");
+    assert_eq!(status("tea?region=eu&spectator=true").await, 201);
+    kit.fake.sfu.use_half_of_reserve();
+    assert_eq!(status("tea?region=eu&spectator=true").await, 503);
+    assert_eq!(status("cup?region=eu&fallback=hls").await, 503);
+    assert_eq!(status("tea?region=us&spectator=true").await, 201);
+    assert_eq!(status("tea?region=eu").await, 201);
+}
+
+#[tokio::test]
 async fn the_seller_learns_of_an_unfit_codec_and_of_unwatched_layers() {
     let (kit, seller) = streaming(options()).await;
     let request = kit.call(Method::GET, "/api/v1/auctions/tea/encoder", Some(&seller), json!({}));

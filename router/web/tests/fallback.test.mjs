@@ -5,10 +5,11 @@ import { SHOWN_COLOUR, createBroadcast } from './lib/broadcast.mjs';
 import * as b from './lib/browser.mjs';
 import { startEmptyNode } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
+import { openPlayers } from './lib/hlsplayers.mjs';
 import { startLifetimeProxy } from './lib/lifetimes.mjs';
 import * as act from './lib/people.mjs';
 import { HLS_VIDEO, WEBRTC_PLAYING, watchVideoRequests } from './lib/player.mjs';
-import { CDN } from './lib/varnish.mjs';
+import { CDN, startVarnish } from './lib/varnish.mjs';
 import { inNamespace } from './lib/wall.mjs';
 import { startWebKit } from './lib/webkit.mjs';
 
@@ -156,4 +157,21 @@ test('WebKitGTK watches and bids', OPTIONS, async (t) => {
   await page.click(`${b.at('bid-now')}[data-state=ready]`);
   await page.find(`${b.at('bid-now')}[data-state=leading]`);
   await page.find(b.at('countdown'));
+});
+
+test('a playlist continues after a crash of the only node', OPTIONS, async (t) => {
+  const varnish = await startVarnish(cluster.base(edge()));
+  t.after(varnish.stop);
+  const show = await createBroadcast(t, cluster, edge());
+  await show.publish('red');
+  const start = await openPlayers(t, chrome, CDN);
+  const report = await start('video.js', `/hls/${show.id}/index.m3u8`);
+  const plays = (colour) => eventually(`it plays ${colour}`, report, ({ seconds }) => seconds[colour] >= 2, 45_000);
+  const read = async () => (await fetch(`${cluster.base(edge())}/hls/${show.id}/live/r0.m3u8`)).text();
+  await plays('red');
+  const hinted = (await read()).match(/PRELOAD-HINT.*"(.+)"/)[1];
+  cluster = await cluster.restart();
+  assert.equal((await fetch(`${cluster.base(edge())}/hls/${show.id}/live/${hinted}`)).status, 200);
+  await show.publish('lime');
+  assert.deepEqual((await plays('lime')).errors, []);
 });

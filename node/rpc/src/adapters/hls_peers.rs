@@ -1,5 +1,6 @@
 //! Chooses the standbys of HLS timelines by rendezvous hashing, and connects the local SFU to them.
 
+use super::hls_disk::DiskStandby;
 use crate::grpc::PeerPool;
 use async_trait::async_trait;
 use placement::{ClusterMap, NodeId, roster::Roster};
@@ -19,6 +20,8 @@ pub(super) struct HlsStandbys {
     pub(super) peers: Arc<PeerPool>,
     pub(super) map: watch::Receiver<Arc<ClusterMap>>,
     pub(super) roster: watch::Receiver<Arc<Roster>>,
+    /// Stands in as the node `me` while there is no other SFU.
+    pub(super) disk: DiskStandby,
 }
 
 impl HlsStandbys {
@@ -42,15 +45,28 @@ impl HlsStandbys {
 impl HlsPeers for HlsStandbys {
     fn standbys(&self, auction: &str) -> Vec<u64> {
         let others = self.ranked(auction).into_iter().filter(|node| *node != self.me);
-        others.map(|node| node.0).take(STANDBYS).collect()
+        let mut standbys: Vec<u64> = others.map(|node| node.0).take(STANDBYS).collect();
+        if standbys.is_empty() && self.map.borrow().cluster_version() >= HANDOVER_SINCE {
+            standbys.push(self.me.0);
+        }
+        standbys
     }
 
     async fn save(&self, node: u64, timeline: pb::HlsTimeline) -> Option<pb::SaveHlsTimelineReply> {
+        if node == self.me.0 {
+            return self.disk.save(timeline).await;
+        }
         let mut client = self.peers.get(NodeId(node)).ok()?.hls_client();
         Some(client.save_hls_timeline(timeline).await.ok()?.into_inner())
     }
 
     async fn claim(&self, node: u64, request: pb::ClaimHlsTimelineRequest) -> Option<pb::ClaimHlsTimelineReply> {
+        if node == self.me.0 {
+            return Some(pb::ClaimHlsTimelineReply {
+                timeline: self.disk.load(&request.auction).await,
+                ..pb::ClaimHlsTimelineReply::default()
+            });
+        }
         let node = Some(NodeId(node)).filter(|node| self.is_reachable(*node))?;
         let mut client = self.peers.get(node).ok()?.hls_client();
         Some(client.claim_hls_timeline(request).await.ok()?.into_inner())

@@ -13,6 +13,7 @@
 
 pub mod aac;
 mod chats;
+mod hls_disk;
 mod hls_peers;
 mod host;
 mod map;

@@ -5,6 +5,7 @@
 //! offer cannot loop. The id that clients see is `NODE-ID`, where `ID` is the SFU's own. An id without a known node is
 //! looked up locally.
 
+use super::hls_disk::DiskStandby;
 use super::hls_peers::HlsStandbys;
 use super::sfu_ranking::{Observed, SessionKind, SessionRequest};
 use super::spare_capacity::{self, SfuLoad};
@@ -22,6 +23,7 @@ use router_core::ports::{
 use rushroom_metrics as metrics;
 use std::collections::HashMap;
 use std::hash::Hash;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, watch};
@@ -89,7 +91,7 @@ fn is_retryable(error: &PortError) -> bool {
 }
 
 impl SessionRouter {
-    /// `media` is `None` on a node without the `sfu` role.
+    /// `media` is `None` on a node without the `sfu` role. A cluster's only SFU saves its playlists in `hls_dir`.
     pub fn new(
         me: NodeId,
         media: Option<sfu::Media>,
@@ -97,12 +99,14 @@ impl SessionRouter {
         map: watch::Receiver<Arc<ClusterMap>>,
         roster: watch::Receiver<Arc<Roster>>,
         reserve_percent: u32,
+        hls_dir: PathBuf,
     ) -> SessionRouter {
         let standbys = Arc::new(HlsStandbys {
             me,
             peers: peers.clone(),
             map: map.clone(),
             roster: roster.clone(),
+            disk: DiskStandby::new(hls_dir),
         });
         if let Some(media) = &media {
             media.set_hls_peers(standbys.clone());
@@ -119,6 +123,22 @@ impl SessionRouter {
             capture_fetches: Arc::new(Semaphore::new(CAPTURE_FETCHES_MAX)),
             reserve_percent,
         }
+    }
+
+    /// Whether more than `percent` of the region's viewer capacity is free.
+    fn has_more_free_than(&self, percent: u32, region: Option<&str>) -> bool {
+        let roster = self.roster.borrow().clone();
+        let mut sfus = Vec::new();
+        for sfu in roster.sfus().filter(|sfu| !sfu.draining && !self.peers.is_down(sfu.id)) {
+            // The roster is a few seconds old, but this node knows its own load exactly.
+            let own = self.local.as_ref().filter(|_| sfu.id == self.me);
+            sfus.push(SfuLoad {
+                region: &sfu.region,
+                viewers: own.map_or(sfu.viewers, |own| own.media.viewer_load()),
+            });
+        }
+        let own_region = roster.get(self.me).map(|me| me.region.as_str());
+        spare_capacity::has_spare_capacity(&sfus, [region, own_region], percent)
     }
 
     fn local(&self) -> Result<&StreamAdapter, PortError> {
@@ -302,18 +322,11 @@ impl Streams for SessionRouter {
     }
 
     fn has_spare_capacity(&self, region: Option<&str>) -> bool {
-        let roster = self.roster.borrow().clone();
-        let mut sfus = Vec::new();
-        for sfu in roster.sfus().filter(|sfu| !sfu.draining && !self.peers.is_down(sfu.id)) {
-            // The roster is a few seconds old, but this node knows its own load exactly.
-            let own = self.local.as_ref().filter(|_| sfu.id == self.me);
-            sfus.push(SfuLoad {
-                region: &sfu.region,
-                viewers: own.map_or(sfu.viewers, |own| own.media.viewer_load()),
-            });
-        }
-        let own_region = roster.get(self.me).map(|me| me.region.as_str());
-        spare_capacity::has_spare_capacity(&sfus, [region, own_region], self.reserve_percent)
+        self.has_more_free_than(self.reserve_percent, region)
+    }
+
+    fn can_lend_reserve(&self, region: Option<&str>) -> bool {
+        self.has_more_free_than(self.reserve_percent.div_ceil(2), region)
     }
 
     fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {

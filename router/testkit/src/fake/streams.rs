@@ -20,6 +20,7 @@ pub struct FakeSfu {
     is_holding_hls: watch::Sender<bool>,
     ingest_reports: Mutex<BTreeMap<AuctionId, String>>,
     full_region: Mutex<Option<String>>,
+    is_reserve_short: Mutex<bool>,
 }
 
 impl FakeSfu {
@@ -39,6 +40,11 @@ impl FakeSfu {
     /// Leaves the region only its reserved capacity.
     pub fn fill_region(&self, region: &str) {
         *self.full_region.lock() = Some(region.to_owned());
+    }
+
+    /// Leaves the full region only half of its reserve.
+    pub fn use_half_of_reserve(&self) {
+        *self.is_reserve_short.lock() = true;
     }
 }
 
@@ -154,6 +160,10 @@ impl Streams for Fake {
 
     fn has_spare_capacity(&self, region: Option<&str>) -> bool {
         region.is_none() || self.sfu.full_region.lock().as_deref() != region
+    }
+
+    fn can_lend_reserve(&self, region: Option<&str>) -> bool {
+        self.has_spare_capacity(region) || !*self.sfu.is_reserve_short.lock()
     }
 
     fn capture_mapping(&self, session: &str) -> Option<CaptureMapping> {

@@ -29,6 +29,7 @@ const RETRY_MS = [300, 700, 1_500, 3_000];
 const UNSUPPORTED_RETRY_MS = 15_000;
 /** How often a session that is to take over is asked for its first frame. */
 const SOON_MS = 40;
+const CAN_PLAY_HLS = '?fallback=hls';
 
 export interface PictureStats { frames: number; dropped: number; width: number; height: number; delayMs: number | undefined }
 
@@ -49,11 +50,13 @@ export class Watcher {
   lacksWebRtc = false;
   /** Whether a spectator may be sent to HLS. */
   canUseHls = true;
-  /** The session was not offered as a spectator's, so it may occupy capacity that is reserved for bidders. */
+  /** The session was not offered with `fallback=hls`, so it may occupy capacity that is reserved for bidders. */
   hasPriority = false;
   #path: string;
   #isSpectator: () => boolean;
   #isSuspended = false;
+  /** Whether the page can take over after a refusal. */
+  #hasFallback = true;
   #session: MediaSession | undefined;
   /** The one that is to take over. */
   #next: MediaSession | undefined;
@@ -123,9 +126,10 @@ export class Watcher {
     this.#connect();
   }
 
-  /** The page could not load its HLS fallback, so the watcher no longer offers as a spectator. */
+  /** The page could not load its HLS fallback, so the watcher retries by itself, and may use the reserve. */
   forgoHls(): void {
     this.canUseHls = false;
+    this.#hasFallback = false;
     if (this.lacksWebRtc) this.picture.value = 'unsupported';
     else if (this.#isSuspended) this.suspend(false);
   }
@@ -184,7 +188,7 @@ export class Watcher {
         if (session.isOver) return;
         if (this.#expected && isCodecRefusal(error)) return this.#unsupported();
         // Another offer would be refused too, so the page decides when to resume.
-        if (isReserveRefusal(error) && this.canUseHls) return this.#yieldToHls();
+        if (isReserveRefusal(error) && this.#hasFallback) return this.#yieldToHls();
         if (this.#failures >= 1) elsewhere();
         this.#again();
       },
@@ -226,7 +230,8 @@ export class Watcher {
 
   /** A session that isn't shown yet. */
   createSession(): MediaSession {
-    const session = new MediaSession(this.canUseHls && this.#isSpectator() ? `${this.#path}?fallback=hls` : this.#path, 'bidder');
+    const mark = this.canUseHls ? CAN_PLAY_HLS : '?spectator=true';
+    const session = new MediaSession(this.#isSpectator() ? this.#path + mark : this.#path, 'bidder');
     const { pc } = session;
     pc.addTransceiver('video', { direction: 'recvonly' });
     pc.addTransceiver('audio', { direction: 'recvonly' });
@@ -242,7 +247,7 @@ export class Watcher {
   /** From now on this session is the one that is judged. */
   #take(session: MediaSession): void {
     this.#session = session;
-    this.hasPriority = session.path === this.#path;
+    this.hasPriority = !session.path.endsWith(CAN_PLAY_HLS);
     this.#counters = NO_COUNTERS;
     this.#bytes = 0;
     this.#begin();

@@ -85,8 +85,7 @@ async function freeAddresses(count) {
 }
 
 /** As `startCluster`, but one `rushroom node` with no data. The demo always runs a show and auctions of its own. */
-export async function startEmptyNode(name, env = {}, payments = 'direct', addresses = undefined) {
-  const dir = mkdtempSync(join(tmpdir(), 'rushroom-web-'));
+export async function startEmptyNode(name, env = {}, payments = 'direct', addresses = undefined, dir = mkdtempSync(join(tmpdir(), 'rushroom-web-'))) {
   mkdirSync(ARTIFACTS, { recursive: true });
   const [http, grpc] = addresses ?? await freeAddresses(2);
   const node = { id: Number(env.RUSHROOM_NODE_ID ?? 1), http, log: join(dir, 'node.log') };
@@ -107,7 +106,12 @@ export async function startEmptyNode(name, env = {}, payments = 'direct', addres
     child.kill('SIGKILL');
     throw new Error(`${error.message}\n${readFileSync(node.log, 'utf8').slice(-4_000)}`);
   });
-  return handle(() => [node], child, dir, name, 1);
+  /** Kills the node, and returns the handle of a new process with the same data and addresses. */
+  const restart = async () => {
+    await new Promise((resolve) => child.once('exit', resolve).kill('SIGKILL'));
+    return startEmptyNode(name, env, payments, [http, grpc], dir);
+  };
+  return { ...handle(() => [node], child, dir, name, 1), restart };
 }
 
 /** Three empty nodes with two shards, which cost far less CPU than the demo. The fixed ports need a network namespace. */

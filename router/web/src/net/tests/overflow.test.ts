@@ -17,6 +17,7 @@ vi.mock('../api', async () => ({
 vi.mock('../origins', () => ({ origin: () => 'http://node.test', elsewhere: () => undefined }));
 
 const [AS_SPECTATOR, AS_BIDDER] = ['/whep/lamp?fallback=hls', '/whep/lamp'];
+const WITHOUT_HLS = '/whep/lamp?spectator=true';
 const DELAY_MS = 4_000;
 const MEDIA_ERRORS = { MEDIA_ERR_NETWORK: 2, MEDIA_ERR_DECODE: 3, MEDIA_ERR_SRC_NOT_SUPPORTED: 4 };
 
@@ -233,7 +234,7 @@ it.each([
   playlistRefusal = { status: 409, code: 'unsupported_codec' };
   const { overflow, watcher } = await overflowed(connection);
   expect([offers(), watcher.picture.value, overflow.picture.value, playlistRequests.length]).toEqual([
-    [AS_SPECTATOR, AS_BIDDER],
+    [AS_SPECTATOR, WITHOUT_HLS],
     'playing',
     undefined,
     requests,
@@ -241,8 +242,8 @@ it.each([
 });
 
 it.each([
-  ['MEDIA_ERR_SRC_NOT_SUPPORTED', [AS_SPECTATOR, AS_BIDDER]],
-  ['MEDIA_ERR_DECODE', [AS_SPECTATOR, AS_BIDDER]],
+  ['MEDIA_ERR_SRC_NOT_SUPPORTED', [AS_SPECTATOR, WITHOUT_HLS]],
+  ['MEDIA_ERR_DECODE', [AS_SPECTATOR, WITHOUT_HLS]],
   ['MEDIA_ERR_NETWORK', [AS_SPECTATOR]],
 ] as const)('after %s from a native player without a frame, has offered %j', async (name, expected) => {
   mediaErrorCode = MEDIA_ERRORS[name];
@@ -260,9 +261,9 @@ it('reloads a native player that fails to decode after it has played', async () 
 });
 
 it.each([
-  ['not_found', AS_BIDDER],
-  ['unavailable', AS_BIDDER],
-  ['busy', AS_BIDDER],
+  ['not_found', WITHOUT_HLS],
+  ['unavailable', WITHOUT_HLS],
+  ['busy', WITHOUT_HLS],
 ])('after a lasting `%s` for the playlist, offers %s', async (code, offer) => {
   playlistRefusal = { status: 503, code };
   await overflowed();
@@ -270,14 +271,25 @@ it.each([
   expect(offers()).toEqual([AS_SPECTATOR, offer]);
 });
 
-it('returns to WebRTC without the spectator mark if the fallback cannot be downloaded', async () => {
+it('backs off while a spectator without HLS is refused, and offers at once for a bid', async () => {
+  playlistRefusal = { status: 503, code: 'busy' };
+  post.mockRejectedValue(busy('the remaining capacity is reserved for bidders; play HLS'));
+  await overflowed();
+  await vi.advanceTimersByTimeAsync(40_000);
+  expect(offers()).toEqual([AS_SPECTATOR, ...Array<string>(4).fill(WITHOUT_HLS)]);
+  stopBidding = startBidding();
+  await vi.advanceTimersByTimeAsync(200);
+  expect(offers().at(-1)).toBe(AS_BIDDER);
+});
+
+it('returns to WebRTC if the fallback cannot be downloaded', async () => {
   const watcher = new Watcher('lamp', () => true);
   watcher.expect(true);
   await vi.advanceTimersByTimeAsync(10_000);
   expect([offers(), watcher.isBusy.value]).toEqual([[AS_SPECTATOR], true]);
   watcher.forgoHls();
   await vi.advanceTimersByTimeAsync(1_000);
-  expect([offers(), watcher.picture.value]).toEqual([[AS_SPECTATOR, AS_BIDDER], 'playing']);
+  expect([offers(), watcher.picture.value]).toEqual([[AS_SPECTATOR, WITHOUT_HLS], 'playing']);
 });
 
 it.each([
