@@ -73,6 +73,9 @@ test('a hundred lots are imported after a row is corrected in the preview', OPTI
   const headers = await act.asSeller(seller);
   await cluster.api(act.node(cluster, 1), `/api/v1/shows/${show}/end`, { method: 'POST', headers, body: '{}' });
   await page.click('[data-mode=drafts]');
+  await page.fill(`dialog ${b.at('lot-search')}`, '57');
+  await page.waitForSelector('[data-draft]:only-child:has-text("찻잔 57")');
+  await page.fill(`dialog ${b.at('lot-search')}`, '');
   await page.waitForSelector(`${b.at('add-all-drafts')}:has-text("100")`);
   await b.shot(page, 'prepare-drafts-en-390');
   await page.click(b.at('add-all-drafts'));

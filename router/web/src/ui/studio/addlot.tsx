@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { isAtLeast, levelChoice, levelOf } from '../../core/bidders';
 import { type Body, checkForm, formOf, nextLotForm, TITLE_MAX, type Wrong } from '../../core/draft';
 import { fitsNumber, parseQuantity } from '../../core/import/plan';
+import { searchLots } from '../../core/lotsearch';
 import { parseMoney } from '../../core/money';
 import type { Show } from '../../core/show';
 import type { Auction } from '../../core/types';
@@ -18,6 +19,7 @@ import type { ShowRoom } from '../../state/show';
 import { Cover } from '../cover';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
+import { LotSearch, NoMatch, SEARCHABLE_LOTS } from '../kit/lotsearch';
 import { SkeletonRows } from '../kit/states';
 import { termsLine } from './desk';
 import { AmountField, DurationField, ErrorBanner, Field, LOT_DURATION_MS } from './fields';
@@ -216,21 +218,21 @@ function QuickForm({ show, draft: { form, setForm }, media, extra, onSubmit, onH
   );
 }
 
+/** The seller's drafts that are in no show, by title. */
+async function listFreeDrafts(seller: string, signal: AbortSignal): Promise<Auction[]> {
+  const [{ items }, shows] = await Promise.all([
+    listAuctions({ states: 'draft', seller, hat: 'seller', signal }),
+    listOwnShows(signal),
+  ]);
+  const taken = new Set(shows.flatMap(({ lots }) => lots.map(({ auction }) => auction)));
+  const byTitle = new Intl.Collator(locale.peek(), { numeric: true });
+  return items.filter(({ id }) => !taken.has(id)).toSorted((a, b) => byTitle.compare(a.title, b.title));
+}
+
 function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const action = useAction();
-  const [drafts, , hasFailed] = useLooks(
-    DRAFTS_POLL_MS,
-    async (signal) => {
-      const [{ items }, shows] = await Promise.all([
-        listAuctions({ states: 'draft', seller: show.seller, hat: 'seller', signal }),
-        listOwnShows(signal),
-      ]);
-      const taken = new Set(shows.flatMap(({ lots }) => lots.map(({ auction }) => auction)));
-      const byTitle = new Intl.Collator(locale.peek(), { numeric: true });
-      return items.filter(({ id }) => !taken.has(id)).toSorted((a, b) => byTitle.compare(a.title, b.title));
-    },
-    [show.id],
-  );
+  const [query, setQuery] = useState('');
+  const [drafts, , hasFailed] = useLooks(DRAFTS_POLL_MS, (signal) => listFreeDrafts(show.seller, signal), [show.id]);
   if (!drafts)
     return hasFailed ? (
       <p class="banner warn" role="status">
@@ -240,10 +242,12 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
       <SkeletonRows />
     );
   const available = drafts.filter(({ id }) => !show.lots.some(({ auction }) => auction === id));
-  const addable = available.filter((listing) => isAtLeast(levelOf(listing), show.bidder_level));
+  const found = searchLots(available, query);
+  const addable = found.filter((listing) => isAtLeast(levelOf(listing), show.bidder_level));
   return (
     <div class="queue">
       <ErrorBanner text={action.error} />
+      {(available.length >= SEARCHABLE_LOTS || query !== '') && <LotSearch query={query} onInput={setQuery} />}
       {addable.length > 1 && (
         <GuardedButton
           class="button big soft"
@@ -255,8 +259,9 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
         </GuardedButton>
       )}
       {available.length === 0 && <p class="empty">{t('studio.add.noDrafts')}</p>}
+      {available.length > 0 && found.length === 0 && <NoMatch />}
       <ul>
-        {available.map((listing, index) => (
+        {found.map((listing, index) => (
           <li key={listing.id} class="queue-row" data-draft={listing.id}>
             <div class="queue-lot">
               <span class="thumb">
