@@ -3,12 +3,16 @@
 //! Normally the origin reports the end of a stream. Without that report, an auction that should pause without video
 //! would keep running, and a closed auction would never be finalized.
 //!
+//! Each shard's leader asks the origins of its streams every second which streams they have. It reports a stream that
+//! has been missing for 3 s:
+//!
 //! ```text
-//!   a node is down for 3 s      each shard's leader reports that node's streams in its shard
-//!   a node has just started     it reports the streams that are still attributed to it, since it has lost them
-//!   an origin without shards    each shard's leader asks it every second, and reports the streams that it has not
-//!                               confirmed for 3 s. It has no heartbeat, and after a restart no record of its streams
+//!   the origin responds                 its list decides, which covers a restart that is too quick to be detected
+//!   a shard node does not respond       its heartbeat decides, because it may be overloaded or run release 0.1.0
+//!   a stateless node does not respond   the stream is missing, because such a node has no heartbeat
 //! ```
+//!
+//! A node that has just started also reports the streams that its own replicas attribute to it, without that delay.
 //!
 //! A leader that is cut off also finds every origin silent, so it confirms its leadership with a quorum before it reports.
 //! A seller's browser republishes elsewhere within two or three seconds, which replaces the stream before it is reaped.
@@ -26,39 +30,16 @@ use rushroom_rpc::grpc::{PeerClient, PeerPool};
 use sfu::{Media, StreamEvent};
 use std::collections::{HashMap, HashSet};
 use std::convert::identity;
-use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-/// Poll interval for node liveness.
+/// Interval between polls of the origins, and the timeout of one.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a node must be down before its streams are reaped.
+/// How long a stream must be missing before it is reaped.
 const DOWN_GRACE: Duration = Duration::from_secs(3);
 /// How long after startup a node reaps its own earlier streams. Its replicas have caught up by then.
 const STARTUP_WINDOW: Duration = Duration::from_secs(30);
 /// Maximum concurrent stream-down commands.
 const MAX_CONCURRENT_COMMANDS: usize = 16;
-
-/// The time since which each unreachable node, or unconfirmed stream, has been down.
-#[derive(Debug)]
-struct DownSince<K>(HashMap<K, Instant>);
-
-impl<K> Default for DownSince<K> {
-    fn default() -> DownSince<K> {
-        DownSince(HashMap::new())
-    }
-}
-
-impl<K: Hash + Eq + Clone> DownSince<K> {
-    /// Records each key's liveness, and returns the keys that have been down for at least `DOWN_GRACE`.
-    fn observe(&mut self, keys: impl Iterator<Item = (K, bool)>, now: Instant) -> Vec<K> {
-        let down = keys.filter(|(_, is_alive)| !is_alive).map(|(key, _)| key);
-        self.0 = down
-            .map(|key| (key.clone(), *self.0.get(&key).unwrap_or(&now)))
-            .collect();
-        let dead = self.0.iter().filter(|(_, since)| now >= **since + DOWN_GRACE);
-        dead.map(|(key, _)| key.clone()).collect()
-    }
-}
 
 /// A stream that is up according to a local replica.
 struct ReportedStream {
@@ -69,37 +50,99 @@ struct ReportedStream {
     is_led: bool,
 }
 
-/// Asks origins that are not in the cluster map which streams they have.
+/// What one poll has established about an origin node.
+#[derive(Clone, Debug)]
+enum OriginState {
+    /// It listed the ids of its streams.
+    Listed(HashSet<String>),
+    /// There is neither a list nor a reason to consider it down.
+    Unknown,
+    Down,
+}
+
+impl OriginState {
+    fn lacks(&self, stream: &Id) -> bool {
+        match self {
+            OriginState::Listed(streams) => !streams.contains(stream.as_str()),
+            OriginState::Unknown => false,
+            OriginState::Down => true,
+        }
+    }
+}
+
+/// The time since which each stream has been missing at its origin.
 #[derive(Default)]
+struct MissingStreams(HashMap<Id, Instant>);
+
+impl MissingStreams {
+    /// Followers keep the time too, so that the grace period does not start over if the dead origin led the shard.
+    fn observe(&mut self, streams: &[ReportedStream], origins: &HashMap<NodeId, OriginState>, now: Instant) {
+        self.0 = streams
+            .iter()
+            .filter(|stream| origins.get(&stream.origin).is_some_and(|state| state.lacks(&stream.id)))
+            .map(|stream| (stream.id.clone(), *self.0.get(&stream.id).unwrap_or(&now)))
+            .collect();
+    }
+
+    fn is_lost(&self, stream: &Id, now: Instant) -> bool {
+        self.0.get(stream).is_some_and(|since| now >= *since + DOWN_GRACE)
+    }
+}
+
+/// Asks origins which streams they have.
 struct OriginProbe {
+    host: Host,
+    media: Option<Media>,
+    started: Instant,
     /// Kept for as long as the origin has a stream, so that a gap in the roster cannot make a live origin look dead.
     clients: HashMap<NodeId, PeerClient>,
-    unconfirmed: DownSince<Id>,
 }
 
 impl OriginProbe {
-    /// Returns those of `streams` that this node leads and that have been unconfirmed for `DOWN_GRACE`.
-    async fn lost_streams(&mut self, streams: &[&ReportedStream], peers: &PeerPool, is_starting: bool) -> Vec<Id> {
+    fn is_starting(&self) -> bool {
+        self.started.elapsed() < STARTUP_WINDOW
+    }
+
+    async fn poll(&mut self, streams: &[ReportedStream], peers: &PeerPool) -> HashMap<NodeId, OriginState> {
         let origins: HashSet<NodeId> = streams.iter().map(|stream| stream.origin).collect();
         self.clients.retain(|node, _| origins.contains(node));
-        for node in origins {
-            self.clients.extend(peers.get(node).map(|client| (node, client)));
-        }
-        let led = || streams.iter().filter(|stream| stream.is_led);
-        let mut probes = Vec::new();
-        for (node, client) in &self.clients {
-            if led().any(|stream| stream.origin == *node) {
-                probes.push(tokio::time::timeout(POLL_INTERVAL, client.origin_streams()));
+        for &node in &origins {
+            if node != self.host.node() {
+                self.clients.extend(peers.get(node).map(|client| (node, client)));
             }
         }
-        let replies = join_all(probes).await.into_iter().filter_map(|reply| reply.ok()?.ok());
-        let confirmed: HashSet<String> = replies.flatten().collect();
-        let liveness = led().map(|stream| {
-            // A node that has just started may not have heard of the origin yet.
-            let is_unknown = is_starting && !self.clients.contains_key(&stream.origin);
-            (stream.id.clone(), is_unknown || confirmed.contains(stream.id.as_str()))
-        });
-        self.unconfirmed.observe(liveness, Instant::now())
+        let mut probes = Vec::new();
+        for &node in &origins {
+            let has_led_stream = streams.iter().any(|stream| stream.is_led && stream.origin == node);
+            probes.push(self.state_of(node, has_led_stream));
+        }
+        let states = join_all(probes).await;
+        origins.iter().copied().zip(states).collect()
+    }
+
+    async fn state_of(&self, node: NodeId, has_led_stream: bool) -> OriginState {
+        if node == self.host.node() {
+            return OriginState::Listed(self.media.iter().flat_map(Media::origin_streams).collect());
+        }
+        let has_heartbeat = self.host.map().borrow().nodes.contains_key(&node);
+        if has_heartbeat && !self.host.is_peer_alive(node) {
+            return OriginState::Down;
+        }
+        let client = self.clients.get(&node);
+        // A node that has just started may not have heard of the origin yet.
+        if !has_led_stream || (client.is_none() && self.is_starting()) {
+            return OriginState::Unknown;
+        }
+        if let Some(client) = client
+            && let Ok(Ok(streams)) = tokio::time::timeout(POLL_INTERVAL, client.origin_streams()).await
+        {
+            return OriginState::Listed(streams.into_iter().collect());
+        }
+        if has_heartbeat {
+            OriginState::Unknown
+        } else {
+            OriginState::Down
+        }
     }
 }
 
@@ -141,7 +184,13 @@ async fn reap(host: &Host, reporter: &StreamReporter, orphan: &ReportedStream) {
 /// Runs the stream reaper on a shard node. `media` is `None` if the node lacks the `sfu` role. Never returns.
 #[erased::boxed]
 pub async fn run(host: Host, shards: ShardAdapter, media: Option<Media>) {
-    let (started, mut down_since, mut probe) = (Instant::now(), DownSince::default(), OriginProbe::default());
+    let mut probe = OriginProbe {
+        host: host.clone(),
+        media,
+        started: Instant::now(),
+        clients: HashMap::new(),
+    };
+    let mut missing = MissingStreams::default();
     let reporter = StreamReporter {
         shards,
         map: host.map(),
@@ -150,19 +199,19 @@ pub async fn run(host: Host, shards: ShardAdapter, media: Option<Media>) {
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticker.tick().await;
-        let (map, streams) = (reporter.map.borrow().clone(), reported_streams(&host, &reporter.shards));
-        let others = map.nodes.keys().filter(|node| **node != host.node());
-        let dead = down_since.observe(others.map(|node| (*node, host.is_peer_alive(*node))), Instant::now());
-        let is_starting = started.elapsed() < STARTUP_WINDOW;
-        let is_stateless = |stream: &&ReportedStream| !map.nodes.contains_key(&stream.origin);
-        let probed: Vec<&ReportedStream> = streams.iter().filter(is_stateless).collect();
-        let lost = probe.lost_streams(&probed, &reporter.shards.peers, is_starting).await;
-        let orphans = streams.iter().filter(|reported| {
-            if reported.origin == host.node() {
-                let (auction, stream) = (reported.auction.as_str(), reported.id.as_str());
-                is_starting && !media.as_ref().is_some_and(|media| media.is_origin_of(auction, stream))
+        let streams = reported_streams(&host, &reporter.shards);
+        let origins = probe.poll(&streams, &reporter.shards.peers).await;
+        let now = Instant::now();
+        missing.observe(&streams, &origins, now);
+        let orphans = streams.iter().filter(|stream| {
+            if stream.origin == host.node() && probe.is_starting() {
+                let (auction, id) = (stream.auction.as_str(), stream.id.as_str());
+                !probe
+                    .media
+                    .as_ref()
+                    .is_some_and(|media| media.is_origin_of(auction, id))
             } else {
-                reported.is_led && (dead.contains(&reported.origin) || lost.contains(&reported.id))
+                stream.is_led && missing.is_lost(&stream.id, now)
             }
         });
         let reports: Vec<_> = orphans.map(|orphan| reap(&host, &reporter, orphan)).collect();
@@ -176,18 +225,38 @@ pub async fn run(host: Host, shards: ShardAdapter, media: Option<Media>) {
 mod tests {
     use super::*;
 
+    fn listed(stream: &str) -> OriginState {
+        OriginState::Listed(HashSet::from([stream.to_owned()]))
+    }
+
+    /// The second at which the stream "first" counts as lost, given its origin's state in each second.
+    fn lost_at(states: &[&OriginState]) -> Option<u64> {
+        let streams = [ReportedStream {
+            auction: Id::parse("lamp").unwrap(),
+            id: Id::parse("first").unwrap(),
+            origin: NodeId(2),
+            is_led: true,
+        }];
+        let (mut missing, start) = (MissingStreams::default(), Instant::now());
+        (0..).zip(states).find_map(|(second, &state)| {
+            let now = start + Duration::from_secs(second);
+            missing.observe(&streams, &HashMap::from([(NodeId(2), state.clone())]), now);
+            missing.is_lost(&streams[0].id, now).then_some(second)
+        })
+    }
+
     #[test]
-    fn a_node_is_dead_after_being_down_for_the_whole_grace_period() {
-        let (mut down_since, start) = (DownSince::default(), Instant::now());
-        let mut observe = |after_ms: u64, is_alive: bool| {
-            let nodes = [(NodeId(1), true), (NodeId(2), is_alive)];
-            down_since.observe(nodes.into_iter(), start + Duration::from_millis(after_ms))
-        };
-        assert!(observe(0, false).is_empty());
-        assert!(observe(2_999, false).is_empty());
-        assert_eq!(observe(3_000, false), [NodeId(2)]);
-        assert!(observe(4_000, true).is_empty(), "the node has recovered");
-        assert!(observe(5_000, false).is_empty());
-        assert_eq!(observe(8_000, false), [NodeId(2)]);
+    fn a_stream_is_lost_after_missing_for_the_whole_grace_period() {
+        let (up, down) = (&listed("first"), &OriginState::Down);
+        assert_eq!(lost_at(&[down; 8]), Some(3));
+        assert_eq!(lost_at(&[down, down, down, up, down, down, down, down]), Some(7));
+        assert_eq!(lost_at(&[up; 8]), None);
+        assert_eq!(lost_at(&[&OriginState::Unknown; 8]), None);
+    }
+
+    #[test]
+    fn an_origin_that_restarts_within_the_grace_period_has_lost_its_stream() {
+        let restarted = &listed("another");
+        assert_eq!(lost_at(&[&OriginState::Down, restarted, restarted, restarted]), Some(3));
     }
 }

@@ -1,6 +1,6 @@
 //! Video through nodes that run one role each: a shard node, SFU-only nodes and an edge-only node.
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, auction, create_users, poll_json, publish};
+use crate::common::{Cluster, SHARDS, TIMEOUT, admin_json, auction, create_users, poll_json, publish};
 use client::media::{HttpSignaling, MediaClientError, Publisher, Signaling, Viewer, ViewerOptions};
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
@@ -273,4 +273,29 @@ async fn an_sfu_only_origin_is_reaped_when_it_dies_and_not_before() {
     video.cluster.spawn(origin);
     assert_eq!(video.wait_for_stream(Value::is_null).await["phase"], "paused");
     video.cluster.assert_no_panic();
+}
+
+/// The restart is too quick for the failure detector, and the origin has no replica from which to learn of its stream.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_is_reaped_when_its_origin_restarts_without_a_replica_of_its_shard() {
+    const ORIGIN: usize = 3;
+    let mut cluster = Cluster::start("").await;
+    admin_json(&cluster.nodes[0], &["pause"]);
+    cluster.join(4, "a").await;
+    let (seller, _) = create_users(&cluster.api(0), 0).await;
+    let selling = cluster.api(0).with_token(&seller.token);
+    selling.create(&auction("lamp", 600_000)).await.unwrap();
+    selling.start("lamp").await.unwrap();
+    let publisher = publish(&cluster, ORIGIN, "lamp", &seller.token);
+    poll_json(&cluster, 0, "lamp", |auction| auction["stream"]["node"] == 4).await;
+
+    cluster.kill(&[ORIGIN]);
+    publisher.stop().await;
+    cluster.spawn(ORIGIN);
+    let has_no_stream = |auction: &Value| auction["id"] == "lamp" && auction["stream"].is_null();
+    poll_json(&cluster, 0, "lamp", has_no_stream).await;
+    for shard in cluster.auction_shards() {
+        assert!(!shard["replicas"].as_array().unwrap().contains(&json!(4)), "{shard}");
+    }
+    cluster.assert_no_panic();
 }
