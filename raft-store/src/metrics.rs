@@ -39,7 +39,7 @@ metric_table::declare! {
     LEADER_EPOCHS: Counter = "rushroom_shard_leader_epochs_total" or "rushroom_shard_offices_total",
         "Leader epochs started on this node, by how the previous one ended (after): start, deposed or failed";
     CLOSE_DELAY: Histogram = "rushroom_shard_close_late_ms" as "rushroom_shard_close_delay_seconds",
-        "Shard time from an auction's deadline until its close is committed";
+        "Time from an auction's deadline until its close is committed";
     MEDIA_JOBS: Gauge = "rushroom_shard_media_jobs_pending" or "rushroom_shard_undone_goods",
         "Unfinished image and video jobs in the shards led here, by stage (work): working, waiting or given_up";
     READ_INDEX: Counter = "rushroom_raft_read_index_total",

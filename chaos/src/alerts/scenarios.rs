@@ -360,7 +360,7 @@ async fn slow_fsync(test: &mut AlertTest) -> Result<()> {
     test.expect_resolved(&alerts).await
 }
 
-/// Delays fsync enough to make closes late, but not enough to stall the clock, which would hide the lateness.
+/// Delays fsync enough to make closes late, but not enough to stall the clock.
 async fn late_close(test: &mut AlertTest) -> Result<()> {
     let _closes = load::closes(&test.api, "late", 6).await?;
     test.start_timer();

@@ -267,6 +267,22 @@ tests:
       - alertname: RushroomClockHeld
         eval_time: 45s
         exp_alerts: []
+  - name: RushroomClockHeld after one long stall, but not after a failover
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_shard_clock_stall_seconds_total{instance="n1",shard="7"}', values: '0x8 12x20'}
+      - {series: 'rushroom_shard_clock_stall_seconds_total{instance="n1",shard="8"}', values: '0x8 3.2x20'}
+    alert_rule_test:
+      - alertname: RushroomClockHeld
+        eval_time: 3m30s
+        exp_alerts:
+          - exp_labels: {severity: "page", shard: "7"}
+            exp_annotations:
+              summary: "The clock of shard 7 is stalled 10% of the time"
+              runbook: docs/operations/runbooks.md#rushroomclockheld
+      - alertname: RushroomClockHeld
+        eval_time: 5m
+        exp_alerts: []
   - name: RushroomClockUnfit
     interval: 15s
     input_series:
@@ -412,10 +428,31 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "page", instance: "n1"}
             exp_annotations:
-              summary: "n1: the WAL disk is full and the reserve is in use"
+              summary: "n1: the WAL disk is full, or the node has stopped while it was nearly full"
               runbook: docs/operations/runbooks.md#rushroomdiskfull
       - alertname: RushroomDiskFull
         eval_time: 15s
+        exp_alerts: []
+  - name: RushroomDiskFull when the node stops before a scrape shows the reserve in use
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_wal_disk_pressure{job="rushroom",instance="n1"}', values: '0 1 stale _x59 0x9'}
+      - {series: 'up{job="rushroom",instance="n1"}', values: '1 1 0x59 1x9'}
+      - {series: 'rushroom_wal_disk_pressure{job="rushroom",instance="n2"}', values: '1 0 stale'}
+      - {series: 'up{job="rushroom",instance="n2"}', values: '1 1 0x69'}
+    alert_rule_test:
+      - alertname: RushroomDiskFull
+        eval_time: 30s
+        exp_alerts: &stopped_by_full_disk
+          - exp_labels: {severity: "page", job: "rushroom", instance: "n1"}
+            exp_annotations:
+              summary: "n1: the WAL disk is full, or the node has stopped while it was nearly full"
+              runbook: docs/operations/runbooks.md#rushroomdiskfull
+      - alertname: RushroomDiskFull
+        eval_time: 15m
+        exp_alerts: *stopped_by_full_disk
+      - alertname: RushroomDiskFull
+        eval_time: 16m
         exp_alerts: []
   - name: RushroomBidsUnanswered
     interval: 15s

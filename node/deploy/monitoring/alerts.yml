@@ -116,8 +116,11 @@ groups:
 
   - name: rushroom-clock
     rules:
+      # The second window outlasts `for`, so that a single stall of over about 6 s fires too. A failover is shorter.
       - alert: RushroomClockHeld
-        expr: sum by (shard) (rate(rushroom_shard_clock_stall_seconds_total[1m])) > 0.05
+        expr: >-
+          sum by (shard) (rate(rushroom_shard_clock_stall_seconds_total[1m])) > 0.05
+          or sum by (shard) (rate(rushroom_shard_clock_stall_seconds_total[2m])) > 0.05
         for: 1m
         labels: {severity: page}
         annotations:
@@ -181,11 +184,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the WAL disk is nearly full"
           runbook: docs/operations/runbooks.md#rushroomdisklow
+      # A node stops when its reserve runs out, which can happen between two scrapes.
       - alert: RushroomDiskFull
-        expr: rushroom_wal_disk_pressure == 2
+        expr: >-
+          rushroom_wal_disk_pressure == 2
+          or (last_over_time(rushroom_wal_disk_pressure[1d]) > 0 and on (instance) up{job="rushroom"} == 0)
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }}: the WAL disk is full and the reserve is in use"
+          summary: "{{ $labels.instance }}: the WAL disk is full, or the node has stopped while it was nearly full"
           runbook: docs/operations/runbooks.md#rushroomdiskfull
 
   - name: rushroom-edges

@@ -317,9 +317,10 @@ impl<'a> LeaderLoop<'a> {
     }
 
     fn complete(&mut self, completed: CompletedProposal) -> EpochFlow {
-        self.metrics.committed(completed.sent.elapsed().as_secs_f64() * 1e3);
+        let latency = completed.sent.elapsed();
+        self.metrics.committed(latency.as_secs_f64() * 1e3);
         if let Ok(applied) = &completed.result {
-            self.measure_closes(applied);
+            self.measure_closes(applied, latency.as_millis() as u64);
         }
         let mono = self.shared.mono();
         let mut leader = self.shared.leader.lock();
@@ -359,7 +360,9 @@ impl<'a> LeaderLoop<'a> {
         flow
     }
 
-    fn measure_closes(&self, applied: &ApplyResult) {
+    /// Records the delay of each close. Shard time understates it if the clock stalled. A close is never proposed before
+    /// its deadline, so the delay is at least the real time that its entry took to commit.
+    fn measure_closes(&self, applied: &ApplyResult, commit_ms: u64) {
         let ApplyResult::Applied(done) = applied else { return };
         let mut closes = done
             .events
@@ -372,7 +375,7 @@ impl<'a> LeaderLoop<'a> {
         let state = self.shared.log.state().read();
         if let Some(leader) = self.shared.leader.lock().as_mut() {
             let now = leader.read(self.shared.mono(), &state.shard);
-            closes.for_each(|close| self.metrics.close_late(now.since(close.shard_time)));
+            closes.for_each(|close| self.metrics.close_late(now.since(close.shard_time).max(commit_ms)));
         }
     }
 

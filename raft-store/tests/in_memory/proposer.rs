@@ -4,6 +4,7 @@
 use crate::in_memory::fake_log::{FakeLog, Fault, bid, definition, follows, id, leads, seller};
 use auction::{Action, Command, EventKind, FeedItem, Phase, Reason, Reply, Verdict, WallTime};
 use futures_util::{StreamExt, future::join_all};
+use metrics::{Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 use raft_store::{
     Leadership, ReplicatedLog,
     codec::{EncodedCommand, ProtoCodec as _},
@@ -150,6 +151,50 @@ async fn leader_reports_frequent_clock_stalls() {
             stalls_too_often,
             "the clock stalls without a quorum"
         );
+    }
+}
+
+/// Collects the samples of the close delay histogram, in milliseconds.
+#[derive(Clone, Default)]
+struct CloseDelays(Arc<parking_lot::Mutex<Vec<f64>>>);
+
+impl HistogramFn for CloseDelays {
+    fn record(&self, value: f64) {
+        self.0.lock().push(value);
+    }
+}
+
+impl Recorder for CloseDelays {
+    fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+    fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+    fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
+
+    fn register_counter(&self, _: &Key, _: &Metadata<'_>) -> Counter {
+        Counter::noop()
+    }
+
+    fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
+        Gauge::noop()
+    }
+
+    fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> Histogram {
+        match key.name() {
+            "rushroom_shard_close_late_ms" => Histogram::from_arc(Arc::new(self.clone())),
+            _ => Histogram::noop(),
+        }
+    }
+}
+
+/// A commit of 700 ms outlasts the clock's lead, so most of it does not pass in shard time.
+#[tokio::test(start_paused = true)]
+async fn close_delay_includes_a_clock_stall() {
+    for (latency, expected_ms) in [(LATENCY, 3.0..100.0), (Duration::from_millis(700), 700.0..f64::MAX)] {
+        let delays = CloseDelays::default();
+        let _guard = metrics::set_default_local_recorder(&delays);
+        let (_log, _proposer) = live_over(latency).await;
+        tokio::time::sleep(Duration::from_secs(200)).await;
+        let samples = delays.0.lock().clone();
+        assert!(matches!(samples[..], [ms] if expected_ms.contains(&ms)), "{samples:?}");
     }
 }
 
