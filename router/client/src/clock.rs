@@ -123,6 +123,11 @@ impl Countdown {
         self.display(edge, t, allowance_ms.min(ALLOWANCE_MAX_MS))
     }
 
+    /// The shard time at `edge_time_ms`, extrapolated from the latest reading as if the clock did not stall.
+    pub(crate) fn shard_time_at(&self, edge_time_ms: f64) -> f64 {
+        self.now as f64 + (edge_time_ms - self.s)
+    }
+
     fn display(&self, edge: &EdgeClock, t: f64, allowance_ms: f64) -> Option<CountdownDisplay> {
         let ends_at = self.ends_at?;
         let (edge_now, err) = edge.edge_time(t)?;

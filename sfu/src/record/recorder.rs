@@ -79,6 +79,81 @@ fn wall_us(zero_us: i64, at: i64) -> u64 {
     u64::try_from(zero_us.saturating_add(at)).unwrap_or(0)
 }
 
+#[derive(Default)]
+struct RecordedTracks {
+    video: Option<RecordedTrack>,
+    /// The layer that replaces `video` at its next keyframe.
+    next_video: Option<RecordedTrack>,
+    audio: Option<RecordedTrack>,
+}
+
+/// Whether `slot` holds the track with this number.
+fn holds(slot: Option<&RecordedTrack>, number: u8) -> bool {
+    slot.is_some_and(|recorded| recorded.track.number == number)
+}
+
+impl RecordedTracks {
+    fn find(&mut self, number: u8) -> Option<&mut RecordedTrack> {
+        [&mut self.video, &mut self.next_video, &mut self.audio]
+            .into_iter()
+            .flatten()
+            .find(|recorded| recorded.track.number == number)
+    }
+}
+
+/// Holds the first packets while further simulcast layers may appear.
+struct StartupBuffer {
+    /// End of the wait. `None` without simulcast, or before the first layer.
+    until_us: Option<i64>,
+    packets: Vec<TappedPacket>,
+    capacity: usize,
+}
+
+impl StartupBuffer {
+    fn accepts(&self, now_us: i64) -> bool {
+        self.until_us.is_some_and(|until_us| now_us < until_us) && self.packets.len() < self.capacity
+    }
+}
+
+/// Samples the auction's clock, at most once per `INTERVAL_US`.
+struct MarkSampler {
+    auction: String,
+    clock: Arc<dyn AuctionClock>,
+    next_sample_unix_us: u64,
+    /// The latest sample, until it is attached to a segment.
+    latest: Option<Mark>,
+}
+
+impl MarkSampler {
+    fn sample(&mut self, unix_us: u64) {
+        if unix_us < self.next_sample_unix_us {
+            return;
+        }
+        self.next_sample_unix_us = unix_us.saturating_add_signed(INTERVAL_US);
+        if let Some(stamp_ms) = self.clock.now(&self.auction) {
+            self.latest = Some(Mark {
+                at_us: unix_us,
+                stamp_ms,
+            });
+        }
+    }
+}
+
+/// Decides when to request a keyframe: once the segment is long enough or the layer is silent.
+struct KeyframeSchedule {
+    segment_us: i64,
+    segment_start_us: i64,
+    requested_at_us: i64,
+}
+
+impl KeyframeSchedule {
+    fn is_due(&self, now_us: i64, last_packet_us: i64) -> bool {
+        let is_segment_complete = now_us - self.segment_start_us >= self.segment_us;
+        let is_silent = now_us - last_packet_us >= SILENT_US;
+        (is_segment_complete || is_silent) && now_us >= self.requested_at_us.saturating_add(INTERVAL_US)
+    }
+}
+
 /// Turns one stream's packets into segments.
 pub(super) struct Recorder {
     live: Weak<LiveStream>,
@@ -86,27 +161,13 @@ pub(super) struct Recorder {
     /// Unix time of the media clock's start.
     zero_us: i64,
     /// Whether the stream has video, in which case the recording starts with it.
-    video: bool,
+    has_video: bool,
     limits: Limits,
-    video_track: Option<RecordedTrack>,
-    /// The layer that takes over at its next keyframe.
-    next: Option<RecordedTrack>,
-    audio_track: Option<RecordedTrack>,
+    tracks: RecordedTracks,
     segmenter: Option<Segmenter>,
-    /// End of the wait for simulcast layers. `None` without simulcast, or before the first layer.
-    wait_until_us: Option<i64>,
-    /// Packets buffered during that wait, and their limit.
-    buffered: Vec<TappedPacket>,
-    buffered_max: usize,
-    auction: String,
-    auction_clock: Arc<dyn AuctionClock>,
-    /// When the auction's clock was last sampled.
-    sampled_at_us: i64,
-    /// The latest clock sample, until it is attached to a segment.
-    mark: Option<Mark>,
-    /// When the current segment started, and when a keyframe was last requested.
-    segment_start_us: i64,
-    requested_at_us: i64,
+    startup: StartupBuffer,
+    marks: MarkSampler,
+    keyframes: KeyframeSchedule,
 }
 
 impl Recorder {
@@ -116,24 +177,29 @@ impl Recorder {
             live: Arc::downgrade(subject.live),
             clock,
             zero_us: wall.as_micros() as i64 - clock.us(),
-            video: subject.video,
+            has_video: subject.video,
             limits: Limits {
                 segment_ms: options.segment.as_millis() as u64,
                 bytes_max: options.segment_bytes,
             },
-            video_track: None,
-            next: None,
-            audio_track: None,
+            tracks: RecordedTracks::default(),
             segmenter: None,
-            wait_until_us: None,
-            buffered: Vec::new(),
-            buffered_max: options.packets,
-            auction: subject.auction.to_owned(),
-            auction_clock: options.auction_clock.clone(),
-            sampled_at_us: i64::MIN,
-            mark: None,
-            segment_start_us: clock.us(),
-            requested_at_us: i64::MIN,
+            startup: StartupBuffer {
+                until_us: None,
+                packets: Vec::new(),
+                capacity: options.packets,
+            },
+            marks: MarkSampler {
+                auction: subject.auction.to_owned(),
+                clock: options.auction_clock.clone(),
+                next_sample_unix_us: 0,
+                latest: None,
+            },
+            keyframes: KeyframeSchedule {
+                segment_us: options.segment.as_micros() as i64,
+                segment_start_us: clock.us(),
+                requested_at_us: i64::MIN,
+            },
         }
     }
 
@@ -151,12 +217,12 @@ impl Recorder {
                 () = stop.cancelled() => None,
             };
             let Some(packet) = packet else { break };
-            self.sample_clocks();
+            self.marks.sample(wall_us(self.zero_us, self.clock.us()));
             if self.awaits_layers(&packet) {
-                self.buffered.push(packet);
+                self.startup.packets.push(packet);
                 continue;
             }
-            let buffered = std::mem::take(&mut self.buffered);
+            let buffered = std::mem::take(&mut self.startup.packets);
             for packet in buffered.iter().chain([&packet]) {
                 if self.record(packet, backlog)? == PushOutcome::Ended {
                     return Ok(());
@@ -165,7 +231,7 @@ impl Recorder {
             self.request_keyframe_if_due(packet.track);
         }
         // The stream may have ended during the wait for layers.
-        for packet in std::mem::take(&mut self.buffered) {
+        for packet in std::mem::take(&mut self.startup.packets) {
             self.record(&packet, backlog)?;
         }
         if let Some(last) = self.segmenter.as_mut().map(Segmenter::finish).transpose()?.flatten() {
@@ -176,15 +242,15 @@ impl Recorder {
 
     /// Whether to keep buffering because more simulcast layers may appear.
     fn awaits_layers(&mut self, packet: &TappedPacket) -> bool {
-        if self.video_track.is_some() || !self.video {
+        if self.tracks.video.is_some() || !self.has_video {
             return false;
         }
         let now = self.clock.us();
         let track = self.live.upgrade().and_then(|live| live.track(packet.track));
-        if self.wait_until_us.is_none() && track.is_some_and(|track| !track.layer.is_empty()) {
-            self.wait_until_us = Some(now + LAYER_WAIT_US);
+        if self.startup.until_us.is_none() && track.is_some_and(|track| !track.layer.is_empty()) {
+            self.startup.until_us = Some(now + LAYER_WAIT_US);
         }
-        self.wait_until_us.is_some_and(|until| now < until) && self.buffered.len() < self.buffered_max
+        self.startup.accepts(now)
     }
 
     fn record(&mut self, packet: &TappedPacket, backlog: &Backlog) -> Result<PushOutcome, BoxError> {
@@ -196,22 +262,9 @@ impl Recorder {
     }
 
     fn enqueue(&mut self, mut segment: Segment, backlog: &Backlog) -> PushOutcome {
-        self.segment_start_us = self.clock.us();
-        segment.mark = self.mark.take();
+        self.keyframes.segment_start_us = self.clock.us();
+        segment.mark = self.marks.latest.take();
         backlog.push(segment)
-    }
-
-    /// Samples the auction's clock against the media clock, at most once per `INTERVAL_US`.
-    fn sample_clocks(&mut self) {
-        let now = self.clock.us();
-        if now < self.sampled_at_us.saturating_add(INTERVAL_US) {
-            return;
-        }
-        self.sampled_at_us = now;
-        if let Some(stamp_ms) = self.auction_clock.now(&self.auction) {
-            let at_us = wall_us(self.zero_us, now);
-            self.mark = Some(Mark { at_us, stamp_ms });
-        }
     }
 
     /// The highest active simulcast layer. `None` without simulcast.
@@ -226,24 +279,17 @@ impl Recorder {
     /// not delay theirs.
     fn request_keyframe_if_due(&mut self, track_number: u8) {
         let now = self.clock.us();
-        let is_audio = self
-            .audio_track
-            .as_ref()
-            .is_some_and(|recorded| recorded.track.number == track_number);
-        let Some(video_track) = self.video_track.as_ref().filter(|_| !is_audio) else {
-            return;
-        };
-        let is_due = now - self.segment_start_us >= (self.limits.segment_ms * 1_000) as i64;
-        let is_silent = now - video_track.last_packet_us >= SILENT_US;
-        if !(is_due || is_silent) || now < self.requested_at_us.saturating_add(INTERVAL_US) {
+        let Some(video) = &self.tracks.video else { return };
+        let is_audio = holds(self.tracks.audio.as_ref(), track_number);
+        if is_audio || !self.keyframes.is_due(now, video.last_packet_us) {
             return;
         }
-        self.requested_at_us = now;
-        let track = self.highest_layer().unwrap_or_else(|| video_track.track.clone());
-        if track.number == video_track.track.number {
-            self.next = None;
-        } else if self.next.as_ref().is_none_or(|next| next.track.number != track.number) {
-            self.next = Some(RecordedTrack::new(track.clone(), now));
+        self.keyframes.requested_at_us = now;
+        let track = self.highest_layer().unwrap_or_else(|| video.track.clone());
+        if track.number == video.track.number {
+            self.tracks.next_video = None;
+        } else if !holds(self.tracks.next_video.as_ref(), track.number) {
+            self.tracks.next_video = Some(RecordedTrack::new(track.clone(), now));
         }
         if let Some(live) = self.live.upgrade() {
             live.source.request_keyframe(track.number);
@@ -256,38 +302,36 @@ impl Recorder {
             return;
         };
         let now = self.clock.us();
-        let codec = track.codec.is_video().then_some(track.codec);
-        if codec.is_some() && self.video_track.is_none() {
-            self.video_track = Some(RecordedTrack::new(self.highest_layer().unwrap_or(track), now));
-        } else if codec.is_none() && self.audio_track.is_none() {
-            self.audio_track = Some(RecordedTrack::new(track, now));
-        }
-        if codec.is_some() || !self.video {
-            self.segmenter.get_or_insert_with(|| Segmenter::new(codec, self.limits));
+        if track.codec.is_video() {
+            self.segmenter
+                .get_or_insert_with(|| Segmenter::new(Some(track.codec), self.limits));
+            if self.tracks.video.is_none() {
+                self.tracks.video = Some(RecordedTrack::new(self.highest_layer().unwrap_or(track), now));
+            }
+        } else {
+            if !self.has_video {
+                self.segmenter.get_or_insert_with(|| Segmenter::new(None, self.limits));
+            }
+            self.tracks.audio.get_or_insert_with(|| RecordedTrack::new(track, now));
         }
     }
 
     fn process(&mut self, packet: &TappedPacket) -> Result<Vec<Segment>, BoxError> {
-        if self.video_track.is_none() || self.audio_track.is_none() {
+        if self.tracks.video.is_none() || self.tracks.audio.is_none() {
             self.select_track(packet.track);
         }
-        let is_next = self.next.as_ref().is_some_and(|next| next.track.number == packet.track);
-        let candidates = [&mut self.video_track, &mut self.next, &mut self.audio_track];
-        let recorded = candidates
-            .into_iter()
-            .flatten()
-            .find(|recorded| recorded.track.number == packet.track);
-        let (Some(recorded), Some(segmenter)) = (recorded, &mut self.segmenter) else {
+        let (Some(recorded), Some(segmenter)) = (self.tracks.find(packet.track), &mut self.segmenter) else {
             return Ok(Vec::new());
         };
         let frames = recorded.push(packet, self.clock);
         let arrived_us = wall_us(self.zero_us, recorded.last_packet_us);
-        if is_next && !frames.is_empty() {
-            self.video_track = self.next.take();
+        if holds(self.tracks.next_video.as_ref(), packet.track) && !frames.is_empty() {
+            self.tracks.video = self.tracks.next_video.take();
             segmenter.switch_layer();
         }
         let video_track = self
-            .video_track
+            .tracks
+            .video
             .as_ref()
             .filter(|recorded| recorded.track.number == packet.track);
         let mut segments = Vec::new();

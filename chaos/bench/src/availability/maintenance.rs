@@ -24,6 +24,7 @@ use crate::{
     setup::{BidderPair, open_auction},
 };
 use anyhow::{Context as _, Result, ensure};
+use client::api::admin::{ClusterOverview, MapChange};
 use client::{Api, Role, wire::Event};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use harness::cluster::Cluster;
@@ -376,12 +377,12 @@ impl AdminClient {
         })
     }
 
-    async fn overview(&self) -> Result<Value> {
+    async fn overview(&self) -> Result<ClusterOverview> {
         let response = self.http.get(format!("{}/overview", self.url)).send().await?;
         Ok(response.error_for_status()?.json().await?)
     }
 
-    async fn change(&self, change: Value) -> Result<()> {
+    async fn change(&self, change: MapChange) -> Result<()> {
         let request = json!({"change": change, "force": "bench"});
         let response = self
             .http

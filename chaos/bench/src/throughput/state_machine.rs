@@ -15,11 +15,13 @@ use std::time::Instant;
 const AUCTIONS: u64 = 300;
 const BIDDERS: u64 = 2_000;
 const BATCH: usize = 64;
+const START_PRICE: u64 = 1_000;
+const INCREMENT: u64 = 10;
 
 /// Applies `commands` commands and returns the results as JSON.
 pub(crate) fn state_machine(commands: usize, seed: u64) -> Result<serde_json::Value> {
     let mut shard = Shard::new(RejectionLimits::default());
-    let mut log = EntryBuilder { n: 0, at: 0 };
+    let mut log = EntryBuilder { next_seq: 0 };
     shard.apply(&log.entry(Vec::new()));
     let auctions: Vec<Id> = (0..AUCTIONS).map(|n| id(&format!("lot-{n}"))).collect::<Result<_>>()?;
     for auction in &auctions {
@@ -60,15 +62,14 @@ pub(crate) fn state_machine(commands: usize, seed: u64) -> Result<serde_json::Va
 
 /// Builds consecutive log entries, 1 ms apart.
 struct EntryBuilder {
-    n: u64,
-    at: u64,
+    next_seq: u64,
 }
 
 impl EntryBuilder {
     fn entry(&mut self, commands: Vec<Command>) -> ShardEntry {
-        self.at += 1;
-        let (seq, at) = (self.n, ShardTime(self.at));
-        self.n += 1;
+        let seq = self.next_seq;
+        let at = ShardTime(seq + 1);
+        self.next_seq += 1;
         let commands = commands
             .into_iter()
             .map(|command| TimedCommand { arrived: at, command })
@@ -83,43 +84,42 @@ impl EntryBuilder {
     }
 }
 
+#[derive(Clone, Copy)]
+struct PlannedBid {
+    bidder: u64,
+    idempotency_key: u64,
+    amount: u64,
+}
+
+impl PlannedBid {
+    fn command(self, auction: &Id) -> Result<Command> {
+        let (actor, key) = (format!("bidder-{}", self.bidder), format!("i{}", self.idempotency_key));
+        command(auction, &actor, &key, Action::Bid { amount: self.amount })
+    }
+}
+
 fn workload(commands: usize, seed: u64, auctions: &[Id], log: &mut EntryBuilder) -> Result<Vec<ShardEntry>> {
     let mut rng = SeededRng::new(seed);
-    let bidders: Vec<Id> = (0..BIDDERS)
-        .map(|n| id(&format!("bidder-{n}")))
-        .collect::<Result<_>>()?;
-    // The expected state of each auction: (price, leader, (id, amount) of the latest accepted bid).
-    let mut state = vec![(1_000u64, usize::MAX, (0u64, 0u64)); auctions.len()];
+    let unknown_auction = id("nowhere")?;
+    let mut leading_bids: Vec<Option<PlannedBid>> = vec![None; auctions.len()];
     let (mut entries, mut batch) = (Vec::new(), Vec::with_capacity(BATCH));
-    for n in 0..commands as u64 {
-        let a = rng.below(AUCTIONS) as usize;
-        let (price, leader, newest) = state[a];
-        let other = (leader.wrapping_add(1 + rng.below(BIDDERS - 1) as usize)) % bidders.len();
-        let bid = |bidder_index: usize, n: u64, amount: u64| -> Result<Command> {
-            command(
-                &auctions[a],
-                bidders[bidder_index].as_str(),
-                &format!("i{n}"),
-                Action::Bid { amount },
-            )
+    for idempotency_key in 0..commands as u64 {
+        let index = rng.below(AUCTIONS) as usize;
+        let (mut auction, leading) = (&auctions[index], leading_bids[index]);
+        // A valid raise by anyone but the leader. Each other kind of command is a variation of it.
+        let mut bid = PlannedBid {
+            bidder: (leading.map_or(0, |bid| bid.bidder + 1) + rng.below(BIDDERS - 1)) % BIDDERS,
+            idempotency_key,
+            amount: leading.map_or(START_PRICE, |bid| bid.amount + INCREMENT),
         };
-        let made = match rng.below(20) {
-            0..4 if leader != usize::MAX => bid(other, n, price)?,
-            4..6 if leader != usize::MAX => bid(leader, n, price + 10)?,
-            6 if leader != usize::MAX => bid(leader, newest.0, newest.1)?,
-            7 => command(
-                &id("nowhere")?,
-                "bidder-1",
-                &format!("i{n}"),
-                Action::Bid { amount: 5_000 },
-            )?,
-            _ => {
-                let amount = if leader == usize::MAX { price } else { price + 10 };
-                state[a] = (amount, other, (n, amount));
-                bid(other, n, amount)?
-            }
-        };
-        batch.push(made);
+        match (rng.below(20), leading) {
+            (0..4, Some(leading)) => bid.amount = leading.amount,
+            (4..6, Some(leading)) => bid.bidder = leading.bidder,
+            (6, Some(leading)) => bid = leading,
+            (7, _) => auction = &unknown_auction,
+            _ => leading_bids[index] = Some(bid),
+        }
+        batch.push(bid.command(auction)?);
         if batch.len() == BATCH {
             entries.push(log.entry(std::mem::take(&mut batch)));
         }
@@ -153,13 +153,17 @@ fn definition() -> Result<Definition> {
         floor_ms: 10_000,
     };
     let terms = Terms {
-        increments: vec![(0, 10)],
+        increments: vec![(0, INCREMENT)],
         time: TimeRule {
             rush: Some(rush),
             soft_close: None,
         },
         guests: true,
-        ..Terms::new(Currency::parse("KRW").context("invalid currency")?, 1_000, 86_000_000)
+        ..Terms::new(
+            Currency::parse("KRW").context("invalid currency")?,
+            START_PRICE,
+            86_000_000,
+        )
     };
     Ok(Definition {
         seller: id("seller")?,

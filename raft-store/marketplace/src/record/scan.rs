@@ -32,20 +32,37 @@ impl KeyScan {
     /// Executes the scan on the state in memory.
     #[must_use]
     pub fn in_memory(&self, auctions: &Shard, records: &RecordTable) -> Vec<ScanKey> {
-        let first = self.after.as_ref().map(|(partition, _)| partition);
-        let KeySource::Records(kind) = &self.source else {
-            let ids = auctions.unclosed_ids(first, self.limit).into_iter();
-            return ids.map(|id| (id, String::new())).collect();
+        match &self.source {
+            KeySource::Records(kind) => self.record_keys(records, kind),
+            KeySource::UnclosedAuctions => {
+                let after = self.after.as_ref().map(|(auction, _)| auction);
+                let ids = auctions.unclosed_ids(after, self.limit);
+                ids.into_iter().map(|id| (id, String::new())).collect()
+            }
+        }
+    }
+
+    fn record_keys(&self, records: &RecordTable, kind: &str) -> Vec<ScanKey> {
+        let mut keys = Vec::new();
+        let Some(partitions) = records.by_kind.get(kind) else {
+            return keys;
         };
-        let from = (first.map_or(Bound::Unbounded, Bound::Included), Bound::Unbounded);
-        let partitions = records.by_kind.get(kind).into_iter();
-        let partitions = partitions.flat_map(|all| all.range::<Id, _>(from));
-        let keys = partitions.flat_map(|(partition, all)| {
-            let after = self.after.as_ref().filter(|(first, _)| first == partition);
-            let start = after.map_or(Bound::Unbounded, |(_, name)| Bound::Excluded(name.as_str()));
-            let names = all.range::<str, _>((start, Bound::Unbounded));
-            names.map(move |(name, _)| (partition.clone(), name.clone()))
-        });
-        keys.take(self.limit).collect()
+        let first_partition = match &self.after {
+            Some((partition, _)) => Bound::Included(partition),
+            None => Bound::Unbounded,
+        };
+        for (partition, by_name) in partitions.range::<Id, _>((first_partition, Bound::Unbounded)) {
+            let first_name = match &self.after {
+                Some((after_partition, name)) if after_partition == partition => Bound::Excluded(name.as_str()),
+                _ => Bound::Unbounded,
+            };
+            for (name, _) in by_name.range::<str, _>((first_name, Bound::Unbounded)) {
+                if keys.len() == self.limit {
+                    return keys;
+                }
+                keys.push((partition.clone(), name.clone()));
+            }
+        }
+        keys
     }
 }

@@ -10,6 +10,7 @@ use super::{AdminClient, Bidders, LoadOptions, STEP_TIMEOUT, Totals, measure_bas
 use crate::setup::start_cluster;
 use anyhow::{Result, ensure};
 use client::Api;
+use client::api::admin::MapChange;
 use harness::cluster::Cluster;
 use serde_json::{Value, json};
 use std::{
@@ -120,7 +121,7 @@ async fn drain_and_resume(
     [drains, resumes]: [&mut Totals; 2],
 ) -> Result<()> {
     let from = Instant::now();
-    admin.change(json!({"kind": "drain", "node": node})).await?;
+    admin.change(MapChange::Drain { node }).await?;
     let done = wait_for_leaders(api, observer(node), load.shards, |leads| !leads.contains_key(&node)).await?;
     tokio::time::sleep(DRAIN_TIME).await;
     let stats = bidders.window(from, done + DRAIN_TIME)?;
@@ -128,7 +129,7 @@ async fn drain_and_resume(
     drains.add(stats, done - from)?;
     tokio::time::sleep(PAUSE).await;
     let from = Instant::now();
-    admin.change(json!({"kind": "resume", "node": node})).await?;
+    admin.change(MapChange::Resume { node }).await?;
     let done = wait_for_leaders(api, observer(node), load.shards, all_nodes_lead).await?;
     tokio::time::sleep(PAUSE).await;
     let stats = bidders.window(from, Instant::now())?;

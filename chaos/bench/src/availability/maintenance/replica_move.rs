@@ -10,6 +10,7 @@
 use super::{AdminClient, Bidders, LoadOptions, STEP_TIMEOUT, Totals, measure_baseline, wait_for_leaders};
 use crate::setup::start_cluster;
 use anyhow::{Context as _, Result, ensure};
+use client::api::admin::{ClusterOverview, MapChange};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -46,14 +47,8 @@ pub(crate) async fn replica_move(options: &MoveOptions) -> Result<Value> {
     let mut joining = Totals::default();
     let began = Instant::now();
     cluster.join(NEW_NODE)?;
-    let joined = began + STEP_TIMEOUT;
-    while admin.overview().await?["nodes"]
-        .as_array()
-        .is_none_or(|nodes| nodes.len() < 4)
-    {
-        ensure!(Instant::now() < joined, "the joining node is not in the cluster map");
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    let has_joined = |overview: &ClusterOverview| overview.nodes.iter().any(|node| node.id == NEW_NODE);
+    wait_until(&admin, "the new node is in the cluster map", has_joined).await?;
     wait_for_moves(&admin).await?;
     let took = began.elapsed();
     tokio::time::sleep(DRAIN_TIME).await;
@@ -80,22 +75,17 @@ pub(crate) async fn replica_move(options: &MoveOptions) -> Result<Value> {
 
 /// Moves one shard's leader replica and records that shard's stall.
 async fn move_leader(admin: &AdminClient, bidders: &Bidders, shard: u32, totals: &mut Totals) -> Result<()> {
-    let now = admin.overview().await?;
-    let mut shards = now["shards"].as_array().into_iter().flatten();
-    let here = shards.find(|one| one["id"] == shard).context("no such shard")?;
-    let from = here["leader"].as_u64().context("the shard has no leader")?;
-    let has = |node: u64| {
-        here["replicas"]
-            .as_array()
-            .is_some_and(|on| on.iter().any(|one| *one == node))
-    };
+    let shards = admin.overview().await?.shards;
+    let placement = shards
+        .iter()
+        .find(|placement| placement.id == shard)
+        .context("no such shard")?;
+    let from = placement.leader.context("the shard has no leader")?;
     let to = (1..=NEW_NODE)
-        .find(|node| !has(*node))
+        .find(|node| !placement.replicas.contains(node))
         .context("every node already has a replica")?;
     let began = Instant::now();
-    admin
-        .change(json!({"kind": "move", "shard": shard, "from": from, "to": to}))
-        .await?;
+    admin.change(MapChange::Move { shard, from, to }).await?;
     wait_for_moves(admin).await?;
     let took = began.elapsed();
     tokio::time::sleep(DRAIN_TIME).await;
@@ -106,17 +96,24 @@ async fn move_leader(admin: &AdminClient, bidders: &Bidders, shard: u32, totals:
     Ok(())
 }
 
-/// Waits until no move is running or planned.
 async fn wait_for_moves(admin: &AdminClient) -> Result<()> {
-    let until = Instant::now() + STEP_TIMEOUT;
+    let is_settled = |overview: &ClusterOverview| {
+        overview.moves.is_empty() && overview.shards.iter().all(|shard| shard.target.is_none())
+    };
+    wait_until(admin, "no move is running or planned", is_settled).await
+}
+
+async fn wait_until(admin: &AdminClient, condition: &str, holds: fn(&ClusterOverview) -> bool) -> Result<()> {
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
-        let now = admin.overview().await?;
-        let none = now["moves"].as_array().is_some_and(Vec::is_empty);
-        let goals = now["shards"].as_array().into_iter().flatten();
-        if none && goals.filter(|shard| !shard["goal"].is_null()).count() == 0 {
+        let overview = admin.overview().await?;
+        if holds(&overview) {
             return Ok(());
         }
-        ensure!(Instant::now() < until, "a move did not finish: {now:#}");
+        ensure!(
+            Instant::now() < deadline,
+            "timed out waiting until {condition}: {overview:#?}"
+        );
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
