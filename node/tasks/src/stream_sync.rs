@@ -234,13 +234,14 @@ impl StreamSync {
             tokio::select! {
                 item = feed.next() => match item {
                     Some(FeedItem::Snapshot { view, .. } | FeedItem::Changed(view)) => {
+                        let phase = view.phase;
                         let previous = std::mem::replace(&mut stream, view.stream);
                         self.media.set_origin(auction.as_str(), stream.as_ref().map(|(node, id)| (*node, id.as_str())));
                         if stream.is_none() {
                             // A draft, such as a show's stage, emits no `stream` events.
                             self.stop_stream(auction, previous);
                         }
-                        if let Phase::Closed(outcome) = view.phase {
+                        if let Phase::Closed(outcome) = phase {
                             self.stop_stream(auction, stream.take().filter(|_| ends_stream(auction, outcome)));
                             return true;
                         }
