@@ -78,6 +78,8 @@ pub struct RaftOptions {
     pub erase_within: Duration,
     /// Delay before a final auction is paged out to disk. Zero disables paging.
     pub cold_after: Duration,
+    /// Pause between two checks of all cold auctions for corruption. Zero disables them.
+    pub cold_scan_interval: Duration,
     /// Log kept behind a snapshot, so that slightly lagging followers need no snapshot transfer.
     pub keep_bytes: u64,
     /// How long an entry that is not backed up yet may delay a purge that frees memory, disk space or erased data.
@@ -168,6 +170,7 @@ impl Default for RaftOptions {
             snapshot_age: Duration::from_secs(3600),
             erase_within: Duration::from_secs(24 * 3600),
             cold_after: Duration::from_secs(60),
+            cold_scan_interval: Duration::from_secs(7 * 24 * 3600),
             keep_bytes: 4 * 1024 * 1024,
             backup_hold: Duration::from_secs(20),
             log_memory_bytes: 64 * 1024 * 1024,

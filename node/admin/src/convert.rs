@@ -94,6 +94,7 @@ pub fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, String)> {
         }),
         MapChange::Regions(Some(policy)) => Pb::SetRegions(policy.to_proto()),
         MapChange::Regions(None) => Pb::ClearRegions(pb::Empty {}),
+        MapChange::RestoreRegions(layout) => Pb::RestoreRegions(layout.to_proto()),
         MapChange::Rebalance => Pb::Rebalance(pb::Empty {}),
         MapChange::Cancel(shard) => Pb::Cancel(pb::Cancel {
             shard: shard.map(|shard| shard.0),
@@ -139,6 +140,7 @@ pub(crate) fn decode_change(proto: Pb, who: &str) -> Result<MapChange, DecodeErr
         Pb::ClearOverride(l) => MapChange::ClearOverride(ShardId(l.shard), NodeId(l.node)),
         Pb::SetRegions(policy) => MapChange::Regions(Some(placement::RegionPolicy::from_proto(policy)?)),
         Pb::ClearRegions(_) => MapChange::Regions(None),
+        Pb::RestoreRegions(layout) => MapChange::RestoreRegions(placement::RegionLayout::from_proto(layout)?),
         Pb::Rebalance(_) => MapChange::Rebalance,
         Pb::Cancel(c) => MapChange::Cancel(c.shard.map(ShardId)),
         Pb::Pause(_) => MapChange::PauseRebalance,

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail};
 use raft_store::{Connector, Host, OpenError};
 use rushroom_config::{Config, split_list};
 use rushroom_rpc::roster::{Attachment, LocalMember, Membership, RosterHub};
-use rushroom_tasks::join::{self, rebuild};
+use rushroom_tasks::join::{self, rebuild, stale_map};
 use rushroom_tls::Tls;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -31,17 +31,20 @@ pub(super) async fn open_membership(
 ) -> Result<(Membership, Connector)> {
     let departed = DepartedNodes::default();
     let membership = if config.node_roles.shard {
-        let open = |joined| {
-            Host::open_on(
-                consensus,
-                host_options(config, joined, departed.dial(tls.cloned(), None)),
-            )
+        let open = |joined, replacement_meta_replica| {
+            let mut options = host_options(config, joined, departed.dial(tls.cloned(), None));
+            options.replacement_meta_replica = replacement_meta_replica;
+            Host::open_on(consensus, options)
         };
-        let mut host = open(join::ensure_joined(config, tls).await?).await;
+        let replacement = stale_map::rejoin(config, tls).await?;
+        let mut host = open(join::ensure_joined(config, tls).await?, replacement).await;
+        if host.is_ok() && replacement.is_some() {
+            fs::remove_file(stale_map::marker(config)).context("finishing the reset of the cluster map")?;
+        }
         if let Err(OpenError::Corrupt(cause)) = &host
             && set_corrupt_data_aside(config, tls, cause).await?
         {
-            host = open(join::ensure_joined(config, tls).await?).await;
+            host = open(join::ensure_joined(config, tls).await?, None).await;
         }
         let host = host.map_err(|error| with_remedy(error, config));
         let host = host.context("opening node.dir")?;

@@ -55,6 +55,7 @@ pub(super) fn host_options(
     options.raft.snapshot_chunk_bytes = config.raft_snapshot_chunk_bytes as usize;
     options.raft.snapshot_bytes = config.raft_snapshot_after_bytes;
     options.raft.snapshot_age = Duration::from_secs(config.raft_snapshot_after_s);
+    options.raft.cold_scan_interval = Duration::from_secs(config.log_cold_scan_hours.saturating_mul(3_600));
     options.raft.erase_within = Duration::from_secs(config.log_erase_within_hours * 3_600);
     options.raft.cold_after = Duration::from_millis(config.raft_cold_after_ms);
     options.raft.cold_cache_bytes = config.raft_cold_cache_bytes;

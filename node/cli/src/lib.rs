@@ -103,7 +103,13 @@ enum NodeCommand {
     #[command(flatten)]
     Certs(CertCommand),
     /// Set a stopped node's corrupt Raft data aside. At its next start, the node is rebuilt from the other replicas.
-    Reset(ConfigArgs),
+    Reset {
+        #[command(flatten)]
+        settings: ConfigArgs,
+        /// Keep the auction shards, and replace only the cluster map. For use after an unsafe recovery of shard 0.
+        #[arg(long)]
+        map_only: bool,
+    },
 }
 
 #[derive(Subcommand)]
@@ -152,8 +158,8 @@ fn dispatch(commit: &str, web_app: WebApp) -> Result<ExitCode> {
             command: Some(command), ..
         } => match command {
             NodeCommand::Certs(command) => print_stdout(&certs::run(&command)?),
-            NodeCommand::Reset(settings) => match load_config(&settings)? {
-                Some(config) => print_stdout(&reset::run(&config)?),
+            NodeCommand::Reset { settings, map_only } => match load_config(&settings)? {
+                Some(config) => print_stdout(&reset::run(&config, map_only)?),
                 None => Ok(ExitCode::FAILURE),
             },
         },

@@ -11,6 +11,7 @@
 //! Joining assigns no shards. The reconciler does that once the node responds.
 
 pub mod rebuild;
+pub mod stale_map;
 
 use anyhow::{Context as _, Result, bail};
 use placement::{ClusterMap, Node, NodeId, ReplicaId};

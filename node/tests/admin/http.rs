@@ -1,7 +1,7 @@
 //! The HTTP admin API against a real cluster: dry runs of every change, server-sent events, versions, manual joins, and
 //! the backup and restore of a shard after the loss of all disks.
 
-use crate::common::{Cluster, SECRET, SHARDS, TIMEOUT, auction, create_users, sample_bid};
+use crate::common::{Cluster, SECRET, SHARDS, TIMEOUT, admin_json, auction, create_users, run_admin, sample_bid};
 use reqwest::{Client, Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -524,4 +524,27 @@ async fn cluster_changes_are_applied_and_streamed_over_http() {
     check_event_stream(&admin, &cluster).await;
     check_leader_transfer(&admin, &cluster).await;
     cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_that_is_restored_over_http_stays_closed_while_its_source_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", dir.path().display());
+    let settings = format!("[admin]\nhttp = true\n[backup]\nurl = '{url}'\ninterval_ms = 200");
+    let (source, admin) = (Cluster::single_node(&settings).await, AdminClient::new());
+    let selling = source.api(0).with_token(&create_users(&source.api(0), 0).await.0.token);
+    selling.create(&auction("lamp", 600_000)).await.unwrap();
+    let shard = selling.start("lamp").await.unwrap().shard;
+    admin_json(&source.nodes[0], &["backup", "--all", "--to", &url]);
+    let download = admin.request(&source, 0, Method::GET, &format!("shards/{shard}/backup"));
+    let backup = download.send().await.unwrap().bytes().await.unwrap();
+
+    let copy = Cluster::single_node(&settings).await;
+    let (status, body) = fetch(admin.restore(&copy, shard, "", &backup)).await;
+    assert_eq!(status, 200, "{body}");
+    for (command, code) in [("promote", "[source_running]"), ("start-fresh", "[wrong_mode]")] {
+        let (status, _, stderr) = run_admin(&copy.nodes[0], &["cluster", command]);
+        assert!(status == 1 && stderr.contains(code), "{command}: {stderr}");
+    }
+    assert_eq!(admin_json(&copy.nodes[0], &["status"])["run_state"]["mode"], "waiting");
 }

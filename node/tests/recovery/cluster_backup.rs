@@ -78,7 +78,8 @@ async fn assert_photos_are_on_every_node(cluster: &Cluster, token: &str, photos:
         .unwrap();
     let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
     for node in &cluster.nodes {
-        while serves_photo(node, &photos[0]).await {
+        let file = node.home.join(photos[0].replace("/item-media", "data/items/items"));
+        while file.exists() || serves_photo(node, &photos[0]).await {
             assert!(std::time::Instant::now() < deadline, "node {} keeps its copy", node.id);
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
         }
@@ -206,4 +207,39 @@ async fn restore_all_restores_every_shard_or_none() {
     let (code, _, stderr) = run_admin(node, &restore);
     assert!(code == 1 && stderr.contains("[gives_up]"), "{stderr}");
     cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_brings_back_the_region_policy() {
+    let dir = tempfile::tempdir().unwrap();
+    let [manual, continuous] = ["manual", "continuous"].map(|name| url(&dir.path().join(name)));
+    let start_in_one_region = async |settings: &str| {
+        let mut cluster = Cluster::prepare(settings, 4 << 20);
+        for node in &cluster.nodes {
+            let config = std::fs::read_to_string(&node.config_file).unwrap();
+            std::fs::write(&node.config_file, config.replace("tokyo", "seoul")).unwrap();
+        }
+        cluster.start_all().await;
+        cluster
+    };
+    let source = start_in_one_region(&format!("[backup]\nurl = '{continuous}'\ninterval_ms = 200")).await;
+    let (node, api) = (&source.nodes[0], source.api(0));
+    admin_json(node, &["regions", "set", "--markets", "seoul", "--wait"]);
+    let selling = api.with_token(&create_users(&api, 0).await.0.token);
+    selling.create(&auction("lamp", 600_000)).await.unwrap();
+    let at_ms = admin_json(node, &["backup", "--all", "--to", &manual])["at_ms"]
+        .as_u64()
+        .unwrap();
+    let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+    while admin_json(node, &["status"])["backup"]["restorable_until_ms"].as_u64() < Some(at_ms) {
+        assert!(std::time::Instant::now() < deadline, "the backup does not advance");
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    drop(source);
+    for from in [&manual, &continuous] {
+        let restored = start_in_one_region("").await;
+        admin_json(&restored.nodes[0], &["restore", "--all", "--from", from, "--drill"]);
+        let regions = run_admin(&restored.nodes[0], &["regions", "show"]).1;
+        assert!(regions.contains("markets seoul; survive a zone"), "{from}: {regions}");
+    }
 }

@@ -338,6 +338,8 @@ async fn grown_cluster() -> (Cluster, Api, Bidding) {
     cluster.join(2, "b").await;
     cluster.join(3, "c").await;
     admin_json(&cluster.nodes[0], &["rebalance", "--wait"]);
+    let status = admin_json(&cluster.nodes[0], &["status"]).to_string();
+    assert!(status.contains("node 1: cluster.join: is empty"), "{status}");
     let others = cluster.api(1).pinned(1);
     let bidding = Bidding::start(&others).await;
     cluster.kill(&[0]);

@@ -1,7 +1,9 @@
 //! Unsafe recovery after two of three nodes are lost with their disks. The survivor recovers the meta shard and the
 //! auction shards, bidding continues, and new nodes replace the lost ones.
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, assert_clock_continuous, auction, create_users, sample_bid};
+use crate::common::{
+    Cluster, SHARDS, TIMEOUT, admin_json, assert_clock_continuous, auction, create_users, poll_json, sample_bid,
+};
 use serde_json::Value;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -78,6 +80,47 @@ async fn replace_lost_nodes(cluster: &mut Cluster, node: &str, shard: &str) {
         ours["replicas"].as_array().unwrap().len() == 3 && ours["goal"].is_null()
     })
     .await;
+}
+
+/// Three of five nodes lose their disks. Shard 0 is recovered on node 4, but only node 5 has the auction.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_of_the_meta_shard_keeps_the_data_of_every_survivor() {
+    let mut cluster = Cluster::start("").await;
+    cluster.join(4, "d").await;
+    cluster.join(5, "e").await;
+    let api = cluster.api(0);
+    let selling = api.with_token(&create_users(&api, 0).await.0.token);
+    selling.create(&auction("kept", 3_600_000)).await.unwrap();
+    let shard = selling.start("kept").await.unwrap().shard.to_string();
+    for change in [
+        &["shard", "exclude", &shard, "4"][..],
+        &["shard", "pin", &shard, "5"],
+        &["rebalance", "--wait"],
+    ] {
+        admin_json(&cluster.nodes[0], change);
+    }
+    poll_json(&cluster, 4, "kept", |lot| lot["phase"] == "live").await;
+    cluster.kill(&[0, 1, 2, 4]);
+    let node = cluster.nodes[3].grpc.clone();
+    let recover = |shard: &str| admin(&node, &["unsafe-recover", "--shard", shard, "--force", "burnt"]);
+    let (code, printed) = recover("0");
+    assert_eq!(code, 0, "{printed}");
+
+    let mut reset = Command::new(env!("CARGO_BIN_EXE_rushroom"));
+    reset.args(["node", "reset", "--map-only", "--config"]);
+    assert!(reset.arg(&cluster.nodes[4].config_file).status().unwrap().success());
+    cluster.spawn(4);
+    wait_until("node 5 has opened its replica", || {
+        admin(&node, &["unsafe-recover", "--shard", &shard])
+            .1
+            .contains("1 of 3 replicas survive")
+    })
+    .await;
+    let (code, printed) = recover(&shard);
+    assert!(code == 0 && printed.contains("on node 5"), "{printed}");
+    poll_json(&cluster, 3, "kept", |lot| lot["phase"] == "live").await;
+    assert!(!cluster.nodes[4].home.join("data/raft/stale-map").exists());
+    cluster.assert_no_panic();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

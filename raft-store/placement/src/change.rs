@@ -3,7 +3,9 @@
 //! Each rejection has a code for scripts and a message for operators. Some can be forced by giving a reason, which is
 //! recorded.
 
-use crate::{ClusterMode, ModeChange, Node, NodeId, Override, RecoverySource, RegionPolicy, ReplicaId, ShardId};
+use crate::{
+    ClusterMode, ModeChange, Node, NodeId, Override, RecoverySource, RegionLayout, RegionPolicy, ReplicaId, ShardId,
+};
 use std::fmt;
 
 /// Maximum node weight. Above it, small shares would be lost to rounding.
@@ -53,6 +55,8 @@ pub enum MapChange {
     },
     /// Sets or clears the region policy.
     Regions(Option<RegionPolicy>),
+    /// Sets the region policy and the home regions of a backup.
+    RestoreRegions(RegionLayout),
     /// Recomputes the target placement of every shard.
     Rebalance,
     /// Drops the target of one shard (or of all), and rolls back moves in progress where that is still possible.
@@ -117,6 +121,7 @@ impl fmt::Display for MapChange {
                 )
             }
             MapChange::Regions(Some(policy)) => write!(f, "region policy: {policy}"),
+            MapChange::RestoreRegions(layout) => write!(f, "restored region policy: {}", layout.policy),
             MapChange::Regions(None) => f.write_str("no region policy"),
             MapChange::Rebalance => f.write_str("rebalance"),
             MapChange::Cancel(Some(shard)) => write!(f, "shard {}: cancel", shard.0),

@@ -3,10 +3,11 @@
 use super::{DecodeError, ProtoCodec, required};
 use crate::types::MetaCommand;
 use placement::{
-    ClusterMap, ClusterMode, LeaderRegions, Node, NodeId, Placement, RebalanceState, RegionPolicy, ReplicaId, RunState,
-    ShardId, Survival,
+    ClusterMap, ClusterMode, LeaderRegions, Node, NodeId, Placement, RebalanceState, RegionLayout, RegionPolicy,
+    ReplicaId, RunState, ShardId, Survival,
 };
 use proto::log::v1::{self as pb, meta_command::Command as Pb};
+use std::collections::{BTreeMap, BTreeSet};
 
 impl ProtoCodec for Node {
     type Proto = pb::Node;
@@ -70,6 +71,37 @@ impl ProtoCodec for RegionPolicy {
     }
 }
 
+fn encode_markets(markets: &BTreeMap<String, BTreeSet<ShardId>>) -> Vec<pb::MarketShards> {
+    let encoded = markets.iter().map(|(region, shards)| pb::MarketShards {
+        region: region.clone(),
+        shards: shards.iter().map(|shard| shard.0).collect(),
+    });
+    encoded.collect()
+}
+
+fn decode_markets(markets: Vec<pb::MarketShards>) -> BTreeMap<String, BTreeSet<ShardId>> {
+    let decode = |market: pb::MarketShards| (market.region, market.shards.into_iter().map(ShardId).collect());
+    markets.into_iter().map(decode).collect()
+}
+
+impl ProtoCodec for RegionLayout {
+    type Proto = pb::RegionLayout;
+
+    fn to_proto(&self) -> pb::RegionLayout {
+        pb::RegionLayout {
+            policy: Some(self.policy.to_proto()),
+            market_shards: encode_markets(&self.market_shards),
+        }
+    }
+
+    fn from_proto(proto: pb::RegionLayout) -> Result<RegionLayout, DecodeError> {
+        Ok(RegionLayout {
+            policy: RegionPolicy::from_proto(required(proto.policy, "region_layout.policy")?)?,
+            market_shards: decode_markets(proto.market_shards),
+        })
+    }
+}
+
 impl ProtoCodec for RunState {
     type Proto = pb::RunState;
 
@@ -122,10 +154,6 @@ impl ProtoCodec for ClusterMap {
                 })
                 .collect(),
         });
-        let market_shards = self.market_shards.iter().map(|(region, shards)| pb::MarketShards {
-            region: region.clone(),
-            shards: shards.iter().map(|shard| shard.0).collect(),
-        });
         pb::ClusterMap {
             epoch: self.epoch,
             shards: self.shards,
@@ -136,7 +164,7 @@ impl ProtoCodec for ClusterMap {
             cluster_id: self.cluster_id,
             backup_session: self.backup_session,
             region_policy: self.region_policy.as_ref().map(ProtoCodec::to_proto),
-            market_shards: market_shards.collect(),
+            market_shards: encode_markets(&self.market_shards),
             run_state: (self.run_state != RunState::default()).then(|| self.run_state.to_proto()),
         }
     }
@@ -154,10 +182,6 @@ impl ProtoCodec for ClusterMap {
                 .collect();
             (ShardId(p.shard), Placement { replicas })
         });
-        let market_shards = proto
-            .market_shards
-            .into_iter()
-            .map(|market| (market.region, market.shards.into_iter().map(ShardId).collect()));
         Ok(ClusterMap {
             epoch: proto.epoch,
             shards: proto.shards,
@@ -172,7 +196,7 @@ impl ProtoCodec for ClusterMap {
             cluster_id: proto.cluster_id,
             backup_session: proto.backup_session,
             region_policy: proto.region_policy.map(RegionPolicy::from_proto).transpose()?,
-            market_shards: market_shards.collect(),
+            market_shards: decode_markets(proto.market_shards),
             run_state: RunState::from_proto(proto.run_state.unwrap_or_default())?,
         })
     }

@@ -126,6 +126,12 @@ impl Host {
             let planned =
                 plan(&map, &request.change, rules, now_ms, request.force.as_deref()).map_err(ChangeError::Refused)?;
             self.check_stop(&map, &request).await.map_err(ChangeError::Refused)?;
+            // Shards that were restored over HTTP must open with a promotion, which looks for a running source.
+            if request.change == MapChange::Mode(placement::ModeChange::StartFresh) && self.has_user_data() {
+                return Err(ChangeError::Refused(ChangeRejection::WrongMode(
+                    placement::ClusterMode::Restoring,
+                )));
+            }
             if request.dry_run {
                 return Ok(planned);
             }

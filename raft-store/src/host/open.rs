@@ -351,7 +351,7 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     let options = &inner.options;
     // The WAL takes precedence over the config: the node may have rejoined since.
     let meta_replica = inner.closed_replica_id(ShardId::META).or(options.joined_replica);
-    match meta_replica {
+    match options.replacement_meta_replica.or(meta_replica) {
         Some(replica) => start_meta(inner, Some(replica)).await?,
         // A single initial member has no peer to wait for.
         None if options.initial_members.len() <= 1 => admit_and_start_meta(inner).await?,
@@ -383,6 +383,10 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
         })
     }));
     tasks.spawn_boxed(health_monitor::run(Arc::downgrade(inner)));
+    tasks.spawn_boxed(repair::scan_cold_stores(
+        Arc::downgrade(inner),
+        options.raft.cold_scan_interval,
+    ));
     tasks.spawn_boxed(repair::run(Arc::downgrade(inner), inner.repairs.clone()));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));

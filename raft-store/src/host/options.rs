@@ -55,6 +55,8 @@ pub struct Options {
     pub move_breakpoint: MoveBreakpoint,
     /// The shard 0 replica id that this node got by joining. Needed only on the first start; the WAL stores it.
     pub joined_replica: Option<placement::ReplicaId>,
+    /// A fresh shard 0 replica id that replaces the one in the WAL, whose group an unsafe recovery has abandoned.
+    pub replacement_meta_replica: Option<placement::ReplicaId>,
     /// The connector for peer connections.
     pub connector: Connector,
 }
@@ -82,6 +84,7 @@ impl Default for Options {
             reconcile_intervals: PollIntervals::default(),
             move_breakpoint: MoveBreakpoint::default(),
             joined_replica: None,
+            replacement_meta_replica: None,
             connector: Connector::default(),
         }
     }

@@ -69,6 +69,7 @@ pub(crate) async fn load_survivor(
     let (cold_dir, scratch) = (context.cold.clone(), context.scratch_dir());
     run_blocking(move || {
         let loaded = file.load(|stored| snapshot::load(stored, limits))?;
+        let snapshot_end = loaded.as_ref().and_then(|(meta, _)| meta.last_log_id);
         let mut state = loaded.map_or_else(|| ReplicatedState::new(limits), |(_, state)| state);
         let (cold, mut lost) = (state.shard.cold(), LostAuctions::default());
         let (mut staged, mut salvaged) = (StagedAuctions::new(scratch)?, ColdSummary::default());
@@ -90,7 +91,7 @@ pub(crate) async fn load_survivor(
             record_lost(&mut state.lost_auctions, &gaps);
         }
         let mut survivor = ShardReplay::new(state, staged);
-        for entry in log.entries() {
+        for entry in log.entries_after(snapshot_end) {
             replay(&mut survivor, entry)?;
         }
         Ok((survivor, log, lost))

@@ -381,6 +381,23 @@ async fn replica_with_corrupt_cold_records_is_replaced() {
     cluster.wait_until("the old file is deleted", |_| !path.exists()).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_corrupt_record_that_nobody_reads_is_found_and_repaired() {
+    let mut cluster = TestCluster::new(1, quick());
+    cluster.raft.cold_scan_interval = Duration::from_millis(200);
+    cluster.start_all().await;
+    finish(&cluster, 0, 3).await;
+    paged_out(&cluster, &[1, 2, 3], 3).await;
+    let known = all(host(&cluster, 1), 3).await;
+    let follower = cluster.leader_of(SHARD).unwrap() % 3 + 1;
+    let before = replica_on(&cluster, follower);
+    corrupt_record(&cluster, follower, 2);
+    let is_replaced = |c: &TestCluster| replica_on(c, follower) > before && c.map().rebalance.moves.is_empty();
+    cluster.wait_until("the replica is replaced", is_replaced).await;
+    paged_out(&cluster, &[follower], 3).await;
+    assert_eq!(all(host(&cluster, follower), 3).await, known);
+}
+
 /// No replica can rebuild another alone, but each record has two good copies.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_replicas_with_different_corrupt_records_repair_each_other() {

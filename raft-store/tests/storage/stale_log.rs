@@ -116,3 +116,24 @@ async fn a_follower_that_has_lost_acknowledged_entries_gets_them_again() {
         assert_eq!(view.unwrap().bids, 10);
     }
 }
+
+/// Pins the bound in `docs/design/repair.md`: Raft cannot tell a replica that has forgotten a write from one that lags.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_is_lost_if_one_of_its_two_copies_is_rolled_back_while_the_other_is_down() {
+    let mut cluster = TestCluster::start_three(1).await;
+    let (_, lot) = open_auction(&cluster, "lot", 3_600_000).await;
+    cluster.wait_for_agreement(SHARD).await;
+    let (data, image) = (cluster.data_dir(2), cluster.dir.path().join("image"));
+    cluster.crash(3).await;
+    cluster.crash(2).await;
+    copy_dir(&data, &image);
+    cluster.start(2).await;
+    assert_eq!(bid(&cluster, SHARD, &lot, 5).await.outcome, Ok(()));
+    cluster.crash(1).await;
+    cluster.crash(2).await;
+    std::fs::remove_dir_all(&data).unwrap();
+    copy_dir(&image, &data);
+    cluster.start(2).await;
+    cluster.start(3).await;
+    assert_eq!(bid(&cluster, SHARD, &lot, 2).await.outcome, Ok(()), "a lower bid");
+}

@@ -5,7 +5,7 @@
 use super::Collection;
 use super::plan::{Retention, copy_name, tombstone_name};
 use super::tree::Tree;
-use crate::backup::continuous::{CONTINUOUS, OriginReason};
+use crate::backup::continuous::CONTINUOUS;
 use crate::backup::{BackupError, BackupLocation, BackupStore, ClusterId, Identities, Recipients, is_encrypted};
 use anyhow::Result;
 use bytes::Bytes;
@@ -135,13 +135,15 @@ impl CopyStore {
             other_clusters: BTreeSet::new(),
             shared_until_ms: 0,
         };
+        // A predecessor without snapshots has expired, and needs no files.
+        let lineage = self.lineage(ClusterId(cluster), now_ms).await?;
         for name in self.location.child(CONTINUOUS).subdirectories().await? {
             let Ok(id) = name.parse::<ClusterId>() else { continue };
             let snapshots = self.backup_store().continuous(id).snapshots().await?;
             let times_ms = snapshots.iter().map(|snapshot| snapshot.taken_ms);
             if id.0 == cluster {
                 retention.horizon_ms = times_ms.fold(retention.horizon_ms, u64::min);
-            } else {
+            } else if !snapshots.is_empty() || lineage.iter().all(|(own, _)| *own != id) {
                 // The log goes on for one snapshot interval, which is at most the retention period.
                 let ends_ms = times_ms.map(|ms| ms.saturating_add(period_ms));
                 retention.shared_until_ms = ends_ms.fold(retention.shared_until_ms, u64::max);
@@ -157,8 +159,7 @@ impl CopyStore {
         let (mut lineage, mut child) = (vec![(history, at_ms)], history);
         while let Some(origin) = self.backup_store().continuous(child).origin().await? {
             // Otherwise the parent also has tombstones of another branch, which cannot be told from this one's.
-            let is_only_branch = matches!(origin.reason, OriginReason::Clock | OriginReason::Damaged);
-            if !is_only_branch || lineage.iter().any(|(id, _)| *id == origin.parent) {
+            if !origin.reason.is_only_branch() || lineage.iter().any(|(id, _)| *id == origin.parent) {
                 break;
             }
             lineage.push((origin.parent, origin.parent_end_ms));

@@ -53,7 +53,7 @@ async fn write(backup: &BackupContext, location: &BackupStore, session: BackupSe
     tracing::info!(cluster = %store.cluster, "continuous backup has started");
     let departure = tokio::select! {
         departure = LogShipper::new(backup, &store, session).run() => departure,
-        () = SnapshotKeeper::new(backup, store.clone(), session).run() => None,
+        () = SnapshotKeeper::new(backup, location, store.clone(), session).run() => None,
     };
     backup.reset();
     if let Some(origin) = departure {

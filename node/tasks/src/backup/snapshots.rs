@@ -5,8 +5,8 @@ use super::schedule::{self, has_clock_gone_back};
 use anyhow::{Result, bail};
 use placement::ShardId;
 use raft_store::BackupSession;
-use rushroom_storage::backup::BackupError;
 use rushroom_storage::backup::continuous::ContinuousStore;
+use rushroom_storage::backup::{BackupError, BackupStore};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -17,6 +17,7 @@ const DENIED_BACKOFF: Duration = Duration::from_secs(86_400);
 
 pub(super) struct SnapshotKeeper<'a> {
     backup: &'a BackupContext,
+    location: &'a BackupStore,
     store: ContinuousStore,
     session: BackupSession,
     listed_at: Option<Instant>,
@@ -26,9 +27,15 @@ pub(super) struct SnapshotKeeper<'a> {
 }
 
 impl<'a> SnapshotKeeper<'a> {
-    pub(super) fn new(backup: &'a BackupContext, store: ContinuousStore, session: BackupSession) -> SnapshotKeeper<'a> {
+    pub(super) fn new(
+        backup: &'a BackupContext,
+        location: &'a BackupStore,
+        store: ContinuousStore,
+        session: BackupSession,
+    ) -> SnapshotKeeper<'a> {
         SnapshotKeeper {
             backup,
+            location,
             store,
             session,
             listed_at: None,
@@ -89,7 +96,7 @@ impl<'a> SnapshotKeeper<'a> {
         let Some(horizon_ms) = horizon_ms.filter(|_| leads_meta) else {
             return Ok(());
         };
-        match self.store.expire(horizon_ms).await {
+        match self.expire(horizon_ms).await {
             Err(error) if error.is_denied() => {
                 tracing::warn!(
                     %error,
@@ -100,6 +107,15 @@ impl<'a> SnapshotKeeper<'a> {
             }
             result => Ok(result?),
         }
+    }
+
+    async fn expire(&self, horizon_ms: u64) -> Result<(), BackupError> {
+        self.store.expire(horizon_ms).await?;
+        let restorable_from_ms = self.backup.status.borrow().restorable_from_ms;
+        if restorable_from_ms.is_some_and(|from_ms| from_ms <= horizon_ms) {
+            self.store.expire_predecessors(self.location).await?;
+        }
+        Ok(())
     }
 
     async fn upload_due(&mut self) -> Result<()> {

@@ -164,6 +164,7 @@ impl SettingsMonitor {
             .map(|warning| format!("{}: {}", warning.key, warning.message))
             .collect();
         warnings.extend(ignored_settings(&self.config, &map));
+        warnings.extend(missing_peers(&self.config, &map));
         warnings.extend(self.latest.lock().mismatch.as_ref().map(ToString::to_string));
         warnings.extend(shared::differences(&self.shared_settings, &self.latest.lock().reports));
         let decommissioned = map.nodes.keys().filter(|node| is_decommissioned(&map, **node));
@@ -209,6 +210,19 @@ impl SettingsMonitor {
         }
         warnings
     }
+}
+
+/// For the first node of a cluster that has grown. Only its config can tell a lost disk from a first start.
+fn missing_peers(config: &Config, map: &ClusterMap) -> Option<String> {
+    let mut nodes = map.nodes.values();
+    let peer = nodes.find(|node| node.id.0 != config.node_id && !is_decommissioned(map, node.id))?;
+    (config.cluster_join.is_empty() && config.initial_members().len() <= 1).then(|| {
+        format!(
+            "cluster.join: is empty, so this node would start an empty cluster after losing its disk; set it to {}, in \
+             place of cluster.initial_members",
+            peer.grpc
+        )
+    })
 }
 
 /// Whether a node with `secrets` and the peer that sent `report` reject each other's tokens.

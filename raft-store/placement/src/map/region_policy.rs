@@ -71,7 +71,25 @@ impl fmt::Display for RegionPolicy {
     }
 }
 
+/// What a backup keeps of the cluster map. The policy is not enough, because home regions depend on earlier policies.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RegionLayout {
+    /// The policy.
+    pub policy: RegionPolicy,
+    /// The shards of each market.
+    pub market_shards: BTreeMap<String, BTreeSet<ShardId>>,
+}
+
 impl ClusterMap {
+    /// The region policy with its home regions, if there is one.
+    #[must_use]
+    pub fn region_layout(&self) -> Option<RegionLayout> {
+        Some(RegionLayout {
+            policy: self.region_policy.clone()?,
+            market_shards: self.market_shards.clone(),
+        })
+    }
+
     /// The region that should lead a shard. `None` without a region policy, and for shard 0.
     #[must_use]
     pub fn home_region(&self, shard: ShardId) -> Option<&str> {

@@ -96,7 +96,7 @@ pub fn plan(
         warnings.extend(region_warnings(&next, rules));
     }
     let affects_edges =
-        next.placement != map.placement || next.nodes != map.nodes || next.region_policy != map.region_policy;
+        next.placement != map.placement || next.nodes != map.nodes || next.region_layout() != map.region_layout();
     next.epoch += u64::from(affects_edges || next.run_state != map.run_state);
     let leaders = (1..=next.shards).map(ShardId).filter_map(|shard| {
         let target = next
@@ -170,6 +170,7 @@ fn apply_change(
         MapChange::ClearOverride(shard, node) => clear_override(next, *shard, *node).map_err(unforceable)?,
         MapChange::Move { shard, from, to, owner } => move_replica(next, (*shard, *from, *to), owner, rules, now_ms)?,
         MapChange::Regions(policy) => regions::set_policy(next, policy.as_ref(), rules).map_err(unforceable)?,
+        MapChange::RestoreRegions(layout) => regions::restore(next, layout, rules).map_err(unforceable)?,
         MapChange::Rebalance => Scope::All,
         MapChange::Cancel(shard) => cancel(next, *shard).map_err(unforceable)?,
         MapChange::PauseRebalance | MapChange::ResumeRebalance => {
@@ -181,14 +182,7 @@ fn apply_change(
             existing_node_state(next, *node).map_err(unforceable)?;
             Scope::Nothing
         }
-        MapChange::Upgrade(to) => {
-            let current = next.cluster_version();
-            if *to <= current {
-                return Err(unforceable(ChangeRejection::NotNewer { current }));
-            }
-            next.rebalance.cluster_version = *to;
-            Scope::Nothing
-        }
+        MapChange::Upgrade(to) => upgrade(next, *to).map_err(unforceable)?,
         MapChange::BeginRecovery { shard, node, from } => return recovery::fence(next, *shard, *node, *from, now_ms),
         MapChange::FinishRecovery(shard) => recovery::finish(next, *shard).map_err(unforceable)?,
         MapChange::Mode(change) => {
@@ -197,6 +191,15 @@ fn apply_change(
         }
     };
     Ok(scope)
+}
+
+fn upgrade(next: &mut ClusterMap, to: u32) -> Result<Scope, ChangeRejection> {
+    let current = next.cluster_version();
+    if to <= current {
+        return Err(ChangeRejection::NotNewer { current });
+    }
+    next.rebalance.cluster_version = to;
+    Ok(Scope::Nothing)
 }
 
 fn existing_node_state(map: &ClusterMap, node: NodeId) -> Result<NodeState, ChangeRejection> {
@@ -280,14 +283,16 @@ fn join(next: &mut ClusterMap, node: &Node) -> Result<Scope, ChangeRejection> {
 /// it.
 fn rejoin(next: &mut ClusterMap, node: &Node, replaces: ReplicaId) -> Result<Scope, ChangeRejection> {
     let state = existing_node_state(next, node.id)?;
-    if next.newest_meta_replica(node.id) != Some(replaces) {
+    // Unsafe recovery of shard 0 leaves its other voters without a meta replica. They name replica 0.
+    let previous = next.newest_meta_replica(node.id);
+    if previous.unwrap_or(ReplicaId(0)) != replaces {
         return Err(ChangeRejection::NodeIdInUse(node.id));
     }
     update_address(next, node)?;
     let replica = next.allocate_replica_id();
     next.rebalance.meta_learners.insert(node.id, replica);
     if state != NodeState::Lost {
-        return Ok(Scope::Nothing);
+        return Ok(previous.map_or(Scope::All, |_| Scope::Nothing));
     }
     next.rebalance.node_states.remove(&node.id);
     Ok(Scope::All)

@@ -2,7 +2,7 @@
 
 use super::{Scope, check_length};
 use crate::{
-    ChangeRejection, ClusterMap, NodeId, NodeState, PlacementRules, RegionPolicy, ShardId, Survival,
+    ChangeRejection, ClusterMap, NodeId, NodeState, PlacementRules, RegionLayout, RegionPolicy, ShardId, Survival,
     map::region_policy::REGIONS_VERSION, place::regions::shortfall,
 };
 
@@ -18,6 +18,17 @@ pub(super) fn set_policy(
     }
     next.set_region_policy(policy.cloned());
     Ok(Scope::All)
+}
+
+/// Setting the same policy again leaves a valid division of the shards as it is, and corrects any other.
+pub(super) fn restore(
+    next: &mut ClusterMap,
+    layout: &RegionLayout,
+    rules: PlacementRules,
+) -> Result<Scope, ChangeRejection> {
+    next.region_policy = Some(layout.policy.clone());
+    next.market_shards.clone_from(&layout.market_shards);
+    set_policy(next, Some(&layout.policy), rules)
 }
 
 fn check_policy(map: &ClusterMap, policy: &RegionPolicy, rules: PlacementRules) -> Result<(), ChangeRejection> {

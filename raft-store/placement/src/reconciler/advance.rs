@@ -63,16 +63,33 @@ impl ReconcilePass<'_> {
             (MoveStep::CaughtUp, Some((_, replica))) if group.is_voter(replica) => {
                 self.record_promotion(shard, current);
             }
-            (MoveStep::CaughtUp, Some((_, replica))) => {
-                let mut new_voters = group.all_voters();
-                new_voters.insert(replica);
-                self.change_voters(shard, current, &new_voters, GroupOp::Promote(replica));
-            }
+            (MoveStep::CaughtUp, Some(to)) => self.promote(shard, current, group, to),
             (MoveStep::Learner | MoveStep::CaughtUp, None) => self.record_step(shard, MoveStep::Promoted),
             (MoveStep::Promoted, _) => self.transfer_from_old_replica(shard, current, group),
             (MoveStep::LeadershipTransferred, _) => self.remove_old_voter(shard, current, group),
             (MoveStep::Removed, _) => {}
         }
+    }
+
+    /// Promotes the new replica, after removing a voter that it replaces on the same node. Otherwise that node would hold
+    /// two of four votes, and another loss of its disk would cost the quorum. The removal takes no redundancy away: a node
+    /// runs one replica of a shard, so the old one stopped before the new one caught up.
+    fn promote(&mut self, shard: ShardId, current: &ReplicaMove, group: &ObservedGroup, to: (NodeId, ReplicaId)) {
+        let mut new_voters = group.all_voters();
+        let op = match current.from {
+            Some((node, replica)) if node == to.0 && group.is_voter(replica) => {
+                new_voters.remove(&replica);
+                GroupOp::Remove {
+                    replica,
+                    keep_as_learner: false,
+                }
+            }
+            _ => {
+                new_voters.insert(to.1);
+                GroupOp::Promote(to.1)
+            }
+        };
+        self.change_voters(shard, current, &new_voters, op);
     }
 
     /// Records that the new replica is a voter. This completes a move that only adds a replica.
@@ -196,14 +213,14 @@ impl ReconcilePass<'_> {
             && current
                 .to
                 .is_some_and(|to| self.map.rebalance.meta_learners.contains_key(&to.0));
+        let old_votes = current.from.is_none_or(|from| group.is_voter(from.1));
         let new_member = current.to.filter(|to| {
-            if keep_as_learner {
+            if keep_as_learner && old_votes {
                 group.is_voter(to.1)
             } else {
                 group.is_member(to.1)
             }
         });
-        let old_votes = current.from.is_none_or(|from| group.is_voter(from.1));
         match new_member {
             // Too late: the old replica is no longer a voter, so the new one must stay.
             Some(_) if !old_votes => {

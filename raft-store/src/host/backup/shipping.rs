@@ -51,6 +51,8 @@ pub struct LogBatch {
     pub diverged: Option<ShardId>,
     /// Changes whenever any shard of the cluster logs an entry. `None` if a shard has no reachable replica.
     pub log_mark: Option<u64>,
+    /// The region policy, which is in the cluster map and so in none of these logs.
+    pub regions: Option<placement::RegionLayout>,
 }
 
 impl Host {
@@ -73,8 +75,10 @@ impl Host {
         let mut led = self.inner.replicas();
         led.retain(|local| local.group.shard != ShardId::META && local.group.current_leadership().leading);
         let confirmed = join_all(led.iter().map(|local| confirm_last_index(&local.group, &reports))).await;
+        let map = self.map().borrow().clone();
         let mut batch = LogBatch {
-            log_mark: log_mark(&reports, self.map().borrow().shards),
+            log_mark: log_mark(&reports, map.shards),
+            regions: map.region_layout(),
             ..LogBatch::default()
         };
         for (local, confirmed) in led.iter().zip(confirmed) {

@@ -18,7 +18,7 @@ pub enum RecoveryError {
     },
     /// These nodes are still running, and would keep using the old map.
     #[error(
-        "[others_answer] nodes {0:?} are still running, and would keep using the old cluster map: stop them, and run `rushroom node reset` on each before it starts again"
+        "[others_answer] nodes {0:?} are still running, and would keep using the old cluster map: stop them, and run `rushroom node reset --map-only` on each before it starts again"
     )]
     OtherNodesRunning(Vec<u64>),
     /// Another survivor has a more recent log.

@@ -16,7 +16,8 @@
 //!
 //! **Shard 0** cannot be fenced, because the map cannot change without its quorum. This node recovers it alone. The new
 //! map names the new replica, has the next version, and holds the audit entry. Other nodes follow shard 0 through
-//! replicas of the old group and would never receive that map, so they must be stopped first, and reset.
+//! replicas of the old group and would never receive that map, so they must be stopped first. They then rejoin with a
+//! new meta replica (`Options::replacement_meta_replica`).
 //!
 //! **Split brain.** An unreachable node may be partitioned instead of dead. Two histories then continue until it
 //! receives the new map. Only the operator can assert that the other nodes are gone, which is why a reason is required.
@@ -309,7 +310,12 @@ impl Host {
         reason: bool,
     ) -> Result<(), RecoveryError> {
         let replicas = map.replicas_of(shard).to_vec();
-        let reports = self.poll_reachable(replicas.iter().map(|replica| replica.0)).await;
+        let reports = match shard {
+            // A learner may have acted on a newer map than any surviving voter has.
+            ShardId::META => self.poll_reachable(map.nodes.keys().copied()).await,
+            _ if survivor => self.poll_survivors(map, shard).await?,
+            _ => self.poll_reachable(replicas.iter().map(|replica| replica.0)).await,
+        };
         let open = |(node, replica): &&(NodeId, ReplicaId)| {
             reports
                 .get(node)
@@ -358,7 +364,33 @@ impl Host {
                 theirs: theirs.1,
                 ours: ours.1,
             }),
+            None if ours == (0, 0) => Err(RecoveryError::NoData(format!(
+                "no reachable node has a log of shard {}",
+                shard.0
+            ))),
             None => Ok(()),
+        }
+    }
+
+    /// Polls the nodes of a shard until none of them is opening its replica.
+    async fn poll_survivors(
+        &self,
+        map: &ClusterMap,
+        shard: ShardId,
+    ) -> Result<BTreeMap<NodeId, NodeReport>, RecoveryError> {
+        let until = Instant::now() + STEP_TIMEOUT;
+        let nodes: Vec<NodeId> = map.replicas_of(shard).iter().map(|replica| replica.0).collect();
+        loop {
+            let reports = self.poll_reachable(nodes.iter().copied()).await;
+            let opening = reports
+                .iter()
+                .find(|(_, report)| may_be_opening(report, shard, map.rebalance.version));
+            let Some((node, _)) = opening else { return Ok(reports) };
+            if Instant::now() > until {
+                let why = format!("node {} is still opening its replicas", node.0);
+                return Err(RecoveryError::Unavailable(why));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -505,6 +537,11 @@ impl Host {
     }
 }
 
+/// A replica that is being opened is reported as neither open nor closed. A starting node's map version is `u64::MAX`.
+fn may_be_opening(report: &NodeReport, shard: ShardId, map_version: u64) -> bool {
+    !report.replicas.contains_key(&shard) && !(map_version..u64::MAX).contains(&report.map_version)
+}
+
 fn meta_is_not_restored() -> RecoveryError {
     let why = "shard 0 cannot be restored from a backup: it holds the cluster map, and a new cluster creates its own";
     RecoveryError::NoData(why.into())
@@ -615,4 +652,22 @@ async fn write_meta_replica(
     )
     .await;
     Ok((log.map_err(io)?, replica))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_replica_counts_as_offline_only_once_its_node_has_applied_the_map() {
+        for (map_version, is_opening) in [(u64::MAX, true), (6, true), (7, false), (8, false)] {
+            let mut report = NodeReport {
+                map_version,
+                ..NodeReport::default()
+            };
+            assert_eq!(may_be_opening(&report, ShardId(1), 7), is_opening, "{map_version}");
+            report.replicas.insert(ShardId(1), ReplicaId(4));
+            assert!(!may_be_opening(&report, ShardId(1), 7));
+        }
+    }
 }

@@ -18,7 +18,12 @@ where
 
     /// Reads the records below `count`, up to the first that fails. Blocks.
     pub(crate) fn scrub(&self, count: u64) -> io::Result<()> {
-        (0..count).try_for_each(|number| self.read_verified(number).map(drop))
+        (0..count).try_for_each(|number| self.verify(number).map(drop))
+    }
+
+    /// Verifies one record, and returns its size. Blocks.
+    pub(crate) fn verify(&self, number: u64) -> io::Result<usize> {
+        Ok(self.read_verified(number)?.0.len())
     }
 
     fn marked_index(&self) -> PathBuf {

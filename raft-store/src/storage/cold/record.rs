@@ -136,6 +136,23 @@ impl RecordHeader {
     }
 }
 
+/// The length of the record that `prefix` begins with. `None` unless it holds a whole, valid header.
+pub(super) fn length(prefix: &[u8]) -> Option<u64> {
+    /// The key of `ColdHead.ids`, which is encoded last. All fields are length-delimited, with keys of one byte.
+    const IDS_KEY: u8 = (4 << 3) | 2;
+    let mut rest = prefix;
+    loop {
+        let (key, mut field) = rest.split_first()?;
+        let len = prost::decode_length_delimiter(&mut field).ok()?;
+        rest = field.get(len..)?;
+        if *key == IDS_KEY {
+            break;
+        }
+    }
+    let header = RecordHeader::parse(Bytes::copy_from_slice(&prefix[..prefix.len() - rest.len()])).ok()?;
+    (header.ids.at + header.ids.len as u64).checked_add(size_of::<u32>() as u64)
+}
+
 /// Decodes and verifies a whole record. Returns the auction and the length of the header.
 pub(super) fn decode(record: &[u8]) -> io::Result<(FinalizedAuction, u32)> {
     let header = record.last_chunk::<4>().map(|bytes| u32::from_le_bytes(*bytes));

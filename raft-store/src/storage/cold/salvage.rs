@@ -7,20 +7,22 @@
 //! ```
 //!
 //! Salvage is read-only. It never marks, truncates or deletes a file, so it is safe in a dry run, and unreadable data
-//! is preserved. Records are verified as in any other read. If an index entry is corrupt, its record is located from
-//! the neighbouring entries and accepted if its hash chain and the auction rules verify.
+//! is preserved. Records are verified as in any other read. Without a valid index entry, a record is located from
+//! the previous one, and accepted if its hash chain and the auction rules verify.
 //!
 //! Only one record is in memory at a time.
 //!
 //! Unsafe recovery records the gaps as `state::LostAuctions`.
 
 use super::{
-    ColdDir, ColdFiles, FILE_HEADER_LEN, INDEX_ENTRY_LEN, IndexEntry, corruption_error, is_other_replica, own_prefix,
-    record,
+    ColdDir, FILE_HEADER_LEN, INDEX_ENTRY_LEN, IndexEntry, corruption_error, is_other_replica, own_prefix, record,
 };
 use crate::storage::disk::{AnyFile, Disk, DiskFile, read_exact_at};
 use auction::{AuctionId, ColdSummary, DigestSum, FinalizedAuction, verify};
-use std::{io, path::Path};
+use std::{cell::Cell, io};
+
+/// The reads that are tried in turn to get a header of unknown length.
+const HEADER_READ_BYTES: [u64; 3] = [16 << 10, 1 << 20, 64 << 20];
 
 /// A finalized auction that cannot be read.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -88,36 +90,36 @@ fn open_predecessors(cold_dir: &ColdDir, group: u32, replica: u64) -> io::Result
     Ok(stems.map(|stem| ReplicaFiles::open(cold_dir, stem)).collect())
 }
 
-/// One replica's record and index files, or the error from opening them.
-struct ReplicaFiles(io::Result<ColdFiles<AnyFile>>);
+/// One replica's record and index files, or the errors from opening them.
+struct ReplicaFiles {
+    records: io::Result<AnyFile>,
+    index: io::Result<AnyFile>,
+    /// The number and the offset of the record after the last one that was located.
+    next: Cell<(u64, u64)>,
+}
+
+fn opened(file: &io::Result<AnyFile>) -> io::Result<&AnyFile> {
+    file.as_ref().map_err(corruption_error)
+}
 
 impl ReplicaFiles {
     fn open(cold_dir: &ColdDir, stem: &str) -> ReplicaFiles {
-        let open = |extension: &str| cold_dir.disk.open(&cold_dir.dir.join(format!("{stem}.{extension}")));
-        let index = open("cidx").or_else(|error| match error.kind() {
+        let open = |extension: &str| {
+            let path = cold_dir.dir.join(format!("{stem}.{extension}"));
+            let file = cold_dir.disk.open(&path);
+            file.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
+        };
+        ReplicaFiles {
+            records: open("cold"),
             // `damage` renames the index of a corrupt store.
-            io::ErrorKind::NotFound => open("damaged"),
-            _ => Err(error),
-        });
-        let files = index.and_then(|index| {
-            let records = open("cold")?;
-            Ok(ColdFiles { records, index })
-        });
-        ReplicaFiles(
-            files.map_err(|error| {
-                corruption_error(format!("{}: {error}", cold_dir.dir.join(Path::new(stem)).display()))
-            }),
-        )
-    }
-
-    fn files(&self) -> io::Result<&ColdFiles<AnyFile>> {
-        let files = self.0.as_ref();
-        files.map_err(|error| io::Error::new(error.kind(), error.to_string()))
+            index: open("damaged").or_else(|_| open("cidx")),
+            next: Cell::new((0, FILE_HEADER_LEN)),
+        }
     }
 
     fn entry(&self, number: u64) -> io::Result<IndexEntry> {
         let mut bytes = [0; INDEX_ENTRY_LEN];
-        read_exact_at(&self.files()?.index, &mut bytes, INDEX_ENTRY_LEN as u64 * (1 + number))?;
+        read_exact_at(opened(&self.index)?, &mut bytes, INDEX_ENTRY_LEN as u64 * (1 + number))?;
         IndexEntry::from_bytes(&bytes).ok_or_else(|| corruption_error("corrupt index entry"))
     }
 
@@ -127,7 +129,8 @@ impl ReplicaFiles {
             Ok(entry) => (entry.offset, entry.offset.saturating_add(entry.len)),
             Err(_) => self.infer_range(number)?,
         };
-        let records = &self.files()?.records;
+        self.next.set((number + 1, end));
+        let records = opened(&self.records)?;
         if at > end || end > records.len()? {
             return Err(corruption_error("the record file is truncated"));
         }
@@ -145,14 +148,23 @@ impl ReplicaFiles {
         }
     }
 
-    /// Infers a record's byte range from its neighbours' index entries.
+    /// Infers a record's byte range from the end of the previous record and from its own header.
     fn infer_range(&self, number: u64) -> io::Result<(u64, u64)> {
-        let at = match number.checked_sub(1) {
-            Some(before) => self.entry(before).map(|entry| entry.offset.saturating_add(entry.len))?,
-            None => FILE_HEADER_LEN,
+        let at = match self.next.get() {
+            (next, at) if next == number => at,
+            _ => self
+                .entry(number.saturating_sub(1))
+                .map(|entry| entry.offset.saturating_add(entry.len))?,
         };
-        let next = self.entry(number + 1).map(|entry| entry.offset);
-        Ok((at, next.or_else(|_| self.files()?.records.len())?))
+        let records = opened(&self.records)?;
+        for size in HEADER_READ_BYTES {
+            let mut prefix = vec![0; records.len()?.saturating_sub(at).min(size) as usize];
+            read_exact_at(records, &mut prefix, at)?;
+            if let Some(len) = record::length(&prefix) {
+                return Ok((at, at.saturating_add(len)));
+            }
+        }
+        Err(corruption_error("neither its index entry nor its header is readable"))
     }
 }
 

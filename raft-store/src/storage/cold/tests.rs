@@ -599,10 +599,12 @@ fn salvage_returns_readable_records_and_lists_the_rest() {
         alone(dir);
         std::fs::rename(dir.join(format!("{stem}.cidx")), dir.join(format!("{stem}.damaged"))).unwrap();
     });
-    check("no index", &[], &[None; 3], &|dir, stem| {
+    check("no index", &[0, 1, 2], &[], &|dir, stem| {
         gone(dir, format!("{stem}.cidx"));
     });
-    check("no records", &[], &[None; 3], &|dir, stem| {
+    let all = ["a0003", "a0002", "a0001"].map(Some);
+    check("no records", &[], &all, &|dir, stem| {
+        alone(dir);
         gone(dir, format!("{stem}.cold"));
     });
     check("truncated", &[0], &[Some("a0002"), Some("a0001")], &|dir, stem| {

@@ -108,6 +108,17 @@ impl RecoveredLog {
         self.entries.values()
     }
 
+    /// The entries that continue a snapshot. A tail that conflicts with it was never committed, and is left out. Opening
+    /// a replica removes such a tail (`reconcile`), but an offline replica may still have it.
+    pub(crate) fn entries_after(&self, snapshot: Option<LogId>) -> impl Iterator<Item = &LogEntry> {
+        let at_snapshot = snapshot.and_then(|id| self.entries.get(&id.index));
+        let matches = at_snapshot.is_none_or(|entry| Some(entry.log_id) == snapshot);
+        let later = self.entries.range(snapshot.map_or(0, |id| id.index + 1)..);
+        later
+            .map(|(_, entry)| entry)
+            .take_while(move |entry| matches && Some(entry.log_id) > snapshot)
+    }
+
     /// The id of the last purged entry.
     pub(crate) fn purged(&self) -> Option<LogId> {
         self.purged
@@ -118,7 +129,7 @@ impl RecoveredLog {
     pub(crate) fn last_term_and_index(&self) -> (u64, u64) {
         let mut last = self.purged;
         for entry in self.entries() {
-            if last.is_some_and(|id| entry.log_id.index != id.index + 1) {
+            if last.is_some_and(|id| entry.log_id.index != id.index + 1 || entry.log_id < id) {
                 break;
             }
             last = Some(entry.log_id);

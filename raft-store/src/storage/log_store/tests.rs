@@ -374,3 +374,22 @@ async fn corrupt_snapshot_is_refused_at_every_byte() {
     std::fs::write(&path, &whole[..whole.len() - 1]).unwrap();
     assert!(machine.get_current_snapshot().await.is_err(), "shorter");
 }
+
+#[test]
+fn unsafe_recovery_leaves_out_a_tail_that_conflicts_with_the_snapshot() {
+    // The log as (term, index) | how many entries continue a snapshot that ends at (2, 5)
+    for (ids, continuing) in [
+        (&[(2, 4), (2, 5), (2, 6), (3, 7)][..], 2),
+        (&[(2, 6)], 1),
+        (&[(1, 6), (1, 7)], 0),
+        (&[(3, 5), (3, 6)], 0),
+    ] {
+        let mut log = RecoveredLog::default();
+        for &(term, index) in ids {
+            let (log_id, payload) = (log_id(term, index), LogPayload::Blank);
+            log.entries.insert(index, LogEntry { log_id, payload });
+        }
+        assert_eq!(log.entries_after(Some(log_id(2, 5))).count(), continuing, "{ids:?}");
+        assert_eq!(log.entries_after(None).count(), ids.len());
+    }
+}

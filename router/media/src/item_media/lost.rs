@@ -4,7 +4,7 @@
 //! replica is new, as after a restart, a replaced disk or a restore, and then every few hours. Lost media is checked
 //! more often. Only "not found" counts as missing, so an outage of the store or of a node marks nothing.
 
-use super::{ItemMediaState, has_left, worker};
+use super::{ItemMediaState, has_left, unlisted, worker};
 use auction::{AuctionId, Id};
 use marketplace::item_media::{ItemMedia, JobStatus, LOST_MEDIA_VERSION, MediaAction};
 use media_store::MediaStore;
@@ -131,6 +131,7 @@ impl Schedule {
 async fn scan_local_shards(state: &ItemMediaState, store: &MediaStore, schedule: &mut Schedule) {
     let (map, me) = (state.routes.map(), state.routes.me());
     let departed = map.nodes.keys().filter(|node| has_left(&map, **node)).count();
+    let mut scanned = BTreeSet::new();
     for shard in (1..=map.shards).map(ShardId) {
         // One replica is enough to scan a shared store.
         let is_ours = !store.is_shared() || map.preferred_leader(shard) == Some(me);
@@ -138,11 +139,20 @@ async fn scan_local_shards(state: &ItemMediaState, store: &MediaStore, schedule:
             continue;
         };
         let is_full = schedule.is_due(shard, (replica, departed), Instant::now());
+        scanned.extend(is_full.then_some(shard));
         for (auction, gallery) in state.jobs.local_galleries(shard) {
             let items = gallery.items.iter();
             for media in items.filter(|media| is_full || media.status == JobStatus::Lost) {
                 check(state, store, &auction, media).await;
             }
+        }
+    }
+    if scanned.is_empty() {
+        return;
+    }
+    for auction in store.auctions().await.unwrap_or_default() {
+        if let Some(auction) = Id::parse(&auction).filter(|_| scanned.contains(&map.shard_of(&auction))) {
+            unlisted::correct_manifest(state, store, &auction).await;
         }
     }
 }
@@ -154,6 +164,7 @@ async fn scan_remote_shards(state: &ItemMediaState, store: &MediaStore) {
     for auction in auctions.iter().filter_map(|auction| Id::parse(auction)) {
         if map.replica_on(map.shard_of(auction.as_str()), me).is_none() {
             check_auction(state, store, &auction, None).await;
+            unlisted::correct_manifest(state, store, &auction).await;
         }
     }
 }

@@ -110,7 +110,7 @@ pub(crate) async fn read_gallery(state: &ItemMediaState, auction: &AuctionId) ->
     }
 }
 
-async fn save_manifest(store: &MediaStore, auction: &AuctionId, gallery: &[ItemMedia]) {
+pub(super) async fn save_manifest(store: &MediaStore, auction: &AuctionId, gallery: &[ItemMedia]) {
     let ready = gallery.iter().filter(|media| media.status == JobStatus::Ready);
     let entries = ready.map(|media| ManifestEntry {
         id: String::from(&media.id),
@@ -126,7 +126,7 @@ async fn save_manifest(store: &MediaStore, auction: &AuctionId, gallery: &[ItemM
     }
 }
 
-async fn load_manifest(state: &ItemMediaState, auction: &AuctionId) -> Option<Vec<ItemMedia>> {
+pub(super) async fn load_manifest(state: &ItemMediaState, auction: &AuctionId) -> Option<Vec<ItemMedia>> {
     use futures_util::TryStreamExt as _;
     let (store, auction) = (state.store.as_ref()?, auction.as_str());
     let size = store.size(auction, MANIFEST.0, MANIFEST.1).await.ok()??;

@@ -8,7 +8,7 @@
 //! rather than empty. A shard that fails to install does not stop the others.
 
 use super::prepare::{PreparedRestore, PreparedShard};
-use super::{follow_up, format_time, grpc_address, media, mode, request_header, send, target_node};
+use super::{follow_up, format_time, grpc_address, media, mode, regions, request_header, send, target_node};
 use crate::admin::args::{AdminArgs, RestoreArgs};
 use crate::admin::client::NodeClient;
 use crate::admin::tables;
@@ -20,7 +20,7 @@ use rushroom_admin::rejection;
 use rushroom_storage::backup::shard_ranges;
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -41,10 +41,6 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     let prepared = mode::prepare_guarded(request, &shards, &map).await?;
     if prepared.at_ms.is_none() {
         print_stderr("warning: these backups are not from one moment, so the check after the restore may make repairs");
-    }
-    let regions: BTreeSet<&String> = map.nodes.values().map(|node| &node.region).collect();
-    if regions.len() > 1 && map.region_policy.is_none() {
-        print_stderr("note: a region policy is not restored; if the cluster had one, run `rushroom admin regions set`");
     }
     let restore = Restore {
         client,
@@ -68,6 +64,9 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     }
     if can_fence && !request.dry_run {
         restore.fence_all(false).await?;
+    }
+    if !request.dry_run && regions::is_wanted(request, &map) {
+        regions::restore(client, &restore.prepared.regions, &map, &args.who).await;
     }
     let failures = restore.install_all().await;
     let (code, mut output) = if !failures.is_empty() {

@@ -15,6 +15,7 @@ mod guard;
 mod media;
 mod mode;
 mod prepare;
+mod regions;
 mod source;
 mod unsafe_recover;
 

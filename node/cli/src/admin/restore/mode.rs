@@ -46,9 +46,13 @@ pub(crate) struct PromoteArgs {
     allow_running_source: Option<String>,
 }
 
-/// Commits a change, and waits until the reachable nodes act on it.
 async fn change(client: &NodeClient, change: ModeChange, who: &str, reason: Option<&str>) -> Result<()> {
-    let (change, who) = encode_change(&MapChange::Mode(change), who).context("only a node makes this change")?;
+    commit(client, &MapChange::Mode(change), who, reason).await
+}
+
+/// Commits a change, and waits until the reachable nodes act on it.
+pub(super) async fn commit(client: &NodeClient, change: &MapChange, who: &str, reason: Option<&str>) -> Result<()> {
+    let (change, who) = encode_change(change, who).context("only a node makes this change")?;
     let request = pb::ChangeRequest {
         change: Some(change),
         who,

@@ -8,7 +8,7 @@ use super::source::{Catalog, Source};
 use crate::admin::args::RestoreArgs;
 use crate::print_stderr;
 use anyhow::{Context as _, Result};
-use placement::{ClusterMap, ShardId};
+use placement::{ClusterMap, RegionLayout, ShardId};
 use raft_store::recovery::pause::pause_open_auctions;
 use raft_store::recovery::revocations::{Reapplied, Revocations};
 use raft_store::{BackupFile, COMPRESSION_VERSION, ShardReplay};
@@ -43,6 +43,8 @@ pub(super) struct PreparedRestore {
     pub(super) source: Option<rushroom_storage::backup::ClusterId>,
     /// Differs from `source` if two histories wrote under that id. Neither then obeys its media tombstones.
     pub(super) history: Option<rushroom_storage::backup::ClusterId>,
+    /// A failure to read the region policy does not prevent the restore.
+    pub(super) regions: Result<Option<RegionLayout>>,
     pub(super) reapplied: Reapplied,
     pub(super) paused: u64,
     pub(super) identities: Identities,
@@ -67,6 +69,7 @@ impl PreparedRestore {
                 Source::Continuous { store, .. } => Some(store.history),
                 Source::Manual(_) => None,
             },
+            regions: catalog.regions(&store, &source).await,
             reapplied: Reapplied::default(),
             paused: 0,
             identities,

@@ -4,7 +4,7 @@ use super::format_time;
 use crate::admin::args::RestoreArgs;
 use crate::print_stderr;
 use anyhow::{Result, bail, ensure};
-use placement::{ClusterMap, ShardId};
+use placement::{ClusterMap, RegionLayout, ShardId};
 use rushroom_admin::rejection::RejectionCode;
 use rushroom_storage::backup::continuous::{ClusterSurvey, ContinuousStore, Window};
 use rushroom_storage::backup::{BackupManifest, BackupStore, ClusterId, shard_ranges};
@@ -48,7 +48,7 @@ pub(super) struct Catalog {
 impl Catalog {
     pub(super) async fn read(store: &BackupStore, shards: &[ShardId], target: &ClusterMap) -> Result<Catalog> {
         let mut manual = Vec::new();
-        let only = Some(shards[0].0).filter(|_| shards.len() == 1);
+        let only = Some(shards[0].0).filter(|_| shards.len() == 1 && target.shards > 1);
         for listed in store.list(only).await? {
             match listed.manifest {
                 Some(Ok(manifest)) => manual.push((listed.name, manifest)),
@@ -118,6 +118,18 @@ impl Catalog {
             ))
         );
         Ok(())
+    }
+
+    /// The last region policy of a history, or the one in the backup of shard 0 that belongs to a manual source.
+    pub(super) async fn regions(&self, store: &BackupStore, source: &Source) -> Result<Option<RegionLayout>> {
+        if let Some(survey) = self.survey_of(source) {
+            return Ok(survey.regions.clone());
+        }
+        let mut backups = self.manual.iter();
+        let meta = backups.rfind(|(_, manifest)| manifest.shard == 0 && manifest.taken_ms <= source.oldest_ms());
+        let Some((name, _)) = meta else { return Ok(None) };
+        let (.., replay) = store.read(name).await?;
+        Ok(replay.state.map.as_ref().and_then(|map| map.region_layout()))
     }
 
     fn survey_of(&self, source: &Source) -> Option<&ClusterSurvey> {

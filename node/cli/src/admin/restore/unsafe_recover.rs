@@ -5,7 +5,7 @@ use crate::admin::args::{AdminArgs, RecoverArgs};
 use crate::admin::client::{NodeClient, RequestError};
 use crate::admin::tables;
 use crate::{print_stderr, print_stdout};
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
 use router::ports::admin_api::RejectedRequest;
@@ -34,21 +34,17 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
         print_stdout(&replicas_table(&overview, shard, &states))?;
     }
     let fenced_for = overview.map.rebalance.fenced.get(&shard).map(|fence| fence.node);
-    let logs = states
-        .iter()
-        .filter_map(|one| Some((one.log.as_ref().ok()?.as_ref()?.last, one.node)));
-    let longest_log = logs.max().map(|(_, node)| node);
-    let node = request.on.map(NodeId).or(fenced_for).or(longest_log);
-    let node = node.with_context(|| {
-        RejectionCode::NoOpenReplica.because(format!(
-            "no reachable node has an open replica of shard {}; to recover from an offline one, pass --on NODE",
-            shard.0
-        ))
-    })?;
+    let node = match request.on.map(NodeId).or(fenced_for) {
+        Some(node) => node,
+        None => choose_survivor(client, &overview, request_header(shard, None, args), &states).await?,
+    };
     let mut head = request_header(shard, request.force.as_deref(), args);
     head.drop_unreadable = request.give_up_unreadable;
     if request.force.is_none() || request.dry_run {
         let reply = dry_run_recovery(client, &overview, node, head).await?;
+        if !reply.refused.is_empty() {
+            print_stderr(&format!("the recovery would be refused {}", reply.refused));
+        }
         if args.json {
             let would_be = rejection::decode_text(&reply.refused).map(|refused| RejectedRequest { refused });
             let output = json!({
@@ -73,6 +69,29 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
     report(shard, node, &reply, Value::Null, args)
 }
 
+/// The reachable node with the most recent log. A status shows neither the last entry's term nor the log of an offline
+/// replica, so each candidate compares its log with the others in a dry run.
+async fn choose_survivor(
+    client: &NodeClient,
+    overview: &ClusterOverview,
+    head: pb::RestoreHeader,
+    states: &[ReplicaState],
+) -> Result<NodeId> {
+    let last_index = |one: &ReplicaState| Some((one.log.as_ref().ok()?.as_ref().map(|log| log.last), one.node));
+    let mut candidates: Vec<(Option<u64>, NodeId)> = states.iter().filter_map(last_index).collect();
+    candidates.sort_unstable();
+    while let Some((_, node)) = candidates.pop() {
+        if candidates.is_empty() {
+            return Ok(node);
+        }
+        let reply = dry_run_recovery(client, overview, node, head.clone()).await?;
+        if !reply.refused.starts_with("[shorter_log]") {
+            return Ok(node);
+        }
+    }
+    bail!(RejectionCode::NoOpenReplica.because(format!("no node with a replica of shard {} is reachable", head.shard)))
+}
+
 /// Dry-runs the recovery on `node`, to learn whether it would be rejected and which auctions would be lost.
 async fn dry_run_recovery(
     client: &NodeClient,
@@ -86,9 +105,6 @@ async fn dry_run_recovery(
     let reply = client
         .restore(grpc_address(overview, node)?, head, None, &Arc::default())
         .await?;
-    if !reply.refused.is_empty() {
-        print_stderr(&format!("the recovery would be refused {}", reply.refused));
-    }
     Ok(reply)
 }
 

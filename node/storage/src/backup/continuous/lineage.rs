@@ -43,7 +43,7 @@ pub(super) struct Lineage {
 }
 
 impl Lineage {
-    fn of(session: u64, links: &BTreeMap<u64, Link>) -> Lineage {
+    pub(super) fn of(session: u64, links: &BTreeMap<u64, Link>) -> Lineage {
         let (mut ancestors, mut child) = (BTreeMap::new(), session);
         while let Some(link) = links.get(&child)
             && ancestors.insert(link.parent, *link).is_none()

@@ -20,6 +20,11 @@ pub enum OriginReason {
 }
 
 impl OriginReason {
+    /// Whether the parent holds the writes of no other copy or branch of the cluster.
+    pub fn is_only_branch(self) -> bool {
+        matches!(self, OriginReason::Clock | OriginReason::Damaged)
+    }
+
     /// Whether the cluster still had everything that it had written to the parent.
     pub fn continues_parent(self) -> bool {
         self != OriginReason::Diverged

@@ -2,9 +2,11 @@
 //!
 //! Each shard keeps its last usable snapshot from before the period, and everything after that in its log.
 
+use super::lineage::Lineage;
 use super::{CLOCK_MARGIN_MS, ContinuousStore, HOUR_MS, SnapshotName, is_manifest, is_usable};
-use crate::backup::BackupError;
+use crate::backup::{BackupError, BackupStore};
 use object_store::ObjectMeta;
+use std::collections::BTreeSet;
 
 /// A longer backlog is left for the next pass, so that it does not delay the snapshots.
 const MAX_HOURS_PER_PASS: usize = 6;
@@ -36,7 +38,40 @@ impl ContinuousStore {
         // A newer one is unfinished, and may still be uploading.
         files.retain(|snapshot, _| snapshot.taken_ms < horizon_ms);
         self.delete_snapshots(files.into_values().flatten()).await?;
-        let keep_from_ms = oldest_ms.saturating_sub(CLOCK_MARGIN_MS);
+        self.delete_segments_before(oldest_ms.saturating_sub(CLOCK_MARGIN_MS))
+            .await
+    }
+
+    /// Deletes the histories that this one continues. Call it once this one covers the whole retention period.
+    ///
+    /// It stops at a fork, whose other side may be the live site, or the only copy of acknowledged writes. Each
+    /// `origin.json` stays, because a restore follows them to find the deletions of media.
+    #[erased::boxed]
+    pub async fn expire_predecessors(&self, location: &BackupStore) -> Result<(), BackupError> {
+        let (mut child, mut visited) = (self.clone(), BTreeSet::from([self.cluster]));
+        while let Some(origin) = child.origin().await? {
+            if !origin.reason.is_only_branch() || !visited.insert(origin.parent) {
+                break;
+            }
+            let parent = location.continuous(origin.parent);
+            let segments = parent.segments(0..=u64::MAX).await?;
+            let own = Lineage::of(origin.parent_session, &parent.links().await?);
+            let end_ms = origin.parent_end_ms.saturating_add(CLOCK_MARGIN_MS);
+            if segments
+                .iter()
+                .any(|segment| segment.collected_ms > end_ms || !own.has_segment(segment))
+            {
+                break;
+            }
+            let files: Vec<ObjectMeta> = parent.snapshot_files().await?.into_values().flatten().collect();
+            parent.delete_snapshots(files.into_iter()).await?;
+            parent.delete_segments_before(end_ms.saturating_add(1)).await?;
+            child = parent;
+        }
+        Ok(())
+    }
+
+    async fn delete_segments_before(&self, keep_from_ms: u64) -> Result<(), BackupError> {
         let mut hours = self.hours().await?;
         hours.retain(|hour| *hour <= keep_from_ms / HOUR_MS);
         let mut expired_hours = 0;

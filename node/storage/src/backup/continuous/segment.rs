@@ -11,7 +11,7 @@ use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use placement::MAX_SHARDS;
 use prost::Message as _;
 use proto::log::v1 as pb;
-use raft_store::{BackupPosition, LogBatch, ShardLog};
+use raft_store::{BackupPosition, LogBatch, ShardLog, codec::ProtoCodec};
 use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
@@ -54,6 +54,7 @@ pub(super) fn encode(
         positions,
         previous_hashes,
         idle_interval_ms: idle_interval.as_millis() as u64,
+        regions: batch.regions.as_ref().map(ProtoCodec::to_proto),
     };
     let header = header.encode_to_vec();
     let mut out = Vec::with_capacity(8 + header.len() + body.len());

@@ -8,8 +8,8 @@ use super::window::{Coverage, Window, of_shard};
 use super::{CLOCK_MARGIN_MS, CONCURRENCY, ClusterId, ContinuousStore, Origin, SegmentName, SnapshotName};
 use crate::backup::{BackupError, BackupStore};
 use futures_util::{StreamExt as _, stream};
-use placement::ShardId;
-use raft_store::{BackupPosition, state::FIRST_FEED_EPOCH};
+use placement::{RegionLayout, ShardId};
+use raft_store::{BackupPosition, codec::ProtoCodec as _, state::FIRST_FEED_EPOCH};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
@@ -37,6 +37,8 @@ pub struct ClusterSurvey {
     pub windows: Vec<Window>,
     /// When the cluster was first seen to have an auction or an account.
     pub has_data_since_ms: Option<u64>,
+    /// The region policy at the end of the history.
+    pub regions: Option<RegionLayout>,
     /// The size of the log.
     pub log_bytes: u64,
     snapshots: Vec<SnapshotName>,
@@ -140,6 +142,7 @@ impl ContinuousStore {
             encrypted: false,
             windows: Vec::new(),
             has_data_since_ms: None,
+            regions: None,
             log_bytes: segments.iter().map(|segment| segment.bytes).sum(),
             snapshots,
             coverage: Coverage::default(),
@@ -149,6 +152,7 @@ impl ContinuousStore {
         while let Some(header) = headers.next().await {
             let Some(header) = header? else { continue };
             (survey.shards, survey.encrypted) = (header.shards, header.encrypted);
+            survey.regions = header.regions.and_then(|layout| RegionLayout::from_proto(layout).ok());
             if header.has_data {
                 survey.has_data_since_ms.get_or_insert(header.collected_ms);
             }

@@ -1,6 +1,6 @@
 //! A real shard's continuous backup in a temporary directory: restores, damage, encryption and retention.
 
-use super::{ClusterId, ClusterSurvey, ContinuousStore, LogReader, OriginReason, UploadLedger};
+use super::{ClusterId, ClusterSurvey, ContinuousStore, LogReader, Origin, OriginReason, UploadLedger};
 use crate::backup::encryption::test_keys;
 use crate::backup::tests::{bid, host_with_auction};
 use crate::backup::{BackupError, BackupStore};
@@ -265,4 +265,29 @@ async fn a_process_whose_memory_was_rolled_back_finds_segments_that_it_never_sen
         let audit = fixture.store.audit(&ledger, 0, fixture.batch(5).collected_ms);
         assert_eq!(audit.await.unwrap(), expected);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_history_expires_only_if_its_successor_has_all_of_its_writes() {
+    let fixture = Fixture::new().await;
+    let (successor, end_ms) = (fixture.location.continuous(ClusterId(8)), fixture.batch(5).collected_ms);
+    for (reason, parent_session, parent_end_ms, restorable) in [
+        (OriginReason::Diverged, 0, end_ms, 6),
+        (OriginReason::SecondWriter, 0, end_ms, 6),
+        // A copy of the cluster has gone on writing, in the same session or in another.
+        (OriginReason::Clock, 0, end_ms - 60_000, 6),
+        (OriginReason::Clock, 9, end_ms, 6),
+        (OriginReason::Clock, 0, end_ms, 0),
+    ] {
+        let origin = Origin {
+            parent: CLUSTER,
+            parent_session,
+            parent_end_ms,
+            reason,
+        };
+        successor.put_origin(origin).await.unwrap();
+        successor.expire_predecessors(&fixture.location).await.unwrap();
+        assert_eq!(fixture.restorable().await.len(), restorable, "{origin:?}");
+    }
+    assert!(fixture.location.survey_continuous().await.unwrap().is_empty());
 }

@@ -144,29 +144,6 @@ proptest! {
     }
 
     #[test]
-    fn node_changes_keep_the_policy_and_the_home_regions(
-        sizes in prop::collection::vec(3u64..5, 3..5),
-        survival in survivals(),
-        steps in prop::collection::vec((0u8..3, 0usize..100), 1..6),
-    ) {
-        let first = apply(&cluster(8, &sizes), &MapChange::Regions(Some(markets(&REGIONS[..3], survival))));
-        let mut map = first.clone();
-        for (kind, pick) in steps {
-            let (count, id) = (map.nodes.len() as u64, NodeId((pick % map.nodes.len()) as u64 + 1));
-            let change = match kind {
-                0 => MapChange::Join(node(count + 1, REGIONS[pick % 5], pick as u64 % 3)),
-                1 => MapChange::Weight(id, pick as u32 % 3),
-                _ => MapChange::Decommission(id),
-            };
-            if try_plan(&map, &change).is_ok() {
-                map = apply(&map, &change);
-            }
-            assert_meets(&map, survival);
-            prop_assert_eq!(homes(&map), homes(&first));
-        }
-    }
-
-    #[test]
     fn markets_get_equal_shares_with_the_fewest_changes(
         shards in 5u32..40,
         lists in prop::collection::vec(prop::sample::subsequence(REGIONS.to_vec(), 1..=5), 2..5),
@@ -185,6 +162,54 @@ proptest! {
             prop_assert_eq!(old.iter().zip(&new).filter(|(old, new)| old == new).count(), most_kept);
         }
     }
+}
+
+#[test]
+fn node_changes_keep_the_policy_and_the_home_regions() {
+    // Joins, changes of weight, and decommissions.
+    let mut accepted = [0; 3];
+    for seed in 0..128 {
+        let mut rng = testkit::Rng::new(seed);
+        let survival = [Survival::Zone, Survival::Region][seed as usize % 2];
+        let sizes: Vec<u64> = (0..3 + rng.below(2)).map(|_| 3 + rng.below(2)).collect();
+        let first = apply(
+            &cluster(8, &sizes),
+            &MapChange::Regions(Some(markets(&REGIONS[..3], survival))),
+        );
+        let mut map = first.clone();
+        for _ in 0..5 {
+            let (kind, count) = (rng.below(3) as usize, map.nodes.len() as u64);
+            let id = NodeId(1 + rng.below(count));
+            let change = match kind {
+                0 => MapChange::Join(node(count + 1, REGIONS[rng.below(5) as usize], rng.below(3))),
+                1 => MapChange::Weight(id, rng.below(3) as u32),
+                _ => MapChange::Decommission(id),
+            };
+            if try_plan(&map, &change).is_ok() {
+                map = apply(&map, &change);
+                accepted[kind] += 1;
+            }
+            assert_meets(&map, survival);
+            assert_eq!(homes(&map), homes(&first), "seed {seed}");
+        }
+    }
+    assert!(accepted.iter().all(|count| *count >= 80), "{accepted:?}");
+}
+
+#[test]
+fn a_restored_layout_has_the_home_regions_that_earlier_policies_left() {
+    let set = |regions: &[&str]| MapChange::Regions(Some(markets(regions, Survival::Zone)));
+    let new = cluster(8, &[3, 3, 3]);
+    let source = apply(&apply(&new, &set(&["us"])), &set(&REGIONS[..3]));
+    assert_ne!(homes(&apply(&new, &set(&REGIONS[..3]))), homes(&source));
+    let restore = MapChange::RestoreRegions(source.region_layout().unwrap());
+    let restored = apply(&new, &restore);
+    assert_eq!(homes(&restored), homes(&source));
+    assert_meets(&restored, Survival::Zone);
+    assert_eq!(
+        try_plan(&cluster(8, &[3]), &restore).unwrap_err().code(),
+        "policy_unsatisfiable"
+    );
 }
 
 #[test]

@@ -66,6 +66,40 @@ fn a_node_that_loses_its_disk_is_rebuilt_whatever_moves_are_in_flight() {
 }
 
 #[test]
+fn a_second_disk_loss_at_any_step_of_the_rebuild_keeps_every_quorum() {
+    let mut during_moves = 0;
+    for seed in 0..SEEDS {
+        eprintln!("seed {seed}");
+        let mut cluster = SimCluster::new(seed);
+        for polls in [seed % 50, 100] {
+            during_moves += usize::from(!cluster.map.rebalance.moves.is_empty());
+            assert!(cluster.lose_disk(NodeId(2)));
+            cluster.check();
+            for _ in 0..polls {
+                cluster.apply_map_everywhere();
+                cluster.catch_up();
+                cluster.poll();
+                cluster.commit();
+                cluster.run_reconciler(true, seed >= 50);
+            }
+        }
+        converge_and_check(cluster);
+    }
+    assert!(during_moves >= 100, "{during_moves}");
+}
+
+#[test]
+fn a_voter_that_unsafe_recovery_has_dropped_can_rejoin() {
+    let mut map = SimCluster::new(1).map;
+    map.placement.get_mut(&ShardId::META).unwrap().replicas.truncate(1);
+    for id in [2, 3] {
+        map = rejoin(&map, id, ReplicaId(0)).unwrap();
+        assert!(rejoin(&map, id, ReplicaId(0)).is_err(), "a duplicate");
+    }
+    assert_eq!(map.rebalance.target[&ShardId::META].len(), 3);
+}
+
+#[test]
 fn a_delayed_duplicate_of_a_rejoin_request_is_refused() {
     let map = rejoin(&SimCluster::new(1).map, 2, ReplicaId(2)).unwrap();
     assert_eq!(map.newest_meta_replica(NodeId(2)), Some(ReplicaId(map.last_replica_id)));

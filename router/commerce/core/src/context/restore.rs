@@ -3,7 +3,7 @@
 use super::Context;
 use crate::{
     ports::Consistency,
-    records::{Erasure, Export, Page, RecordKind, Retention},
+    records::{Erasure, Export, Page, RecordKind, Retention, Stored},
 };
 use auction::Id;
 use commerce_types::error::Result;
@@ -48,23 +48,24 @@ impl Context {
     /// The latest restore of a partition's shard. A deposed leader has it too, because a restore replaces all replicas.
     #[erased::boxed]
     pub async fn last_restore(&self, partition: &Id) -> Result<Option<Restore>> {
+        Ok(self.stored_restore(partition).await?.map(|(_, stored)| stored.value))
+    }
+
+    /// The record of that restore, with the shard's own partition, which holds it.
+    async fn stored_restore(&self, partition: &Id) -> Result<Option<(Id, Stored<Restore>)>> {
         let Some(shard) = shard_partition(self.ports.cluster.shard_number(partition)) else {
             return Ok(None);
         };
         let records = self.records.with_consistency(Consistency::Leader);
         let last = records.list::<Restore>(&shard, Page::last(1)).await?.pop();
-        Ok(last.map(|stored| stored.value))
+        Ok(last.map(|stored| (shard, stored)))
     }
 
     /// When a partition's shard resumed after its latest restore. The first call records the time, so only a job that
     /// waits during a pause may call this.
     #[erased::boxed]
     pub async fn resumed_after_restore_ms(&self, partition: &Id) -> Result<Option<u64>> {
-        let Some(shard) = shard_partition(self.ports.cluster.shard_number(partition)) else {
-            return Ok(None);
-        };
-        let records = self.records.with_consistency(Consistency::Leader);
-        let Some(mut stored) = records.list::<Restore>(&shard, Page::last(1)).await?.pop() else {
+        let Some((shard, mut stored)) = self.stored_restore(partition).await? else {
             return Ok(None);
         };
         let restore = &mut stored.value;

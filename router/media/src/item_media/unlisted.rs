@@ -1,0 +1,67 @@
+//! Hides files that are in a store although their item does not list them.
+//!
+//! A restore can bring back deleted files, and files and manifests from after the restored moment. A node that was down
+//! can miss a deletion. The gallery therefore decides what is served. The files stay, because a restore copies them
+//! before it installs the shards that list them.
+
+use super::{ItemMediaState, has_left, worker};
+use auction::{AuctionId, Id};
+use marketplace::item_media::{ItemMedia, JobStatus, MediaResult};
+use media_store::MediaStore;
+use placement::NodeId;
+use std::time::Duration;
+use tokio::time;
+
+/// How long a cached gallery shows that a file is listed.
+const LISTED_TTL: Duration = Duration::from_secs(10);
+/// A file is served if its shard takes longer than this, so that images do not depend on a quorum.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+fn find<'a>(gallery: &'a [ItemMedia], id: &Id) -> Option<&'a ItemMedia> {
+    gallery
+        .iter()
+        .find(|media| media.id == *id && media.status != JobStatus::Deleted)
+}
+
+/// A follower may not have applied a new upload yet.
+async fn read_at_leader(state: &ItemMediaState, auction: &AuctionId) -> Option<MediaResult> {
+    let (shard, port) = (state.routes.shard_of(auction), &state.jobs);
+    let response = state
+        .routes
+        .read_at_leader(shard, |node| port.media_command(node, shard, auction, None));
+    response.await.ok()
+}
+
+/// Whether the auction is known not to have this image or video.
+pub(super) async fn is_unlisted(state: &ItemMediaState, store: &MediaStore, auction: &AuctionId, id: &Id) -> bool {
+    // Without a shared store, a deletion is certain to reach only the manifest of the node that holds the media.
+    let is_held_here = |gallery: &[ItemMedia]| {
+        let holder = find(gallery, id).map(|media| NodeId(media.node));
+        holder.is_some_and(|node| store.is_shared() || node == state.routes.me() || has_left(&state.routes.map(), node))
+    };
+    let lookup = async {
+        let load = worker::read_gallery(state, auction);
+        let cached = state.galleries.get(auction, |_, age| age < LISTED_TTL, load).await;
+        if is_held_here(&cached.ok()?) {
+            return Some(false);
+        }
+        Some(match read_at_leader(state, auction).await? {
+            Ok(gallery) => find(&gallery, id).is_none(),
+            Err(_) => !is_held_here(&worker::load_manifest(state, auction).await?),
+        })
+    };
+    matches!(time::timeout(LOOKUP_TIMEOUT, lookup).await, Ok(Some(true)))
+}
+
+/// Rewrites a manifest that lists more than the shard does, before it takes the gallery's place after the close.
+pub(super) async fn correct_manifest(state: &ItemMediaState, store: &MediaStore, auction: &AuctionId) {
+    let Ok(Ok(nearest)) = worker::read_replica(state, auction).await else {
+        return;
+    };
+    let manifest = worker::load_manifest(state, auction).await.unwrap_or_default();
+    if manifest.iter().any(|media| find(&nearest, &media.id).is_none())
+        && let Some(Ok(gallery)) = read_at_leader(state, auction).await
+    {
+        worker::save_manifest(store, auction, &gallery).await;
+    }
+}
