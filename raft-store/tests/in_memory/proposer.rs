@@ -191,8 +191,16 @@ async fn close_delay_includes_a_clock_stall() {
     for (latency, expected_ms) in [(LATENCY, 3.0..100.0), (Duration::from_millis(700), 700.0..f64::MAX)] {
         let delays = CloseDelays::default();
         let _guard = metrics::set_default_local_recorder(&delays);
-        let (_log, _proposer) = live_over(latency).await;
-        tokio::time::sleep(Duration::from_secs(200)).await;
+        let (_log, proposer) = live_over(latency).await;
+        // The stalling clock would take many minutes to reach the deadline, so the seller closes the auction.
+        let cancel = seller(
+            &id("lamp"),
+            "3",
+            Action::Cancel {
+                reason: "broken".into(),
+            },
+        );
+        assert_eq!(submit_until_verdict(&proposer, cancel).await.outcome, Ok(()));
         let samples = delays.0.lock().clone();
         assert!(matches!(samples[..], [ms] if expected_ms.contains(&ms)), "{samples:?}");
     }
