@@ -18,6 +18,7 @@ from .results import ReportError
 from .runner import Runner
 
 ROOT = Path(__file__).resolve().parents[3]
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -83,12 +84,19 @@ def report(options: argparse.Namespace) -> int:
     return 1 if failures else 0
 
 
+def interrupt_once(*_: object) -> None:
+    """A signal can arrive twice, directly and through make. The second must not interrupt the cleanup."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, lambda *_: None)
+    raise KeyboardInterrupt
+
+
 def main() -> int:
     options = parse_arguments()
     # Benchmarks run in their own sessions, so they must be stopped from here. `nohup` keeps its effect.
-    for number in (signal.SIGTERM, signal.SIGHUP):
+    for number in STOP_SIGNALS:
         if signal.getsignal(number) != signal.SIG_IGN:
-            signal.signal(number, signal.default_int_handler)
+            signal.signal(number, interrupt_once)
     try:
         if options.render:
             checkout.publish(ROOT, {})
