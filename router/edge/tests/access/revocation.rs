@@ -91,7 +91,7 @@ async fn a_logout_or_demotion_reaches_other_edges_and_their_open_sockets() {
             assert_eq!(edge.bid("tea", user, "k", 1_000).await.0, 401);
         }
     }
-    assert_eq!(socket.bid("tea", "k", 1_000).await["code"], "auth");
+    assert_eq!(socket.bid("tea", "k", 1_000).await["problem"]["code"], "auth");
     assert_eq!(there.bid("tea", &eve, "k", 1_000).await.0, 200);
 }
 
