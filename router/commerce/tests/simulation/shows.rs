@@ -139,6 +139,15 @@ fn change_stage(world: &World, seller: &Id, stage: &Id, draft: &Id) {
 async fn run_seller(world: Arc<World>, seller: Id) {
     let send = |show, sent| request(world.clone(), seller.clone(), show_id(&seller, show), sent);
     tokio::join!(send(0, ShowRequest::Create), send(1, ShowRequest::Create));
+    // Random requests rarely race for a draft that is still unclaimed.
+    for number in 1..=DRAFTS / 2 {
+        let draft = draft_id(&seller, number);
+        let rival = match number % 3 {
+            0 => ShowRequest::StartDirectly(draft.clone()),
+            _ => ShowRequest::Add(draft.clone()),
+        };
+        tokio::join!(send(0, ShowRequest::Add(draft)), send(1, rival));
+    }
     while world.state().has_faults {
         // Several requests for one draft race with each other.
         let (draft, count) = (draft_id(&seller, world.random(1..=DRAFTS)), world.random(1..=3));
