@@ -859,7 +859,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get any account. For operators and auditors. */
+        /** Get any account. For operators and auditors. Recorded in the audit log. */
         get: operations["getAdminUser"];
         /** Set an account's roles or ban it. For operators. Recorded in the audit log. */
         put: operations["putAdminUser"];
@@ -1773,8 +1773,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Log out of one session or all of them. Logging out everywhere also revokes existing access tokens. Otherwise they
-         *     expire within minutes.
+         * Log out of one session or all of them. Logging out everywhere also revokes access tokens and stream keys, and stops
+         *     the user's video streams. Otherwise access tokens expire within minutes.
          */
         post: operations["postAuthSignOut"];
         delete?: never;
@@ -4875,6 +4875,7 @@ export interface components {
              * @description Unix milliseconds.
              */
             at_ms: number;
+            /** @description A sentence in English. It ends in `(refused)` or `(outcome unknown)` unless the action succeeded. */
             what: string;
             who: string;
             /** @description The reason given, if any. */
@@ -5749,7 +5750,7 @@ export interface components {
          * @description Why an encoder's stream does not reach viewers intact. Later releases may add values.
          * @enum {string}
          */
-        EncoderProblem: "unsupported_codec" | "b_frames" | "no_video" | "no_keyframe" | "overloaded" | "undecodable_audio" | "media_blocked" | "key_expired" | "server_unavailable" | "other";
+        EncoderProblem: "unsupported_codec" | "b_frames" | "no_video" | "no_keyframe" | "overloaded" | "undecodable_audio" | "media_blocked" | "key_expired" | "key_refused" | "server_unavailable" | "other";
         /** @description Measurements of the seller's video encoder. */
         EncoderStatus: {
             /** @description Whether the video is not H.264, so that the stream cannot be served as HLS. */
@@ -6106,6 +6107,8 @@ export interface components {
         };
         /** @description The gateway may admit the client. */
         GatewayGrant: {
+            /** @description The key to use from now on, for a live stream whose key is about to expire. It lasts ten minutes. */
+            extended_key?: string | null;
             /** @description Whether the show or auction has a publisher, which may be this gateway. */
             live: boolean;
         };
@@ -6115,7 +6118,7 @@ export interface components {
         };
         /** @description A client's attempt to use the gateway. Other fields are ignored. */
         GatewayRequest: {
-            /** @description `publish` for an encoder, or `read` for the process that republishes its stream by WHIP. */
+            /** @description `publish` for an encoder, or `read` for the republishing process in the gateway of release 0.3.0. */
             action?: string;
             /** @description The client's address. Only loopback addresses may read. */
             ip?: string;
@@ -13741,6 +13744,15 @@ export interface operations {
             };
             /** @description Unprocessable Entity */
             422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -27471,6 +27483,8 @@ export interface operations {
                 region?: string;
                 /** @description Marks a spectator who can play HLS, and who gets `busy` when the SFUs near capacity. Bidders omit it. */
                 fallback?: "hls";
+                /** @description Marks a spectator for whom HLS does not work, and who gets `busy` once half of the bidders' reserve is in use. */
+                spectator?: boolean;
             };
             header?: never;
             path: {
