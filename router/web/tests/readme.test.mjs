@@ -9,6 +9,8 @@ import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
 import { PHONE } from './lib/screens.mjs';
 
+const areLive = ({ shows }) => shows.filter((show) => show.has_video).length === 2;
+
 const [, TRY_IT] = /## Try it(.*?)\n## /s.exec(readFileSync(new URL('../../../README.md', import.meta.url), 'utf8'));
 const MAX_BID = Number(/₩([\d,]+)/.exec(TRY_IT)[1].replaceAll(',', ''));
 /** A lot's countdown, and the pause before it. */
@@ -21,7 +23,6 @@ before(
     [chrome, cluster] = await Promise.all([b.launch(), startCluster('readme', {}, 'stripe', { bots: true })]);
     // The demo's sellers sign up and add their lots after its nodes are ready.
     const home = () => cluster.api(act.node(cluster, 1), '/api/v1/home');
-    const areLive = ({ shows }) => shows.filter((show) => show.has_video).length === 2;
     await eventually('both shows are live', home, areLive, 60_000);
   },
   { timeout: 150_000 },

@@ -7,6 +7,7 @@ import { ARTIFACTS } from './cluster.mjs';
 
 /** The pages' requests and console messages. */
 const TRACE = `${ARTIFACTS}/hls-players-${process.pid}.log`;
+const log = (text) => appendFileSync(TRACE, `${new Date().toISOString()} ${text}\n`);
 
 /** @typedef {{ seconds: Record<string, number>, hasEnded: boolean, errors: string[] }} Report Seconds played, by colour. */
 /** @typedef {() => Promise<Report>} Player */
@@ -86,7 +87,6 @@ function startFfmpeg(t, url) {
  */
 export async function openPlayers(t, chrome, base) {
   const page = await chrome.newPage({ viewport: { width: 200, height: 200 } });
-  const log = (text) => appendFileSync(TRACE, `${new Date().toISOString()} ${text}\n`);
   page.on('console', (message) => log(message.text()));
   page.on('response', (response) => log(`${response.status()} ${response.url()}`));
   t.after(() => page.close());
