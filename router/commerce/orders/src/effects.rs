@@ -17,8 +17,13 @@ use commerce_core::{
     registry::Registry,
     seller_status::SellerStatus,
 };
-use commerce_types::error::{Error, Result};
+use commerce_types::{
+    BALANCES_VERSION,
+    error::{Error, Result},
+    ids::is_registered,
+};
 use futures_util::future::try_join_all;
+use marketplace::account::AccountOp;
 use order_model::{Action, Order};
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +32,8 @@ const ORDER_QUEUE: &str = "orders";
 const ERASURE_BATCH: usize = 50;
 /// The longest wait of the retention job, after which it notices a shorter `orders.address_days`.
 const RETENTION_RECHECK_MS: u64 = 86_400_000;
+/// Longer than any request takes to commit or time out.
+const IN_FLIGHT_MAX_MS: u64 = 60_000;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.operation::<ApplyAsSystem>().operation::<LoadOrder>();
@@ -38,6 +45,7 @@ pub(super) fn register(registry: &mut Registry) {
         .job::<IndexPurchase>()
         .job::<NotifyBuyer>()
         .job::<ErasePurchases>();
+    registry.operation::<RepeatErasure>().job::<RepeatErasure>();
 }
 
 /// Applies an action of a job to a whole order.
@@ -282,20 +290,13 @@ impl ErasePurchases {
 }
 
 async fn erase_purchase(cx: &Context, entry: &Stored<Purchase>) -> Result<()> {
-    let (seller, LineRef { order, line }) = (entry.value.seller.clone(), entry.value.at);
-    let load = LoadOrder { seller, order };
-    // A restore of the seller's shard may have lost the order, and given its id to another buyer's.
-    let is_own = match cx.call(&load).await {
-        Err(Error::NotFound(_)) => false,
-        found => found?
-            .lines
-            .get(line.0)
-            .is_some_and(|line| line.buyer == entry.partition),
+    let erasure = RepeatErasure {
+        seller: entry.value.seller.clone(),
+        buyer: entry.partition.clone(),
+        at: entry.value.at,
     };
-    if is_own {
-        aftersale::privacy::erase_buyer(cx, &load.seller, order).await?;
-        let (seller, action) = (load.seller, Action::ErasePersonalData { is_deferrable: true });
-        cx.call(&ApplyAsSystem { seller, order, action }).await?;
+    if erasure.erase(cx).await? && cx.ports.cluster.version() >= BALANCES_VERSION {
+        cx.call(&erasure).await?;
     }
     cx.records.delete_unchanged(entry).await.map(drop)
 }
@@ -311,6 +312,72 @@ impl Job for ErasePurchases {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let erased = ErasePurchases::erase(cx, attempt.partition).await;
         erased.map(|()| JobOutcome::Done)
+    }
+}
+
+/// Erases an order again, because a checkout, a message or a rating that was in flight may have committed since. The
+/// operation schedules the job.
+#[derive(Serialize, Deserialize)]
+struct RepeatErasure {
+    seller: Id,
+    buyer: Id,
+    at: LineRef,
+}
+
+impl RepeatErasure {
+    /// Returns whether the order is the buyer's. A restore may have lost it, and given its id to another buyer's.
+    async fn erase(&self, cx: &Context) -> Result<bool> {
+        let (seller, LineRef { order, line }) = (self.seller.clone(), self.at);
+        let load = LoadOrder { seller, order };
+        let is_own = match cx.call(&load).await {
+            Err(Error::NotFound(_)) => false,
+            found => found?.lines.get(line.0).is_some_and(|line| line.buyer == self.buyer),
+        };
+        if is_own {
+            aftersale::privacy::erase_buyer(cx, &load.seller, order).await?;
+            let (seller, action) = (load.seller, Action::ErasePersonalData { is_deferrable: true });
+            cx.call(&ApplyAsSystem { seller, order, action }).await?;
+        }
+        Ok(is_own)
+    }
+}
+
+#[async_trait]
+impl Operation for RepeatErasure {
+    const NAME: &'static str = "order.repeat_erasure";
+    type Output = ();
+
+    fn partition(&self) -> &Id {
+        &self.seller
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        tx.schedule_at(self, tx.now_ms() + IN_FLIGHT_MAX_MS)
+    }
+}
+
+#[async_trait]
+impl Job for RepeatErasure {
+    const TYPE: &'static str = "order.repeat_erasure";
+
+    fn queue(&self) -> String {
+        "erasure".into()
+    }
+
+    fn key(&self) -> String {
+        self.at.order.to_string()
+    }
+
+    async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
+        // A buyer who has signed in again may have entered the data on purpose. A claimed guest cannot return.
+        let has_returned = is_registered(&self.buyer) && {
+            let account = cx.ports.cluster.account(&self.buyer, AccountOp::Read).await?;
+            account.is_ok_and(|account| !account.issuer.is_empty())
+        };
+        if !has_returned {
+            self.erase(cx).await?;
+        }
+        Ok(JobOutcome::Done)
     }
 }
 

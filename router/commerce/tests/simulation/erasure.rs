@@ -1,8 +1,8 @@
-//! Erasures that a restore has undone, which the job `account.changed` repeats.
+//! Erasures that a restore has undone, which the job `account.changed` repeats, and requests that race one.
 
 use crate::{
     checkers::decode,
-    clients::{Intent, checkout},
+    clients::{Intent, checkout, erase},
     scripts::{BUYER, SELLER, sell, send},
     world::{Config, World, id, shard_of, simulate, sleep_ms},
 };
@@ -107,5 +107,21 @@ fn a_running_auction_and_unfinished_sales_do_not_stop_a_sellers_erasure() {
         for kind in ["pending_erasure", "seller_settings"] {
             assert_eq!(world.state().of_kind(kind).count(), 0, "{kind}");
         }
+    });
+}
+
+#[test]
+fn a_checkout_that_commits_after_its_buyers_erasure_is_erased_too() {
+    simulate(Config::scripted(53), async |world| {
+        let (lot, buyer) = (sell(world, 1).await.remove(0), id(BUYER));
+        sleep_ms(1_000).await;
+        erase(world, &buyer).await;
+        sleep_ms(5_000).await;
+        let action = Intent::Act(checkout(&buyer, 1, Vec::new()));
+        send(world, BUYER, &lot, action, "").await.unwrap();
+        let street = format!("{BUYER} Street");
+        assert_eq!(kinds_with(world, &street), ["order"]);
+        sleep_ms(70_000).await;
+        assert_eq!(kinds_with(world, &street), [""; 0]);
     });
 }
