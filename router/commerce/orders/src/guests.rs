@@ -9,6 +9,7 @@ pub use commerce_core::guest_owner::{GuestOwner, OWNER_RECORD};
 use async_trait::async_trait;
 use auction::{Id, Reason};
 use commerce_core::{
+    bidders::reviews,
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome},
     ports::Consistency,
@@ -136,6 +137,8 @@ impl Job for ClaimGuest {
     }
 
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
-        self.list_guest(cx).await.map(|()| JobOutcome::Done)
+        self.list_guest(cx).await?;
+        // The strikes of the two ids now add up.
+        reviews::request(cx, &self.account).await.map(|()| JobOutcome::Done)
     }
 }

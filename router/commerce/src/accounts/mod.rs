@@ -35,7 +35,10 @@ const MAX_CONCURRENT_READS: usize = 16;
 const ERASURE_WAIT: Duration = Duration::from_secs(3);
 
 pub(crate) fn register(registry: &mut Registry) {
-    registry.job::<AccountChanged>().job::<pre_bids::ReviewBidder>();
+    registry
+        .job::<AccountChanged>()
+        .job::<pre_bids::ReviewBidder<false>>()
+        .job::<pre_bids::ReviewBidder<true>>();
     registry.operation::<RefreshSeller>().operation::<EraseUser>();
     restored::register(registry);
 }
@@ -94,6 +97,7 @@ impl Job for AccountChanged {
 async fn enforce_ban(cx: &Context, seller: &Id) -> Result<()> {
     let status = cx.call(&RefreshSeller(seller.clone())).await?;
     if status.is_banned {
+        commerce_core::bidders::reviews::request(cx, seller).await?;
         // Not `try_join`: a show's unavailable shard must not keep the seller's orders open.
         let (shows, sales) = tokio::join!(shows::end_all(cx, seller), stop_sales(cx, seller));
         return shows.and(sales).and(cancel_in_all_shards(cx, seller).await);

@@ -4,7 +4,7 @@ use super::read_auctions;
 use async_trait::async_trait;
 use auction::{ApprovalStatus, AuctionView, Id, Phase};
 use commerce_core::{
-    bidders::{self, history::BidderHistory, unpaid_wins::UnpaidWins},
+    bidders::{card_links::linked_accounts, history::BidderHistory, reviews, unpaid_wins::UnpaidWins},
     context::Context,
     jobs::{Job, JobAttempt, JobOutcome},
 };
@@ -55,36 +55,44 @@ pub async fn withdraw_pre_bids(cx: &Context, account: &Account) -> Result<()> {
     Ok(())
 }
 
-/// In the partition of a bidder whose standing has become worse: drops the pre-bids that would now be rejected.
+/// In the partition of a bidder whose standing has become worse: drops the pre-bids that would now be rejected. Unpaid
+/// wins count only once the time to pay them is over.
 #[derive(Serialize, Deserialize)]
-pub(super) struct ReviewBidder {}
+pub(super) struct ReviewBidder<const IS_PAYMENT_DUE: bool> {}
 
 #[async_trait]
-impl Job for ReviewBidder {
-    const TYPE: &'static str = bidders::REVIEW_PRE_BIDS;
+impl<const IS_PAYMENT_DUE: bool> Job for ReviewBidder<IS_PAYMENT_DUE> {
+    const TYPE: &'static str = if IS_PAYMENT_DUE {
+        reviews::PAYMENT_JOB
+    } else {
+        reviews::SUSPENSION_JOB
+    };
 
     fn queue(&self) -> String {
-        bidders::REVIEW_QUEUE.into()
+        reviews::QUEUE.into()
     }
 
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        let history = review_person(cx, attempt.partition).await?;
-        for account in &history.shared_card.accounts {
-            review_person(cx, account).await?;
+        review_person(cx, attempt.partition, IS_PAYMENT_DUE).await?;
+        let linked = linked_accounts(cx, attempt.partition).await?;
+        for account in linked.iter().filter(|account| *account != attempt.partition) {
+            review_person(cx, account, false).await?;
         }
         Ok(JobOutcome::Done)
     }
 }
 
-/// Reviews all ids of one person, and returns their history.
-async fn review_person(cx: &Context, user: &Id) -> Result<BidderHistory> {
+/// Reviews all ids of one person.
+async fn review_person(cx: &Context, user: &Id, is_payment_due: bool) -> Result<()> {
     let mut ids = same_person(cx, user).await?;
     ids.sort_by_key(is_guest);
     let history = BidderHistory::of(cx, &ids).await?;
-    let is_suspended = history.is_stopped() || history.suspended_until_ms(cx.options.suspension_strikes).is_some();
+    let is_stopped = history.shared_card.is_blocked || is_payment_due && history.is_stopped();
+    let is_suspended = is_stopped || history.suspended_until_ms(cx.options.suspension_strikes).is_some();
     for bidder in &ids {
         let unpaid = cx.records.get::<UnpaidWins>(bidder, "").await?;
-        let is_at_limit = unpaid.is_some_and(|stored| stored.value.is_at_limit)
+        let is_at_limit = is_payment_due
+            && unpaid.is_some_and(|stored| stored.value.is_at_limit)
             && !history.is_established(bidder, cx.options.established_orders);
         if !is_suspended && !is_at_limit {
             continue;
@@ -95,7 +103,7 @@ async fn review_person(cx: &Context, user: &Id) -> Result<BidderHistory> {
             }
         }
     }
-    Ok(history)
+    Ok(())
 }
 
 /// Whether a lot applies the limit for new bidders to this bidder. The seller's approval replaces it.

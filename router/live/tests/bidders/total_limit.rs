@@ -156,3 +156,18 @@ async fn an_account_exports_and_erases_the_pre_bids_of_its_guest() {
     shop.post("auctions/jar/start", &shop.seller, json!({})).await;
     assert_eq!(shop.edge.fake.view("jar").unwrap().bids, 0);
 }
+
+#[tokio::test]
+async fn claiming_a_guest_whose_strike_suspends_the_account_drops_the_pre_bids_of_both() {
+    let shop = polling_shop(7).await;
+    let (ann, guest) = (&shop.edge.member("ann"), &shop.edge.guest("bidder").await);
+    for (won, waiting, who) in [("a", "jar", ann), ("b", "cup", guest)] {
+        pre_bid(&shop, lot(waiting, "anyone"), who).await;
+        shop.sell(won, who).await;
+        shop.act(won, who, "cancel", "canceled").await;
+        assert!(has_pre_bid(&shop, waiting, who).await);
+    }
+    shop.post("me/guests", ann, json!({"token": guest.token})).await;
+    assert!(!has_pre_bid(&shop, "jar", ann).await);
+    assert!(!has_pre_bid(&shop, "cup", ann).await);
+}

@@ -270,6 +270,34 @@ async fn a_card_carries_strikes_and_bans_to_a_new_account_and_is_forgotten_after
 }
 
 #[tokio::test]
+async fn sharing_a_card_with_a_banned_account_drops_the_pre_bids() {
+    let site = site_with_limit(LIMIT).await;
+    let [cheat, early, late] = &["cheat", "early", "late"].map(|name| site.edge.member(name));
+    let mut lot = item("jar");
+    (lot["guests"], lot["bidder_level"]) = (json!(false), json!("account"));
+    site.post("auctions", &site.seller, lot).await;
+    let time = json!({"start_at_ms": 4_102_444_800_000_u64});
+    site.post("auctions/jar/schedule", &site.seller, time).await;
+    for who in [early, late] {
+        site.ok(Method::PUT, "auctions/jar/pre-bid", who, json!({"amount": 2_000}))
+            .await;
+    }
+    let has_pre_bid = async |who| site.get("auctions/jar/pre-bid", who).await["amount"] == 2_000;
+    site.save_card(cheat, 7).await;
+    site.save_card(early, 7).await;
+    site.ok(Method::DELETE, "me/wallet/card", cheat, json!({})).await;
+    assert!(has_pre_bid(early).await);
+
+    let staff = &with_rights(&site.edge, "olga", Rights::OPERATOR);
+    site.ok(Method::PUT, "admin/users/m-cheat", staff, json!({"blocked": "fraud"}))
+        .await;
+    site.edge.fake.finish_jobs().await;
+    assert!(!has_pre_bid(early).await && has_pre_bid(late).await);
+    site.save_card(late, 7).await;
+    assert!(!has_pre_bid(late).await);
+}
+
+#[tokio::test]
 async fn fee_rules_reach_the_terms_and_the_payout() {
     let site = site_with_limit(LIMIT).await;
     let (ann, staff) = (

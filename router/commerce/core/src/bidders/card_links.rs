@@ -277,6 +277,7 @@ impl Job for SetHolder {
         }
         let holders = cx.call(self).await?;
         if self.is_holder && holders.len() > 1 {
+            super::reviews::request(cx, &self.account).await?;
             ban_from_running_auctions(cx, &holders).await?;
         }
         Ok(JobOutcome::Done)

@@ -53,7 +53,7 @@ impl FailedCharges {
             return Ok(());
         }
         if self.wins.is_empty() {
-            super::review_pre_bids(tx, super::PAYMENT_GRACE_MS);
+            super::reviews::schedule_after_grace(tx);
         }
         self.wins.retain(|other| *other != win);
         self.wins.extend(is_listed.then_some(win));

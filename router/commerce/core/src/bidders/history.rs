@@ -272,7 +272,7 @@ impl RecordOutcome {
         });
         strikes.drain(..strikes.len().saturating_sub(MAX_ENTRIES));
         let next_ms = Strikes { strikes }.write(tx).await?;
-        super::review_pre_bids(tx, 0);
+        super::reviews::schedule_now(tx);
         tx.schedule_at(&ExpireStrikes {}, next_ms.unwrap_or(expires_ms))
     }
 }

@@ -4,10 +4,7 @@
 //! They can run out of order and leave a paid win listed. `commerce_orders::outcomes` therefore compares the list with
 //! the orders before it stops a bidder.
 
-use super::{
-    PAYMENT_GRACE_MS,
-    history::{OrderKey, PaidOrders, Strikes},
-};
+use super::history::{OrderKey, PaidOrders, Strikes};
 use crate::{
     context::Transaction,
     records::{Erasure, Export, RecordKind, Retention},
@@ -95,7 +92,7 @@ impl UnpaidWins {
             super::restrictions::publish(tx)?;
         }
         if self.is_at_limit && !was_at_limit {
-            super::review_pre_bids(tx, PAYMENT_GRACE_MS);
+            super::reviews::schedule_after_grace(tx);
         }
         self.write(tx).await?;
         Ok(self.is_at_limit)
