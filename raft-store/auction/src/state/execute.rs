@@ -338,6 +338,9 @@ impl Auction {
         if requested < minimum {
             return Err(Reason::Low);
         }
+        if actor.rights.0 & crate::standing::LEADS_AS_GUEST != 0 {
+            return Err(Reason::Leading);
+        }
         if cfg!(feature = "next") && self.rules > RULES_V4 && requested > minimum.saturating_mul(1_000) {
             return Err(Reason::TooBig);
         }

@@ -2,6 +2,7 @@
 
 mod audit;
 pub mod bidders;
+mod claimed_lead;
 pub mod commands;
 pub mod dispatch;
 pub mod lists;

@@ -1,5 +1,6 @@
 //! Who may bid: levels, the limit for new bidders, strikes, guests, and pre-bids.
 
+mod claimed_lead;
 mod guests;
 mod levels;
 mod pre_bids;
