@@ -233,6 +233,14 @@ def delivered(house: House) -> dict[str, str]:
     return {"id": lot}
 
 
+def reported_with_photo(house: House) -> dict[str, str]:
+    """A purchase whose problem report has a photo."""
+    order = delivered(house)
+    report = {"reason": "damaged", "description": "Cracked", "photos": [base64.b64encode(picture(192)).decode()]}
+    house.ask(house.me, "POST", f"/api/v1/orders/{order['id']}/problems", report)
+    return order | {"photo": "1"}
+
+
 def rated(house: House) -> dict[str, str]:
     """Another seller's sale, which its buyer has rated."""
     lot = house.sold(house.guest, house.bobs)
@@ -350,6 +358,7 @@ FITTING = {
     "POST /api/v1/orders/{id}/messages": sale,
     "PUT /api/v1/orders/{id}/messages/read": sale,
     "POST /api/v1/orders/{id}/problems": delivered,
+    "GET /api/v1/orders/{id}/photos/{photo}": reported_with_photo,
     "PUT /api/v1/orders/{id}/rating": delivered,
     "DELETE /api/v1/admin/orders/{id}/rating": rated,
     "GET /api/v1/sellers/{id}/reputation": lambda house: {"id": house.needed[0]},
@@ -437,7 +446,7 @@ FIRST = {
     "POST /api/v1/auctions": ("body", {"title": "Tea", "currency": "KRW", "start_price": PRICE, "duration_ms": HOUR_MS}),
     "POST /api/v1/orders/{id}/offers": ("body", {"offer": 2}),
     "POST /api/v1/orders/{id}/messages": ("body", {"text": "Thank you"}),
-    "POST /api/v1/orders/{id}/problems": ("body", {"reason": "not_received", "text": "Where is it?"}),
+    "POST /api/v1/orders/{id}/problems": ("body", {"reason": "not_received", "description": "Where is it?"}),
     "PUT /api/v1/orders/{id}/rating": ("body", {"stars": 5}),
     "POST /api/v1/admin/users/{id}/balance/actions": ("body", {"action": "hold", "reason": "Review"}),
     "POST /api/v1/admin/orders/{id}/mark-refunded": ("body", {"reference": "r1", "amount": 1}),

@@ -166,6 +166,9 @@ pub(crate) async fn mark_read(
     Json(selection): Json<InboxSelection>,
 ) -> Result<axum::Json<UnreadCounts>, Problem> {
     state.limits.check_command(&user)?;
+    for (field, number) in [("from", selection.from), ("up_to", selection.up_to)] {
+        i64::try_from(number).map_err(|_| invalid(field, "must fit in a signed 64-bit integer"))?;
+    }
     if !inbox::is_enabled(&state.commerce) {
         return Ok(axum::Json(Inbox::default().into()));
     }

@@ -126,6 +126,12 @@ impl SellerSettings {
         if self.shipping.len() > MAX_RATES {
             return Err(invalid("shipping", &format!("at most {MAX_RATES} currencies")));
         }
+        let is_rate = |rate: &ShippingRate| {
+            Currency::parse(&rate.currency).is_some() && rate.fee.max(rate.additional_fee) <= MAX_FEE
+        };
+        if !self.capped_shipping.iter().flatten().all(is_rate) {
+            return Err(invalid("capped_shipping", "must be omitted, or be sent back unchanged"));
+        }
         let mut currencies = BTreeSet::new();
         for rate in &self.shipping {
             if Currency::parse(&rate.currency).is_none() || !currencies.insert(&rate.currency) {
