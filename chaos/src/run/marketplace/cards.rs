@@ -20,6 +20,7 @@ use sale::Sale;
 use schemes::SCHEMES;
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 use tokio::{
+    sync::Semaphore,
     task::JoinSet,
     time::{MissedTickBehavior, sleep},
 };
@@ -259,7 +260,11 @@ async fn sell_all(shop: &Arc<Shop>, numbers: Range<u64>, sellers: Range<usize>) 
     }
     let mut pace = tokio::time::interval(Duration::from_secs(1) / spec.sales_per_second);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // A saturated node refuses listings first. Unbounded, they would pile up: each one's retries would lose to the
+    // others', and together they would be a second overload once the first has ended.
+    let listings = Arc::new(Semaphore::new(spec.sales_per_second as usize));
     for number in numbers {
+        let listing = listings.clone().acquire_owned().await?;
         pace.tick().await;
         while let Some(done) = match running.len() < spec.sales_in_flight {
             true => running.try_join_next(),
@@ -276,7 +281,7 @@ async fn sell_all(shop: &Arc<Shop>, numbers: Range<u64>, sellers: Range<usize>) 
         let (shop, sellers) = (shop.clone(), sellers.clone());
         shop.progress.lock().insert(number, None);
         running.spawn(async move {
-            let result = Box::pin(Sale::new(&shop, number, sellers).run()).await;
+            let result = Box::pin(Sale::new(&shop, number, sellers).run(listing)).await;
             shop.progress.lock().insert(number, Some(clock::now()));
             result.inspect_err(|error| tracing::error!("{error:#}"))
         });

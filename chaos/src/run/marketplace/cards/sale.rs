@@ -18,7 +18,7 @@ use std::{
     ops::Range,
     time::{Duration, Instant},
 };
-use tokio::time::sleep;
+use tokio::{sync::OwnedSemaphorePermit, time::sleep};
 
 /// The price of sale 0. Each further sale costs one more, so that its total identifies it.
 const FIRST_PRICE: u64 = 10_000;
@@ -113,9 +113,11 @@ impl<'a> Sale<'a> {
         }
     }
 
-    pub(super) async fn run(mut self) -> Result<()> {
+    /// Holds `listing` until the lot is sold.
+    pub(super) async fn run(mut self, listing: OwnedSemaphorePermit) -> Result<()> {
         let a = self.record.a.clone();
         self.auction().await.with_context(|| format!("auctioning {a}"))?;
+        drop(listing);
         let result = self.pay_and_fulfil().await.with_context(|| format!("sale {a}"));
         self.shop.recorder.write(&Record::CardSale(self.record));
         result
