@@ -21,6 +21,8 @@ beforeEach(async (t) => {
 afterEach(async (t) => {
   if (!t.passed) console.error([...timeline, ...nodeLogLines()].toSorted().join('\n'));
   await b.wreckage(t);
+  // A failed test's pages would keep encoding and reconnecting, and starve the next test.
+  await Promise.all(chrome.contexts().map((context) => context.close()));
   await cluster?.stop();
 });
 
@@ -111,7 +113,6 @@ async function stopUnder(t, victim, told, beforeStop) {
   t.diagnostic(`the longest pause between two frames: ${pause} ms`);
   assert.deepEqual(said, ['playing'], 'the page had a picture all the time');
   for (const { errors } of [seller, viewer]) assert.deepEqual(errors, []);
-  await Promise.all([seller, viewer].map((p) => p.context.close()));
 }
 
 const linkedElsewhere = (page, victim) => page.waitForFunction((left) => {
