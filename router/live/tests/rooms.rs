@@ -166,6 +166,18 @@ async fn a_feed_that_ends_is_followed_elsewhere_and_viewers_notice_nothing() {
 }
 
 #[tokio::test]
+async fn a_resume_outlasts_a_feed_that_lags_by_just_over_a_second() {
+    let kit = TestEdge::new().await;
+    live(&kit).await;
+    let mut ws = kit.socket().await;
+    ws.send(json!({"t": "join", "a": "tea", "epoch": 7, "offset": 2})).await;
+    tokio::time::sleep(Duration::from_millis(1_200)).await;
+    bids(&kit, 2);
+    assert_eq!(ws.until(&["resumed", "snap"]).await["t"], "resumed");
+    events(&mut ws, 2, 3).await;
+}
+
+#[tokio::test]
 async fn a_stalled_feed_is_replaced() {
     let kit = TestEdge::new().await;
     live(&kit).await;

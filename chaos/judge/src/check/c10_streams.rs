@@ -13,7 +13,7 @@ use crate::{
 };
 use std::collections::HashMap;
 
-/// How long an edge waits for its feed to reach a resuming viewer's version.
+/// The stall that a resume must outlast. The edge waits longer, because its feed needs time to recover.
 const CATCH_UP_TIMEOUT: Nanos = 1_000_000_000;
 
 /// The state of one viewer of one auction.

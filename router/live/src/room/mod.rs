@@ -66,8 +66,9 @@ use tokio_util::sync::CancellationToken;
 
 /// Events older than the buffer that a resume may fetch. Beyond this the viewer gets a snapshot.
 const RESUME_MAX: u64 = 200;
-/// How long a resume waits for this edge to reach the viewer's offset.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a resume waits for this edge to reach the viewer's offset. It covers a second of a partition, and the
+/// retransmissions that the feed needs afterwards.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// A cached view this recent also serves the next viewer, followed by the events since.
 const VIEW_TTL: Duration = Duration::from_millis(50);
 
