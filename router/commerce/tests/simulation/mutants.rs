@@ -37,7 +37,7 @@ pub(crate) enum Mutant {
     WebhookJobsDropped,
     /// A failed delivery counts as accepted.
     WebhookNotRetried,
-    /// An erasure that must wait for a shipment is forgotten.
+    /// An erasure that must wait for a shipment is forgotten, and so is its repetition, which would hide that.
     DeferredErasureForgotten,
     /// Writing a show schedules none of its jobs.
     ShowJobsDropped,
@@ -171,7 +171,10 @@ impl Mutant {
             Mutant::ClaimVersionIgnored => drop_conditions(writes, "lot_claim"),
             Mutant::PushJobDropped => writes.retain(|write| !write.name.starts_with("announcements/")),
             Mutant::RequestIdsForgotten => edit_orders(writes, |order| order.requests.clear()),
-            Mutant::DeferredErasureForgotten => edit_orders(writes, |order| order.is_erasure_pending = false),
+            Mutant::DeferredErasureForgotten => {
+                edit_orders(writes, |order| order.is_erasure_pending = false);
+                writes.retain(|write| !write.name.contains("order.repeat_erasure"));
+            }
             Mutant::RefundAdvancedUnasked if kinds.contains(&ReversalFailed) => edit_orders(writes, advance_debts),
             Mutant::HoldForgotten => drop_hold(writes),
             Mutant::DeadlineJobDropped if kinds.contains(&Paid) || kinds.contains(&Shipped) => drop_deadline(writes),
