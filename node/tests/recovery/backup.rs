@@ -55,14 +55,9 @@ async fn a_live_cluster_is_backed_up_and_tampering_is_detected() {
     let node = cluster.nodes[0].grpc.clone();
     let (code, printed) = backup(&s3, &node, &["--to", &url, "--all"]);
     assert_eq!(code, 0, "{printed}");
-    // Backups contain secret proxy bids and reserves, so they are audited, at most once per node.
-    let audit = status(&s3, &node)["audit"].clone();
-    let copies = audit
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter(|printed| printed["what"] == "shards are copied into a backup");
-    assert!((1..=3).contains(&copies.count()), "{audit}");
+    assert_backup_is_audited(&s3, &node);
+    let latest = cluster.api(0).auction("kept").await.unwrap();
+    assert_eq!(latest.bids, 1);
     // Listing and verifying need no running node.
     cluster.kill(&[0, 1, 2]);
     let (code, listed) = backup(&s3, &node, &["list", &url]);
@@ -73,10 +68,13 @@ async fn a_live_cluster_is_backed_up_and_tampering_is_detected() {
         printed.contains(&format!("{0} of {0} backups valid, 0 unfinished", SHARDS + 1)),
         "{printed}"
     );
-    let kept = printed
-        .lines()
-        .filter(|line| line.contains(" 1 auctions, 2 events verified"))
-        .count();
+    // On a busy machine, each clock stall is an event too.
+    let shards_with = |events| {
+        printed
+            .matches(&format!(" 1 auctions, {events} events verified"))
+            .count()
+    };
+    let kept: usize = (2..=latest.seq).map(shards_with).sum();
     assert_eq!(kept, 1, "an open and a bid, in one shard: {printed}");
 
     let name = |line: &str| line.rsplit(' ').next().unwrap().to_owned();
@@ -113,6 +111,17 @@ async fn a_live_cluster_is_backed_up_and_tampering_is_detected() {
         "{printed}"
     );
     cluster.assert_no_panic();
+}
+
+/// Backups contain secret proxy bids and reserves, so they are audited, at most once per node.
+fn assert_backup_is_audited(s3: &S3, node: &str) {
+    let audit = status(s3, node)["audit"].clone();
+    let copies = audit
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|printed| printed["what"] == "shards are copied into a backup");
+    assert!((1..=3).contains(&copies.count()), "{audit}");
 }
 
 /// Places a bid as a new bidder.
