@@ -378,7 +378,10 @@ async fn the_only_initial_member_keeps_its_own_data_until_it_is_told_to_join() {
     let own = Bidding::start(&alone).await;
     (1..3).for_each(|index| cluster.spawn(index));
     wait_for_readyz(&cluster.nodes[0], 503, "another cluster treats it as a member").await;
-    wait_for_readyz(&cluster.nodes[1], 200, "").await;
+    // A bid has one attempt here, and either node may lead its shard.
+    for node in &cluster.nodes[1..] {
+        wait_for_readyz(node, 200, "").await;
+    }
     bidding.bid_on_all(&others).await;
     // The old cluster polls every node for this.
     admin_json(&cluster.nodes[1], &["cluster", "version"]);
