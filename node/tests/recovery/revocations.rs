@@ -23,7 +23,13 @@ async fn sign_in(node: &str, who: &str) -> Value {
 fn has_address(path: &Path) -> bool {
     match std::fs::read_dir(path) {
         Ok(mut entries) => entries.any(|entry| has_address(&entry.unwrap().path())),
-        Err(_) => String::from_utf8_lossy(&std::fs::read(path).unwrap()).contains("Elm Street"),
+        Err(_) => {
+            let mut bytes = std::fs::read(path).unwrap();
+            if path.ends_with("part-00000") {
+                bytes = zstd::decode_all(&bytes[..]).unwrap();
+            }
+            String::from_utf8_lossy(&bytes).contains("Elm Street")
+        }
     }
 }
 
@@ -99,7 +105,8 @@ async fn a_restore_keeps_later_revocations_and_pauses_auctions() {
         node,
         &["backup", "--to", &format!("file://{}", after.display()), "--all"],
     );
-    assert!(has_address(&home.path().join("backups")) && !has_address(&after));
+    assert!(has_address(&home.path().join("backups")));
+    assert!(!has_address(&after));
     let bob = call_api(http, "GET", &bobs_account, &operator, json!({})).await.1;
     assert_eq!(bob["blocked"], "fraud", "{bob:#}");
     assert_eq!(call("GET", &bobs_account, &leaked, json!({})).await, 401);
