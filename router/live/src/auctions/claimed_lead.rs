@@ -1,7 +1,8 @@
 //! Keeps an account from bidding against a guest that it has claimed.
 //!
 //! The auction knows that leading bidder only by the guest's id. The edge marks the account's bid, and the shard
-//! rejects it, so that a retry still gets its first verdict. Only an account's bid against a guest reads anything.
+//! rejects it, so that a retry still gets its first verdict. An account's bid waits for a read if a guest leads, or if
+//! this edge does not know who does.
 
 use crate::room::Rooms;
 use auction::{Action, Command, Id, standing::LEADS_AS_GUEST};
