@@ -274,8 +274,9 @@ async fn corrupt_replica_stays_offline_and_a_new_id_opens() {
     let path = dir.path().join("wal-0000000000000001.seg");
     let mut file = std::fs::read(&path).unwrap();
     // Corrupt one entry in the middle and leave its neighbours intact.
-    let at = file.windows(8).position(|bytes| bytes == 4u64.to_le_bytes()).unwrap();
-    file[at] ^= 1;
+    // Only aligned words are compared: the last byte of a random salt or checksum, followed by zeros, can also read as 4.
+    let word = file.chunks_mut(8).find(|word| **word == 4u64.to_le_bytes()).unwrap();
+    word[0] ^= 1;
     std::fs::write(&path, file).unwrap();
     let (wal, mut found) = recover(dir.path());
     let found = found.remove(&GROUP).unwrap();
