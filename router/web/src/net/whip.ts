@@ -264,7 +264,8 @@ export class Broadcaster {
     this.#timer = window.setTimeout(async () => {
       if (session.isOver || session.pc.connectionState !== 'connected') return;
       const report = await session.pc.getStats();
-      if (session.isOver) return;
+      // A session that was replaced meanwhile stays open for a while. Its silence must not end its successor.
+      if (session !== this.#session) return;
       const now = performance.now();
       const bytes = bytesIn(report);
       if (bytes !== this.#heard.bytes) this.#heard = { bytes, at: now };

@@ -143,3 +143,14 @@ it('keeps the codec warning through a failed poll, and drops it off air', async 
   broadcaster.stop();
   expect(broadcaster.isUnfitForHls.value).toBe(false);
 });
+
+it('keeps the connection that takes over while statistics of the old one are being read', async () => {
+  const broadcaster = await goLive();
+  const old = connections[0]!;
+  const lastReport = await old.getStats();
+  old.getStats = vi
+    .fn(async () => lastReport)
+    .mockImplementationOnce(() => broadcaster.move().then(() => lastReport));
+  await vi.advanceTimersByTimeAsync(5_000);
+  expect(connections.map(({ connectionState }) => connectionState)).toEqual(['closed', 'connected']);
+});
