@@ -182,11 +182,11 @@ struct ShardBids<R> {
 
 impl<R: VerdictReceiver> ShardBids<R> {
     fn send(self: Arc<Self>, mut bid: Bid<R>, permit: Permit) {
-        let Some(suspect) = claimed_lead::suspect(&self.submitter.rooms, &bid.command) else {
+        let Some(guest) = claimed_lead::guest_to_check(&self.submitter.rooms, &bid.command) else {
             return self.send_to_leader(bid, permit);
         };
         tokio::spawn(async move {
-            claimed_lead::mark(&self.submitter.rooms, &mut bid.command, suspect).await;
+            claimed_lead::mark(&self.submitter.rooms, &mut bid.command, guest).await;
             self.send_to_leader(bid, permit);
         });
     }

@@ -163,11 +163,11 @@ impl CommandSubmitter {
                 Some(permit)
             }
         };
-        if let Some(suspect) = permit
+        if let Some(guest) = permit
             .as_ref()
-            .and_then(|_| claimed_lead::suspect(&self.rooms, &command))
+            .and_then(|_| claimed_lead::guest_to_check(&self.rooms, &command))
         {
-            claimed_lead::mark(&self.rooms, &mut command, suspect).await;
+            claimed_lead::mark(&self.rooms, &mut command, guest).await;
         }
         let verdict = self.routes.submit(command.clone()).await?;
         self.note_verdict(&command, &verdict);
