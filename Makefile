@@ -96,8 +96,8 @@ default = $(if $(findstring $(1),$(ARGS)),,$(1) $(2))
 # Media servers offer every local address as an ICE candidate, so they run in a network namespace with only loopback.
 bench-media: build ## compare the SFU with LiveKit, MediaMTX, Medooze, Janus and str0m (builds them into out/peers): ARGS="--only livekit --measure cost"
 	chaos/peers/install out/peers media
-	$(CARGO) build --release --locked -p benchmarks --example forwarder
-	install -D $(TARGET)/release/examples/forwarder out/peers/bin/forwarder
+	$(CARGO) build --release --locked -p forwarder
+	install -D $(TARGET)/release/forwarder out/peers/bin/forwarder
 	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns $(TARGET)/release/chaos bench media --beside out/peers --ip 192.0.2.1 \
 	  $(call default,--rounds,1) $(call default,--seconds,8) $(call default,--joining,32) $(ARGS)
 

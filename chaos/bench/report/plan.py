@@ -11,8 +11,8 @@ OVERLOADS = ["bids", "joins", "sales", "checkouts", "reads", "search", "drop"]
 # Some media servers refuse a loopback address. This one exists only inside the benchmark's network namespace.
 MEDIA_ADDRESS = "192.0.2.1"
 INSTALL_MEDIA_PEERS = (
-    "chaos/peers/install out/peers media && cargo build --release --locked -p benchmarks --example forwarder"
-    ' && install -D "$TARGET/release/examples/forwarder" out/peers/bin/forwarder'
+    "chaos/peers/install out/peers media && cargo build --release --locked -p forwarder"
+    ' && install -D "$TARGET/release/forwarder" out/peers/bin/forwarder'
 )
 
 

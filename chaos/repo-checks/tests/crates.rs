@@ -56,6 +56,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("repo-checks", &[]),
     ("test-features", &[]),
     ("harness", &["client", "judge", "local-cluster"]),
+    ("forwarder", &[]),
     ("benchmarks", &["archive", "auction", "client", "fake-login", "harness", "placement", "proto"]),
     ("chaos", &[
         "auction", "benchmarks", "client", "harness", "emulator", "fake-login", "fake-stripe", "judge", "local-cluster",
