@@ -83,7 +83,7 @@ test('an item has pictures and a film', { timeout: 180_000 }, async () => {
     assert.match(film.poster, /\/w\d+\.webp$/);
     assert.match(film.currentSrc, /^blob:/, 'it comes piece by piece');
     await viewer.page.keyboard.press('ArrowRight');
-    await viewer.page.waitForFunction(() => document.querySelector('.large .picture')?.naturalWidth > 300);
+    await viewer.page.waitForFunction(() => document.querySelector('.large[open] .picture')?.naturalWidth > 300);
     const source = await viewer.page.$eval('.large .picture', (picture) => picture.currentSrc);
     assert.match(source, /\/w(960|1920)\.(avif|webp)$/, 'not what the seller sent');
     await b.shot(viewer.page, `goods-large-${lang}-${width}`);
@@ -114,7 +114,7 @@ test('a tall detail image scrolls at a readable width', { timeout: 180_000 }, as
   await viewer.page.goto(`${cluster.base(act.node(cluster, 3))}/a/${auction.id}`);
   await act.details(viewer);
   await viewer.page.click(`${b.at('gallery')} [data-kind=picture]`);
-  await viewer.page.waitForFunction(() => document.querySelector('.large .picture')?.naturalWidth > 0);
+  await viewer.page.waitForFunction(() => document.querySelector('.large[open] .picture')?.naturalWidth > 0);
   const { width, height } = await viewer.page.locator('.large .picture').boundingBox();
   assert.ok(width > 300 && height > 2_000, `${width}x${height}`);
   await b.shot(viewer.page, 'goods-tall-en-390');
