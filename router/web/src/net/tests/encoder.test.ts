@@ -148,9 +148,7 @@ it('keeps the connection that takes over while statistics of the old one are bei
   const broadcaster = await goLive();
   const old = connections[0]!;
   const lastReport = await old.getStats();
-  old.getStats = vi
-    .fn(async () => lastReport)
-    .mockImplementationOnce(() => broadcaster.move().then(() => lastReport));
+  old.getStats = vi.fn(async () => lastReport).mockImplementationOnce(() => broadcaster.move().then(() => lastReport));
   await vi.advanceTimersByTimeAsync(5_000);
   expect(connections.map(({ connectionState }) => connectionState)).toEqual(['closed', 'connected']);
 });
