@@ -45,7 +45,9 @@ fn next_multiple(mono: u64, interval_ms: u64) -> u64 {
 
 impl<W> LeaderState<W> {
     fn is_sparse(&self, shard: &Shard) -> bool {
-        let is_far = |due: ShardTime| due.since(self.clock.last_reading()) > SPARSE_BEYOND_MS;
+        // The next read may advance by a whole step, which must not carry the sparse lead across the boundary.
+        let next_reading = self.clock.last_reading().plus(self.options.clock.max_step_ms);
+        let is_far = |due: ShardTime| due.since(next_reading) > SPARSE_BEYOND_MS;
         self.options.clock.sparse_ticks
             && self.options.clock.adapt_lead
             && !self.has_commands()
