@@ -26,7 +26,7 @@ const WALL_POLL_MS: u64 = 1_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SparseProgress {
     /// The last sparse reading, but at most `SPARSE_EXTRA_MS` ahead of the `top` of that moment.
-    reached: ShardTime,
+    pub(super) reached: ShardTime,
     /// Monotonic time of that reading.
     read_at: u64,
     /// A leadership transfer waits for a tick, so that the successor starts from the current reading.

@@ -243,6 +243,20 @@ fn an_approaching_deadline_ends_sparse_ticks_without_a_stall_or_a_late_tick() {
     }
 }
 
+/// The ordinary lead counts from the last sparse reading, so G5's bound needs that reading to be far from the deadline.
+#[test]
+fn no_sparse_reading_is_near_a_deadline() {
+    for phase_ms in (0..700).step_by(37) {
+        let mut timed = TimedLeader::listing(240, SPARSE_BEYOND_MS + 4_000 + phase_ms);
+        timed.run(4_000);
+        let left_ms = timed.shard.next_deadline().unwrap().since(timed.leader.sparse.reached);
+        assert!(
+            (SPARSE_BEYOND_MS..SPARSE_BEYOND_MS + 1_000).contains(&left_ms),
+            "{left_ms} ms"
+        );
+    }
+}
+
 /// The command may be a bid that cuts the deadline, or the start of a show's lot.
 #[test]
 fn a_pending_command_ends_the_sparse_lead() {
