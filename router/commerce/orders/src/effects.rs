@@ -45,7 +45,7 @@ pub(super) fn register(registry: &mut Registry) {
         .job::<IndexPurchase>()
         .job::<NotifyBuyer>()
         .job::<ErasePurchases>();
-    registry.operation::<RepeatErasure>().job::<RepeatErasure>();
+    registry.operation::<RepeatOrderErasure>().job::<RepeatOrderErasure>();
 }
 
 /// Applies an action of a job to a whole order.
@@ -290,7 +290,7 @@ impl ErasePurchases {
 }
 
 async fn erase_purchase(cx: &Context, entry: &Stored<Purchase>) -> Result<()> {
-    let erasure = RepeatErasure {
+    let erasure = RepeatOrderErasure {
         seller: entry.value.seller.clone(),
         buyer: entry.partition.clone(),
         at: entry.value.at,
@@ -318,13 +318,13 @@ impl Job for ErasePurchases {
 /// Erases an order again, because a checkout, a message or a rating that was in flight may have committed since. The
 /// operation schedules the job.
 #[derive(Serialize, Deserialize)]
-struct RepeatErasure {
+struct RepeatOrderErasure {
     seller: Id,
     buyer: Id,
     at: LineRef,
 }
 
-impl RepeatErasure {
+impl RepeatOrderErasure {
     /// Returns whether the order is the buyer's. A restore may have lost it, and given its id to another buyer's.
     async fn erase(&self, cx: &Context) -> Result<bool> {
         let (seller, LineRef { order, line }) = (self.seller.clone(), self.at);
@@ -343,7 +343,7 @@ impl RepeatErasure {
 }
 
 #[async_trait]
-impl Operation for RepeatErasure {
+impl Operation for RepeatOrderErasure {
     const NAME: &'static str = "order.repeat_erasure";
     type Output = ();
 
@@ -357,7 +357,7 @@ impl Operation for RepeatErasure {
 }
 
 #[async_trait]
-impl Job for RepeatErasure {
+impl Job for RepeatOrderErasure {
     const TYPE: &'static str = "order.repeat_erasure";
 
     fn queue(&self) -> String {
