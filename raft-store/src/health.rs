@@ -74,6 +74,7 @@ impl AdmissionLevel {
             | Action::Delete { .. }
             | Action::WithdrawPreBid
             | Action::DiscardPreBids
+            | Action::ClaimGuest { .. }
             | Action::StreamUp { .. }
             | Action::StreamDown { .. } => true,
         }

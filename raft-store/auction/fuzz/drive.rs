@@ -140,6 +140,10 @@ fn action(bytes: &mut Bytes<'_>) -> Action {
         17 => match bytes.below(8) {
             0 => Action::WithdrawPreBid,
             1 => Action::DiscardPreBids,
+            2 => Action::ClaimGuest {
+                guest: bytes.name(&["ann", "bob"]),
+                account: bytes.name(&["ann", "bob"]),
+            },
             _ => Action::PreBid {
                 maximum: bytes.number(),
                 salt: [bytes.byte(); 32],

@@ -99,6 +99,7 @@ fn auction(words: &[&str]) -> AuctionSnapshot {
         bidders: Vec::new(),
         proxy_bids: Vec::new(),
         pre_bids: Vec::new(),
+        guest_owners: Vec::new(),
     }
 }
 

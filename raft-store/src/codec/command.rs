@@ -96,6 +96,7 @@ pub(super) fn action_to_proto(action: &Action) -> Pb {
         }),
         Action::WithdrawPreBid => Pb::WithdrawPreBid(pb::Empty {}),
         Action::DiscardPreBids => Pb::DiscardPreBids(pb::Empty {}),
+        Action::ClaimGuest { guest, account } => Pb::ClaimGuest((guest.clone(), account.clone()).to_proto()),
     }
 }
 
@@ -143,7 +144,31 @@ fn action_from_proto(action: Pb) -> Result<Action, DecodeError> {
         },
         Pb::WithdrawPreBid(_) => Action::WithdrawPreBid,
         Pb::DiscardPreBids(_) => Action::DiscardPreBids,
+        Pb::ClaimGuest(owner) => {
+            let (guest, account) = ProtoCodec::from_proto(owner)?;
+            Action::ClaimGuest { guest, account }
+        }
     })
+}
+
+/// A guest, and the account that has claimed it.
+impl ProtoCodec for (Id, Id) {
+    type Proto = pb::GuestOwner;
+
+    fn to_proto(&self) -> pb::GuestOwner {
+        let (guest, account) = self;
+        pb::GuestOwner {
+            guest: guest.into(),
+            account: account.into(),
+        }
+    }
+
+    fn from_proto(proto: pb::GuestOwner) -> Result<(Id, Id), DecodeError> {
+        Ok((
+            parse_id(&proto.guest, "guest_owner.guest")?,
+            parse_id(&proto.account, "guest_owner.account")?,
+        ))
+    }
 }
 
 /// Omits an all-zero salt, so that the encoding of a maximum bid matches that of builds without salts.

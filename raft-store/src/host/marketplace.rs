@@ -420,6 +420,17 @@ impl Host {
         Ok(local.group.replica.state.read().shard.bidder_list(auction, after))
     }
 
+    /// Linearizable read of the unclosed auctions in which a bidder leads or has a pre-bid.
+    ///
+    /// # Errors
+    /// If this node is not the leader, or there is no quorum.
+    #[erased::boxed]
+    pub async fn active_bids(&self, shard: ShardId, bidder: &Id) -> Result<Vec<AuctionId>, ReadError> {
+        let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
+        read_barrier(&local.group).await?;
+        Ok(local.group.replica.state.read().shard.active_bids(bidder))
+    }
+
     /// Cluster wall time: the median of the nodes' clocks.
     #[must_use]
     pub fn wall_ms(&self) -> u64 {

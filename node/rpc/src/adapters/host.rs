@@ -168,6 +168,10 @@ impl ShardBackend for HostBackend {
         self.0.bidder_list(shard, auction, after).map_err(port_error)
     }
 
+    async fn active_bids(&self, shard: ShardId, bidder: &Id) -> Result<Vec<AuctionId>, PortError> {
+        self.0.active_bids(shard, bidder).await.map_err(port_error)
+    }
+
     fn local_galleries(&self, shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)> {
         self.0.galleries(shard)
     }

@@ -79,6 +79,13 @@ impl Auctions for ShardAdapter {
         self.peers.get(node)?.bidder_list(shard, auction, after).await
     }
 
+    async fn active_bids(&self, node: NodeId, shard: ShardId, bidder: &Id) -> Result<Vec<AuctionId>, PortError> {
+        if node == self.me {
+            return self.local.active_bids(shard, bidder).await;
+        }
+        self.peers.get(node)?.active_bids(shard, bidder).await
+    }
+
     fn encode(&self, command: &Command) -> Bytes {
         command.to_bytes()
     }

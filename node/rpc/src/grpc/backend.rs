@@ -170,6 +170,10 @@ pub trait ShardBackend: Send + Sync + 'static {
     fn bidder_list(&self, _shard: ShardId, _auction: &AuctionId, _after: u64) -> Result<BidderList, PortError> {
         Err(PortError::NotLeader { hint: None })
     }
+    /// Lists the unclosed auctions in which a bidder leads or has a pre-bid.
+    async fn active_bids(&self, _shard: ShardId, _bidder: &Id) -> Result<Vec<AuctionId>, PortError> {
+        Err(PortError::NotLeader { hint: None })
+    }
     /// A room's chat moderation settings, from the local replica.
     fn moderation_settings(&self, _shard: ShardId, _auction: &AuctionId) -> Result<Arc<ChatModeration>, Reason> {
         Err(Reason::NotFound)

@@ -225,9 +225,26 @@ impl PeerClient {
             limit: u32::try_from(limit).unwrap_or(u32::MAX),
         });
         let reply = self.shards().over(request).await.map_err(|s| self.port_error(&s))?;
-        let ids = reply.into_inner().auctions.into_iter();
-        let ids = ids.map(|text| AuctionId::parse(&text).ok_or_else(|| self.malformed("invalid auction id")));
-        ids.collect()
+        self.parse_auction_ids(&reply.into_inner().auctions)
+    }
+
+    /// Lists the unclosed auctions in which a bidder leads or has a pre-bid.
+    pub(crate) async fn active_bids(&self, shard: ShardId, bidder: &Id) -> Result<Vec<AuctionId>, PortError> {
+        let request = self.request(pb::ActiveBidsRequest {
+            shard: shard.0,
+            bidder: bidder.into(),
+        });
+        let reply = self
+            .shards()
+            .active_bids(request)
+            .await
+            .map_err(|s| self.port_error(&s))?;
+        self.parse_auction_ids(&reply.into_inner().auctions)
+    }
+
+    fn parse_auction_ids(&self, ids: &[String]) -> Result<Vec<AuctionId>, PortError> {
+        let parse = |text: &String| AuctionId::parse(text).ok_or_else(|| self.malformed("invalid auction id"));
+        ids.iter().map(parse).collect()
     }
 
     /// Reads up to `limit` events with a sequence number above `after`.

@@ -277,6 +277,18 @@ impl Shards for ShardsService {
         }))
     }
 
+    async fn active_bids(
+        &self,
+        request: Request<pb::ActiveBidsRequest>,
+    ) -> Result<Response<pb::ActiveBidsReply>, Status> {
+        let request = request.into_inner();
+        let bidder = Id::parse(&request.bidder).ok_or_else(|| Status::invalid_argument("invalid bidder id"))?;
+        let ids = self.local.active_bids(ShardId(request.shard), &bidder).await;
+        Ok(Response::new(pb::ActiveBidsReply {
+            auctions: ids.map_err(to_status)?.iter().map(Into::into).collect(),
+        }))
+    }
+
     async fn goods(&self, request: Request<pb::ItemMediaRequest>) -> Result<Response<pb::ItemMediaReply>, Status> {
         let request = request.into_inner();
         let auction = parse_auction_id(&request.auction)?;

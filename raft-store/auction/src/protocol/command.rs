@@ -173,6 +173,13 @@ pub enum Action {
     WithdrawPreBid,
     /// Discards all pre-bids of a draft that has left the show for which they were placed.
     DiscardPreBids,
+    /// Records that a guest and an account are one person. Has no effect unless the guest leads or has a pre-bid.
+    ClaimGuest {
+        /// The guest.
+        guest: Id,
+        /// The account that has claimed the guest.
+        account: Id,
+    },
 }
 
 impl Action {
@@ -198,6 +205,7 @@ impl Action {
             Action::PreBid { .. } => CommandKind::PreBid,
             Action::WithdrawPreBid => CommandKind::WithdrawPreBid,
             Action::DiscardPreBids => CommandKind::DiscardPreBids,
+            Action::ClaimGuest { .. } => CommandKind::ClaimGuest,
         }
     }
 

@@ -100,11 +100,12 @@ pub enum CommandKind {
     PreBid,
     WithdrawPreBid,
     DiscardPreBids,
+    ClaimGuest,
 }
 
 impl CommandKind {
     /// Every command kind, in the row order of the phase table.
-    pub const ALL: [CommandKind; 19] = [
+    pub const ALL: [CommandKind; 20] = [
         CommandKind::Create,
         CommandKind::Edit,
         CommandKind::Schedule,
@@ -124,6 +125,7 @@ impl CommandKind {
         CommandKind::PreBid,
         CommandKind::WithdrawPreBid,
         CommandKind::DiscardPreBids,
+        CommandKind::ClaimGuest,
     ];
 }
 
@@ -138,7 +140,7 @@ use Reason::{Closed, NotOpen, Paused, Taken, WrongPhase};
 
 /// One row per command kind (in the order of `CommandKind::ALL`), one column per phase.
 #[rustfmt::skip]
-const COMMAND_TABLE: [[Option<Reason>; 5]; 19] = [
+const COMMAND_TABLE: [[Option<Reason>; 5]; 20] = [
     //              draft            scheduled        live             paused           closed
     /* create    */ [no(Taken),      no(Taken),       no(Taken),       no(Taken),       no(Taken)],
     /* edit      */ [OK,             OK,              no(WrongPhase),  no(WrongPhase),  no(Closed)],
@@ -159,6 +161,7 @@ const COMMAND_TABLE: [[Option<Reason>; 5]; 19] = [
     /* pre-bid   */ [OK,             OK,              no(WrongPhase),  no(WrongPhase),  no(Closed)],
     /* withdraw  */ [OK,             OK,              no(WrongPhase),  no(WrongPhase),  no(Closed)],
     /* discard   */ [OK,             no(WrongPhase),  no(WrongPhase),  no(WrongPhase),  no(Closed)],
+    /* claim     */ [OK,             OK,              OK,              OK,              no(Closed)],
 ];
 
 /// A kind of access that is not an auction command but also depends on the phase.

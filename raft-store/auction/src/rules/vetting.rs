@@ -20,8 +20,6 @@ pub mod standing {
     pub const SUSPENDED: u16 = 1 << 10;
     /// Has unpaid wins that use up the limit for new bidders. Edges set it only from cluster version 7 on.
     pub const AT_LIMIT: u16 = 1 << 11;
-    /// Has claimed the guest who led when the edge sent this bid. Edges set it only from cluster version 7 on.
-    pub const LEADS_AS_GUEST: u16 = 1 << 12;
 }
 
 /// A lot's requirements. A suspended bidder meets none.

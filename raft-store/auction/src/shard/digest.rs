@@ -86,6 +86,10 @@ impl StateHasher {
             self.number(pre_bid.maximum);
             self.0.update(pre_bid.salt);
         }
+        for (guest, account) in &a.guest_owners {
+            self.id(Some(guest));
+            self.id(Some(account));
+        }
     }
 }
 

@@ -243,6 +243,15 @@ impl Shard {
         }
     }
 
+    /// The running auctions that `bidder` leads, and the unopened ones on which they have a pre-bid, by id.
+    #[must_use]
+    pub fn active_bids(&self, bidder: &Id) -> Vec<AuctionId> {
+        let active = self.auctions.iter().filter(|a| a.has_active_bid(bidder));
+        let mut ids: Vec<AuctionId> = active.map(|a| a.id.clone()).collect();
+        ids.sort_unstable();
+        ids
+    }
+
     /// Detail views of all auctions that are not cold, by id.
     pub fn views(&self) -> impl Iterator<Item = AuctionView> + '_ {
         let warm = self.finalized.warm().map(|finalized| &finalized.auction);

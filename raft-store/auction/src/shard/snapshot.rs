@@ -101,6 +101,8 @@ pub struct AuctionSnapshot {
     pub proxy_bids: Vec<ProxyBid>,
     /// The pre-bids, in the order placed. They are kept until the close, because an outbid one may have no event.
     pub pre_bids: Vec<PreBid>,
+    /// Claimed guests as (guest, account), sorted by guest.
+    pub guest_owners: Vec<(Id, Id)>,
 }
 
 /// One idempotency record.
@@ -254,6 +256,7 @@ pub(crate) fn snapshot_auction(a: &Auction) -> AuctionSnapshot {
         bidders: a.bidders.entries(),
         proxy_bids: a.proxy_bids.clone(),
         pre_bids: a.pre_bids.clone(),
+        guest_owners: a.guest_owners.clone().into_iter().collect(),
     }
 }
 
@@ -308,6 +311,7 @@ pub(crate) fn restore_auction(snapshot: AuctionSnapshot) -> Result<Auction, Inva
         bidders: BidderApprovals::from_entries(snapshot.bidders),
         proxy_bids: snapshot.proxy_bids,
         pre_bids: snapshot.pre_bids,
+        guest_owners: snapshot.guest_owners.into_iter().collect(),
         watermark: snapshot.watermark.unwrap_or_default(),
         lagging: snapshot.watermark.is_some(),
         timer_key: None,

@@ -25,7 +25,7 @@ use crate::{
     rules::bidders::BidderApprovals,
 };
 use alloc::boxed::Box;
-use alloc::{sync::Arc, vec::Vec};
+use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
 
 /// The time, actor and command id that an event is attributed to.
 #[derive(Clone, Copy)]
@@ -92,6 +92,8 @@ pub(crate) struct Auction {
     /// Every proxy bid that has a commitment in the log, in event order.
     pub(crate) proxy_bids: Vec<ProxyBid>,
     pub(crate) pre_bids: Vec<PreBid>,
+    /// The accounts that have claimed bidding guests, by guest.
+    pub(crate) guest_owners: BTreeMap<Id, Id>,
     /// The exact watermark while `lagging` (below the shard's `time`). Otherwise a lower bound on it.
     pub(crate) watermark: ShardTime,
     pub(crate) lagging: bool,
@@ -133,6 +135,7 @@ impl Auction {
             bidders: BidderApprovals::default(),
             proxy_bids: Vec::new(),
             pre_bids: Vec::new(),
+            guest_owners: BTreeMap::new(),
             watermark: ShardTime(0),
             lagging: false,
             timer_key: None,
@@ -274,6 +277,7 @@ impl Auction {
     pub(crate) fn close(&mut self, cause: EventCause<'_>, outcome: Outcome, out: &mut Effects) {
         self.phase = Phase::Closed(outcome);
         self.pre_bids = Vec::new();
+        self.guest_owners.clear();
         if outcome != Outcome::Sold {
             self.leader = None;
         }

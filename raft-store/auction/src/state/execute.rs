@@ -118,6 +118,10 @@ impl Auction {
                 self.pre_bids.clear();
                 Ok(())
             }
+            Action::ClaimGuest { guest, account } => {
+                self.claim_guest(guest, account);
+                Ok(())
+            }
         }
     }
 
@@ -207,7 +211,9 @@ impl Auction {
             }
             CommandKind::Bid | CommandKind::MaxBid | CommandKind::PreBid | CommandKind::RequestApproval => bidder,
             CommandKind::SetApproval => seller || privileged || rights.has(Rights::MODERATOR),
-            CommandKind::StreamUp | CommandKind::StreamDown | CommandKind::DiscardPreBids => rights.has(Rights::SYSTEM),
+            CommandKind::StreamUp | CommandKind::StreamDown | CommandKind::DiscardPreBids | CommandKind::ClaimGuest => {
+                rights.has(Rights::SYSTEM)
+            }
             CommandKind::Freeze => privileged,
             CommandKind::Edit
             | CommandKind::Schedule
@@ -338,9 +344,7 @@ impl Auction {
         if requested < minimum {
             return Err(Reason::Low);
         }
-        if actor.rights.0 & crate::standing::LEADS_AS_GUEST != 0 {
-            return Err(Reason::Leading);
-        }
+        self.check_not_leading(&actor.id)?;
         if cfg!(feature = "next") && self.rules > RULES_V4 && requested > minimum.saturating_mul(1_000) {
             return Err(Reason::TooBig);
         }

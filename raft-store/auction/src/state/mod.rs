@@ -2,6 +2,7 @@
 
 pub(crate) mod auction;
 pub(crate) mod execute;
+mod guest_claims;
 pub(crate) mod idempotency;
 pub(crate) mod pending_stalls;
 mod pre_bids;

@@ -15,7 +15,7 @@
 //!
 //! The price never exceeds the leading maximum, so in ascending order every pre-bid reaches it and gets an event. The
 //! order placed only breaks ties. Rules version 3 applies them in the order placed, and skips those that do not exceed
-//! the price.
+//! the price. Of the pre-bids of an account and its claimed guests, only the highest is applied.
 
 use super::auction::{Auction, Effects, EventCause};
 use crate::{
@@ -116,7 +116,7 @@ impl Auction {
             // The sort is stable, so the earlier of two equal maximums leads.
             pre_bids.sort_by_key(|pre_bid| pre_bid.maximum);
         }
-        for pre_bid in &pre_bids {
+        for pre_bid in self.highest_per_person(&pre_bids) {
             if is_ascending || self.leader.is_none() || pre_bid.maximum > self.price {
                 let cause = EventCause {
                     actor: Some(&pre_bid.bidder.id),

@@ -90,6 +90,7 @@ fn valid_command(kind: CommandKind, fixture: &TestShard) -> (&'static str, Actio
         CommandKind::PreBid => ("ann", pre_bid(100)),
         CommandKind::WithdrawPreBid => ("ann", Action::WithdrawPreBid),
         CommandKind::DiscardPreBids => ("system", Action::DiscardPreBids),
+        CommandKind::ClaimGuest => ("system", claim("guest-1", "ann")),
     }
 }
 
@@ -103,7 +104,7 @@ const PHASES: [Phase; 5] = [
 
 /// An independent copy of the phase table. Columns: draft, scheduled, live, paused, closed.
 #[rustfmt::skip]
-const WANT: [(CommandKind, [&str; 5]); 19] = [
+const WANT: [(CommandKind, [&str; 5]); 20] = [
     (CommandKind::Create,     ["taken", "taken", "taken", "taken", "taken"]),
     (CommandKind::Edit,       ["draft", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
     (CommandKind::Schedule,   ["scheduled", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
@@ -123,6 +124,7 @@ const WANT: [(CommandKind, [&str; 5]); 19] = [
     (CommandKind::PreBid,     ["draft", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
     (CommandKind::WithdrawPreBid, ["draft", "scheduled", "wrong_phase", "wrong_phase", "closed!"]),
     (CommandKind::DiscardPreBids, ["draft", "wrong_phase", "wrong_phase", "wrong_phase", "closed!"]),
+    (CommandKind::ClaimGuest, ["draft", "scheduled", "live", "paused", "closed!"]),
 ];
 
 #[test]
@@ -201,6 +203,7 @@ fn commands_are_authorized_by_role() {
         (Phase::Draft, CommandKind::Delete,    ["ok", "auth", "auth", "auth", "ok", "ok"]),
         (Phase::Draft, CommandKind::PreBid,    ["own", "ok", "ok", "auth", "auth", "auth"]),
         (Phase::Draft, CommandKind::DiscardPreBids, ["auth", "auth", "auth", "auth", "auth", "ok"]),
+        (Phase::Live, CommandKind::ClaimGuest, ["auth", "auth", "auth", "auth", "auth", "ok"]),
         (Phase::Live, CommandKind::Pause,      ["ok", "auth", "auth", "auth", "ok", "ok"]),
         (Phase::Paused, CommandKind::Resume,   ["ok", "auth", "auth", "auth", "ok", "ok"]),
         (Phase::Live, CommandKind::Extend,     ["ok", "auth", "auth", "auth", "ok", "ok"]),

@@ -208,3 +208,10 @@ pub(crate) fn seeds(count: u64) -> impl Iterator<Item = u64> {
 pub(crate) fn replay_hint(seed: u64, test: &str) -> String {
     format!("replay: AUCTION_SEED={seed} cargo test -p auction {test}")
 }
+
+pub(crate) fn claim(guest: &str, account: &str) -> Action {
+    Action::ClaimGuest {
+        guest: id(guest),
+        account: id(account),
+    }
+}

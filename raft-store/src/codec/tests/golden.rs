@@ -577,3 +577,14 @@ fn rules_2_scenario_differs_from_rules_1() {
     let second = ["paused", "expired", "ok", "expired", "ok", "ok", "ok", "expired"];
     assert_eq!(outcomes, [&before[..], &first, &second].concat());
 }
+
+#[test]
+fn an_encoded_auction_keeps_the_owners_of_its_guests() {
+    let mut state = ReplicatedState::new(RejectionLimits::default());
+    for payload in auctions() {
+        state.apply(&payload);
+    }
+    let mut auction = state.shard.snapshot().auctions.remove(0);
+    auction.guest_owners = vec![(id("guest-1"), id("ann")), (id("guest-2"), id("bob"))];
+    super::round_trip(&auction);
+}

@@ -118,6 +118,7 @@ fn actions() -> impl Strategy<Value = Action> {
         }),
         Just(Action::WithdrawPreBid),
         Just(Action::DiscardPreBids),
+        (ids(), ids()).prop_map(|(guest, account)| Action::ClaimGuest { guest, account }),
     ]
 }
 

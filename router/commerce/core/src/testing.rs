@@ -172,6 +172,10 @@ impl Cluster for MemoryCluster {
         Ok(Vec::new())
     }
 
+    async fn active_bids(&self, _: u32, _: &Id) -> Result<Vec<AuctionId>> {
+        Ok(Vec::new())
+    }
+
     async fn scan_keys(&self, _: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
         Ok(scan.in_memory(&auction::Shard::default(), &self.state.lock().records))
     }

@@ -2,12 +2,15 @@
 //!
 //! An auction's history is immutable and keeps the guest's id. The account therefore claims that id, and acts for it in
 //! every order, including those of auctions that close later. The claim is one commit in the guest's partition, and a
-//! job lists the guest in the account's.
+//! job lists the guest in the account's. Another job records the claim in the guest's auctions (`bids`).
+
+mod bids;
 
 pub use commerce_core::guest_owner::{GuestOwner, OWNER_RECORD};
 
 use async_trait::async_trait;
 use auction::{Id, Reason};
+use bids::ClaimBids;
 use commerce_core::{
     bidders::reviews,
     context::{Context, Operation, Transaction},
@@ -27,7 +30,10 @@ const MAX_GUESTS: usize = 50;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<GuestOwner>().kind::<ClaimedGuest>();
-    registry.operation::<ClaimGuest>().job::<ClaimGuest>();
+    registry
+        .operation::<ClaimGuest>()
+        .job::<ClaimGuest>()
+        .job::<ClaimBids>();
 }
 
 /// In an account's partition, named after a guest that it claimed.
@@ -85,6 +91,9 @@ pub async fn claim(cx: &Context, account: &Id, guest: &Id) -> Result<()> {
         guest: guest.clone(),
     };
     cx.call(&claim).await?;
+    if let Some(bids) = ClaimBids::new(cx, account, guest) {
+        bids.try_now(cx).await;
+    }
     claim.list_guest(cx).await
 }
 
@@ -122,6 +131,9 @@ impl Operation for ClaimGuest {
                 let account = self.account.clone();
                 tx.put(OWNER_RECORD, &GuestOwner { account }).await?;
                 commerce_core::inbox::move_to(tx, &self.account).await?;
+                if let Some(bids) = ClaimBids::new(tx.context(), &self.account, &self.guest) {
+                    tx.schedule(&bids)?;
+                }
                 tx.schedule(self)
             }
         }

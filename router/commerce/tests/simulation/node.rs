@@ -246,6 +246,11 @@ impl Cluster for Node {
         self.read(shard as usize - 1, Consistency::Leader, read).await
     }
 
+    async fn active_bids(&self, shard: u32, bidder: &Id) -> Result<Vec<AuctionId>> {
+        let read = |replica: &Replica| replica.auctions.active_bids(bidder);
+        self.read(shard as usize - 1, Consistency::Linearizable, read).await
+    }
+
     async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
         let read = |replica: &Replica| scan.in_memory(&replica.auctions, &replica.records);
         self.read_led(shard as usize - 1, read).ok_or(Error::Timeout)

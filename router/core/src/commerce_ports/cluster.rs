@@ -150,6 +150,12 @@ impl Cluster for RoutedCluster {
         self.routes.read_at_leader(shard, call).await.map_err(to_error)
     }
 
+    async fn active_bids(&self, shard: u32, bidder: &Id) -> Result<Vec<AuctionId>> {
+        let shard = ShardId(shard);
+        let call = |node| self.routes.auctions.active_bids(node, shard, bidder);
+        self.routes.read_at_leader(shard, call).await.map_err(to_error)
+    }
+
     async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
         let keys = self.records.scan_keys(ShardId(shard), scan).await;
         keys.map_err(|error| Error::Unavailable(format!("cannot scan shard {shard}: {error}")))

@@ -11,6 +11,7 @@ const HOUSEKEEPING: &[&str] = &[
     MIGRATION_QUEUE,
     SHOW_PUBLISH_QUEUE,
     "bidders",
+    commerce_core::bidders::CLAIM_QUEUE,
     commerce_core::bidders::reviews::QUEUE,
     "erasure",
     "indexes",

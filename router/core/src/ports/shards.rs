@@ -139,6 +139,9 @@ pub trait Auctions: Send + Sync + 'static {
         after: u64,
     ) -> Result<BidderList, PortError>;
 
+    /// A linearizable read of the unclosed auctions in which a bidder leads or has a pre-bid.
+    async fn active_bids(&self, node: NodeId, shard: ShardId, bidder: &Id) -> Result<Vec<AuctionId>, PortError>;
+
     /// Lists the auctions in `node`'s replica that are not closed, sorted by id.
     async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError>;
 

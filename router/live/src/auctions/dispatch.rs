@@ -6,16 +6,13 @@
 //!                                           '---- sweeper: a timeout or a new leader counts as `Unknown`
 //! ```
 //!
-//! A bid gets a task only if it must queue for admission, if `claimed_lead` must check it, or if its first reply is not a
-//! verdict. The last continues with the retries of [`ShardRouter`](router_core::routing::ShardRouter). No step waits for
-//! the session, so a client that stops reading holds no admission permit.
+//! Only a bid that must queue for admission, or whose first reply is not a verdict, gets a task. The latter continues
+//! with the retries of [`ShardRouter`](router_core::routing::ShardRouter). No step waits for the session, so a client that
+//! stops reading holds no admission permit.
 //!
 //! The task that removes a bid from the table resolves it. A bid is therefore resolved once, and a late reply is ignored.
 
-use super::{
-    claimed_lead,
-    submit::{CommandSubmitter, bid_span, shed},
-};
+use super::submit::{CommandSubmitter, bid_span, shed};
 use auction::{Command, Reply, ReplySink, ReplyTo, Verdict};
 use parking_lot::{Mutex, RwLock};
 use placement::ShardId;
@@ -181,17 +178,7 @@ struct ShardBids<R> {
 }
 
 impl<R: VerdictReceiver> ShardBids<R> {
-    fn send(self: Arc<Self>, mut bid: Bid<R>, permit: Permit) {
-        let Some(guest) = claimed_lead::guest_to_check(&self.submitter.rooms, &bid.command) else {
-            return self.send_to_leader(bid, permit);
-        };
-        tokio::spawn(async move {
-            claimed_lead::mark(&self.submitter.rooms, &mut bid.command, guest).await;
-            self.send_to_leader(bid, permit);
-        });
-    }
-
-    fn send_to_leader(self: Arc<Self>, bid: Bid<R>, permit: Permit) {
+    fn send(self: Arc<Self>, bid: Bid<R>, permit: Permit) {
         let route = match self.submitter.routes.route(self.shard) {
             Ok(route) => route,
             Err(error) => return bid.finish(&self.submitter, Err(error.into())),

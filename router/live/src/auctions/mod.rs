@@ -2,7 +2,6 @@
 
 mod audit;
 pub mod bidders;
-mod claimed_lead;
 pub mod commands;
 pub mod dispatch;
 pub mod lists;

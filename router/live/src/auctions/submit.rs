@@ -4,7 +4,6 @@
 //! control and goes to the shard's leader through the [`ShardRouter`], which retries until there is a verdict.
 //! `dispatch` runs the same steps for a WebSocket's bids, without a future.
 
-use super::claimed_lead;
 use crate::room::Rooms;
 use admission::Busy;
 use auction::{Action, AuctionId, Command, FIRST_SENT_BACKDATE_MS, Id, Money, ShardTime, Verdict, rules::RULES_V3};
@@ -151,7 +150,7 @@ impl CommandSubmitter {
             Box::pin(self.webhooks.watch(&command.auction)).await?;
         }
         let admission = bid_amount(&command.action).map(|_| self.admit(shard, &command));
-        let permit = match admission.transpose()? {
+        let _permit = match admission.transpose()? {
             None => None,
             Some(Admission::Granted(permit)) => Some(permit),
             Some(Admission::Queued(queued)) => {
@@ -163,12 +162,6 @@ impl CommandSubmitter {
                 Some(permit)
             }
         };
-        if let Some(guest) = permit
-            .as_ref()
-            .and_then(|_| claimed_lead::guest_to_check(&self.rooms, &command))
-        {
-            claimed_lead::mark(&self.rooms, &mut command, guest).await;
-        }
         let verdict = self.routes.submit(command.clone()).await?;
         self.note_verdict(&command, &verdict);
         Ok(verdict)

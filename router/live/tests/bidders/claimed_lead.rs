@@ -1,6 +1,7 @@
 //! An account's bids while a guest that it has claimed is leading.
 
-use super::{assert_refused, bid, lot, shop, start};
+use super::{assert_refused, bid, lot, shop, start, strict_options};
+use router::WebhookConfig;
 use router_testkit::{harness::TestUser, shop::Shop};
 use serde_json::json;
 
@@ -16,15 +17,15 @@ async fn led_by_guest(shop: &Shop) -> TestUser {
 
 #[tokio::test]
 async fn an_account_cannot_raise_the_price_for_its_own_guest_until_that_guest_is_outbid() {
-    for leader_known_from in ["replica", "room"] {
+    for edge_has in ["replica", "room", "neither"] {
         let shop = shop().await;
         let (edge, ann, bob) = (&shop.edge, &shop.edge.member("ann"), &shop.edge.member("bob"));
-        if leader_known_from == "replica" {
+        if edge_has == "replica" {
             edge.fake.replica_here();
         }
         let guest = led_by_guest(&shop).await;
         let mut viewer = edge.authed_socket(bob).await;
-        if leader_known_from == "room" {
+        if edge_has == "room" {
             viewer.join("jar").await;
         }
         shop.post("me/guests", ann, json!({"token": guest.token})).await;
@@ -41,7 +42,6 @@ async fn an_account_cannot_raise_the_price_for_its_own_guest_until_that_guest_is
 async fn a_retry_from_before_the_claim_keeps_its_verdict_and_buy_now_stays_possible() {
     let shop = shop().await;
     let (edge, ann) = (&shop.edge, &shop.edge.member("ann"));
-    edge.fake.replica_here();
     let guest = led_by_guest(&shop).await;
     let mut socket = edge.authed_socket(ann).await;
     assert_eq!(socket.bid("jar", "first", 2_000).await["verdict"]["ok"], true);
@@ -52,7 +52,7 @@ async fn a_retry_from_before_the_claim_keeps_its_verdict_and_buy_now_stays_possi
 }
 
 #[tokio::test]
-async fn a_bid_does_not_wait_for_the_check_if_the_close_is_near_or_unknown() {
+async fn a_bid_at_the_last_moment_is_rejected_too() {
     for has_replica in [true, false] {
         let shop = shop().await;
         let (edge, ann) = (&shop.edge, &shop.edge.member("ann"));
@@ -63,7 +63,35 @@ async fn a_bid_does_not_wait_for_the_check_if_the_close_is_near_or_unknown() {
         shop.post("me/guests", ann, json!({"token": guest.token})).await;
         let ends_at = edge.fake.view("jar").unwrap().ends_at.unwrap();
         edge.fake.advance(ends_at.0 - edge.fake.now() - 200);
-        // The check would have rejected this bid.
-        assert_eq!(bid(edge, "jar", ann, json!({"amount": 2_000})).await, "ok");
+        assert_refused(edge, "jar", ann, 2_000, "leading").await;
+    }
+}
+
+#[tokio::test]
+async fn a_claim_does_not_wait_for_a_stalled_auction_and_reaches_it_later() {
+    let shop = shop().await;
+    let (edge, ann) = (&shop.edge, &shop.edge.member("ann"));
+    let guest = led_by_guest(&shop).await;
+    let stall = edge.fake.stall().await;
+    shop.post("me/guests", ann, json!({"token": guest.token})).await;
+    drop(stall);
+    edge.fake.skip_wall_time(60_000);
+    edge.fake.finish_jobs().await;
+    assert_refused(edge, "jar", ann, 2_000, "leading").await;
+}
+
+#[tokio::test]
+async fn a_claim_sends_commands_only_to_the_guests_auctions_and_only_if_every_node_knows_them() {
+    for (version, is_outbid, expected) in [(7, false, true), (7, true, false), (6, false, false)] {
+        let shop = Shop::with(version, strict_options(), WebhookConfig::default()).await;
+        let (edge, ann) = (&shop.edge, &shop.edge.member("ann"));
+        let guest = led_by_guest(&shop).await;
+        if is_outbid {
+            assert_eq!(bid(edge, "jar", ann, json!({"amount": 11_000})).await, "ok");
+        }
+        let before = edge.fake.command_count();
+        shop.post("me/guests", ann, json!({"token": guest.token})).await;
+        edge.fake.finish_jobs().await;
+        assert_eq!(edge.fake.command_count() > before, expected, "{version} {is_outbid}");
     }
 }

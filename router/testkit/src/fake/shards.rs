@@ -54,6 +54,15 @@ impl Auctions for Fake {
         Ok(inner.shard.bidder_list(auction, after))
     }
 
+    async fn active_bids(&self, node: NodeId, shard: ShardId, bidder: &Id) -> Result<Vec<AuctionId>, PortError> {
+        let inner = self.inner.lock();
+        inner.leads(node)?;
+        self.traffic.count_quorum_read();
+        let (map, mut ids) = (self.cluster_map(), inner.shard.active_bids(bidder));
+        ids.retain(|id| map.shard_of(id.as_str()) == shard);
+        Ok(ids)
+    }
+
     fn encode(&self, _: &Command) -> Bytes {
         self.inner.lock().encode_count += 1;
         Bytes::new()

@@ -5,8 +5,8 @@ use crate::{
     event_log::chain,
     rules::{RULES_V3, RULES_V4, pre_bid::PRE_BIDS_MAX},
     tests::{
-        Box, Rng, TestShard, Vec, command, definition, format, id, pre_bid, replay_hint, reserve_of, rush_terms, seeds,
-        soft_close, vec,
+        Box, Rng, TestShard, Vec, claim, command, definition, format, id, pre_bid, replay_hint, reserve_of, rush_terms,
+        seeds, soft_close, vec,
     },
     verify::{ExportHeader, ExportedEvent, chain_line, verify},
 };
@@ -445,4 +445,62 @@ fn the_verifier_rejects_a_forged_pre_bid() {
         let error = verify(&header, lines).unwrap_err();
         assert_eq!((error.seq, error.code), (Some(3), code), "row {row}: {error:?}");
     }
+}
+
+fn draft_for_guests(pre_bids: &[(&str, Money)]) -> TestShard {
+    draft(
+        Terms {
+            guests: true,
+            ..terms()
+        },
+        pre_bids,
+    )
+}
+
+#[test]
+fn only_the_highest_pre_bid_of_an_account_and_its_guests_is_applied() {
+    for ([first, own, second], leader) in [
+        ([500, 400, 300], "guest-1"),
+        ([300, 500, 500], "ann"),
+        ([150, 300, 500], "guest-2"),
+    ] {
+        let mut fixture = draft_for_guests(&[("guest-1", first), ("ann", own), ("guest-2", second), ("bob", 200)]);
+        for guest in ["guest-1", "guest-2"] {
+            assert_eq!(fixture.shard.active_bids(&id(guest)), [id("a")]);
+            send(&mut fixture, "system", claim(guest, "ann")).unwrap();
+        }
+        open(&mut fixture);
+        for user in ["guest-1", "ann", "guest-2"] {
+            assert_eq!(
+                send(&mut fixture, user, Action::Bid { amount: 450 }),
+                Err(Reason::Leading)
+            );
+        }
+        assert_eq!((fixture.view().leader, fixture.view().price), (Some(id(leader)), 210));
+        let (header, lines) = export(&fixture);
+        assert_eq!(verify(&header, lines).map(|summary| summary.pre_bids), Ok(2));
+    }
+}
+
+#[test]
+fn the_digest_and_the_snapshot_cover_the_owners_of_guests_with_an_active_bid() {
+    let [mut fixture, other] = ["ann", "bob"].map(|account| {
+        let mut fixture = draft_for_guests(&[("guest-1", 500), ("guest-2", 400)]);
+        send(&mut fixture, "system", claim("guest-2", "cyd")).unwrap();
+        open(&mut fixture);
+        send(&mut fixture, "system", claim("guest-1", account)).unwrap();
+        fixture
+    });
+    assert_ne!(fixture.shard.digest(), other.shard.digest());
+    assert_eq!(
+        fixture.shard.snapshot().auctions[0].guest_owners,
+        [(id("guest-1"), id("ann"))]
+    );
+    fixture.shard = Shard::from_snapshot(RejectionLimits::default(), fixture.shard.snapshot()).unwrap();
+    assert_eq!(
+        send(&mut fixture, "ann", Action::Bid { amount: 450 }),
+        Err(Reason::Leading)
+    );
+    fixture.tick(OPENS_AT + 60_000);
+    assert_eq!(fixture.shard.snapshot().auctions[0].guest_owners, []);
 }

@@ -20,6 +20,8 @@ use commerce_types::{BALANCES_VERSION, cards::SavedCard, error::Result};
 
 /// The queue of the jobs that maintain bidders' records.
 pub const QUEUE: &str = "bidders";
+/// The queue of the jobs that record claims of guests in auctions. They wait for every shard.
+pub const CLAIM_QUEUE: &str = "guest-claims";
 
 /// Registers this feature's record kinds, operations and jobs.
 pub fn register(registry: &mut Registry) {

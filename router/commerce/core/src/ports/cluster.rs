@@ -80,6 +80,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// A shard's auctions and stages that have not closed, from its leader's replica.
     async fn unclosed_auctions(&self, shard: u32) -> Result<Vec<AuctionView>>;
 
+    /// A linearizable read of the unclosed auctions in which a bidder leads or has a pre-bid.
+    async fn active_bids(&self, shard: u32, bidder: &Id) -> Result<Vec<AuctionId>>;
+
     /// A page of the keys of a shard that this node leads. A local read.
     async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>>;
 

@@ -34,7 +34,7 @@ pub(super) struct Backfill {
 #[derive(Default)]
 pub(super) struct BidScreen {
     /// The auction at its latest version. `outcome` and `min_next_bid` are set for each bid.
-    pub(super) latest: Option<Verdict>,
+    latest: Option<Verdict>,
     /// Hashes of each event's actor and command id. A collision only sends a bid to the leader.
     command_ids: HashSet<u64>,
     hasher: RandomState,

@@ -71,12 +71,6 @@ impl Room {
         None
     }
 
-    /// The auction's price and leading bidder as of the feed's last event, while the feed is open.
-    pub(crate) fn latest_verdict(&self) -> Option<Verdict> {
-        let is_following = self.screens.is_following.load(Ordering::Relaxed);
-        is_following.then(|| self.screens.bids.lock().latest.clone())?
-    }
-
     /// Admits a chat message on its way to the leader. Hold the result until the leader has responded.
     pub(crate) fn screen_chat(&self, message: &ChatMessage) -> Result<Option<SemaphorePermit<'_>>, ChatRefusal> {
         let mut screen = self.screens.chat.lock();
