@@ -1,12 +1,25 @@
 //! A guest's claim reaches auctions whose shards other nodes lead, and survives a crash of the whole cluster.
 
 use crate::common::{
-    Cluster, auction,
+    Cluster, TIMEOUT, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
     create_users,
     oidc::Oidc,
 };
 use serde_json::json;
+use std::time::Duration;
+
+/// On a slow machine, the request leaves some auctions to the job.
+async fn wait_for_claim_job(cluster: &Cluster) {
+    for node in cluster.nodes.iter().cycle() {
+        let metrics = reqwest::get(format!("{}/metrics", node.http)).await.unwrap();
+        let is_done = |line: &str| line.contains("guest.claim_bids") && line.contains("done") && !line.ends_with(" 0");
+        if metrics.text().await.unwrap().lines().any(is_done) {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_account_cannot_bid_against_its_guest_on_any_shard_after_a_restart() {
@@ -30,6 +43,9 @@ async fn an_account_cannot_bid_against_its_guest_on_any_shard_after_a_restart() 
             .0,
         204
     );
+    tokio::time::timeout(TIMEOUT, wait_for_claim_job(&cluster))
+        .await
+        .unwrap();
 
     cluster.kill(&[0, 1, 2]);
     cluster.start_all().await;

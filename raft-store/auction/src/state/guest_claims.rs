@@ -29,10 +29,13 @@ impl Auction {
         self.guest_owners.get(bidder).unwrap_or(bidder)
     }
 
-    /// Rejects a bidder who already leads under any of their ids.
+    /// Rejects a bidder who already leads under any of their ids. Below the reserve there is no price to protect, and
+    /// they must be able to reach it.
     pub(super) fn check_not_leading(&self, bidder: &Id) -> Result<(), Reason> {
+        let reserve = self.definition.terms.reserve;
+        let would_sell = reserve.is_none_or(|reserve| self.price >= reserve.amount);
         match &self.leader {
-            Some(leader) if self.person(leader) == self.person(bidder) => Err(Reason::Leading),
+            Some(leader) if would_sell && self.person(leader) == self.person(bidder) => Err(Reason::Leading),
             _ => Ok(()),
         }
     }

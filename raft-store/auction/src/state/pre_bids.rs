@@ -15,7 +15,9 @@
 //!
 //! The price never exceeds the leading maximum, so in ascending order every pre-bid reaches it and gets an event. The
 //! order placed only breaks ties. Rules version 3 applies them in the order placed, and skips those that do not exceed
-//! the price. Of the pre-bids of an account and its claimed guests, only the highest is applied.
+//! the price.
+//!
+//! Before all that, the pre-bids of an account and its claimed guests are reduced to the highest.
 
 use super::auction::{Auction, Effects, EventCause};
 use crate::{

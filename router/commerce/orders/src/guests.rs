@@ -5,8 +5,10 @@
 //! job lists the guest in the account's. Another job records the claim in the guest's auctions (`bids`).
 
 mod bids;
+mod rescan;
 
 pub use commerce_core::guest_owner::{GuestOwner, OWNER_RECORD};
+pub(crate) use rescan::RescanClaims;
 
 use async_trait::async_trait;
 use auction::{Id, Reason};
@@ -34,6 +36,7 @@ pub(super) fn register(registry: &mut Registry) {
         .operation::<ClaimGuest>()
         .job::<ClaimGuest>()
         .job::<ClaimBids>();
+    registry.operation::<RescanClaims>().job::<RescanClaims>();
 }
 
 /// In an account's partition, named after a guest that it claimed.
@@ -91,10 +94,11 @@ pub async fn claim(cx: &Context, account: &Id, guest: &Id) -> Result<()> {
         guest: guest.clone(),
     };
     cx.call(&claim).await?;
+    claim.list_guest(cx).await?;
     if let Some(bids) = ClaimBids::new(cx, account, guest) {
         bids.try_now(cx).await;
     }
-    claim.list_guest(cx).await
+    Ok(())
 }
 
 /// The operation that claims a guest, and the job that finishes the claim.

@@ -1,9 +1,11 @@
 //! An account's bids while a guest that it has claimed is leading.
 
 use super::{assert_refused, bid, lot, shop, start, strict_options};
+use commerce::orders::guests::OWNER_RECORD;
 use router::WebhookConfig;
 use router_testkit::{harness::TestUser, shop::Shop};
 use serde_json::json;
+use std::time::{Duration, Instant};
 
 /// Starts `jar`, and returns the guest who leads it with a maximum of 10,000.
 async fn led_by_guest(shop: &Shop) -> TestUser {
@@ -94,4 +96,55 @@ async fn a_claim_sends_commands_only_to_the_guests_auctions_and_only_if_every_no
         edge.fake.finish_jobs().await;
         assert_eq!(edge.fake.command_count() > before, expected, "{version} {is_outbid}");
     }
+}
+
+#[tokio::test]
+async fn an_account_can_meet_the_reserve_that_its_guest_has_missed() {
+    let shop = shop().await;
+    let (edge, ann) = (&shop.edge, &shop.edge.member("ann"));
+    let (guest, mut jar) = (edge.guest("bidder").await, lot("jar", "anyone"));
+    jar["reserve"] = json!(20_000);
+    start(&shop, jar).await;
+    assert_eq!(bid(edge, "jar", &guest, json!({"amount": 10_000})).await, "ok");
+    shop.post("me/guests", ann, json!({"token": guest.token})).await;
+    assert_eq!(
+        bid(edge, "jar", ann, json!({"amount": 30_000, "max": true})).await,
+        "ok"
+    );
+    assert_eq!(edge.fake.view("jar").unwrap().price, 20_000);
+    assert_refused(edge, "jar", &guest, 25_000, "leading").await;
+}
+
+#[tokio::test]
+async fn a_restored_shard_regains_a_claim_that_the_guests_shard_has_kept() {
+    let shop = shop().await;
+    let (edge, ann) = (&shop.edge, &shop.edge.member("ann"));
+    let guest = led_by_guest(&shop).await;
+    // They put `jar` beyond the first page of its shard's scan.
+    for number in 0..60 {
+        start(&shop, lot(&format!("cup{number}"), "anyone")).await;
+    }
+    edge.fake.finish_jobs().await;
+    edge.fake
+        .put_record("guest_owner", &guest.id, OWNER_RECORD, &json!({"account": ann.id}));
+    edge.fake.rewind(&edge.fake.back_up());
+    edge.fake.finish_jobs().await;
+    assert_refused(edge, "jar", ann, 2_000, "leading").await;
+}
+
+#[tokio::test]
+async fn the_upgrade_records_an_earlier_claim() {
+    let shop = Shop::with(6, strict_options(), WebhookConfig::default()).await;
+    let (edge, ann) = (&shop.edge, &shop.edge.member("ann"));
+    let guest = led_by_guest(&shop).await;
+    shop.post("me/guests", ann, json!({"token": guest.token})).await;
+    edge.fake.finish_jobs().await;
+    let (before, deadline) = (edge.fake.command_count(), Instant::now() + Duration::from_secs(30));
+    edge.fake.set_version(7);
+    while edge.fake.command_count() == before {
+        assert!(Instant::now() < deadline, "the upgrade sent no command");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    edge.fake.finish_jobs().await;
+    assert_refused(edge, "jar", ann, 2_000, "leading").await;
 }

@@ -12,7 +12,7 @@ export const NO_OWN_BIDS: OwnBids = { hasBid: false, max: 0 };
 export interface Standing {
   is: 'none' | 'leading' | 'outbid';
   max?: number;
-  /** The user leads with a bid from before they signed in. A bid from their account would compete with it. */
+  /** The user leads with a bid from before they signed in. Their account can bid only if a reserve is unmet. */
   asGuest?: true;
 }
 

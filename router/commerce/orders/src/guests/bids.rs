@@ -4,7 +4,7 @@
 //! A guest's bids are not indexed, so every shard is queried. That costs each claim, instead of each bid.
 
 use async_trait::async_trait;
-use auction::{Action, Command, Id, Reason};
+use auction::{Action, AuctionId, Command, Id, Reason};
 use commerce_core::{
     bidders,
     context::Context,
@@ -55,20 +55,7 @@ impl ClaimBids {
 
     async fn in_shard(&self, cx: &Context, shard: u32) -> Result<()> {
         for auction in cx.ports.cluster.active_bids(shard, &self.guest).await? {
-            let command = Command {
-                auction,
-                actor: system_actor(),
-                id: None,
-                first_sent: None,
-                action: Action::ClaimGuest {
-                    guest: self.guest.clone(),
-                    account: self.account.clone(),
-                },
-            };
-            match cx.ports.cluster.submit(command).await?.outcome {
-                Ok(()) | Err(Reason::Closed) => {}
-                Err(reason) => return Err(Error::rejected(reason)),
-            }
+            record_claim(cx, &auction, &self.guest, &self.account).await?;
         }
         Ok(())
     }
@@ -84,5 +71,23 @@ impl Job for ClaimBids {
 
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         self.in_all_shards(cx).await.map(|()| JobOutcome::Done)
+    }
+}
+
+/// Records a claim in one auction. Idempotent.
+pub(super) async fn record_claim(cx: &Context, auction: &AuctionId, guest: &Id, account: &Id) -> Result<()> {
+    let command = Command {
+        auction: auction.clone(),
+        actor: system_actor(),
+        id: None,
+        first_sent: None,
+        action: Action::ClaimGuest {
+            guest: guest.clone(),
+            account: account.clone(),
+        },
+    };
+    match cx.ports.cluster.submit(command).await?.outcome {
+        Ok(()) | Err(Reason::Closed) => Ok(()),
+        Err(reason) => Err(Error::rejected(reason)),
     }
 }

@@ -3,7 +3,9 @@
 //! Any change of an order does the same, so this only completes the books. Each shard's leader walks its sellers.
 
 use crate::{
-    balances, provider,
+    balances,
+    guests::RescanClaims,
+    provider,
     records::{LineRef, sortable},
     store,
 };
@@ -93,8 +95,12 @@ impl Operation for UpgradeLedgers {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        if self.after.is_none() && tx.get::<LedgerMigration>("").await?.is_some() {
-            return Ok(());
+        if self.after.is_none() {
+            if tx.get::<LedgerMigration>("").await?.is_some() {
+                return Ok(());
+            }
+            // The marker stands for all of the version's work in this shard.
+            tx.schedule(&RescanClaims::first_page(&self.partition))?;
         }
         tx.put("", &LedgerMigration {}).await?;
         tx.schedule(self)

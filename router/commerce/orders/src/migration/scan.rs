@@ -6,6 +6,7 @@
 use crate::{
     balances,
     effects::IndexPurchase,
+    guests::RescanClaims,
     handover::hand_over,
     lists::offers_of,
     provider,
@@ -82,6 +83,7 @@ impl Job for ShardUpgraded {
         // A restore may have gone back to before the upgrade.
         if balances::is_enabled(cx) {
             super::ledgers::start(cx, attempt.partition).await?;
+            cx.call(&RescanClaims::first_page(attempt.partition)).await?;
             provider::start_sweep(cx).await?;
         }
         Ok(JobOutcome::Done)
