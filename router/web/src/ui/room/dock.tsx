@@ -79,7 +79,8 @@ function Controls({ room, auction, studioPath }: Pick<DockProps, 'room' | 'aucti
         {t('room.toStudio')}
       </a>
     );
-  if (room.standing.value.asGuest && auction.reserve_met !== false) return <p class="hint">{t('ready.leadsAsGuest')}</p>;
+  if (room.standing.value.asGuest && auction.reserve_met !== false)
+    return <p class="hint">{t('ready.leadsAsGuest')}</p>;
   return (
     <Readiness guests={auction.guests} level={auction.bidder_level}>
       {auction.phase === 'live' && (
