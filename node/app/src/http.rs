@@ -1,6 +1,6 @@
 //! The node's HTTP listeners: the public one with its optional TLS, and an optional private one for `/metrics`.
 
-use super::listen::listen;
+use super::listen::{bind, listen};
 use anyhow::{Context as _, Result};
 use axum::Router;
 use axum::extract::Request;
@@ -14,12 +14,14 @@ use rushroom_config::Config;
 use rushroom_tls::HttpsCertificate;
 use std::io;
 use std::sync::Arc;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::{JoinHandle, JoinSet};
 
 /// Bound listeners that do not accept yet.
 pub(super) struct HttpListeners {
-    pub(super) public: TcpListener,
+    /// Not listening yet. A refused client tries another node, whereas a queued one would wait for the whole startup.
+    pub(super) public: TcpSocket,
+    backlog: u32,
     private: Option<TcpListener>,
     pub(super) certificate: Option<Arc<HttpsCertificate>>,
     tls: Option<Arc<rustls::ServerConfig>>,
@@ -34,7 +36,8 @@ impl HttpListeners {
         };
         let private = |address| listen("http.metrics_listen", address, config.listen_backlog);
         Ok(HttpListeners {
-            public: listen("http.listen", config.http_listen, config.listen_backlog)?,
+            public: bind("http.listen", config.http_listen)?,
+            backlog: config.listen_backlog,
             private: config.http_metrics_listen.map(private).transpose()?,
             tls: certificate.clone().map(HttpsCertificate::server_config).transpose()?,
             certificate,
@@ -49,7 +52,7 @@ impl HttpListeners {
         roles: Roles,
         mut health: Router,
         tasks: &mut JoinSet<()>,
-    ) -> JoinHandle<io::Result<()>> {
+    ) -> Result<JoinHandle<io::Result<()>>> {
         if let Some(listener) = self.private {
             let routes = health.clone();
             tasks.spawn_boxed(async move {
@@ -59,12 +62,17 @@ impl HttpListeners {
             });
             health = health.route_layer(middleware::from_fn(hide_metrics));
         }
-        let (listener, tls) = (self.public, self.tls);
+        let (listener, tls) = (
+            self.public.listen(self.backlog).context("cannot bind http.listen")?,
+            self.tls,
+        );
         if roles.edge || roles.shard {
             edge.spawn_background_tasks();
         }
         let routes = if roles.edge { edge.app(health) } else { health };
-        tokio::spawn(async move { edge.serve_routes(listener, tls, routes).await })
+        Ok(tokio::spawn(
+            async move { edge.serve_routes(listener, tls, routes).await },
+        ))
     }
 }
 

@@ -119,7 +119,7 @@ pub async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQueue>, w
         .spawn_boxed(Reloader::new(configured, source, targets).run(hangup));
     let membership = node.membership.clone();
     let health = start_health(&mut node, exporter, certificates, log);
-    let mut serving = http.serve(node.edge.clone(), config.node_roles, health, &mut node.tasks);
+    let mut serving = http.serve(node.edge.clone(), config.node_roles, health, &mut node.tasks)?;
     tracing::info!(node = config.node_id, roles = %config.node_roles, "serving");
 
     let (failed, former_peer) = tokio::select! {

@@ -13,6 +13,12 @@ use tokio::net::{TcpListener, TcpSocket};
 
 /// Binds a listener with the given accept backlog. `key` names the setting in error messages.
 pub(crate) fn listen(key: &str, address: SocketAddr, backlog: u32) -> Result<TcpListener> {
+    let listener = bind(key, address)?.listen(backlog);
+    listener.with_context(|| format!("cannot bind {key} {address}"))
+}
+
+/// Binds a socket, which refuses connections until the caller listens on it.
+pub(crate) fn bind(key: &str, address: SocketAddr) -> Result<TcpSocket> {
     let open = || {
         let socket = if address.is_ipv4() {
             TcpSocket::new_v4()?
@@ -21,8 +27,7 @@ pub(crate) fn listen(key: &str, address: SocketAddr, backlog: u32) -> Result<Tcp
         };
         // Let a restarted node bind while old connections are in TIME_WAIT.
         socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
-        socket.listen(backlog)
+        socket.bind(address).map(|()| socket)
     };
     open().with_context(|| format!("cannot bind {key} {address}"))
 }
@@ -67,6 +72,16 @@ mod tests {
                     .unwrap(),
             );
         }
+    }
+
+    #[tokio::test]
+    async fn a_bound_socket_refuses_connections_until_it_listens() {
+        let socket = bind("test", "127.0.0.1:0".parse().unwrap()).unwrap();
+        let address = socket.local_addr().unwrap();
+        let error = TcpStream::connect(address).await.unwrap_err();
+        assert_eq!(error.kind(), std::io::ErrorKind::ConnectionRefused);
+        let _listener = socket.listen(8).unwrap();
+        TcpStream::connect(address).await.unwrap();
     }
 
     #[tokio::test]
