@@ -14,7 +14,7 @@ use crate::{
 use std::collections::HashMap;
 
 /// The stall that a resume must outlast. The edge waits longer, because its feed needs time to recover.
-const EXCUSING_STALL: Nanos = 1_000_000_000;
+const STALL_THRESHOLD: Nanos = 1_000_000_000;
 
 /// The state of one viewer of one auction.
 #[derive(Default)]
@@ -147,7 +147,7 @@ fn on_event(
         // A first join may start at any version. A resume may skip ahead only by more than the window.
         let jump = seq.abs_diff(viewer.seen);
         let wait = |fault: &Fault<'_>| fault.to.min(evt.t) - fault.from.max(viewer.opened_at);
-        let was_stalled = !started && index.faults.iter().any(|fault| wait(fault) >= EXCUSING_STALL);
+        let was_stalled = !started && index.faults.iter().any(|fault| wait(fault) >= STALL_THRESHOLD);
         if from > 0 && jump > 0 && jump <= window && !was_stalled {
             out.fail(
                 format!(

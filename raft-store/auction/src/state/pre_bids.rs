@@ -17,7 +17,7 @@
 //! order placed only breaks ties. Rules version 3 applies them in the order placed, and skips those that do not exceed
 //! the price.
 //!
-//! Before all that, the pre-bids of an account and its claimed guests are reduced to the highest.
+//! An account and its claimed guests count as one bidder: only their highest pre-bid is applied.
 
 use super::auction::{Auction, Effects, EventCause};
 use crate::{
