@@ -55,7 +55,7 @@ def metrics_in(path: Path) -> list[Metric]:
 
 
 def main() -> None:
-    crates = ("*", "router/*", "router/commerce/*", "node/*")
+    crates = ("*", "router/*", "router/*/*", "node/*")
     paths = [path for crate in crates for path in ROOT.glob(f"{crate}/src/**/metrics.rs")]
     metrics = sorted(metric for path in paths for metric in metrics_in(path))
     print(HEADER)

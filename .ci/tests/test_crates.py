@@ -22,7 +22,7 @@ class CacheTest(WorkspaceTest):
         return clone
 
     def add_dependency(self, clone: Path) -> None:
-        self.append(clone, "router/orders/Cargo.toml", f"extra = {{ {self.source} }}")
+        self.append(clone, "router/edge/router-orders/Cargo.toml", f"extra = {{ {self.source} }}")
 
     def test_a_failed_build_saves_its_dependencies_and_none_of_our_crates(self) -> None:
         first = self.clone("first")
@@ -45,7 +45,7 @@ class CacheTest(WorkspaceTest):
     def test_nothing_is_saved_when_only_our_crates_changed(self) -> None:
         first = self.built("first")
         before = self.files()
-        self.append(first, "router/orders/src/lib.rs", "pub fn added() {}")
+        self.append(first, "router/edge/router-orders/src/lib.rs", "pub fn added() {}")
         for clone in [first, self.clone("second")]:
             self.assertEqual(compiled(self.run_in(clone, ".ci/dev")), OURS)
             self.assertEqual(self.files(), before)
@@ -92,7 +92,7 @@ class CacheTest(WorkspaceTest):
         self.environment["CRATES_LIMIT_KIB"] = str(one_build_kib + 10)
         second = self.clone("second")
         for clone in [first, second]:
-            self.append(clone, "router/orders/Cargo.toml", f'base = {{ {self.source}, features = ["other"] }}')
+            self.append(clone, "router/edge/router-orders/Cargo.toml", f'base = {{ {self.source}, features = ["other"] }}')
         self.run_in(first, ".ci/dev")
         self.assertLessEqual(sum((snapshot / path).stat().st_size for path in self.files()) // 1024, one_build_kib + 20)
         self.assertEqual(compiled(self.run_in(second, ".ci/dev")), OURS)

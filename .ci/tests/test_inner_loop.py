@@ -28,14 +28,14 @@ class InnerLoopTest(WorkspaceTest):
     def test_it_runs_the_default_suites_tests_unless_a_filter_selects_others(self) -> None:
         for arguments, expected in [
             ("router-orders", {"refund", "isolated"}),
-            ("./router/orders/ --test-threads 1", {"refund", "isolated"}),
+            ("./router/edge/router-orders/ --test-threads 1", {"refund", "isolated"}),
             ("router-orders re", {"refund", "slow_restore"}),
-            ("router/orders refund isolated", {"refund", "isolated"}),
+            ("router/edge/router-orders refund isolated", {"refund", "isolated"}),
         ]:
             self.assertEqual(passed(self.run_in(self.checkout, f".ci/quick {arguments}")), expected, arguments)
 
     def test_a_failing_test_and_a_filter_without_a_match_fail(self) -> None:
-        self.append(self.checkout, "router/orders/src/lib.rs", "#[test] fn broken() { assert_eq!(N, 2) }")
+        self.append(self.checkout, "router/edge/router-orders/src/lib.rs", "#[test] fn broken() { assert_eq!(N, 2) }")
         self.run_in(self.checkout, ".ci/quick router-orders", status=101)
         result = self.run_in(self.checkout, ".ci/quick router-orders typo", status=1)
         self.assertIn("no test of router-orders ran for: typo", result.stdout)
@@ -43,7 +43,7 @@ class InnerLoopTest(WorkspaceTest):
     def test_an_unknown_crate_lists_the_crates(self) -> None:
         for arguments in ["", "router"]:
             result = self.run_in(self.checkout, f".ci/quick {arguments}", status=2)
-            self.assertRegex(result.stdout, r"\nrouter-orders +router/orders\n")
+            self.assertRegex(result.stdout, r"\nrouter-orders +router/edge/router-orders\n")
 
     def test_a_feature_that_only_one_build_enables_is_reported(self) -> None:
         self.run_in(self.checkout, ".ci/features")

@@ -70,7 +70,7 @@ class WorkspaceTest(unittest.TestCase):
         shutil.copytree(REPOSITORY / ".ci/lib", clone / ".ci/lib")
         for path in COPIED:
             shutil.copy(REPOSITORY / path, clone / path)
-        orders = 'router-orders.path = "../router/orders"'
+        orders = 'router-orders.path = "../router/edge/router-orders"'
         packages = {
             "chaos": "",
             "node": f'[[bin]]\nname = "rushroom"\npath = "src/main.rs"\n[dependencies]\n{orders}',
@@ -86,9 +86,9 @@ class WorkspaceTest(unittest.TestCase):
         leaf = f"[lib]\ndoctest = false\n[dependencies]\nleaf = {{ {self.source} }}"
         files = {
             ".ci/slow-tests.txt": "# A comment.\nslow_restore\n",
-            "Cargo.toml": f'[workspace]\nresolver = "3"\nmembers = {[*packages, "router/orders"]}\n',
-            "router/orders/Cargo.toml": manifest("router-orders", leaf),
-            "router/orders/src/lib.rs": ORDERS,
+            "Cargo.toml": f'[workspace]\nresolver = "3"\nmembers = {[*packages, "router/edge/router-orders"]}\n',
+            "router/edge/router-orders/Cargo.toml": manifest("router-orders", leaf),
+            "router/edge/router-orders/src/lib.rs": ORDERS,
         }
         write(clone, files)
         self.run_in(clone, "cargo generate-lockfile")

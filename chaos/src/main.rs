@@ -50,7 +50,7 @@ enum Command {
     /// Takes about eight minutes. Needs prometheus, strace and root (to mount a small disk). See `make alerts`.
     Alerts(alerts::Options),
     /// Run a benchmark and print its results as one line of JSON.
-    Bench(benchmarks::Options),
+    Bench(bench::Options),
     /// Test the checkers: each injected bug must be caught by the expected checker.
     #[command(alias = "prove")]
     Mutation {
@@ -86,10 +86,10 @@ fn main() -> ExitCode {
     }
 }
 
-fn bench(options: &benchmarks::Options, out: &mut String) -> anyhow::Result<check::Status> {
-    let results = benchmarks::run(options, print_line)?;
+fn bench(options: &bench::Options, out: &mut String) -> anyhow::Result<check::Status> {
+    let results = bench::run(options, print_line)?;
     write!(out, "{results}")?;
-    Ok(if benchmarks::has_violations(&results) {
+    Ok(if bench::has_violations(&results) {
         check::Status::Fail
     } else {
         check::Status::Pass

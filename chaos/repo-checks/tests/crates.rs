@@ -57,9 +57,9 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("test-features", &[]),
     ("harness", &["client", "judge", "local-cluster"]),
     ("forwarder", &[]),
-    ("benchmarks", &["archive", "auction", "client", "fake-login", "harness", "placement", "proto"]),
+    ("bench", &["archive", "auction", "client", "fake-login", "harness", "placement", "proto"]),
     ("chaos", &[
-        "auction", "benchmarks", "client", "harness", "emulator", "fake-login", "fake-stripe", "judge", "local-cluster",
+        "auction", "bench", "client", "harness", "emulator", "fake-login", "fake-stripe", "judge", "local-cluster",
     ]),
     ("fuzz", &["forward", "raft-store", "router-socket", "sfu", "testkit"]),
     ("sim", &["auction", "placement", "client", "judge", "raft-store", "testkit"]),
@@ -118,6 +118,14 @@ fn crates_depend_only_on_allowed_crates() {
         }
     }
     assert!(wrong.is_empty(), "forbidden dependencies: {}", wrong.join(", "));
+}
+
+#[test]
+fn every_crate_has_the_name_of_its_directory() {
+    let mut packages = packages();
+    packages.retain(|package| directory(package).rsplit('/').next() != Some(package.name.as_str()));
+    let misnamed: Vec<String> = packages.iter().map(directory).collect();
+    assert!(misnamed.is_empty(), "rename the crate or its directory: {misnamed:?}");
 }
 
 #[test]

@@ -11,20 +11,20 @@ const CONSTRUCTORS: &[&str] = &[
 ];
 const ALLOWED: &[&str] = &[
     // These ask `Egress` before each request.
-    "router/services/src/message_client.rs",
-    "router/services/src/redis_state/",
-    "router/stripe/",
-    "router/inbox/src/mail/",
+    "router/edge/router-services/src/message_client.rs",
+    "router/edge/router-services/src/redis_state/",
+    "router/commerce/stripe-client/",
+    "router/edge/router-inbox/src/mail/",
     // The transport of the media and backup stores, which are guarded above it.
-    "node/storage/",
+    "node/rushroom-storage/",
     // Users can sign in to a drill.
-    "router/auth/src/login/",
+    "router/edge/router-auth/src/login/",
     // These do not run in a node.
-    "node/cli/",
+    "node/rushroom-cli/",
     "node/demo/",
     "router/client/",
-    "router/fake-",
-    "router/testkit/",
+    "router/stand-ins/",
+    "router/edge/router-testkit/",
 ];
 
 #[test]

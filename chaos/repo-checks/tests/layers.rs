@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 #[rustfmt::skip]
 const SINGLE_LAYERS: &[(&str, &[&str])] = &[
     // The table of keys generates its parser, and the sources suggest the key that a misspelling is closest to.
-    ("node/config", &["keys", "resolve", "source"]),
+    ("node/rushroom-config", &["keys", "resolve", "source"]),
     // A commit of an order schedules jobs, which commit to orders.
-    ("router/commerce/orders", &[
+    ("router/commerce/commerce-orders", &[
         "actions", "aftersale", "close", "effects", "handover", "lists", "migration", "provider", "sellers", "store",
     ]),
 ];

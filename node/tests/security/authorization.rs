@@ -1,4 +1,4 @@
-//! Role changes against a real node and identity provider. `router/edge/tests/access` has the rule of every operation.
+//! Role changes against a real node and identity provider. `router/tests/access` has the rule of every operation.
 
 use crate::common::{
     Cluster, SECRET, TIMEOUT, auction,

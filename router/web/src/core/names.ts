@@ -50,7 +50,7 @@ export const isGuest = (id: string): boolean => id.startsWith('guest-');
 
 const PACKED_DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 
-/** Three letters are one UTF-16 code unit. Mirrors `pack_name` in `router/core/src/util/ids.rs`. */
+/** Three letters are one UTF-16 code unit. Mirrors `pack_name` in `router/edge/router-core/src/util/ids.rs`. */
 function unpackUnit(letters: string): number {
   return Array.from(letters).reduce((unit, letter) => unit * PACKED_DIGITS.length + PACKED_DIGITS.indexOf(letter), 0);
 }

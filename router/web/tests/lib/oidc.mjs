@@ -5,7 +5,7 @@ import * as b from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { startService } from './service.mjs';
 
-/** The account number of whom the provider knows by `name` (router/auth/src/login/mod.rs: `VerifiedIdentity::id`). */
+/** The account number of whom the provider knows by `name` (router/edge/router-auth/src/login/mod.rs: `VerifiedIdentity::id`). */
 export function accountOf(issuer, name) {
   const length = Buffer.alloc(8);
   length.writeBigUInt64LE(BigInt(Buffer.byteLength(issuer)));

@@ -11,7 +11,7 @@ use service::Service;
 use std::time::Instant;
 use testkit::timing;
 
-#[path = "../../../../.ci/services/service.rs"]
+#[path = "../../../../../.ci/services/service.rs"]
 mod service;
 
 fn id(text: &str) -> Id {

@@ -128,7 +128,7 @@ mod tests {
     /// A colour of the app's stylesheet, in the light theme and in the dark one.
     fn token(name: &str) -> Vec<Rgb> {
         let (css, start) = (
-            include_str!("../../../web/src/styles/base.css"),
+            include_str!("../../../../web/src/styles/base.css"),
             format!("  --{name}: #"),
         );
         let values = css.lines().filter_map(|line| line.strip_prefix(start.as_str()));

@@ -327,7 +327,7 @@ mod tests {
     #[test]
     fn the_descriptions_are_committed() {
         for (name, json) in [("openapi", openapi()), ("asyncapi", crate::asyncapi())] {
-            let path = format!("{}/../../docs/{name}.json", env!("CARGO_MANIFEST_DIR"));
+            let path = format!("{}/../docs/{name}.json", env!("CARGO_MANIFEST_DIR"));
             if std::env::var("OPENAPI").is_ok_and(|what| what == "write") {
                 std::fs::write(&path, json.clone() + "\n").unwrap();
             }

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-#[path = "../../../.ci/services/service.rs"]
+#[path = "../../../../.ci/services/service.rs"]
 mod service;
 
 fn state(auction: &str, phase: Phase, events: std::ops::RangeInclusive<u64>) -> AuctionState {

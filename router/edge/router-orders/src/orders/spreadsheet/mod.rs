@@ -92,7 +92,7 @@ mod tests {
         let rows = EXPONENTS.map(|(exponent, codes)| format!("  {exponent}: '{codes}',\n"));
         let table = format!("const MINOR_DIGITS = {{\n{}}};", rows.concat());
         assert!(
-            include_str!("../../../../web/src/core/money.ts").contains(&table),
+            include_str!("../../../../../web/src/core/money.ts").contains(&table),
             "{table}"
         );
     }

@@ -6,7 +6,7 @@ mod attempts;
 mod charges;
 mod operator;
 mod schema;
-#[path = "../../../../.ci/services/service.rs"]
+#[path = "../../../../../.ci/services/service.rs"]
 mod service;
 mod transfers;
 mod webhooks;

@@ -6,7 +6,7 @@ use router::WebFile;
 use std::path::Path;
 
 pub(crate) fn source_file(path: &str) -> Option<WebFile> {
-    let web = Path::new(env!("CARGO_MANIFEST_DIR")).join("../web");
+    let web = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../web");
     let file = match path {
         "index.html" => web.join(path),
         _ if path.contains('/') => return None,

@@ -12,7 +12,7 @@
 pub mod fake;
 pub mod harness;
 pub mod schemas;
-#[path = "../../../.ci/services/service.rs"]
+#[path = "../../../../.ci/services/service.rs"]
 pub mod service;
 pub mod shop;
 pub mod shows;

@@ -10,7 +10,7 @@ use std::{env, fs, io};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-const SOURCES: &str = "../web";
+const SOURCES: &str = "../../web";
 const LOCKFILE: &str = "package-lock.json";
 /// The files and directories of the web app that the build reads.
 const INPUTS: &[&str] = &[
