@@ -15,3 +15,4 @@ mod proxy;
 mod recovery;
 mod roles;
 mod security;
+mod shared_cluster;

@@ -1,6 +1,6 @@
 //! The admin API on five nodes, where a node holds no replica of some shards: every node gives the same results.
 
-use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, run_admin};
+use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, http, run_admin};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ async fn five_nodes() -> Cluster {
 }
 
 async fn get(node: &Node, path: &str) -> Value {
-    let response = reqwest::get(format!("{}/api/v1/{path}", node.http)).await.unwrap();
+    let response = http::get(format!("{}/api/v1/{path}", node.http)).await.unwrap();
     response.json().await.unwrap()
 }
 

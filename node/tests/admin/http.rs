@@ -1,7 +1,7 @@
 //! The HTTP admin API against a real cluster: dry runs of every change, server-sent events, versions, manual joins, and
 //! the backup and restore of a shard after the loss of all disks.
 
-use crate::common::{Cluster, SECRET, SHARDS, TIMEOUT, admin_json, auction, create_users, run_admin, sample_bid};
+use crate::common::{Cluster, SECRET, SHARDS, TIMEOUT, admin_json, auction, create_users, http, run_admin, sample_bid};
 use reqwest::{Client, Method, RequestBuilder, Response};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ impl AdminClient {
         let id = auction::Id::parse("olga").unwrap();
         let tokens = router::auth::Tokens::new(&options);
         AdminClient {
-            http: Client::builder().no_proxy().build().unwrap(),
+            http: http::builder().no_proxy().build().unwrap(),
             token: tokens.mint(&id, "Olga", auction::Rights::OPERATOR).unwrap().0,
         }
     }

@@ -1,6 +1,6 @@
 //! API tokens against a real cluster: created and revoked by the CLI, and used on other nodes over HTTP.
 
-use crate::common::{Cluster, NO_ELECTIONS, Node, TIMEOUT, admin_json, run_admin};
+use crate::common::{Cluster, NO_ELECTIONS, Node, TIMEOUT, admin_json, http, run_admin};
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -112,7 +112,7 @@ fn check_refusals(node: &Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_are_scoped_audited_and_revoked_on_every_edge() {
     let cluster = Cluster::start(&format!("[admin]\nhttp = true\n{NO_ELECTIONS}")).await;
-    let (nodes, http) = (&cluster.nodes, Http(client::tls::http().no_proxy().build().unwrap()));
+    let (nodes, http) = (&cluster.nodes, Http(http::builder().no_proxy().build().unwrap()));
     let brief = create(&nodes[0], "brief", &["--scope", "cluster:read", "--expires-in", "1s"]);
     check_scopes(&http, &cluster).await;
     check_refusals(&nodes[0]);

@@ -3,7 +3,7 @@
 use crate::common::{
     Cluster, SECRET, SHARDS, TIMEOUT, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
-    create_users,
+    create_users, http,
     oidc::Oidc,
     service::Service,
 };
@@ -11,7 +11,6 @@ use archive::Archive;
 use auction::{Id, Rights};
 use client::{Api, Session, Socket, SocketEvent, SocketOptions, wire::ChatMessage};
 use placement::shard_of;
-use reqwest::Client;
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
@@ -24,7 +23,7 @@ use testkit::timing;
 async fn found(cluster: &Cluster, index: usize, path: &str, who: Option<&Session>, wanted: &[&str]) -> Value {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let request = Client::new().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));
+        let request = http::client().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));
         let request = match who {
             Some(who) => request.bearer_auth(&who.token),
             None => request,
@@ -82,7 +81,7 @@ async fn search_works_on_every_node_and_after_restarts() {
     selling.cancel("given-up", "").await.unwrap();
     cluster.api(1).auction("given-up").await.unwrap_err();
     let closed = cluster.nodes[1].http.clone() + "/api/v1/auctions?state=closed";
-    let closed: Value = Client::new().get(closed).send().await.unwrap().json().await.unwrap();
+    let closed: Value = http::client().get(closed).send().await.unwrap().json().await.unwrap();
     assert_eq!(closed["items"], Value::Array(Vec::new()));
     selling.start("jar").await.unwrap();
     selling.start("lamp").await.unwrap();
@@ -144,7 +143,7 @@ async fn search_works_on_every_node_and_after_restarts() {
 async fn wait_for_items(cluster: &Cluster, index: usize, path: &str, token: &str, wanted: impl Fn(&[Value]) -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let request = Client::new().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));
+        let request = http::client().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));
         let page: Value = request.bearer_auth(token).send().await.unwrap().json().await.unwrap();
         if page["items"].as_array().is_some_and(|items| wanted(items)) {
             return;
@@ -178,18 +177,16 @@ async fn send_chat(cluster: &Cluster, who: &Session, lines: &[&str], wanted: &st
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn chat_and_audit_history_is_served_by_every_node() {
-    let cluster = Cluster::start("").await;
+pub(crate) async fn chat_and_audit_history_is_served_by_every_node(cluster: &Cluster) {
     let (seller, bidders) = create_users(&cluster.api(0), 1).await;
     let selling = cluster.api(0).with_token(&seller.token);
     create_auction(&selling, "jar", "Moon jar", 600_000).await;
     selling.start("jar").await.unwrap();
-    let line = send_chat(&cluster, &bidders[0], &["line 1", "line 2", "line 3"], "line 2").await;
+    let line = send_chat(cluster, &bidders[0], &["line 1", "line 2", "line 3"], "line 2").await;
     let deletion = json!({"kind": "delete", "chat_epoch": line.chat_epoch, "cseq": line.cseq});
     let post = async |token: &str, path: &str, body: &Value| {
         let url = format!("{}/api/v1/auctions/jar/{path}", cluster.nodes[2].http);
-        let response = Client::new()
+        let response = http::client()
             .post(url)
             .json(body)
             .bearer_auth(token)
@@ -210,7 +207,7 @@ async fn chat_and_audit_history_is_served_by_every_node() {
     post(&operator, "pause", &json!({})).await;
     for index in 0..3 {
         let ann = &bidders[0].token;
-        wait_for_items(&cluster, index, "auctions/jar/chat/history", ann, |lines| {
+        wait_for_items(cluster, index, "auctions/jar/chat/history", ann, |lines| {
             texts(lines) == ["line 3", "line 1"]
         })
         .await;
@@ -218,15 +215,15 @@ async fn chat_and_audit_history_is_served_by_every_node() {
         let all = |lines: &[Value]| {
             texts(lines) == ["line 3", "line 2", "line 1"] && lines[1]["gone_by"] == seller.user.id.as_str()
         };
-        wait_for_items(&cluster, index, "auctions/jar/chat/history", &seller.token, all).await;
+        wait_for_items(cluster, index, "auctions/jar/chat/history", &seller.token, all).await;
         let entries = |entries: &[Value]| entries.len() == 1 && entries[0]["order"] == deletion;
-        wait_for_items(&cluster, index, "auctions/jar/chat/deeds", &seller.token, entries).await;
+        wait_for_items(cluster, index, "auctions/jar/chat/deeds", &seller.token, entries).await;
         let audit = |entries: &[Value]| {
             entries
                 .iter()
                 .any(|entry| entry["who"] == "olga" && entry["what"] == "Paused auction jar")
         };
-        wait_for_items(&cluster, index, "admin/audit", &operator, audit).await;
+        wait_for_items(cluster, index, "admin/audit", &operator, audit).await;
     }
     cluster.assert_no_panic();
 }
@@ -269,7 +266,7 @@ async fn sell_after_bids(selling: &Api, bidding: &Api, id: &str, count: u64) -> 
 async fn archived_events(cluster: &Cluster) -> u64 {
     let mut sum = 0;
     for node in &cluster.nodes {
-        let metrics = reqwest::get(format!("{}/metrics", node.http)).await.unwrap();
+        let metrics = http::get(format!("{}/metrics", node.http)).await.unwrap();
         let metrics = metrics.error_for_status().unwrap().text().await.unwrap();
         let mut lines = metrics.lines();
         let line = lines.find(|line| line.starts_with("rushroom_node_archived_events_total"));
@@ -310,7 +307,7 @@ async fn bids_are_archived_once_and_only_after_the_close() {
 async fn has_archive_warning(cluster: &Cluster) -> bool {
     let mut warnings = String::new();
     for node in &cluster.nodes {
-        let ready = reqwest::get(format!("{}/readyz", node.http)).await.unwrap();
+        let ready = http::get(format!("{}/readyz", node.http)).await.unwrap();
         assert_eq!(ready.status().as_u16(), 200);
         warnings += &ready.json::<Value>().await.unwrap()["warnings"].to_string();
     }
@@ -394,7 +391,7 @@ async fn closed_auctions_are_readable_without_a_quorum() {
     selling.cancel("jar", "broken").await.unwrap();
     let left = cluster.nodes[2].http.clone();
     let request = async |path: &str| {
-        let response = reqwest::get(format!("{left}/api/v1/auctions/{path}")).await;
+        let response = http::get(format!("{left}/api/v1/auctions/{path}")).await;
         response.unwrap().status().as_u16()
     };
     assert_eq!(
@@ -430,7 +427,7 @@ async fn start_one_auction_per_shard(cluster: &Cluster, seller: &Session, bidder
 async fn all_pages(node: &str, path: &str, token: &str) -> (Vec<String>, BTreeSet<u64>) {
     let (mut ids, mut missing, mut cursor) = (Vec::new(), BTreeSet::new(), String::new());
     loop {
-        let request = Client::new().get(format!("{node}/api/v1/{path}&limit=3&cursor={cursor}"));
+        let request = http::client().get(format!("{node}/api/v1/{path}&limit=3&cursor={cursor}"));
         let page: Value = request.bearer_auth(token).send().await.unwrap().json().await.unwrap();
         let list = |name: &str| page[name].as_array().cloned().unwrap_or_default();
         let id = |item: &Value| item["auction"]["id"].as_str().unwrap().to_owned();
@@ -499,11 +496,7 @@ async fn search_covers_shards_that_a_node_does_not_host() {
 }
 
 /// An account's data export contains its orders, bids and chat messages.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_account_export_contains_orders_bids_and_chat() {
-    let home = tempfile::tempdir().unwrap();
-    let oidc = Oidc::start(home.path());
-    let cluster = Cluster::start(&oidc.config()).await;
+pub(crate) async fn an_account_export_contains_orders_bids_and_chat(cluster: &Cluster) {
     let (seller, _) = create_users(&cluster.api(0), 0).await;
     let selling = cluster.api(0).with_token(&seller.token);
     let mut jar = auction("jar", 600_000);
@@ -511,17 +504,17 @@ async fn an_account_export_contains_orders_bids_and_chat() {
     selling.create(&jar).await.unwrap();
     selling.start("jar").await.unwrap();
     let node = &cluster.nodes[0].http;
-    let ann = refresh(node, &refresh_token_of(&Browser::new().sign_in(node, "ann").await))
+    let dan = refresh(node, &refresh_token_of(&Browser::new().sign_in(node, "dan").await))
         .await
         .1;
-    let ann: Session = serde_json::from_value(ann).unwrap();
-    send_chat(&cluster, &ann, &["lovely"], "lovely").await;
-    let bidding = cluster.api(1).with_token(&ann.token);
+    let dan: Session = serde_json::from_value(dan).unwrap();
+    send_chat(cluster, &dan, &["lovely"], "lovely").await;
+    let bidding = cluster.api(1).with_token(&dan.token);
     for (amount, key) in [(2_000, "k1"), (5_000, "k2")] {
         assert!(bidding.bid("jar", amount, key).await.unwrap().ok, "{amount}");
     }
     let deadline = Instant::now() + TIMEOUT;
-    let (node, token) = (&cluster.nodes[2].http, json!(ann.token));
+    let (node, token) = (&cluster.nodes[2].http, json!(dan.token));
     let all = loop {
         let (_, all) = call_api(node, "GET", "/api/v1/me/export", &token, json!({})).await;
         let count = |list: &str| all[list].as_array().map_or(0, Vec::len);

@@ -8,7 +8,7 @@
 //! Only the leader's clock decides whether a bid is late. So bidders keep bidding until they get `closed`, and each
 //! verdict is checked against its own timestamp.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http};
 use client::Api;
 use futures_util::{SinkExt as _, StreamExt as _};
 use router::auth::Tokens;
@@ -32,16 +32,15 @@ fn token(secret: &str, ttl_ms: u64) -> String {
 }
 
 /// The cluster, auctions and users that the tables refer to.
-struct Fixture {
-    cluster: Cluster,
+pub(crate) struct Fixture<'a> {
+    cluster: &'a Cluster,
     api: Api,
     seller: String,
     kim: String,
     lee: String,
 }
 
-async fn fixture() -> Fixture {
-    let cluster = Cluster::start("").await;
+pub(crate) async fn fixture(cluster: &Cluster) -> Fixture<'_> {
     let api = cluster.api(0);
     let (seller, bidders) = create_users(&api, 2).await;
     let selling = api.with_token(&seller.token);
@@ -76,7 +75,7 @@ async fn fixture() -> Fixture {
     }
 }
 
-impl Fixture {
+impl Fixture<'_> {
     fn token(&self, who: &str) -> Option<String> {
         match who {
             "nobody" => None,
@@ -191,11 +190,9 @@ const HTTP: &[(&str, &str, &str, &str, u16, &str)] = &[
     ("lee", "live", "a key with spaces", "{\"amount\": 9000}", 422, "invalid"),
 ];
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn invalid_http_bids_get_their_error_code_and_change_nothing() {
-    let fixture = fixture().await;
+pub(crate) async fn invalid_http_bids_get_their_error_code_and_change_nothing(fixture: &Fixture<'_>) {
     let before = fixture.state().await;
-    let http = reqwest::Client::new();
+    let http = http::client();
     let bid = async |who: &str, auction: &str, key: &str, body: String, index: usize| {
         fixture.post(&http, who, (auction, key), body, index).await
     };
@@ -244,8 +241,8 @@ const BID: &str = "{\"t\":\"bid\",\"a\":\"live\",\"id\":\"w99\",\"amount\":9000}
 type Socket = tokio_tungstenite::WebSocketStream<tokio_tungstenite::MaybeTlsStream<tokio::net::TcpStream>>;
 
 /// Opens a WebSocket to a node, and sends `hello` if there is a token.
-async fn open(fixture: &Fixture, index: usize, token: Option<String>) -> Socket {
-    let url = format!("{}/ws", fixture.cluster.nodes[index].http.replace("http", "ws"));
+async fn open(cluster: &Cluster, index: usize, token: Option<String>) -> Socket {
+    let url = format!("{}/ws", cluster.nodes[index].http.replace("http", "ws"));
     let (mut socket, _) = tokio_tungstenite::connect_async(url).await.unwrap();
     if let Some(token) = token {
         let hello = json!({"t": "hello", "token": token}).to_string();
@@ -292,8 +289,8 @@ async fn next(socket: &mut Socket) -> (WsResponse, Value) {
 }
 
 /// Connects as `who`, sends one frame, and returns the next `n` responses.
-async fn exchange(fixture: &Fixture, index: usize, who: &str, frame: Message, n: usize) -> Vec<WsResponse> {
-    let mut socket = open(fixture, index, fixture.token(who)).await;
+async fn exchange(fixture: &Fixture<'_>, index: usize, who: &str, frame: Message, n: usize) -> Vec<WsResponse> {
+    let mut socket = open(fixture.cluster, index, fixture.token(who)).await;
     // A rejected token closes the socket, possibly before the frame is sent.
     let _ = socket.send(frame).await;
     let mut all = Vec::new();
@@ -307,9 +304,7 @@ fn code(code: &str) -> WsResponse {
     WsResponse::Code(code.into())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn invalid_websocket_frames_get_their_error_code_and_change_nothing() {
-    let fixture = fixture().await;
+pub(crate) async fn invalid_websocket_frames_get_their_error_code_and_change_nothing(fixture: &Fixture<'_>) {
     let before = fixture.state().await;
     let mut mismatches = Vec::new();
     let mut check = |what: &str, got: Vec<WsResponse>, expect: Vec<WsResponse>| {
@@ -318,34 +313,32 @@ async fn invalid_websocket_frames_get_their_error_code_and_change_nothing() {
         }
     };
     for (i, (who, frame, expect)) in WEBSOCKET.iter().enumerate() {
-        let got = exchange(&fixture, i % 3, who, Message::text(*frame), 1).await;
+        let got = exchange(fixture, i % 3, who, Message::text(*frame), 1).await;
         check(&format!("{who} {frame}"), got, vec![code(expect)]);
     }
     // An invalid token gets `auth` and a close frame. The bid that follows it is never processed.
     for (i, who) in ["expired", "foreign", "garbage", "none"].into_iter().enumerate() {
-        let got = exchange(&fixture, i % 3, who, Message::text(BID), 2).await;
+        let got = exchange(fixture, i % 3, who, Message::text(BID), 2).await;
         check(who, got, vec![code("auth"), WsResponse::Closed(4401)]);
     }
     let chat = |n: usize| json!({"t": "chat", "a": "live", "id": "w90", "text": "x".repeat(n)}).to_string();
-    let got = exchange(&fixture, 1, "lee", Message::text(chat(5_000)), 2).await;
+    let got = exchange(fixture, 1, "lee", Message::text(chat(5_000)), 2).await;
     check("over 4 KiB", got, vec![code("too_large"), WsResponse::Closed(4400)]);
-    let got = exchange(&fixture, 2, "lee", Message::binary(vec![0xff; 64]), 2).await;
+    let got = exchange(fixture, 2, "lee", Message::binary(vec![0xff; 64]), 2).await;
     check("binary", got, vec![code("bad_request"), WsResponse::Closed(4400)]);
     // For a far larger frame the server closes with unread data, so the TCP reset may overtake the close frame.
-    let got = exchange(&fixture, 1, "lee", Message::text(chat(64 * 1024)), 1).await;
+    let got = exchange(fixture, 1, "lee", Message::text(chat(64 * 1024)), 1).await;
     let hung_up = matches!(got[..], [WsResponse::Closed(4400) | WsResponse::Ended]);
     check("far over", if hung_up { vec![] } else { got }, vec![]);
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
     fixture.assert_unchanged_since(&before).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_websocket_is_closed_when_its_token_expires() {
-    let fixture = fixture().await;
+pub(crate) async fn a_websocket_is_closed_when_its_token_expires(fixture: &Fixture<'_>) {
     let before = fixture.state().await;
     let (short, expires_ms) = short_lived_token();
-    let mut idle = open(&fixture, 0, Some(short.clone())).await;
-    let mut busy = open(&fixture, 1, Some(short)).await;
+    let mut idle = open(fixture.cluster, 0, Some(short.clone())).await;
+    let mut busy = open(fixture.cluster, 1, Some(short)).await;
     let (mut decided, mut n) = (0, 0);
     let mut pace = pace();
     loop {
@@ -474,9 +467,7 @@ async fn until_closed_ws(mut socket: Socket, name: &str, price: &AtomicU64) -> V
     verdicts
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bids_are_accepted_until_the_deadline_and_rejected_after_it() {
-    let cluster = Cluster::start("").await;
+pub(crate) async fn bids_are_accepted_until_the_deadline_and_rejected_after_it(cluster: &Cluster) {
     let api = cluster.api(0);
     let (seller, bidders) = create_users(&api, 4).await;
     let selling = api.with_token(&seller.token);
@@ -486,20 +477,13 @@ async fn bids_are_accepted_until_the_deadline_and_rejected_after_it() {
     let ends_at = api.auction("late").await.unwrap().ends_at.unwrap();
     let price = AtomicU64::new(1_000);
     let token = |n: usize| bidders[n].token.clone();
-    let fixture = Fixture {
-        api: api.clone(),
-        seller: seller.token.clone(),
-        kim: token(0),
-        lee: token(1),
-        cluster,
-    };
     let (ws_a, ws_b) = (
-        open(&fixture, 1, Some(token(2))).await,
-        open(&fixture, 2, Some(token(3))).await,
+        open(cluster, 1, Some(token(2))).await,
+        open(cluster, 2, Some(token(3))).await,
     );
     let (a, b, c, d) = tokio::join!(
-        until_closed_http(fixture.cluster.api(0).with_token(&token(0)), "a", &price),
-        until_closed_http(fixture.cluster.api(2).with_token(&token(1)), "b", &price),
+        until_closed_http(cluster.api(0).with_token(&token(0)), "a", &price),
+        until_closed_http(cluster.api(2).with_token(&token(1)), "b", &price),
         until_closed_ws(ws_a, "c", &price),
         until_closed_ws(ws_b, "d", &price),
     );
@@ -534,5 +518,5 @@ async fn bids_are_accepted_until_the_deadline_and_rejected_after_it() {
         .collect();
     assert_eq!(after, ["bid", "close"]);
     assert_eq!(events.last().unwrap().leader, events[0].actor);
-    fixture.cluster.assert_no_panic();
+    cluster.assert_no_panic();
 }

@@ -3,7 +3,7 @@
 use crate::common::{
     Cluster, TIMEOUT, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
-    create_users,
+    create_users, http,
     oidc::Oidc,
 };
 use serde_json::json;
@@ -12,7 +12,7 @@ use std::time::Duration;
 /// On a slow machine, the request leaves some auctions to the job.
 async fn wait_for_claim_job(cluster: &Cluster) {
     for node in cluster.nodes.iter().cycle() {
-        let metrics = reqwest::get(format!("{}/metrics", node.http)).await.unwrap();
+        let metrics = http::get(format!("{}/metrics", node.http)).await.unwrap();
         let is_done = |line: &str| line.contains("guest.claim_bids") && line.contains("done") && !line.ends_with(" 0");
         if metrics.text().await.unwrap().lines().any(is_done) {
             return;

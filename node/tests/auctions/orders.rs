@@ -2,10 +2,10 @@
 //! crash.
 
 use crate::common::{
-    Cluster, NO_CA_CERTIFICATES, SHARDS, TIMEOUT, admin_json, auction, browser::call_api, create_users, poll_json,
-    run_admin,
+    Cluster, NO_CA_CERTIFICATES, SHARDS, TIMEOUT, admin_json, auction, browser::call_api, create_users, http,
+    poll_json, run_admin,
 };
-use reqwest::{Client, StatusCode};
+use reqwest::StatusCode;
 use serde_json::{Value, json};
 use std::{
     sync::{
@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 /// Posts an order action, or reads the order if `step` is null. Returns the status and body.
 async fn order_request(node: &str, token: &str, step: Value) -> (u16, Value) {
     let url = format!("{node}/api/v1/auctions/lot/order");
-    let client = Client::new();
+    let client = http::client();
     let request = if step.is_null() {
         client.get(url)
     } else {
@@ -95,7 +95,7 @@ async fn a_declined_order_is_offered_to_the_runner_up() {
 /// Asserts that the first API lists the order for the seller and the final buyer only.
 async fn assert_order_listed(node: &str, seller: &str, buyer: &str, who_declined: &str) {
     let sold = async |token: &str, query: &str| {
-        let request = Client::new().get(format!("{}/api/v1/orders{query}", node));
+        let request = http::client().get(format!("{}/api/v1/orders{query}", node));
         let response = request.bearer_auth(token).send().await.unwrap();
         (
             response.status().as_u16(),
@@ -210,12 +210,7 @@ async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
         let (kind, was_accepted) = next_event().await;
         missing.retain(|expected| !was_accepted || *expected != kind);
     }
-    let ready = reqwest::get(format!("{node}/readyz"))
-        .await
-        .unwrap()
-        .text()
-        .await
-        .unwrap();
+    let ready = http::get(format!("{node}/readyz")).await.unwrap().text().await.unwrap();
     assert!(ready.contains("no CA certificates"), "{ready}");
     let log: String = cluster.nodes.iter().map(|node| node.read_log()).collect();
     assert!(
@@ -274,10 +269,8 @@ async fn failed_webhooks_are_replayed_to_the_corrected_url() {
     cluster.assert_no_panic();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_api_token_marks_an_order_paid_and_is_audited() {
-    let cluster = Cluster::start("").await;
-    let (_, buyer) = sell_and_check_out(&cluster).await;
+pub(crate) async fn an_api_token_marks_an_order_paid_and_is_audited(cluster: &Cluster) {
+    let (_, buyer) = sell_and_check_out(cluster).await;
     let create = ["token", "create", "billing", "--scope", "orders:mark-paid,audit:read"];
     let (node, token) = (&cluster.nodes[2].http, &admin_json(&cluster.nodes[0], &create)["token"]);
     let payment = json!({"reference": "tx-1", "amount": 5_000});

@@ -1,6 +1,6 @@
 //! A show on real nodes: one socket and one WHEP session across lots, a lot's replay, and leader failures around "next".
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, admin_json, auction, create_users, poll_json, publish};
+use crate::common::{Cluster, SHARDS, TIMEOUT, admin_json, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, Viewer, ViewerOptions};
 use client::wire::NewAuction;
 use client::{Api, LotStatus, NewShow, Show, ShowPhase, SocketEvent, SocketEvents, SocketOptions};
@@ -136,7 +136,7 @@ async fn one_stream_serves_the_lobby_the_lots_and_their_replays() {
     .await;
     let receipt = poll_json(&cluster, 1, "two/receipt", |receipt| receipt["clip"]["whole"] == true).await;
     let file = format!("{}{}", cluster.nodes[1].http, receipt["clip"]["file"].as_str().unwrap());
-    assert_eq!(&reqwest::get(file).await.unwrap().bytes().await.unwrap()[4..8], b"ftyp");
+    assert_eq!(&http::get(file).await.unwrap().bytes().await.unwrap()[4..8], b"ftyp");
     publisher.stop().await;
     cluster.assert_no_panic();
 }

@@ -1,6 +1,6 @@
 //! What edges without a replica send to a shard's leader, and what they still receive after that leader fails.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, poll_json};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http, poll_json};
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -64,7 +64,7 @@ impl Socket {
 
 async fn metric(cluster: &Cluster, index: usize, name: &str) -> u64 {
     let url = format!("{}/metrics", cluster.nodes[index].http);
-    let page = reqwest::get(url).await.unwrap().text().await.unwrap();
+    let page = http::get(url).await.unwrap().text().await.unwrap();
     let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     value.map_or(0, |value| value.parse().unwrap())
 }
@@ -147,7 +147,7 @@ async fn counts_reactions_chat_and_order_changes_cross_edges_before_and_after_a_
     let leader = leader(&cluster, shard).await;
     cluster.kill(&[leader]);
     let url = format!("{}/api/v1/auctions/lot/order", cluster.nodes[EDGES[1]].http);
-    let decline = reqwest::Client::new().post(url).bearer_auth(token);
+    let decline = http::client().post(url).bearer_auth(token);
     let response = decline.json(&json!({"step": "decline"})).send().await.unwrap();
     assert_eq!(response.status(), 200);
     buyer.until("invalidate", |frame| frame["what"] == "order").await;

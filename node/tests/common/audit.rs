@@ -1,6 +1,6 @@
 //! Writes and reads a test cluster's audit log.
 
-use super::{Node, SECRET, TIMEOUT, admin_json};
+use super::{Node, SECRET, TIMEOUT, admin_json, http};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -31,7 +31,7 @@ pub(crate) async fn wait_for_audit_entries(node: &Node, who: &str, count: usize)
         Instant::now() + TIMEOUT,
     );
     loop {
-        let response = reqwest::Client::new().get(&url).bearer_auth(&token).send().await;
+        let response = http::client().get(&url).bearer_auth(&token).send().await;
         let page: Value = response.unwrap().json().await.unwrap();
         let mut entries = page["items"].as_array().cloned().unwrap_or_default();
         entries.retain(|entry| entry["who"] == who);

@@ -1,5 +1,6 @@
 //! A minimal browser (cookies and redirects) for the sign-in flow, and the API calls that the web app makes.
 
+use super::http;
 use reqwest::{Client, Response, redirect::Policy};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -13,7 +14,7 @@ pub(crate) struct Browser {
 impl Browser {
     pub(crate) fn new() -> Browser {
         Browser {
-            client: client::tls::http().redirect(Policy::none()).build().unwrap(),
+            client: http::builder().redirect(Policy::none()).build().unwrap(),
             cookies: BTreeMap::new(),
         }
     }
@@ -96,13 +97,13 @@ pub(crate) fn refresh_token_of(address: &str) -> String {
 
 /// Sends an unauthenticated POST. Returns the status and body.
 pub(crate) async fn post(node: &str, path: &str, body: &Value) -> (u16, Value) {
-    let request = http().post(format!("{node}{path}")).json(body);
+    let request = http::client().post(format!("{node}{path}")).json(body);
     status_and_body(request.send().await.unwrap()).await
 }
 
 /// Sends a request with a bearer token. Returns the status and body.
 pub(crate) async fn call_api(node: &str, method: &str, path: &str, token: &Value, body: Value) -> (u16, Value) {
-    let request = http().request(method.parse().unwrap(), format!("{node}{path}"));
+    let request = http::client().request(method.parse().unwrap(), format!("{node}{path}"));
     let request = request.bearer_auth(token.as_str().unwrap()).json(&body);
     status_and_body(request.send().await.unwrap()).await
 }
@@ -112,7 +113,7 @@ pub(crate) async fn refresh(node: &str, key: &str) -> (u16, Value) {
 }
 
 pub(crate) async fn me(node: &str, token: &Value) -> (u16, Value) {
-    let request = http().get(format!("{node}/api/v1/me"));
+    let request = http::client().get(format!("{node}/api/v1/me"));
     let request = request.bearer_auth(token.as_str().unwrap());
     status_and_body(request.send().await.unwrap()).await
 }
@@ -136,7 +137,7 @@ pub(crate) async fn link_proof(node: &str, ticket: &str, who: &str) -> String {
 
 /// Sends a dummy WHIP offer with this stream key and returns the response body.
 pub(crate) async fn whip_offer(key: &Value) -> String {
-    let offer = http().post(key["url"].as_str().unwrap()).body("v=0");
+    let offer = http::client().post(key["url"].as_str().unwrap()).body("v=0");
     let offer = offer.bearer_auth(key["token"].as_str().unwrap());
     let response_body = offer.header("content-type", "application/sdp").send().await.unwrap();
     response_body.text().await.unwrap()
@@ -151,15 +152,11 @@ pub(crate) async fn whep_response(node: &str, auction: &str) -> Response {
          a=rtpmap:96 VP8/90000\r\n",
         ["3C"; 32].join(":")
     );
-    let request = http().post(format!("{node}/whep/{auction}"));
+    let request = http::client().post(format!("{node}/whep/{auction}"));
     let request = request.header("content-type", "application/sdp").body(offer);
     let response = request.send().await.unwrap();
     assert_eq!(response.status().as_u16(), 201);
     response
-}
-
-fn http() -> Client {
-    client::tls::http().build().unwrap()
 }
 
 async fn status_and_body(response: Response) -> (u16, Value) {

@@ -6,6 +6,7 @@
 pub(crate) mod audit;
 pub(crate) mod browser;
 pub(crate) mod certificates;
+pub(crate) mod http;
 pub(crate) mod oidc;
 pub(crate) mod photos;
 pub(crate) mod s3;
@@ -67,7 +68,7 @@ fn owned(environment: &[(&str, &str)]) -> Vec<(String, String)> {
 pub(crate) async fn wait_for_warning(node: &Node, what: &str, wanted: bool) {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let ready = reqwest::get(format!("{}/readyz", node.http)).await.unwrap();
+        let ready = http::get(format!("{}/readyz", node.http)).await.unwrap();
         let (status, body) = (ready.status().as_u16(), ready.text().await.unwrap());
         assert_eq!(status, 200, "{body}");
         if body.contains(what) == wanted {
@@ -80,7 +81,7 @@ pub(crate) async fn wait_for_warning(node: &Node, what: &str, wanted: bool) {
 
 /// Waits until `/readyz` of `node` responds with `status` and a body that contains `text`.
 pub(crate) async fn wait_for_readyz(node: &Node, status: u16, text: &str) {
-    let http = client::tls::http().build().unwrap();
+    let http = http::client();
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let (code, body) = match http.get(format!("{}/readyz", node.http)).send().await {
@@ -254,7 +255,7 @@ impl Cluster {
     /// Starts the stopped nodes and waits until all nodes are ready.
     pub(crate) async fn start_all(&mut self) {
         self.spawn_all();
-        let http = client::tls::http().timeout(Duration::from_secs(2)).build().unwrap();
+        let http = http::builder().timeout(Duration::from_secs(2)).build().unwrap();
         local_cluster::wait_until_all_ready(&mut self.nodes, &http, TIMEOUT)
             .await
             .unwrap();
@@ -403,7 +404,7 @@ pub(crate) async fn poll_json(
     let deadline = Instant::now() + TIMEOUT;
     loop {
         // A restarting node may not be listening yet.
-        let response = match reqwest::get(&url).await {
+        let response = match http::get(&url).await {
             Ok(response) => response.json().await.unwrap_or_default(),
             Err(_) => serde_json::Value::Null,
         };

@@ -1,6 +1,6 @@
 //! Uploads photos to auctions, and checks that they are served.
 
-use super::{Cluster, Node, poll_json};
+use super::{Cluster, Node, http, poll_json};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
 
@@ -17,7 +17,7 @@ pub(crate) async fn wait_for_photos(cluster: &Cluster, index: usize, auction: &s
 /// Uploads the first photo of a public auction through the node at `index`. Once it is ready, returns its file's path.
 pub(crate) async fn add_photo(cluster: &Cluster, index: usize, token: &str, auction: &str) -> String {
     let (http, node, photo) = (
-        reqwest::Client::new(),
+        http::client(),
         &cluster.nodes[index].http,
         STANDARD.decode(PHOTO).unwrap(),
     );
@@ -39,6 +39,6 @@ pub(crate) async fn add_photo(cluster: &Cluster, index: usize, token: &str, auct
 
 /// Whether the node serves a WebP image at this path.
 pub(crate) async fn serves_photo(node: &Node, path: &str) -> bool {
-    let response = reqwest::get(format!("{}{path}", node.http)).await.unwrap();
+    let response = http::get(format!("{}{path}", node.http)).await.unwrap();
     response.bytes().await.unwrap().starts_with(b"RIFF")
 }

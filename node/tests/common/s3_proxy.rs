@@ -1,7 +1,7 @@
 //! A proxy in front of the test S3 server that refuses requests as other providers do, in the words that their users
 //! report. The server behind it still checks signatures and checksums.
 
-use super::s3::S3;
+use super::{http, s3::S3};
 use axum::Router;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
@@ -67,12 +67,11 @@ pub(crate) struct S3Proxy {
 
 impl S3Proxy {
     pub(crate) async fn start(s3: &S3, refusals: &'static [Refusal]) -> S3Proxy {
-        client::tls::ready();
         let requests = Arc::new(Mutex::new(Vec::new()));
         let (log, http, upstream) = (
             requests.clone(),
             // MinIO closes a connection after some errors, so a pooled one could fail the next request.
-            reqwest::Client::builder().pool_max_idle_per_host(0).build().unwrap(),
+            http::builder().pool_max_idle_per_host(0).build().unwrap(),
             s3.0.variable("S3_ENDPOINT").to_owned(),
         );
         let handle = move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| async move {

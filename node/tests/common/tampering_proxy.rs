@@ -7,6 +7,7 @@
 //! A certified provider never issues an invalid token, so the tests forge them here. The node uses the proxy through
 //! `HTTP_PROXY`, which leaves the issuer URL unchanged. Everything else passes through.
 
+use super::http;
 use axum::{
     Json, Router,
     body::{Body, to_bytes},
@@ -121,7 +122,7 @@ pub(crate) struct TamperingProxy {
 impl TamperingProxy {
     pub(crate) async fn start() -> TamperingProxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let http = client::tls::http().no_proxy().redirect(Policy::none());
+        let http = http::builder().no_proxy().redirect(Policy::none());
         let proxy = TamperingProxy {
             url: format!("http://{}", listener.local_addr().unwrap()),
             http: http.build().unwrap(),

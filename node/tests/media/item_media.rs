@@ -1,9 +1,9 @@
 //! Item media on a real cluster: resumable (tus) uploads across nodes, transcoding failover, direct uploads to S3,
 //! deletion and signed URLs.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, s3::S3, wait_for_warning};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http, s3::S3, wait_for_warning};
 use client::Session;
-use reqwest::{Client, Response};
+use reqwest::Response;
 use serde_json::{Value, json};
 use std::{
     process::Command,
@@ -22,7 +22,7 @@ impl Seller<'_> {
 
     /// Creates an upload for the auction "lot" and returns its path.
     async fn create_upload(&self, index: usize, bytes: usize) -> String {
-        let request = Client::new().post(self.url(index, "/api/v1/auctions/lot/goods"));
+        let request = http::client().post(self.url(index, "/api/v1/auctions/lot/goods"));
         let request = request.header("tus-resumable", "1.0.0").header("upload-length", bytes);
         let request = request.header("upload-metadata", "filename dGVhIGphci5qcGc=,filetype aW1n");
         let response = request.bearer_auth(&self.who.token).send().await.unwrap();
@@ -35,7 +35,9 @@ impl Seller<'_> {
     }
 
     async fn send(&self, index: usize, at: &str, offset: usize, bytes: &[u8]) -> Response {
-        let request = Client::new().patch(self.url(index, at)).header("upload-offset", offset);
+        let request = http::client()
+            .patch(self.url(index, at))
+            .header("upload-offset", offset);
         let request = request
             .header("content-type", "application/offset+octet-stream")
             .body(bytes.to_vec());
@@ -44,14 +46,14 @@ impl Seller<'_> {
 
     /// A presigned URL for uploading the first chunk directly to the bucket.
     async fn presigned_url(&self, at: &str) -> String {
-        let request = Client::new().post(self.url(0, &format!("{at}/door")));
+        let request = http::client().post(self.url(0, &format!("{at}/door")));
         let request = request.json(&json!({"offset": 0})).bearer_auth(&self.who.token);
         let result: Value = request.send().await.unwrap().json().await.unwrap();
         result["url"].as_str().unwrap().to_owned()
     }
 
     async fn offset(&self, index: usize, at: &str) -> usize {
-        let response = Client::new()
+        let response = http::client()
             .head(self.url(index, at))
             .bearer_auth(&self.who.token)
             .send()
@@ -64,7 +66,7 @@ impl Seller<'_> {
     async fn gallery(&self, index: usize, wanted: impl Fn(&[Value]) -> bool) -> Vec<Value> {
         let deadline = Instant::now() + 2 * TIMEOUT;
         loop {
-            let request = Client::new().get(self.url(index, "/api/v1/auctions/lot/goods"));
+            let request = http::client().get(self.url(index, "/api/v1/auctions/lot/goods"));
             let response = request.bearer_auth(&self.who.token).send().await;
             let page: Value = match response {
                 Ok(response) => response.json().await.unwrap_or_default(),
@@ -115,14 +117,14 @@ const CDN: &str = "https://cdn.example";
 async fn assert_hls_served(seller: &Seller<'_>, at: &str) {
     for (index, path) in [(1, "index.m3u8"), (2, "0.m3u8"), (1, "0_0004.ts")] {
         let url = seller.url(index, &format!("{}/{path}", at));
-        let response = Client::new()
+        let response = http::client()
             .get(&url)
             .header("range", "bytes=0-6")
             .send()
             .await
             .unwrap();
         let etag = response.headers()["etag"].clone();
-        let again = Client::new().get(&url).header("if-none-match", etag).send().await;
+        let again = http::client().get(&url).header("if-none-match", etag).send().await;
         assert_eq!(again.unwrap().status().as_u16(), 304, "{path}");
         assert_eq!(response.status().as_u16(), 206, "{path}");
         assert!(
@@ -139,13 +141,13 @@ async fn assert_hls_served(seller: &Seller<'_>, at: &str) {
 async fn reorder_and_delete_video(seller: &Seller<'_>, gallery: &[Value]) -> String {
     let (photo, video) = (gallery[0]["id"].clone(), gallery[1]["id"].as_str().unwrap());
     let list = seller.url(1, "/api/v1/auctions/lot/goods");
-    let request = Client::new()
+    let request = http::client()
         .put(&list)
         .json(&json!({"ids": [video]}))
         .bearer_auth(&seller.who.token);
     let result: Value = request.send().await.unwrap().json().await.unwrap();
     assert_eq!(result["items"][1]["id"], photo, "{result:#}");
-    let request = Client::new()
+    let request = http::client()
         .delete(format!("{list}/{video}"))
         .bearer_auth(&seller.who.token);
     let result: Value = request.send().await.unwrap().json().await.unwrap();
@@ -248,12 +250,12 @@ async fn media_of_a_finished_auction_is_listed_and_deleted_from_the_store() {
         (&seller.who, "a", 200),
     ] {
         let url = seller.url(2, &format!("/api/v1/auctions/lot/goods/{media_id}"));
-        let result = Client::new().delete(url).bearer_auth(&who.token).send().await.unwrap();
+        let result = http::client().delete(url).bearer_auth(&who.token).send().await.unwrap();
         assert_eq!(result.status().as_u16(), status, "{media_id}");
     }
     seller.gallery(1, |items| names(items) == ["b"]).await;
     // A finished auction accepts no uploads.
-    let started = Client::new().post(seller.url(0, "/api/v1/auctions/lot/goods"));
+    let started = http::client().post(seller.url(0, "/api/v1/auctions/lot/goods"));
     let started = started.header("tus-resumable", "1.0.0").header("upload-length", 9);
     let result = started.bearer_auth(&seller.who.token).send().await.unwrap();
     assert_eq!(result.json::<Value>().await.unwrap()["code"], "closed");
@@ -273,7 +275,7 @@ async fn assert_deleted_everywhere(seller: &Seller<'_>, uploader: usize, photo: 
     );
     let file = format!("{}/w320.webp", gallery[0]["at"].as_str().unwrap());
     assert!(file.starts_with(&seller.cluster.nodes[uploader].http), "{file}");
-    let status = async |url: &str| Client::new().get(url).send().await.unwrap().status().as_u16();
+    let status = async |url: &str| http::client().get(url).send().await.unwrap().status().as_u16();
     assert_eq!(status(&file).await, 200);
     let list = seller.url(uploader, "/goods/lot/gallery/list.json");
     assert_eq!(status(&list).await, 404, "a draft's media list must be private");
@@ -283,7 +285,7 @@ async fn assert_deleted_everywhere(seller: &Seller<'_>, uploader: usize, photo: 
     } else {
         (String::new(), "")
     };
-    let request = Client::new().delete(seller.url(1, &format!("/api/v1/auctions/lot{path}")));
+    let request = http::client().delete(seller.url(1, &format!("/api/v1/auctions/lot{path}")));
     let result = request.bearer_auth(&seller.who.token).send().await.unwrap();
     assert!(result.status().is_success(), "{result:?}");
     assert_eq!(result.text().await.unwrap(), left);
@@ -323,7 +325,7 @@ async fn a_client_uploads_to_s3_with_a_presigned_url() {
     let photo = generate_media(home.path(), "a.png", &["testsrc=s=700x500", "-frames:v", "1"]);
     let at = seller.create_upload(0, photo.len()).await;
     let presigned_url = seller.presigned_url(&at).await;
-    let put = Client::new()
+    let put = http::client()
         .put(&presigned_url)
         .body(photo.clone())
         .send()
@@ -334,11 +336,11 @@ async fn a_client_uploads_to_s3_with_a_presigned_url() {
     assert_eq!(seller.offset(1, &at).await, photo.len());
     let gallery = seller.gallery(2, |items| job_state(items, 0) == Some("ready")).await;
     // A draft's cover image is not public.
-    let cover = Client::new().get(seller.url(2, "/goods/lot/cover")).send().await;
+    let cover = http::client().get(seller.url(2, "/goods/lot/cover")).send().await;
     assert_eq!(cover.unwrap().status().as_u16(), 409);
     let selling = cluster.api(1).with_token(&seller.who.token);
     selling.start("lot").await.unwrap();
-    let cover = Client::new()
+    let cover = http::client()
         .get(seller.url(2, "/goods/lot/cover"))
         .send()
         .await
@@ -351,7 +353,7 @@ async fn a_client_uploads_to_s3_with_a_presigned_url() {
     // An object larger than the declared length is rejected and its upload discarded.
     let at = seller.create_upload(0, photo.len() - 1).await;
     let presigned_url = seller.presigned_url(&at).await;
-    let put = Client::new()
+    let put = http::client()
         .put(&presigned_url)
         .body(photo.clone())
         .send()
@@ -359,13 +361,13 @@ async fn a_client_uploads_to_s3_with_a_presigned_url() {
         .unwrap();
     assert_eq!(put.status().as_u16(), 200);
     for result in [413, 404] {
-        let request = Client::new().head(seller.url(1, &at)).bearer_auth(&seller.who.token);
+        let request = http::client().head(seller.url(1, &at)).bearer_auth(&seller.who.token);
         assert_eq!(request.send().await.unwrap().status().as_u16(), result);
     }
     // While S3 hangs, media requests time out and auction commands are unaffected.
     s3.signal("STOP");
     wait_for_warning(&cluster.nodes[0], "item media store", true).await;
-    let request = Client::new()
+    let request = http::client()
         .get(seller.url(2, "/goods/lot/cover"))
         .send()
         .await
@@ -395,7 +397,7 @@ async fn media_urls_are_signed_and_expire_when_configured() {
         (format!("{plain}/until/{later}.{sign}"), 403),
         (format!("{}/until/{signed_part}", plain.replace("/lot/", "/pot/")), 403),
     ] {
-        let response = Client::new()
+        let response = http::client()
             .get(seller.url(0, &format!("{at}/w320.webp")))
             .send()
             .await

@@ -1,13 +1,13 @@
 //! Stream recordings. Any node can play one back, and a sale's receipt links its clip. After a crash, a recording is
 //! playable up to its last segment and is marked `broken_off`.
 
-use crate::common::{Cluster, auction, create_users, poll_json, publish, s3::S3};
+use crate::common::{Cluster, auction, create_users, http, poll_json, publish, s3::S3};
 use futures_util::TryStreamExt as _;
 use object_store::ObjectStore as _;
 use serde_json::Value;
 
 async fn bytes(cluster: &Cluster, index: usize, path: &Value) -> Vec<u8> {
-    let response = reqwest::get(format!("{}{}", cluster.nodes[index].http, path.as_str().unwrap())).await;
+    let response = http::get(format!("{}{}", cluster.nodes[index].http, path.as_str().unwrap())).await;
     let response = response.unwrap().error_for_status().unwrap();
     let length = response.content_length();
     let bytes = response.bytes().await.unwrap();

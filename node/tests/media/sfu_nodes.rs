@@ -1,6 +1,6 @@
 //! Video through nodes that run one role each: a shard node, SFU-only nodes and an edge-only node.
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, admin_json, auction, create_users, poll_json, publish};
+use crate::common::{Cluster, SHARDS, TIMEOUT, admin_json, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, MediaClientError, Publisher, Signaling, Viewer, ViewerOptions};
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
@@ -144,7 +144,7 @@ impl VideoCluster {
     /// The value of a series on a node, or 0 if it has none.
     async fn metric(&self, node: u64, series: &str) -> f64 {
         let url = format!("{}/metrics", self.cluster.nodes[node as usize - 1].http);
-        let page = reqwest::get(url).await.unwrap().text().await.unwrap();
+        let page = http::get(url).await.unwrap().text().await.unwrap();
         let value = page.lines().find_map(|line| line.strip_prefix(series));
         value.map_or(0.0, |value| value.trim().parse().unwrap())
     }
@@ -207,7 +207,7 @@ async fn a_cascade_of_sfu_nodes_carries_one_copy_into_each_region() {
 
     // Only the origin knows that the stream is VP8.
     let playlist = format!("{}/hls/lamp/index.m3u8", video.cluster.nodes[video.edge].http);
-    let refusal: Value = reqwest::get(playlist).await.unwrap().json().await.unwrap();
+    let refusal: Value = http::get(playlist).await.unwrap().json().await.unwrap();
     assert_eq!(refusal["code"], "unsupported_codec", "{refusal}");
 
     let line = video.capture_line(viewers[1].session()).await;
@@ -221,7 +221,7 @@ async fn a_full_sfu_passes_viewers_on_until_all_are_full() {
     let video = VideoCluster::start(&["eu", "eu"]).await;
     assert_eq!(video.metric(2, "rushroom_node_limit{name=\"viewers\"}").await, 1.0);
     let (publisher, stream) = video.go_live().await;
-    let (http, first) = (reqwest::Client::new(), video.watch("").await);
+    let (http, first) = (http::client(), video.watch("").await);
     let spectator = http
         .post(video.whep_url("?fallback=hls"))
         .header("content-type", "application/sdp");

@@ -1,11 +1,11 @@
 //! What an operator sees of continuous backup: `admin status`, `/readyz` and `/metrics`, while it fails and afterwards.
 
-use crate::common::{Cluster, NO_ELECTIONS, Node, TIMEOUT, admin_json, run_admin, wait_for_warning};
+use crate::common::{Cluster, NO_ELECTIONS, Node, TIMEOUT, admin_json, http, run_admin, wait_for_warning};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
 async fn metric(node: &Node, name: &str) -> f64 {
-    let response = reqwest::get(format!("{}/metrics", node.http)).await.unwrap();
+    let response = http::get(format!("{}/metrics", node.http)).await.unwrap();
     let page = response.text().await.unwrap();
     let value = page.lines().find_map(|line| line.strip_prefix(&format!("{name} ")));
     value.expect(name).parse().unwrap()

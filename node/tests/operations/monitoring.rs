@@ -7,7 +7,7 @@
 //!
 //! `promtool` checks the rules' syntax and runs their unit tests (`.ci/stages lint`).
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -156,7 +156,7 @@ async fn every_monitored_metric_is_exported() {
     loop {
         let (mut exported, mut pages) = (BTreeSet::new(), Vec::new());
         for node in &cluster.nodes {
-            let page = reqwest::get(format!("{}/metrics", node.http))
+            let page = http::get(format!("{}/metrics", node.http))
                 .await
                 .unwrap()
                 .text()

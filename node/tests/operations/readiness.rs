@@ -1,6 +1,6 @@
 //! `/readyz` across leadership transfers, quorum loss and decommissioning.
 
-use crate::common::{Cluster, NO_ELECTIONS, SHARDS, TIMEOUT, admin_json, run_admin, wait_for_readyz};
+use crate::common::{Cluster, NO_ELECTIONS, SHARDS, TIMEOUT, admin_json, http, run_admin, wait_for_readyz};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ async fn nodes_stay_ready_during_leadership_transfers() {
     let done = Arc::new(AtomicBool::new(false));
     let probes = cluster.nodes.iter().map(|node| {
         let (url, done) = (format!("{}/readyz", node.http), done.clone());
-        let http = client::tls::http().build().unwrap();
+        let http = http::client();
         tokio::spawn(async move {
             while !done.load(Ordering::Relaxed) {
                 let response = http.get(&url).send().await.unwrap();

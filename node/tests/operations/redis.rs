@@ -1,6 +1,6 @@
 //! State shared through Redis (chat history, viewer counts, rate limits), and the fallbacks while Redis is down.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, service::Service, wait_for_warning};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http, service::Service, wait_for_warning};
 use client::{Api, Session, Socket, SocketEvent, SocketEvents, SocketOptions};
 use serde_json::json;
 use std::{
@@ -190,9 +190,7 @@ async fn rate_limits_are_shared_across_nodes_and_bids_succeed_without_redis() {
     let bid = bob.bid("tea", 1_000, "k").await.unwrap();
     assert!(bid.ok, "{bid:?}");
     wait_for_warning(&cluster.nodes[0], "redis", true).await;
-    let alive = reqwest::get(format!("{}/healthz", cluster.nodes[0].http))
-        .await
-        .unwrap();
+    let alive = http::get(format!("{}/healthz", cluster.nodes[0].http)).await.unwrap();
     assert_eq!(alive.status().as_u16(), 200);
     redis.signal("CONT");
     for node in &cluster.nodes {
@@ -202,7 +200,7 @@ async fn rate_limits_are_shared_across_nodes_and_bids_succeed_without_redis() {
     // Use followers, so that killing one causes no election.
     let led = leader(&api, shard).await;
     let (first, next) = ((led + 1) % 3, (led + 2) % 3);
-    let (http, ann) = (client::tls::http().build().unwrap(), &bidders[0]);
+    let (http, ann) = (http::client(), &bidders[0]);
     let take = async |node: usize, kind: &str| is_allowed(&http, &api.nodes()[node], kind, &ann.token).await;
     // limit | burst | rate limit key | refill time in ms
     let table = [("guest", 60, ADDRESS, 60_000), ("bid", 40, ann.user.id.as_str(), 4_000)];

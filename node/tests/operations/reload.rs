@@ -1,7 +1,9 @@
 //! SIGHUP reloads certificates and secrets, and never stops a node. Polling is set to an hour, so it plays no part.
 
 use crate::common::browser::{Browser, whep_response};
-use crate::common::{Cluster, SECRET, TIMEOUT, auction, create_users, oidc::Oidc, service::Service, wait_for_warning};
+use crate::common::{
+    Cluster, SECRET, TIMEOUT, auction, create_users, http, oidc::Oidc, service::Service, wait_for_warning,
+};
 use axum::{Router, http::HeaderMap};
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use local_cluster::{Signal, issue_certificates, issue_node_certificate, tls_section};
@@ -32,7 +34,7 @@ pub(super) async fn reload(cluster: &Cluster) -> String {
 }
 
 async fn get(cluster: &Cluster, path: &str) -> String {
-    let response = reqwest::get(format!("{}{path}", cluster.nodes[0].http)).await;
+    let response = http::get(format!("{}{path}", cluster.nodes[0].http)).await;
     response.unwrap().text().await.unwrap()
 }
 

@@ -2,7 +2,7 @@
 //! warn about the service until it is back.
 
 use crate::common::{
-    Cluster, NO_ELECTIONS, Node, TIMEOUT, auction, create_users, oidc::Oidc, s3::S3, service::Service,
+    Cluster, NO_ELECTIONS, Node, TIMEOUT, auction, create_users, http, oidc::Oidc, s3::S3, service::Service,
 };
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ async fn wait_for_health_text(cluster: &Cluster, what: &str, wanted: bool) {
         let mut bodies = String::new();
         let of = |node: &Node| ["healthz", "readyz"].map(|path| format!("{}/{path}", node.http));
         for url in cluster.nodes.iter().flat_map(of) {
-            let response = reqwest::get(&url).await.unwrap();
+            let response = http::get(&url).await.unwrap();
             let (status, text) = (response.status().as_u16(), response.text().await.unwrap());
             assert_eq!(status, 200, "{url}: {text}");
             bodies += &text;

@@ -1,6 +1,6 @@
 //! A single-node cluster.
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, auction, create_users};
+use crate::common::{Cluster, SHARDS, TIMEOUT, auction, create_users, http};
 use std::time::{Duration, Instant};
 
 /// A quiesced shard with one replica sends no Raft message that would wake it. Its clock must still be reported as
@@ -15,9 +15,7 @@ async fn the_clock_advances_after_a_quiesced_shard_wakes() {
     let deadline = Instant::now() + TIMEOUT;
     let all = format!(" {}", SHARDS + 1);
     loop {
-        let metrics = reqwest::get(format!("{}/metrics", cluster.nodes[0].http))
-            .await
-            .unwrap();
+        let metrics = http::get(format!("{}/metrics", cluster.nodes[0].http)).await.unwrap();
         let metrics = metrics.text().await.unwrap();
         let quiesced = metrics
             .lines()

@@ -1,6 +1,6 @@
 //! A node serves and exits whatever the reader of its stdout and stderr does.
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, wait_for_readyz};
+use crate::common::{Cluster, SHARDS, TIMEOUT, http, wait_for_readyz};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::fd::OwnedFd;
@@ -68,7 +68,7 @@ async fn wait_until_ready(cluster: &Cluster) {
 async fn log_until_lines_are_dropped(cluster: &Cluster, node: &Process) {
     let (url, deadline) = (format!("{}/metrics", cluster.nodes[0].http), Instant::now() + TIMEOUT);
     loop {
-        let page = reqwest::get(&url).await.unwrap().text().await.unwrap();
+        let page = http::get(&url).await.unwrap().text().await.unwrap();
         let mut samples = page.lines();
         let dropped = samples.find_map(|line| line.strip_prefix("rushroom_node_log_dropped_lines_total "));
         if dropped.unwrap() != "0" {

@@ -1,7 +1,7 @@
 //! `rushroom stripe-test`, `doctor` and the reload of Stripe's secrets, against the stand-in for Stripe.
 
 use super::reload::reload;
-use crate::common::Cluster;
+use crate::common::{Cluster, http};
 use fake_stripe::{Card, FakeStripe, Options, SECRET_KEY, WEBHOOK_SECRET};
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -78,7 +78,7 @@ async fn a_node_reloads_the_webhook_secret() {
         let (now_s, body) = (std::time::UNIX_EPOCH.elapsed().unwrap().as_secs(), r#"{"type":"ping"}"#);
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, WEBHOOK_SECRET.as_bytes());
         let signature = hex::encode(ring::hmac::sign(&key, format!("{now_s}.{body}").as_bytes()));
-        let request = reqwest::Client::new().post(format!("{}{WEBHOOK_PATH}", cluster.nodes[0].http));
+        let request = http::client().post(format!("{}{WEBHOOK_PATH}", cluster.nodes[0].http));
         let request = request.header("Stripe-Signature", format!("t={now_s},v1={signature}"));
         request.body(body).send().await.unwrap().status()
     };

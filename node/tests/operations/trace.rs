@@ -4,7 +4,7 @@
 //! `RUSHROOM_TEST_OTLP_GRPC` and `RUSHROOM_TEST_OTLP_QUERY` select a running `.ci/services/otel`. Without them the test
 //! starts its own, which requires `.ci/services/otel install`.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, poll_json, publish};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, Viewer, ViewerOptions};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,7 +66,7 @@ impl Collector {
     /// Waits for at least `min` spans with this name in the test's trace.
     async fn spans(&self, name: &str, min: usize) -> Vec<Value> {
         let url = format!("{}/spans?trace={TRACE}&name={name}&min={min}&timeout=30", self.query);
-        let response = reqwest::get(&url).await.unwrap();
+        let response = http::get(&url).await.unwrap();
         assert!(response.status().is_success(), "no {min} spans `{name}` arrived");
         serde_json::from_slice(&response.bytes().await.unwrap()).unwrap()
     }
@@ -76,7 +76,7 @@ impl Collector {
         let mut min = 1;
         loop {
             let url = format!("{}/spans?{query}&min={min}&timeout=30", self.query);
-            let response = reqwest::get(&url).await.unwrap();
+            let response = http::get(&url).await.unwrap();
             let is_found = response.status().is_success();
             let spans: Vec<Value> = response.json().await.unwrap_or_default();
             assert!(is_found, "no such span for {query}: {spans:#?}");
@@ -139,7 +139,7 @@ async fn one_bid_is_one_trace_from_the_edge_to_every_feed() {
     selling.create(&auction(&id, 600_000)).await.unwrap();
     selling.start(&id).await.unwrap();
 
-    let response = reqwest::Client::new()
+    let response = http::client()
         .post(format!("{}/api/v1/auctions/{id}/bids", cluster.nodes[0].http))
         .header("authorization", format!("Bearer {}", bidders[0].token))
         .header("idempotency-key", "traced")
@@ -262,7 +262,7 @@ async fn video_setup_and_relay_failover_have_spans() {
 /// Fetches a span of the test's trace by id.
 async fn ancestor(collector: &Collector, id: &str) -> Value {
     let url = format!("{}/spans?trace={TRACE}&span={id}&min=1&timeout=30", collector.query);
-    let response = reqwest::get(&url).await.unwrap();
+    let response = http::get(&url).await.unwrap();
     assert!(
         response.status().is_success(),
         "span {id} never arrived: the trace is broken there"

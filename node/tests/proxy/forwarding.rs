@@ -1,6 +1,6 @@
 //! Requests for media sessions and recordings that arrive at a node other than their owner.
 
-use crate::common::{Cluster, NO_ELECTIONS, TIMEOUT, auction, create_users, poll_json, publish};
+use crate::common::{Cluster, NO_ELECTIONS, TIMEOUT, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, MediaClientError, Publisher, Signaling, Viewer, ViewerOptions};
 use reqwest::Client;
 use serde_json::{Value, json};
@@ -60,7 +60,7 @@ pub(super) async fn assert_session_works_through(bases: [&str; 3]) {
         .unwrap()
         .unwrap();
     let path = sessions.borrow().strip_prefix(bases[0]).unwrap().to_owned();
-    let (http, urls) = (Client::new(), bases.map(|base| format!("{base}{path}")));
+    let (http, urls) = (http::client(), bases.map(|base| format!("{base}{path}")));
     for url in &urls {
         let layer = http.put(format!("{url}/layer")).json(&json!({"max_height": 360}));
         assert_eq!(layer.send().await.unwrap().status(), 204, "{url}");
@@ -93,7 +93,7 @@ pub(super) async fn finish_recording(cluster: &Cluster, publisher: Publisher) ->
 
 /// Asserts that each of `bases` serves the same MP4 file at `path`, whole and in part.
 pub(super) async fn assert_file_served_through(bases: [&str; 3], path: &str) {
-    let (http, mut files) = (Client::new(), Vec::new());
+    let (http, mut files) = (http::client(), Vec::new());
     for base in bases {
         let file_response = http.get(format!("{base}{path}")).send().await.unwrap();
         files.push(file_response.error_for_status().unwrap().bytes().await.unwrap());
@@ -114,7 +114,7 @@ async fn any_node_serves_another_nodes_session_and_recording() {
     publisher.sent().wait_for(|sent| *sent > 100).await.unwrap();
     assert_session_works_through(bases).await;
     let unknown_node = format!("{}/media/9-v-none", bases[0]);
-    assert_eq!(stale_patch(&Client::new(), &unknown_node).await, 404);
+    assert_eq!(stale_patch(&http::client(), &unknown_node).await, 404);
     let file = finish_recording(&cluster, publisher).await;
     assert_file_served_through(bases, &file).await;
     cluster.assert_no_panic();

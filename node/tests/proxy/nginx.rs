@@ -1,9 +1,9 @@
 //! Three nodes behind a real nginx: round robin, no session affinity, and the default 1 MB limit on request bodies.
 
 use super::forwarding::{assert_file_served_through, assert_session_works_through, finish_recording, go_live};
-use crate::common::{Cluster, NO_ELECTIONS, PORT_RANGE, TIMEOUT, auction};
+use crate::common::{Cluster, NO_ELECTIONS, PORT_RANGE, TIMEOUT, auction, http};
 use local_cluster::PortBlock;
-use reqwest::{Client, RequestBuilder};
+use reqwest::RequestBuilder;
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Child, Command};
@@ -81,7 +81,7 @@ impl Drop for Nginx {
 
 /// Uploads 3 MiB in chunks, which nginx spreads over the nodes. Only the file's signature is that of a JPEG.
 async fn assert_upload_works(base: &str, token: &str) {
-    let (http, mut file) = (Client::new(), vec![0_u8; 6 * CHUNK_BYTES]);
+    let (http, mut file) = (http::client(), vec![0_u8; 6 * CHUNK_BYTES]);
     file[..4].copy_from_slice(&[0xff, 0xd8, 0xff, 0xe0]);
     let create = http.post(format!("{base}/api/v1/auctions/lamp/media"));
     let created = create
@@ -108,7 +108,7 @@ async fn assert_upload_works(base: &str, token: &str) {
 
 /// nginx marks the ETag of a response that it compresses as weak.
 async fn assert_weak_etags_work(base: &str, token: &str) {
-    let (http, draft) = (Client::new(), auction("vase", 600_000));
+    let (http, draft) = (http::client(), auction("vase", 600_000));
     let url = format!("{base}/api/v1/auctions/vase");
     let send = async |request: RequestBuilder| {
         let request = request.bearer_auth(token).header("accept-encoding", "gzip");
@@ -152,7 +152,7 @@ async fn three_nodes_work_behind_stock_nginx() {
     publisher.sent().wait_for(|sent| *sent > 100).await.unwrap();
 
     for _ in &cluster.nodes {
-        let request = Client::new().post(format!("{base}/api/v1/auctions/lamp/stream-key"));
+        let request = http::client().post(format!("{base}/api/v1/auctions/lamp/stream-key"));
         let response = request.bearer_auth(&token).send().await.unwrap();
         let policy = response.headers()["content-security-policy"].to_str().unwrap();
         assert!(!policy.contains("127.0.0.1"), "{policy}");

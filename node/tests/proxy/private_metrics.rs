@@ -1,6 +1,6 @@
 //! `/metrics` on a private listener.
 
-use crate::common::{Cluster, PORT_RANGE};
+use crate::common::{Cluster, PORT_RANGE, http};
 use local_cluster::PortBlock;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -16,7 +16,7 @@ async fn metrics_move_to_the_private_listener() {
         (public, "/metrics", 404),
         (public, "/healthz", 200),
     ] {
-        let response = reqwest::get(format!("{base}{path}")).await.unwrap();
+        let response = http::get(format!("{base}{path}")).await.unwrap();
         assert_eq!(response.status(), status, "{base}{path}");
         let has_metrics = response.text().await.unwrap().contains("# TYPE");
         assert_eq!(has_metrics, (path, status) == ("/metrics", 200), "{base}{path}");

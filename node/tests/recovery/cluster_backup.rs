@@ -2,7 +2,7 @@
 
 use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
-use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, run_admin};
+use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, http, run_admin};
 use serde_json::json;
 use std::io::{PipeReader, Write as _};
 use std::path::{Path, PathBuf};
@@ -68,7 +68,7 @@ async fn assert_photos_are_on_every_node(cluster: &Cluster, token: &str, photos:
         }
     }
     let id = photos[0].split('/').nth(3).unwrap();
-    let delete = reqwest::Client::new().delete(format!("{}/api/v1/auctions/lot-0/media/{id}", cluster.nodes[0].http));
+    let delete = http::client().delete(format!("{}/api/v1/auctions/lot-0/media/{id}", cluster.nodes[0].http));
     delete
         .bearer_auth(token)
         .send()

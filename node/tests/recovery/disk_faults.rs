@@ -10,7 +10,7 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, wait_for_readyz};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http, wait_for_readyz};
 use client::{Api, wire::NewAuction};
 use serde_json::Value;
 use std::{
@@ -75,7 +75,7 @@ fn shim(dir: &Path) -> PathBuf {
 }
 
 async fn get(http: &str, what: &str) -> (u16, Option<String>, Value) {
-    let response = reqwest::get(format!("{http}{what}")).await.unwrap();
+    let response = http::get(format!("{http}{what}")).await.unwrap();
     let retry = response
         .headers()
         .get("retry-after")
@@ -177,7 +177,7 @@ async fn a_node_with_a_stalled_disk_steps_down_and_reports_unready() {
     assert!(state["reasons"].to_string().contains("disk is stalled"), "{state}");
     let who = api_as(&cluster, elsewhere, &bidders[0]);
     assert!(who.bid("lot", 1_000, "while-it-hangs").await.unwrap().ok);
-    let page = reqwest::get(format!("{}/metrics", cluster.nodes[index].http))
+    let page = http::get(format!("{}/metrics", cluster.nodes[index].http))
         .await
         .unwrap();
     let page = page.text().await.unwrap();
@@ -211,7 +211,7 @@ async fn fill(seller: &Api, from: usize, n: usize) {
 async fn assert_bid_refused_as_disk_full(cluster: &Cluster, token: &str) {
     let deadline = Instant::now() + TIMEOUT;
     let refused = loop {
-        let request = reqwest::Client::new().post(format!("{}/api/v1/auctions/lot/bids", cluster.nodes[0].http));
+        let request = http::client().post(format!("{}/api/v1/auctions/lot/bids", cluster.nodes[0].http));
         let request = request.bearer_auth(token).header("Idempotency-Key", "while-full");
         let response = request
             .json(&serde_json::json!({"amount": 1_100}))
@@ -331,7 +331,7 @@ async fn a_node_restarts_on_a_full_disk() {
 async fn a_nearly_full_disk_refuses_new_auctions() {
     let cluster = Cluster::start("low_water_bytes = 9000000000000000").await;
     let (seller, _) = create_users(&cluster.api(0), 0).await;
-    let refused = reqwest::Client::new()
+    let refused = http::client()
         .post(format!("{}/api/v1/auctions", cluster.nodes[0].http))
         .bearer_auth(&seller.token)
         .header("Idempotency-Key", "new")

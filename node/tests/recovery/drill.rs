@@ -2,7 +2,7 @@
 
 use crate::common::browser::call_api;
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
-use crate::common::{Cluster, Node, TIMEOUT, admin_json, auction, create_users, poll_json, run_admin};
+use crate::common::{Cluster, Node, TIMEOUT, admin_json, auction, create_users, http, poll_json, run_admin};
 use client::wire::NewAuction;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -48,13 +48,13 @@ fn files(path: &Path) -> BTreeSet<PathBuf> {
 }
 
 async fn get(node: &Node, path: &str) -> String {
-    let request = reqwest::Client::new().get(format!("{}{path}", node.http));
+    let request = http::client().get(format!("{}{path}", node.http));
     let response = request.header("accept", "text/html").send().await.unwrap();
     response.text().await.unwrap()
 }
 
 async fn sign_in(node: &Node) -> Value {
-    let request = reqwest::Client::new().post(format!("{}/api/v1/auth/guest", node.http));
+    let request = http::client().post(format!("{}/api/v1/auth/guest", node.http));
     let response = request.json(&json!({"name": "early"})).send().await.unwrap();
     response.json().await.unwrap()
 }
@@ -134,7 +134,7 @@ fn assert_stays_a_drill(node: &Node, url: &str) {
 async fn upload_and_delete(copy: &Cluster, token: &str, photo: &str) {
     assert!(serves_photo(&copy.nodes[0], photo).await);
     let (http, media) = (
-        reqwest::Client::new(),
+        http::client(),
         format!("{}/api/v1/auctions/lamp/media", copy.nodes[0].http),
     );
     let upload = http.post(&media).header("upload-length", 100);

@@ -1,7 +1,7 @@
 //! Real nodes that restart on an empty or corrupt data directory, with their usual config.
 
 use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
-use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, wait_for_readyz};
+use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, http, wait_for_readyz};
 use client::{Api, Session};
 use local_cluster::Signal;
 use std::os::unix::fs::FileExt as _;
@@ -68,7 +68,7 @@ fn wipe(node: &Node) {
 async fn assert_stays_unready(node: &Node, reason: &str) {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Ok(response) = reqwest::get(format!("{}/readyz", node.http)).await {
+        if let Ok(response) = http::get(format!("{}/readyz", node.http)).await {
             let (ready, body) = (response.status().is_success(), response.text().await.unwrap());
             assert!(!ready, "node {} serves without its data", node.id);
             if body.contains(reason) {

@@ -1,7 +1,7 @@
 //! Continuous backup of item media and recordings to a real S3 server, and what becomes of photos after a disk loses them.
 
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
-use crate::common::{Cluster, auction, create_users, s3::S3};
+use crate::common::{Cluster, auction, create_users, http, s3::S3};
 use age::secrecy::ExposeSecret as _;
 use futures_util::TryStreamExt as _;
 use object_store::{ObjectMeta, ObjectStore as _, ObjectStoreExt as _};
@@ -72,7 +72,7 @@ async fn lost_photos_are_replaced_or_restored_from_s3() {
         assert!(!serves_photo(node, photo).await);
         wait_for_photos(&cluster, 0, lot, 0).await;
     }
-    let own = reqwest::Client::new().get(format!("{}/api/v1/auctions/lot-1/media", node.http));
+    let own = http::client().get(format!("{}/api/v1/auctions/lot-1/media", node.http));
     let own: Value = own
         .bearer_auth(&seller.token)
         .send()

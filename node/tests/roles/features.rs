@@ -4,7 +4,7 @@ use super::{
     EDGE, EDGE_ID, SFU, SFU_ID, add_stateless, api_of, call, call_as_operator, entry, join_room, poll, start_cluster,
     wait_for_event,
 };
-use crate::common::{Cluster, NO_ELECTIONS, Node, admin_json, auction, create_users};
+use crate::common::{Cluster, NO_ELECTIONS, Node, admin_json, auction, create_users, http};
 use client::SocketEvent;
 use local_cluster::Signal;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ async fn wait_for_item(node: &Node, token: &str, path: &str, is_wanted: impl Fn(
 
 /// Requests an upload of `bytes` for the auction "jar".
 async fn create_upload(node: &Node, token: &str, bytes: usize) -> reqwest::Response {
-    let request = reqwest::Client::new().post(format!("{}/api/v1/auctions/jar/media", node.http));
+    let request = http::client().post(format!("{}/api/v1/auctions/jar/media", node.http));
     let request = request.header("tus-resumable", "1.0.0").header("upload-length", bytes);
     request.bearer_auth(token).send().await.unwrap()
 }
@@ -100,7 +100,7 @@ async fn an_edge_forwards_the_admin_api_and_other_nodes_serve_only_health() {
             ("api/v1/auctions", 404),
             ("ws", 404),
         ] {
-            let response = reqwest::get(format!("{}/{path}", node.http)).await.unwrap();
+            let response = http::get(format!("{}/{path}", node.http)).await.unwrap();
             assert_eq!(response.status(), expected, "/{path} of node {}", node.id);
         }
     }
@@ -140,7 +140,7 @@ async fn an_edge_accepts_uploads_into_a_shared_store() {
     let created = create_upload(edge, &token, photo.len()).await;
     assert_eq!(created.status(), 201);
     let url = format!("{}{}", edge.http, created.headers()["location"].to_str().unwrap());
-    let request = reqwest::Client::new().patch(url).header("upload-offset", 0);
+    let request = http::client().patch(url).header("upload-offset", 0);
     let request = request.header("content-type", "application/offset+octet-stream");
     let sent = request.body(photo).bearer_auth(&token).send().await.unwrap();
     assert_eq!(sent.status(), 204);

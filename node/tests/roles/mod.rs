@@ -5,7 +5,7 @@ mod failover;
 mod features;
 mod readiness;
 
-use crate::common::{Cluster, Node, SECRET, TIMEOUT, admin_json};
+use crate::common::{Cluster, Node, SECRET, TIMEOUT, admin_json, http};
 use client::{Api, ApiOptions, Socket, SocketEvent, SocketEvents, SocketOptions};
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -98,7 +98,7 @@ fn operator_token(secret: &str) -> String {
 
 /// Calls `/api/v1/{path}`: a `GET` if `body` is `null`, and otherwise a `POST`.
 async fn call(node: &Node, token: &str, path: &str, body: Value) -> (u16, Value) {
-    let (http, url) = (reqwest::Client::new(), format!("{}/api/v1/{path}", node.http));
+    let (http, url) = (http::client(), format!("{}/api/v1/{path}", node.http));
     let request = match body {
         Value::Null => http.get(url),
         body => http.post(url).json(&body),

@@ -2,7 +2,7 @@
 //! it goes silent without closing its connections. `chaos/plans/readiness.toml` drops packets in a busy cluster.
 
 use super::{EDGE, SFU, poll, start_cluster};
-use crate::common::{Cluster, SHARDS, wait_for_readyz};
+use crate::common::{Cluster, SHARDS, http, wait_for_readyz};
 use local_cluster::Signal;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ const UNREADY_WITHIN: Duration = Duration::from_millis(3_500);
 async fn wait_until_idle(cluster: &Cluster) {
     for node in &cluster.nodes[..3] {
         let quiesced_groups = async || {
-            let metrics = reqwest::get(format!("{}/metrics", node.http)).await.unwrap();
+            let metrics = http::get(format!("{}/metrics", node.http)).await.unwrap();
             let metrics = metrics.text().await.unwrap();
             json!(
                 metrics
@@ -57,7 +57,7 @@ async fn idle_nodes_stay_ready_when_a_shard_node_freezes() {
     let cluster = start_cluster("").await;
     wait_until_idle(&cluster).await;
     cluster.nodes[0].signal(Signal::STOP).unwrap();
-    let (http, frozen_at) = (reqwest::Client::new(), Instant::now());
+    let (http, frozen_at) = (http::client(), Instant::now());
     while frozen_at.elapsed() < UNREADY_WITHIN {
         for node in &cluster.nodes[1..] {
             let response = http.get(format!("{}/readyz", node.http)).send().await.unwrap();

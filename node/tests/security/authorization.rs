@@ -3,7 +3,7 @@
 use crate::common::{
     Cluster, SECRET, TIMEOUT, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
-    create_users,
+    create_users, http,
     oidc::Oidc,
     poll_json, publish,
 };
@@ -83,7 +83,7 @@ async fn a_demotion_or_a_ban_disconnects_a_publisher() {
     let operator = tokens().mint(&Id::parse("olga").unwrap(), "Olga", Rights::OPERATOR);
     let operator = json!(operator.unwrap().0);
     let has_publisher = async || {
-        let metrics = reqwest::get(format!("{node}/metrics"))
+        let metrics = http::get(format!("{node}/metrics"))
             .await
             .unwrap()
             .text()

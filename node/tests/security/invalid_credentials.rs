@@ -9,6 +9,7 @@
 use crate::common::{
     Cluster, SECRET, auction,
     browser::{Browser, call_api, link_proof, link_ticket, me, origin, post, query_param, refresh, refresh_token_of},
+    http,
     oidc::Oidc,
     tampering_proxy::{
         Forgery::{self, AlgorithmConfusion, Claims, Tampered, Unsigned, WrongKey},
@@ -398,7 +399,7 @@ impl Fixture {
             query_param(&back, "code"),
             self.node
         );
-        let http = client::tls::http().build().unwrap();
+        let http = http::client();
         let request = http.post(format!("{}/token", self.oidc.issuer()));
         let request = request.basic_auth(self.oidc.client_id(), Some(self.oidc.secret()));
         let request = request.header("content-type", "application/x-www-form-urlencoded");

@@ -8,7 +8,7 @@ use crate::common::{
     browser::{
         Browser, call_api, link_proof, link_ticket, query_param, refresh, refresh_token_of, whep_response, whip_offer,
     },
-    create_users,
+    create_users, http,
     oidc::Oidc,
     s3::S3,
     service::Service,
@@ -181,7 +181,7 @@ async fn start_auction(cluster: &Cluster, nodes: &[String], secrets: &mut Secret
 /// Uploads through a presigned URL. The bytes are not an image, so the node responds with 415.
 async fn upload_presigned(node: &str, seller: &Value, secrets: &mut Secrets) {
     let bytes = "no picture";
-    let (http, token) = (client::tls::http().build().unwrap(), seller.as_str().unwrap());
+    let (http, token) = (http::client(), seller.as_str().unwrap());
     let created = http
         .post(format!("{node}/api/v1/auctions/lot/goods"))
         .bearer_auth(token);
@@ -286,7 +286,7 @@ fn config_errors(node: &Node) -> SearchedOutput {
 /// A node's log, `/readyz` and metrics, after it has reported the unavailable services.
 async fn node_outputs(node: &Node) -> [SearchedOutput; 3] {
     let get = async |path: &str| {
-        let response = reqwest::get(format!("{}{path}", node.http)).await.unwrap();
+        let response = http::get(format!("{}{path}", node.http)).await.unwrap();
         response.text().await.unwrap()
     };
     // A search makes the node contact the archive.

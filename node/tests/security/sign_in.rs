@@ -3,13 +3,12 @@
 use crate::common::{
     Cluster, SECRET, TIMEOUT, auction,
     browser::{Browser, call_api, link_proof, link_ticket, me, post, refresh, refresh_token_of, whip_offer},
-    create_users,
+    create_users, http,
     oidc::Oidc,
     poll_json, tampering_proxy, wait_for_warning,
 };
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use client::{Api, ModerationAction, OrderAction, Search, Socket, SocketOptions};
-use reqwest::Client;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use router::Secret;
 use serde_json::{Value, json};
@@ -203,7 +202,7 @@ async fn last_chat_message(node: &str, auction: &str) -> (String, String) {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let url = format!("{node}/api/v1/auctions/{auction}/chat/history");
-        let page: Value = Client::new().get(url).send().await.unwrap().json().await.unwrap();
+        let page: Value = http::client().get(url).send().await.unwrap().json().await.unwrap();
         if let [line, ..] = page["items"].as_array().unwrap().as_slice() {
             let word = |field: &str| line[field].as_str().unwrap().to_owned();
             return (word("name"), word("text"));
@@ -214,12 +213,8 @@ async fn last_chat_message(node: &str, auction: &str) -> (String, String) {
 }
 
 /// Two linked identities lead to one account, and no user can link an identity that belongs to another.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_linked_identity_signs_in_to_the_same_account() {
+pub(crate) async fn a_linked_identity_signs_in_to_the_same_account(cluster: &Cluster) {
     const ADD: &str = "/api/v1/me/identities";
-    let home = tempfile::tempdir().unwrap();
-    let oidc = Oidc::start(home.path());
-    let cluster = Cluster::start(&oidc.config()).await;
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
     let sign_in = async |who: &str| {
         refresh(
@@ -279,27 +274,23 @@ async fn a_linked_identity_signs_in_to_the_same_account() {
 }
 
 /// An access token stays valid for minutes unless its revocation reaches the other nodes, which needs no Redis.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn signing_out_everywhere_revokes_tokens_on_every_node() {
-    let home = tempfile::tempdir().unwrap();
-    let oidc = Oidc::start(home.path());
-    let cluster = Cluster::start(&oidc.config()).await;
+pub(crate) async fn signing_out_everywhere_revokes_tokens_on_every_node(cluster: &Cluster) {
     let nodes: Vec<String> = cluster.nodes.iter().map(|node| node.http.clone()).collect();
-    let ann = refresh_token_of(&Browser::new().sign_in(&nodes[0], "ann").await);
-    let ann = refresh(&nodes[0], &ann).await.1;
+    let bob = refresh_token_of(&Browser::new().sign_in(&nodes[0], "bob").await);
+    let bob = refresh(&nodes[0], &bob).await.1;
     for node in &nodes {
-        assert_eq!(me(node, &ann["token"]).await.0, 200);
+        assert_eq!(me(node, &bob["token"]).await.0, 200);
     }
-    let out = json!({"key": ann["key"], "everywhere": true});
+    let out = json!({"key": bob["key"], "everywhere": true});
     assert_eq!(post(&nodes[0], "/api/v1/auth/sign-out", &out).await.0, 204);
     assert_eq!(
-        me(&nodes[0], &ann["token"]).await.0,
+        me(&nodes[0], &bob["token"]).await.0,
         401,
         "revoked at once on the same node"
     );
     let deadline = Instant::now() + TIMEOUT;
     for node in &nodes[1..] {
-        while me(node, &ann["token"]).await.0 != 401 {
+        while me(node, &bob["token"]).await.0 != 401 {
             assert!(Instant::now() < deadline, "{node} still accepts the token");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -336,7 +327,7 @@ async fn a_ban_applies_to_every_auction_immediately() {
     assert!(bob_bids.bid("lot-a", 1_000, "k1").await.unwrap().ok);
     let set_ban = async |blocked: &str| {
         let url = format!("{node}/api/v1/admin/people/{}", bob["user"]["id"].as_str().unwrap());
-        let request = Client::new().put(url).bearer_auth(alice["token"].as_str().unwrap());
+        let request = http::client().put(url).bearer_auth(alice["token"].as_str().unwrap());
         let response = request.json(&json!({ "blocked": blocked })).send().await.unwrap();
         assert_eq!(response.status().as_u16(), 200, "{}", response.text().await.unwrap());
     };
@@ -438,7 +429,7 @@ async fn secret_rotation_under_load_refuses_no_token() {
 
 /// A user who reads, bids and refreshes the session in a loop, on a different node each time.
 async fn run_user(nodes: Vec<String>, mut session: Value, calls: Calls) {
-    let (http, who) = (Client::new(), session["user"]["id"].as_str().unwrap().to_owned());
+    let (http, who) = (http::client(), session["user"]["id"].as_str().unwrap().to_owned());
     let first = session["token"].as_str().unwrap().to_owned();
     // Stay below the per-user rate limit.
     let mut pace = tokio::time::interval(Duration::from_millis(50));
@@ -478,7 +469,7 @@ async fn wait_for_jwks(node: &str, secrets: &[&str]) -> Vec<Value> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let url = format!("{node}/.well-known/jwks.json");
-        let reply: Value = Client::new().get(url).send().await.unwrap().json().await.unwrap();
+        let reply: Value = http::client().get(url).send().await.unwrap().json().await.unwrap();
         let keys = reply["keys"].as_array().unwrap();
         if keys.iter().map(|key| &key["x"]).eq(&wanted) {
             return keys.clone();

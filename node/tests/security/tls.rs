@@ -1,7 +1,7 @@
 //! A cluster with mutual TLS: certificate rotation under load, refusal of missing or wrong certificates, and auditing
 //! under the certificate's identity.
 
-use crate::common::{Cluster, TIMEOUT, auction, certificates::shorten, create_users, wait_for_readyz};
+use crate::common::{Cluster, TIMEOUT, auction, certificates::shorten, create_users, http, wait_for_readyz};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::Arc;
@@ -65,7 +65,7 @@ fn admin(cluster: &Cluster, dir: &str, who: Option<&str>, args: &[&str]) -> (i32
 
 async fn metric(cluster: &Cluster, index: usize, line: &str) -> f64 {
     let url = format!("{}/metrics", cluster.nodes[index].http);
-    let text = reqwest::get(url).await.unwrap().text().await.unwrap();
+    let text = http::get(url).await.unwrap().text().await.unwrap();
     let found = text.lines().find(|l| l.starts_with(line));
     found.map_or(0.0, |l| l.rsplit(' ').next().unwrap().parse().unwrap())
 }
