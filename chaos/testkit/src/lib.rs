@@ -2,6 +2,7 @@
 
 pub mod allocations;
 mod rng;
+pub mod seeds;
 pub mod timing;
 
 pub use rng::Rng;

@@ -197,11 +197,11 @@ impl TestShard {
     }
 }
 
-/// The seeds to run: `count` of them, or only the one in `AUCTION_SEED`.
+/// The seeds to run: at least `count` of them, or only the one in `AUCTION_SEED`.
 pub(crate) fn seeds(count: u64) -> impl Iterator<Item = u64> {
     let one = std::env::var("AUCTION_SEED").ok().and_then(|text| text.parse().ok());
-    let (from, to) = one.map_or((0, count), |seed: u64| (seed, seed + 1));
-    from..to
+    let seeds = one.map_or_else(|| testkit::seeds::fixed_and_varied(count), |seed| vec![seed]);
+    seeds.into_iter()
 }
 
 /// The command that replays a failing seed.

@@ -218,7 +218,7 @@ fn scenarios() -> impl Strategy<Value = String> {
 }
 
 /// The first difference, shrunk, between `Shard` and the model (with an optional injected bug) on generated scenarios.
-fn first_difference(mutant: Option<&str>, cases: u32) -> Option<String> {
+fn first_difference(mutant: Option<&str>, cases: u32, seed: u64) -> Option<String> {
     let model = std::cell::RefCell::new(Model::start(mutant));
     let config = ProptestConfig {
         cases,
@@ -226,11 +226,7 @@ fn first_difference(mutant: Option<&str>, cases: u32) -> Option<String> {
         max_shrink_iters: 4_000,
         ..ProptestConfig::default()
     };
-    let mut runner = match std::env::var("RUSHROOM_SEED") {
-        // The scenarios are the same on every run unless a seed is set.
-        Ok(seed) => TestRunner::new_with_rng(config, rng(seed.parse().expect("RUSHROOM_SEED is a number"))),
-        Err(_) => TestRunner::new_with_rng(config, rng(0)),
-    };
+    let mut runner = TestRunner::new_with_rng(config, rng(seed));
     let result = runner.run(&scenarios(), |scenario| {
         let annotated = model.borrow_mut().annotate(&scenario);
         replay_scenario(&annotated).map(drop).map_err(TestCaseError::fail)
@@ -244,22 +240,23 @@ fn rng(seed: u64) -> proptest::test_runner::TestRng {
     proptest::test_runner::TestRng::from_seed(proptest::test_runner::RngAlgorithm::ChaCha, &bytes)
 }
 
-fn from_env(variable: &str, default: u32) -> u32 {
+fn from_env<T: std::str::FromStr<Err = std::num::ParseIntError>>(variable: &str, default: T) -> T {
     std::env::var(variable).map_or(default, |text| text.parse().expect(variable))
 }
 
 /// `RUSHROOM_SEEDS=n` sets the number of scenarios, and `RUSHROOM_SEED=n` selects different ones.
 #[test]
 fn generated_logs_match_the_model() {
-    let difference = first_difference(None, from_env("RUSHROOM_SEEDS", 400));
-    assert_eq!(difference, None, "(RUSHROOM_SEED chooses the scenarios)");
+    let seed = from_env("RUSHROOM_SEED", testkit::seeds::of_run());
+    let difference = first_difference(None, from_env("RUSHROOM_SEEDS", 400), seed);
+    assert_eq!(difference, None, "replay with RUSHROOM_SEED={seed}");
 }
 
 /// Simulates whole clusters in the model, with other seeds than the recorded runs.
 #[test]
 fn simulated_model_clusters_match() {
-    let first = from_env("RUSHROOM_SEED", 20_000);
-    let seeds = from_env("RUSHROOM_SEEDS", 24);
+    let first = from_env("RUSHROOM_SEED", 20_000 + testkit::seeds::of_run());
+    let seeds: u64 = from_env("RUSHROOM_SEEDS", 24);
     let mut sum = [0; 4];
     for seed in first..first + seeds {
         let kind = ["faults", "faults", "calm", "hot"][seed as usize % 4];
@@ -287,7 +284,7 @@ fn each_model_mutant_is_detected() {
         "refusals_evict",
         "refusals_per_bidder",
     ] {
-        let difference = first_difference(Some(mutant), 400);
+        let difference = first_difference(Some(mutant), 400, 0);
         assert!(difference.is_some(), "{mutant} was not detected in 400 scenarios");
     }
 }

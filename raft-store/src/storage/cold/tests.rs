@@ -277,7 +277,7 @@ fn appended_auctions_are_read_whole_and_in_pages() {
 fn synced_records_survive_any_crash() {
     let all = all(&shard(12, 20));
     let seed = std::env::var("COLD_SEED").ok().and_then(|seed| seed.parse().ok());
-    let seeds = seed.map_or(0..400, |seed: u64| seed..seed + 1);
+    let seeds = seed.map_or_else(|| testkit::seeds::fixed_and_varied(400), |seed| vec![seed]);
     let (mut crashed, mut adopted) = (0, 0);
     for seed in seeds {
         let rng = &mut StdRng::seed_from_u64(seed);

@@ -536,7 +536,8 @@ fn from_env(name: &str) -> Option<u64> {
 #[test]
 fn invariants_hold_over_every_schedule() {
     let one = from_env("RUSHROOM_SEED");
-    let seeds = one.map_or(0..from_env("RUSHROOM_SEEDS").unwrap_or(250), |seed| seed..seed + 1);
+    let count = from_env("RUSHROOM_SEEDS").unwrap_or(250);
+    let seeds = one.map_or_else(|| testkit::seeds::fixed_and_varied(count), |seed| vec![seed]);
     let mut failed = Vec::new();
     for seed in seeds {
         if let Some((name, text)) = run_schedule(seed, None, None).first() {

@@ -448,7 +448,9 @@ fn random_corruption_is_detected() {
     match std::env::var("WAL_SEED") {
         Ok(seed) => corrupt_random_ranges(seed.parse().expect("WAL_SEED is a number"), &mut outcomes),
         Err(_) => {
-            (0..150).for_each(|seed| corrupt_random_ranges(seed, &mut outcomes));
+            for seed in testkit::seeds::fixed_and_varied(150) {
+                corrupt_random_ranges(seed, &mut outcomes);
+            }
             assert!(outcomes.corrupt > 30 && outcomes.refused > 0, "{outcomes:?}");
         }
     }

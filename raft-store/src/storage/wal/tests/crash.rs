@@ -173,6 +173,6 @@ pub(super) fn run(seed: u64) {
 fn acknowledged_writes_survive_a_crash_at_any_byte() {
     match std::env::var("WAL_SEED") {
         Ok(seed) => run(seed.parse().expect("WAL_SEED is a number")),
-        Err(_) => (0..100).for_each(run),
+        Err(_) => testkit::seeds::fixed_and_varied(100).into_iter().for_each(run),
     }
 }

@@ -5,7 +5,9 @@ use crate::storage::{
     wal::{DiskPressure, RecordKind, Wal, WalOptions, WalRecord},
 };
 use bytes::Bytes;
+use rand::{SeedableRng as _, rngs::StdRng};
 use std::path::Path;
+use testkit::seeds;
 
 const PREALLOCATING: WalOptions = WalOptions {
     segment_bytes: 8192,
@@ -66,7 +68,7 @@ async fn failed_fsync_is_fatal() {
     );
     wal.close();
     assert_eq!(disk.retried_syncs(), 0, "a failed fsync was retried");
-    let (wal, entries) = open(&disk.after_power_loss(&mut rand::rng()));
+    let (wal, entries) = open(&disk.after_power_loss(&mut StdRng::seed_from_u64(seeds::of_run())));
     wal.close();
     assert_eq!(entries, 1, "exactly the acknowledged entries survive");
 }
@@ -138,7 +140,7 @@ async fn filling_disk_warns_early_then_uses_the_reserve() {
     assert!(index >= 10, "the reserve was not used: {index}");
     wal.close();
     disk.set_faults(DiskFaults::default());
-    let (wal, entries) = open(&disk.after_power_loss(&mut rand::rng()));
+    let (wal, entries) = open(&disk.after_power_loss(&mut StdRng::seed_from_u64(seeds::of_run())));
     assert_eq!(entries as u64, index, "the acknowledged entries survive");
     let mut pressure = wal.pressure();
     pressure.wait_for(|now| *now == DiskPressure::Normal).await.unwrap();
@@ -237,7 +239,7 @@ async fn failed_preallocation_is_discarded_and_retried() {
     }
     wal.close();
     assert_eq!(disk.retried_syncs(), 0, "a failed fsync was retried");
-    let (wal, entries) = open(&disk.after_power_loss(&mut rand::rng()));
+    let (wal, entries) = open(&disk.after_power_loss(&mut StdRng::seed_from_u64(seeds::of_run())));
     wal.close();
     assert_eq!(entries, 40);
 }
@@ -264,7 +266,7 @@ async fn persistent_preallocation_failure_stops_the_wal() {
     wal.close();
     assert_eq!(disk.retried_syncs(), 0, "a failed fsync was retried");
     disk.set_faults(DiskFaults::default());
-    let (wal, entries) = open(&disk.after_power_loss(&mut rand::rng()));
+    let (wal, entries) = open(&disk.after_power_loss(&mut StdRng::seed_from_u64(seeds::of_run())));
     wal.close();
     assert_eq!(entries as u64, index, "the acknowledged entries survive");
 }
