@@ -50,6 +50,7 @@ use judge::{
 use marketplace::{CardSales, CardServices, WebhookReceiver};
 use nemesis::{Backup, Nemesis};
 use overload::Overload;
+use plan::UpgradeTarget;
 use regions::HostedShow;
 use rolling_upgrade::{NEXT_RULES_VERSION, RulesProbe};
 use std::{
@@ -292,8 +293,9 @@ async fn execute(
     let overload = Overload::prepare(plan, &api).await?;
     let cards = services.start_card_sales(plan, api.nodes(), recorder, seed).await?;
     let shard_api = testbed.api(&testbed.member_ids(), api_options(seed, 1 << 63))?;
+    let initial_version = *testbed.cluster_version.borrow();
     let rules_probe = match plan.upgrade_to {
-        Some(NEXT_RULES_VERSION) => Some(RulesProbe::open(&shard_api, seed).await?),
+        Some(UpgradeTarget::Version(NEXT_RULES_VERSION)) => Some(RulesProbe::open(&shard_api, seed).await?),
         _ => None,
     };
     let trade = Trade::start(plan, seed, testbed, recorder, &[], show.as_ref()).await?;
@@ -334,7 +336,7 @@ async fn execute(
     if let Some(rules_probe) = rules_probe {
         rules_probe.finish(&shard_api).await?;
     }
-    if plan.upgrade_to.is_some() {
+    if *testbed.cluster_version.borrow() > initial_version {
         rolling_upgrade::check_downgrade_refused(testbed).await?;
     }
     testbed.shut_down();

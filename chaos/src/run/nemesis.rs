@@ -9,6 +9,7 @@ mod disk;
 mod effect;
 mod environment;
 mod histories;
+mod leadership;
 mod network;
 mod operations;
 mod process;
@@ -175,13 +176,15 @@ impl Nemesis<'_> {
             Kind::Backup => operations::back_up(testbed, id, self.backups).await,
             Kind::RestoreBeside => Box::pin(copy::restore_beside(testbed, self.recorder, id, step)).await,
             Kind::RollingRestart => operations::rolling_restart(testbed).await,
+            Kind::TransferLeaders => leadership::transfer(testbed, self.auctions, step, first()?).await,
             Kind::Roll => {
-                rolling_upgrade::restart_all(testbed, step.length, upgrade_to).await?;
-                Ok(Effect::Observed("all nodes run the next build".into()))
+                let restarted = rolling_upgrade::restart(testbed, targets, step.length, upgrade_to).await?;
+                let evidence = format!("restarted nodes {restarted:?} on the next build");
+                Ok(Effect::new(!restarted.is_empty(), evidence))
             }
             Kind::Upgrade => {
-                let version = upgrade_to.context("the plan has no `upgrade_to`")?;
-                rolling_upgrade::upgrade(version, testbed, step.length).await?;
+                let target = upgrade_to.context("the plan has no `upgrade_to`")?;
+                let version = rolling_upgrade::upgrade(target, testbed, step.length).await?;
                 Ok(Effect::Observed(format!("all nodes report version {version}")))
             }
         }

@@ -5,7 +5,7 @@ mod payments;
 mod regions;
 mod topology;
 
-pub(crate) use faults::{Fault, FaultKind, Target};
+pub(crate) use faults::{Fault, FaultKind, Target, UpgradeTarget};
 pub(crate) use payments::Payments;
 pub(crate) use regions::Regions;
 pub(crate) use topology::{NodeSpec, Role, Topology};
@@ -42,7 +42,7 @@ pub(crate) struct Plan {
     #[serde(default)]
     pub(crate) tls: bool,
     /// The cluster version that an `upgrade` fault raises to.
-    pub(crate) upgrade_to: Option<u32>,
+    pub(crate) upgrade_to: Option<UpgradeTarget>,
     /// Number of missed events that a resuming viewer must be able to replay.
     #[serde(default = "window")]
     pub(crate) window: u64,

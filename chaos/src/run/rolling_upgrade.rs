@@ -10,11 +10,11 @@
 //!
 //! In the `roll` plan the two builds are one tree, with and without the `next` feature of `node`. Their rules differ in
 //! one thing: under the next rules, a bid of more than a thousand times the minimum is rejected. The `from-release` plans
-//! start from a build of a release and end at cluster version 7, which sorts pre-bids and migrates the orders.
+//! start from a build of a release. If that already has the target version, nothing is raised and nothing is refused.
 //!
 //! What clients observe meanwhile is recorded in the history and left to the checkers.
 
-use super::testbed::Testbed;
+use super::{plan::UpgradeTarget, testbed::Testbed};
 use anyhow::{Context as _, Result, bail, ensure};
 use client::{Api, ApiError, Role, wire::NewAuction};
 use judge::history::{History, Record};
@@ -39,42 +39,80 @@ fn next_binary() -> Result<PathBuf> {
     Ok(path.into())
 }
 
-/// Restarts all nodes with the next build, one after the other.
-///
-/// If the plan raises the cluster version later (`upgrade_to`), that upgrade must be refused while old builds still run.
-pub(super) async fn restart_all(testbed: &Testbed, settle: Duration, upgrade_to: Option<u32>) -> Result<()> {
-    testbed.binary.replace(next_binary()?);
-    for id in testbed.member_ids().into_iter().chain(testbed.stateless_ids()) {
-        if let Some(to) = upgrade_to.filter(|_| id > 1) {
-            let mut command = testbed.admin_command_at(1)?;
-            let refused = command
-                .args(["cluster", "upgrade", "--to", &to.to_string()])
-                .output()
-                .await?;
-            let output = String::from_utf8_lossy(&refused.stderr).into_owned();
-            ensure!(
-                !refused.status.success() && output.contains(VERSION_ERROR),
-                "the upgrade was not refused while node {id} ran the old build: {output}"
-            );
+/// Restarts those of `targets` that run the old build with the next one, one after the other, and returns them.
+/// If all members are targets, the stateless nodes follow.
+pub(super) async fn restart(
+    testbed: &Testbed,
+    targets: &[u64],
+    settle: Duration,
+    upgrade_to: Option<UpgradeTarget>,
+) -> Result<Vec<u64>> {
+    let mut ids = targets.to_vec();
+    if ids == testbed.member_ids() {
+        ids.extend(testbed.stateless_ids());
+    }
+    ids.retain(|id| !testbed.upgraded.borrow().contains_key(id));
+    for &id in &ids {
+        if let Some(target) = upgrade_to {
+            check_upgrade_refused(target, testbed, id).await?;
         }
         testbed.stop(id).await?;
+        testbed.upgraded.borrow_mut().insert(id, next_binary()?);
         testbed.restart(id).await?;
         tracing::info!(node = id, "restarted on the next build");
         tokio::time::sleep(settle).await;
     }
+    Ok(ids)
+}
+
+fn upgraded_member(testbed: &Testbed) -> Option<u64> {
+    let upgraded = testbed.upgraded.borrow();
+    testbed.member_ids().into_iter().find(|id| upgraded.contains_key(id))
+}
+
+async fn resolve(target: UpgradeTarget, testbed: &Testbed, upgraded_id: u64) -> Result<u32> {
+    match target {
+        UpgradeTarget::Version(version) => Ok(version),
+        UpgradeTarget::Newest => testbed.read_newest_version(upgraded_id).await,
+    }
+}
+
+/// Checks that the next build refuses to raise the cluster version while node `old_id` does not support it.
+async fn check_upgrade_refused(target: UpgradeTarget, testbed: &Testbed, old_id: u64) -> Result<()> {
+    let Some(upgraded_id) = upgraded_member(testbed) else {
+        return Ok(());
+    };
+    let to = resolve(target, testbed, upgraded_id).await?;
+    // The old build has bootstrapped the cluster at its own highest version.
+    if to == *testbed.cluster_version.borrow() {
+        return Ok(());
+    }
+    let mut command = testbed.admin_command_at(upgraded_id)?;
+    command.args(["cluster", "upgrade", "--to", &to.to_string()]);
+    let refused = command.output().await?;
+    let output = String::from_utf8_lossy(&refused.stderr);
+    ensure!(
+        !refused.status.success() && output.contains(VERSION_ERROR),
+        "the upgrade was not refused while node {old_id} ran the old build: {output}"
+    );
     Ok(())
 }
 
-/// Raises the cluster's version.
-pub(super) async fn upgrade(to: u32, testbed: &Testbed, settle: Duration) -> Result<()> {
-    testbed.admin(&["cluster", "upgrade", "--to", &to.to_string()]).await?;
+/// Raises the cluster's version unless it is at `target`, and returns the version that every member then reports.
+pub(super) async fn upgrade(target: UpgradeTarget, testbed: &Testbed, settle: Duration) -> Result<u32> {
+    let upgraded_id = upgraded_member(testbed).context("no shard node runs the next build")?;
+    let to = resolve(target, testbed, upgraded_id).await?;
+    let current = *testbed.cluster_version.borrow();
+    if to != current {
+        testbed.admin(&["cluster", "upgrade", "--to", &to.to_string()]).await?;
+    }
     tokio::time::sleep(settle).await;
     for id in testbed.member_ids() {
         let version = testbed.read_cluster_version(id).await?;
         ensure!(version == to, "node {id} reports cluster version {version}, not {to}");
     }
     testbed.cluster_version.send_replace(to);
-    Ok(())
+    Ok(to)
 }
 
 /// Two auctions, started before and after the upgrade, that reveal which rules version applies to each.
@@ -180,7 +218,7 @@ pub(super) async fn check_downgrade_refused(testbed: &Testbed) -> Result<()> {
     for id in testbed.stateless_ids().into_iter().chain([3]) {
         testbed.stop(id).await?;
         let log_offset = testbed.read_log(id)?.len();
-        let next = testbed.binary.replace(old.clone());
+        testbed.upgraded.borrow_mut().remove(&id);
         testbed.spawn(id)?;
         let status = testbed.wait_for_exit(id).await;
         let status = status.context("the old build kept running in a newer cluster")?;
@@ -188,7 +226,7 @@ pub(super) async fn check_downgrade_refused(testbed: &Testbed) -> Result<()> {
             !status.success() && testbed.read_log(id)?[log_offset..].contains(VERSION_ERROR),
             "the old build of node {id} exited ({status}) without reporting the version mismatch"
         );
-        testbed.binary.replace(next);
+        testbed.upgraded.borrow_mut().insert(id, next_binary()?);
         testbed.restart(id).await?;
     }
     if testbed.options.tls {

@@ -51,8 +51,8 @@ pub(crate) struct Testbed {
     pub(crate) topology: Topology,
     pub(crate) options: Options,
     pub(crate) environment: Environment,
-    /// The binary for subsequent starts.
-    pub(crate) binary: RefCell<PathBuf>,
+    /// The nodes that start with another binary than `options.binary`.
+    pub(crate) upgraded: RefCell<BTreeMap<u64, PathBuf>>,
     /// A cluster version that every node has reached.
     pub(crate) cluster_version: watch::Sender<u32>,
     admin_requests: Cell<usize>,
@@ -66,7 +66,7 @@ impl Testbed {
             nodes: RefCell::default(),
             members: RefCell::new(topology.ids_with(Role::Shard).into_iter().collect()),
             topology: topology.clone(),
-            binary: RefCell::new(options.binary.clone()),
+            upgraded: RefCell::default(),
             options,
             environment,
             cluster_version: watch::Sender::new(0),
@@ -127,6 +127,10 @@ impl Testbed {
         self.environment.prepare_node(node, &process.home)?;
         self.nodes.borrow_mut().insert(id, process);
         self.spawn(id)
+    }
+
+    fn binary(&self, id: u64) -> PathBuf {
+        self.upgraded.borrow().get(&id).unwrap_or(&self.options.binary).clone()
     }
 
     fn tls_dir(&self) -> PathBuf {
@@ -194,7 +198,7 @@ impl Testbed {
 
     /// Starts a stopped node.
     pub(crate) fn spawn(&self, id: u64) -> Result<()> {
-        let mut command = self.environment.node_command(id, &self.home(id), &self.binary.borrow());
+        let mut command = self.environment.node_command(id, &self.home(id), &self.binary(id));
         self.with(id, |node| node.spawn(&mut command))
     }
 

@@ -31,6 +31,16 @@ pub(crate) enum Target {
     Node(u64),
 }
 
+/// The cluster version that an `upgrade` raises to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum UpgradeTarget {
+    /// The highest version that the next build supports. The cluster may have it already.
+    Newest,
+    #[serde(untagged)]
+    Version(u32),
+}
+
 macro_rules! fault_kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal,)*) => {
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Deserialize)]
@@ -124,7 +134,10 @@ fault_kinds! {
     RestoreBeside = "restore-beside",
     /// Restart all shard nodes with `admin rolling-restart`.
     RollingRestart = "rolling-restart",
-    /// SIGTERM each shard node in turn and restart it with `RUSHROOM_NEXT_BIN`, waiting `for_ms` after each.
+    /// Make the target the leader of all its shards. It must commit bids during `for_ms`.
+    TransferLeaders = "transfer-leaders",
+    /// SIGTERM the target, by default each node with the old build in turn, and restart it with `RUSHROOM_NEXT_BIN`.
+    /// Waits `for_ms` after each.
     Roll = "roll",
     /// Raise the cluster version to the plan's `upgrade_to`. All nodes must report it after `for_ms`.
     Upgrade = "upgrade",

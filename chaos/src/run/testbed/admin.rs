@@ -49,7 +49,7 @@ impl Testbed {
     }
 
     pub(crate) fn admin_command_at(&self, id: u64) -> Result<Command> {
-        let mut command = Command::new(&*self.binary.borrow());
+        let mut command = Command::new(self.binary(id));
         command.args(["admin", "--who", "chaos", "--node", &self.grpc(id)?]);
         if self.options.tls {
             let files = [
@@ -113,12 +113,26 @@ impl Testbed {
 
     /// The cluster version according to one member.
     pub(crate) async fn read_cluster_version(&self, id: u64) -> Result<u32> {
+        let reply = self.read_versions(id).await?;
+        let version = serde_json::from_value(reply["cluster_version"].clone());
+        version.with_context(|| format!("node {id} reports no cluster version: {reply}"))
+    }
+
+    /// The highest cluster version that any member supports, according to one member.
+    pub(crate) async fn read_newest_version(&self, id: u64) -> Result<u32> {
+        let reply = self.read_versions(id).await?;
+        let nodes = reply["nodes"].as_array().into_iter().flatten();
+        let newest = nodes.filter_map(|node| node["knows_up_to"].as_u64()).max();
+        let newest = newest.with_context(|| format!("node {id} reports no builds: {reply}"))?;
+        Ok(newest.try_into()?)
+    }
+
+    async fn read_versions(&self, id: u64) -> Result<serde_json::Value> {
         let mut command = self.admin_command_at(id)?;
         let output = command.args(["--json", "cluster", "version"]).output().await?;
-        let reply: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         let stderr = String::from_utf8_lossy(&output.stderr);
-        let version = serde_json::from_value(reply["cluster_version"].clone());
-        version.with_context(|| format!("node {id} reports no cluster version: {}", stderr.trim()))
+        serde_json::from_slice(&output.stdout)
+            .with_context(|| format!("node {id} reports no versions: {}", stderr.trim()))
     }
 
     /// A node's view of the cluster, which includes the roles of its own replicas.
