@@ -1,11 +1,7 @@
 // Rules for src/ that neither the compiler nor the linter checks.
-import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
+import { sources } from './sources';
 
-const SRC = new URL('../src/', import.meta.url);
-const sources = readdirSync(SRC, { recursive: true, encoding: 'utf8' })
-  .filter((path) => /\.tsx?$/.test(path) && !path.includes('tests/'))
-  .map((path) => ({ path, text: readFileSync(new URL(path, SRC), 'utf8') }));
 const filesWith = (pattern: RegExp) => sources.filter(({ text }) => pattern.test(text)).map(({ path }) => path);
 
 it('uses Web Storage only through storage.ts, which tolerates its absence', () => {

@@ -386,7 +386,7 @@ test(
     await second.page.goto(url(`/checkout/${copy}`));
     await checkOut(second.page);
     await step(second.page, 'report_payment');
-    await post(operator, `/admin/people/${seller.id}`, { blocked: 'Fraud' }, 'PUT');
+    await post(operator, `/admin/users/${seller.id}`, { blocked: 'Fraud' }, 'PUT');
     await second.page.waitForSelector(b.at('do-not-pay'));
     assert.equal(await second.page.locator(b.at('instructions')).count(), 0);
     await look(second.page, 'do-not-pay');

@@ -48,8 +48,8 @@ async function retry(page, shot) {
   await openTab(page, 'media');
   await page.waitForSelector(`${b.at('work')} .empty`);
   let items = [{ id: 'film', auction: 'tea', seller: 'guest-sue-a1b2', kind: 'film', work: 'given_up', tries: 5, why: 'trouble', at_ms: Date.now() }];
-  await page.route('**/api/v1/admin/work?*', (route) => route.fulfill({ json: { items, next: null } }));
-  await page.route('**/api/v1/admin/work/tea/film/retry', (route) => {
+  await page.route('**/api/v1/admin/media-jobs?*', (route) => route.fulfill({ json: { items, next: null } }));
+  await page.route('**/api/v1/admin/media-jobs/tea/film/retry', (route) => {
     items = [];
     return route.fulfill({ status: 204 });
   });
@@ -169,7 +169,7 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
 
     /** Presses it, and waits until it has been done. */
     const order = (selector, key) => Promise.all([
-      page.waitForResponse((answer) => answer.ok() && answer.request().method() !== 'GET' && /\/(chat\/orders|bidders\/[^/]+)$/.test(answer.url())),
+      page.waitForResponse((answer) => answer.ok() && answer.request().method() !== 'GET' && /\/(chat\/moderation|bidders\/[^/]+)$/.test(answer.url())),
       b.press(page, selector, key),
     ]);
     const onLine = async (name, action) => {

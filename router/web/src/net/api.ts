@@ -44,10 +44,10 @@ export async function signInGuest(hat: Hat, name: string): Promise<void> {
 }
 
 /** What somebody who keeps order in a chat may want. */
-export type ChatOrder = Body<paths['/api/v1/auctions/{id}/chat/orders']['post']>;
-export const orderChat = (id: string, body: ChatOrder, hat: Hat) => ask('post', '/api/v1/auctions/{id}/chat/orders', { at: { id }, body, hat });
+export type ChatOrder = Body<paths['/api/v1/auctions/{id}/chat/moderation']['post']>;
+export const orderChat = (id: string, body: ChatOrder, hat: Hat) => ask('post', '/api/v1/auctions/{id}/chat/moderation', { at: { id }, body, hat });
 /** With the words that the chat doesn't take: for who keeps order there. */
-export const chatRules = (id: string, hat: Hat) => ask('get', '/api/v1/auctions/{id}/chat/orders', { at: { id }, hat });
+export const chatRules = (id: string, hat: Hat) => ask('get', '/api/v1/auctions/{id}/chat/moderation', { at: { id }, hat });
 
 /** What was said there, however long ago, the newest first. */
 export const pastChat = (id: string, hat: Hat, cursor?: string) => ask('get', '/api/v1/auctions/{id}/chat/history', { at: { id }, query: cursor ? { cursor } : {}, hat });
@@ -60,7 +60,7 @@ export const listWays = () => ask('get', '/api/v1/auth/providers', {});
 export type Way = Awaited<ReturnType<typeof listWays>>[number];
 
 /** What people with accounts are called, by id. */
-export const listNames = async (ids: string[]) => (await ask('get', '/api/v1/people', { query: { id: ids.join(',') } })).names;
+export const listNames = async (ids: string[]) => (await ask('get', '/api/v1/users', { query: { id: ids.join(',') } })).names;
 
 export const getMe = () => ask('get', '/api/v1/me', { hat: 'bidder' });
 export const renameMe = (name: string) => ask('put', '/api/v1/me', { body: { name }, hat: 'bidder' });
@@ -74,12 +74,12 @@ export const hearAway = (key: string, to: NonNullable<Body<paths['/api/v1/me/pus
 export const takeHandle = (handle: string | null) => ask('put', '/api/v1/me/handle', { body: { handle }, hat: 'bidder' });
 export const findHandle = (id: string) => ask('get', '/api/v1/handles/{id}', { at: { id } });
 /** For operators. */
-export const lookUp = (id: string) => ask('get', '/api/v1/admin/people/{id}', { at: { id }, hat: 'bidder' });
-export const judge = (id: string, body: Body<paths['/api/v1/admin/people/{id}']['put']>) => ask('put', '/api/v1/admin/people/{id}', { at: { id }, body, hat: 'bidder' });
+export const lookUp = (id: string) => ask('get', '/api/v1/admin/users/{id}', { at: { id }, hat: 'bidder' });
+export const judge = (id: string, body: Body<paths['/api/v1/admin/users/{id}']['put']>) => ask('put', '/api/v1/admin/users/{id}', { at: { id }, body, hat: 'bidder' });
 export const listDeeds = (cursor?: string, kind?: 'action' | 'read') => ask('get', '/api/v1/admin/audit', { query: { ...(cursor ? { cursor } : {}), ...(kind ? { kind } : {}) }, hat: 'bidder' });
 /** Pictures and films that aren't ready, those first that were given up. */
-export const listWork = (limit: number, signal: AbortSignal) => ask('get', '/api/v1/admin/work', { query: { limit }, hat: 'bidder', signal });
-export const retryWork = (id: string, good: string) => ask('post', '/api/v1/admin/work/{id}/{good}/retry', { at: { id, good }, hat: 'bidder' });
+export const listWork = (limit: number, signal: AbortSignal) => ask('get', '/api/v1/admin/media-jobs', { query: { limit }, hat: 'bidder', signal });
+export const retryWork = (id: string, good: string) => ask('post', '/api/v1/admin/media-jobs/{id}/{media}/retry', { at: { id, media: good }, hat: 'bidder' });
 /** All of it, however long that takes to come. */
 export const exportMe = () => ask('get', '/api/v1/me/export', { hat: 'bidder', ms: 300_000 });
 export const eraseMe = () => ask('delete', '/api/v1/me', { hat: 'bidder' });
@@ -147,9 +147,9 @@ export const askIn = async (id: string) => (await ask('post', '/api/v1/auctions/
 export const letIn = async (id: string, who: string, body: Standing) => (await ask('put', '/api/v1/auctions/{id}/bidders/{who}', { at: { id, who }, body, hat: 'seller' })).items;
 
 /** Sellers see what isn't ready, too. */
-export const listGoods = async (id: string, hat?: Hat, signal?: AbortSignal) => (await ask('get', '/api/v1/auctions/{id}/goods', { at: { id }, signal, ...(hat && { hat }) })).items;
-export const arrangeGoods = async (id: string, ids: string[]) => (await ask('put', '/api/v1/auctions/{id}/goods', { at: { id }, body: { ids }, hat: 'seller' })).items;
-export const dropGood = async (id: string, good: string) => (await ask('delete', '/api/v1/auctions/{id}/goods/{good}', { at: { id, good }, hat: 'seller' })).items;
+export const listGoods = async (id: string, hat?: Hat, signal?: AbortSignal) => (await ask('get', '/api/v1/auctions/{id}/media', { at: { id }, signal, ...(hat && { hat }) })).items;
+export const arrangeGoods = async (id: string, ids: string[]) => (await ask('put', '/api/v1/auctions/{id}/media', { at: { id }, body: { ids }, hat: 'seller' })).items;
+export const dropGood = async (id: string, good: string) => (await ask('delete', '/api/v1/auctions/{id}/media/{media}', { at: { id, media: good }, hat: 'seller' })).items;
 
 export const getOrder = (id: string, hat: Hat) => ask('get', '/api/v1/auctions/{id}/order', { at: { id }, hat });
 export type OrderStep = Body<paths['/api/v1/auctions/{id}/order']['post']>;

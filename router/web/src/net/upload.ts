@@ -42,7 +42,7 @@ let direct = true;
 
 /** Whether the piece is in the bucket. */
 async function put(at: string, offset: number, piece: Blob, signal: AbortSignal): Promise<boolean> {
-  const door = await ask(`${at}/door`, 'POST', { 'Content-Type': 'application/json' }, signal, new Blob([JSON.stringify({ offset })]));
+  const door = await ask(`${at}/presign`, 'POST', { 'Content-Type': 'application/json' }, signal, new Blob([JSON.stringify({ offset })]));
   const { url } = (await door.json()) as { url: string | null };
   if (url === null) return false;
   try {
@@ -91,7 +91,7 @@ export async function upload(auction: string, file: File, signal: AbortSignal, t
   for (let tries = 0; tries < TRIES;) {
     try {
       if (at === undefined) {
-        const begun = await call(`/api/v1/auctions/${encodeURIComponent(auction)}/goods`, {
+        const begun = await call(`/api/v1/auctions/${encodeURIComponent(auction)}/media`, {
           method: 'POST', hat: 'seller', signal, headers: { 'Upload-Length': String(file.size), 'Upload-Metadata': `filename ${base64(file.name)}` },
         });
         at = begun.headers.get('Location') ?? '';

@@ -23,7 +23,7 @@ export function Cover({ id, draft = false, known }: { id: string; draft?: boolea
     listGoods(id, 'seller', abort.signal).then((goods) => setOwn(coverOf(goods)), () => undefined);
     return () => abort.abort();
   }, [id, draft]);
-  const src = draft ? own : known === undefined ? `/goods/${id}/cover` : (known ?? undefined);
+  const src = draft ? own : known === undefined ? `/item-media/${id}/cover` : (known ?? undefined);
   return (
     <>
       <span class="cover cover-blank" style={{ '--hue': hue(id) }}><Photo /></span>
