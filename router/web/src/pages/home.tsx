@@ -8,7 +8,7 @@ import { site } from '../state/branding';
 import { categoryName, useCategories } from '../state/catalog';
 import { useTitle } from '../state/chrome';
 import { home, type Listing, refreshHome } from '../state/home';
-import { useLooks } from '../state/looks';
+import { usePolling } from '../state/polling';
 import { navigate, query } from '../state/navigation';
 import { SkeletonCards } from '../ui/cards';
 import { FeaturedShow } from '../ui/home/featured';
@@ -78,7 +78,7 @@ function Sections({ listing, linked = false }: { listing: Listing; linked?: bool
 }
 
 function Wall(): VNode {
-  const [, , failed] = useLooks(POLL_MS, refreshHome, []);
+  const { hasFailed: failed } = usePolling(POLL_MS, refreshHome, []);
   const listing = home.value;
   return (
     <>
@@ -102,7 +102,11 @@ function Wall(): VNode {
 
 /** The home page's list has only the top shows of the whole site, so a category's shows come from the search. */
 function CategoryWall({ category }: { category: string }): VNode {
-  const [found, , failed] = useLooks(CATEGORY_POLL_MS, (signal) => searchShows({ category }, signal), []);
+  const { data: found, hasFailed: failed } = usePolling(
+    CATEGORY_POLL_MS,
+    (signal) => searchShows({ category }, signal),
+    [],
+  );
   const listing = found && { shows: found.shows, open: [], ended: [], isPartial: false, isArchiveDown: false };
   return (
     <>

@@ -12,7 +12,7 @@ import { getOrderPage, getSellerSettings } from '../net/orders';
 import { arriving, hasAccount, type Hat, users } from '../net/session';
 import { useTitle } from '../state/chrome';
 import { useOrderActivity } from '../state/inbox';
-import { useLooks } from '../state/looks';
+import { usePolling } from '../state/polling';
 import { query } from '../state/navigation';
 import { Back, Check, Close, Truck } from '../ui/icons';
 import { Avatar } from '../ui/kit/avatar';
@@ -67,11 +67,12 @@ export default function OrderDetailsPage({ id = '' }: { id?: string }): VNode {
   useTitle(t('order.title'));
   const me = users.bidder.value?.id ?? users.seller.value?.id;
   const offer = offerInQuery(query.value);
-  const [loaded, setLoaded, failed, reload] = useLooks(
-    POLL_MS,
-    me ? (signal) => loadOrder(id, offer, signal) : undefined,
-    [me, offer],
-  );
+  const {
+    data: loaded,
+    setData: setLoaded,
+    hasFailed: failed,
+    reload,
+  } = usePolling(POLL_MS, me ? (signal) => loadOrder(id, offer, signal) : undefined, [me, offer]);
   const [listUrl, listName] = LISTS[loaded?.order.role ?? 'buyer'];
   return (
     <div class="order-page">
@@ -342,7 +343,7 @@ function Tracking({ carrier, number }: { carrier: string; number: string | null 
 
 /** With direct payments the buyer cannot pay until the seller has said how. */
 function InstructionsReminder(): VNode | null {
-  const [settings] = useLooks(SETTINGS_POLL_MS, getSellerSettings, []);
+  const { data: settings } = usePolling(SETTINGS_POLL_MS, getSellerSettings, []);
   if (!settings || settings.payment_instructions) return null;
   return (
     <p class="banner warn banner-action">

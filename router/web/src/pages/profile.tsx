@@ -11,7 +11,7 @@ import { isModerator, users } from '../net/session';
 import { getSeller, listSellerShows, type Seller } from '../net/social';
 import { useTitle } from '../state/chrome';
 import { fetchListing, type Listing } from '../state/home';
-import { useLooks } from '../state/looks';
+import { usePolling } from '../state/polling';
 import { TakeDownImages } from '../ui/account/images';
 import { SkeletonCards } from '../ui/cards';
 import { FeaturedShow } from '../ui/home/featured';
@@ -52,8 +52,8 @@ async function loadListing(seller: string, signal: AbortSignal): Promise<Listing
 export default function Profile({ id = '' }: { id?: string }): VNode {
   const me = users.bidder.value?.id;
   const load = async (signal: AbortSignal) => (await getSeller(id, signal).catch(ignoreNotFound)) ?? null;
-  const [seller, , failed, reload] = useLooks(PROFILE_POLL_MS, load, [me]);
-  const [listing, , listingFailed] = useLooks(
+  const { data: seller, hasFailed: failed, reload } = usePolling(PROFILE_POLL_MS, load, [me]);
+  const { data: listing, hasFailed: listingFailed } = usePolling(
     LISTING_POLL_MS,
     seller ? (signal) => loadListing(seller.id, signal) : undefined,
     [seller?.id],

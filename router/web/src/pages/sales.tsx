@@ -6,7 +6,7 @@ import { arriving, users } from '../net/session';
 import { listCurrencies } from '../net/studio';
 import { useSingleAction } from '../state/action';
 import { useTitle } from '../state/chrome';
-import { useLooks } from '../state/looks';
+import { usePolling } from '../state/polling';
 import { BalancePanel } from '../ui/books/balance';
 import { SellerStatement } from '../ui/books/statement';
 import { Download } from '../ui/icons';
@@ -81,8 +81,12 @@ export default function Sales(): VNode {
 }
 
 function Settings({ seller }: { seller: string }): VNode {
-  const [currencies] = useLooks(CURRENCIES_POLL_MS, (signal) => listCurrencies(seller, signal), []);
-  const [settings, setSettings, failed] = useLooks(SETTINGS_POLL_MS, getSellerSettings, []);
+  const { data: currencies } = usePolling(CURRENCIES_POLL_MS, (signal) => listCurrencies(seller, signal), []);
+  const {
+    data: settings,
+    setData: setSettings,
+    hasFailed: failed,
+  } = usePolling(SETTINGS_POLL_MS, getSellerSettings, []);
   if (settings && currencies)
     return <SellerSettingsForm settings={settings} currencies={currencies} onSaved={setSettings} />;
   return failed ? (

@@ -3,7 +3,7 @@ import { useEffect } from 'preact/hooks';
 import { type ShowRecap, withCurrentSales } from '../core/recap';
 import type { Lot, Show } from '../core/show';
 import { ask, listNames } from '../net/api';
-import { useLooks } from './looks';
+import { usePolling } from './polling';
 import { findNames } from './names';
 
 const POLL_MS = 5_000;
@@ -20,7 +20,7 @@ export function useShowSales(show: Show | undefined): ShowSales {
   const hasSales = lots.some(({ outcome }) => outcome === 'sold');
   const load = (signal: AbortSignal) =>
     ask('get', '/api/v1/shows/{id}/recap', { at: { id }, hat: 'seller', signal, once: true });
-  const [recap] = useLooks(POLL_MS, hasSales ? load : undefined, [id, hasSales]);
+  const { data: recap } = usePolling(POLL_MS, hasSales ? load : undefined, [id, hasSales]);
   // The show names only the auctions' winners.
   const offered = (recap?.lots ?? []).filter(({ offer }) => offer > 1).map(({ buyer }) => buyer);
   useEffect(() => void findNames(offered, listNames), [offered.join()]);

@@ -4,7 +4,7 @@ import { type PayoutStatus, type SetupStep, setupSteps, unratedCurrencies } from
 import { getSellerSettings } from '../net/orders';
 import { getPayoutStatus } from '../net/payments';
 import { hasAccount } from '../net/session';
-import { useLooks } from './looks';
+import { usePolling } from './polling';
 import { usePaymentSetup } from './payments';
 import { useOnReturn } from './returning';
 
@@ -13,7 +13,7 @@ const POLL_MS = 30_000;
 /** `undefined` while it loads, and on a site without a card processor. */
 export function usePayoutStatus(): PayoutStatus | undefined {
   const takesCards = usePaymentSetup()?.takes_cards ?? false;
-  const [status, , , reload] = useLooks(POLL_MS, takesCards && hasAccount.value ? getPayoutStatus : undefined, [
+  const { data: status, reload } = usePolling(POLL_MS, takesCards && hasAccount.value ? getPayoutStatus : undefined, [
     takesCards,
     hasAccount.value,
   ]);
@@ -35,7 +35,7 @@ export interface SellerSetup {
 export function useSellerSetup(currencies: readonly string[]): SellerSetup | undefined {
   const site = usePaymentSetup();
   const status = usePayoutStatus();
-  const [settings, setSettings, , reload] = useLooks(POLL_MS, getSellerSettings, []);
+  const { data: settings, setData: setSettings, reload } = usePolling(POLL_MS, getSellerSettings, []);
   useOnReturn(reload);
   if (!site || !settings || (site.takes_cards && !status)) return undefined;
   const payouts = status ?? 'none';

@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import type { SellerBalance } from '../../core/books';
 import { money, t, tn, when } from '../../i18n';
 import { getBalance } from '../../net/books';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { usePaymentSetup } from '../../state/payments';
 import { SkeletonRows } from '../kit/states';
 import { OrderLink } from './parts';
@@ -20,7 +20,11 @@ interface BalancePanelProps {
 }
 
 export function BalancePanel({ seller, renderActions }: BalancePanelProps): VNode {
-  const [balance, setBalance, failed] = useLooks(POLL_MS, (signal) => getBalance(seller, signal), [seller]);
+  const {
+    data: balance,
+    setData: setBalance,
+    hasFailed: failed,
+  } = usePolling(POLL_MS, (signal) => getBalance(seller, signal), [seller]);
   return (
     <section class="panel stack books" data-testid="balance" data-block={balance && (balance.block ?? 'none')}>
       <h2>{t('balance.title')}</h2>

@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
 import { withTimeout } from '../../core/abort';
 import { origin } from '../../net/origins';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 
 const POLL_MS = 8_000;
 
@@ -39,6 +39,6 @@ export function StreamFrame({ id }: { id: string }): VNode {
     const file = await response.blob();
     if (response.ok && canvas.current) await draw(file, canvas.current, signal);
   };
-  useLooks(POLL_MS, refresh, [id]);
+  usePolling(POLL_MS, refresh, [id]);
   return <canvas ref={canvas} class="stream-frame" aria-hidden="true" data-testid="stream-frame" />;
 }

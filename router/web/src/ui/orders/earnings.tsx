@@ -6,7 +6,7 @@ import { href } from '../../core/routes';
 import { type Key, money, t, when } from '../../i18n';
 import { getLedger } from '../../net/orders';
 import { listRecentSales } from '../../net/studio';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { usePaged } from '../../state/paged';
 import { usePaymentSetup } from '../../state/payments';
 import { Box } from '../icons';
@@ -30,7 +30,7 @@ export function Earnings(): VNode {
     return page;
   });
   // An entry names its lots only by id.
-  const [sales = []] = useLooks(TITLES_POLL_MS, listRecentSales, []);
+  const { data: sales = [] } = usePolling(TITLES_POLL_MS, listRecentSales, []);
   const titleOf = (lot: string) => sales.find(({ auction }) => auction === lot)?.title ?? t('ledger.viewLot');
   if (list.items?.length === 0)
     return <EmptyState icon={<Box />} title={t('sales.empty')} text={t('ledger.emptyText')} />;

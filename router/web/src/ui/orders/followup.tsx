@@ -10,7 +10,7 @@ import { getNextOffer, makeOffer } from '../../net/orders';
 import type { Hat } from '../../net/session';
 import { changeLot, showOfLot } from '../../net/studio';
 import { useSingleAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { navigate } from '../../state/navigation';
 import { Again } from '../again';
 import { Confirm, Dialog } from '../kit/dialog';
@@ -124,7 +124,7 @@ function OfferDialog({ next, onOffer, onClose }: { next: NextOffer; onOffer: () 
 /** A lot goes back into its show's queue until that show ends. Otherwise it becomes a new listing. */
 function Relist({ lot }: { lot: string }): VNode | null {
   const { isBusy, problem, run } = useSingleAction();
-  const [show, , hasFailed] = useLooks(
+  const { data: show, hasFailed } = usePolling(
     SHOW_POLL_MS,
     async (signal) => (await showOfLot(lot, signal).catch(ignoreNotFound)) ?? null,
     [lot],

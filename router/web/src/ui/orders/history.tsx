@@ -5,7 +5,7 @@ import type { OrderPage } from '../../core/order';
 import { isKey, money, t, when } from '../../i18n';
 import { getOrderHistory } from '../../net/orders';
 import type { Hat } from '../../net/session';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 
 /** For the few events that leave the order page as it is. */
 const POLL_MS = 60_000;
@@ -35,7 +35,7 @@ function actorName(role: string): string | undefined {
 
 /** Renders nothing on a cluster below version 6, which keeps no history. */
 export function OrderHistory({ order, hat }: { order: OrderPage; hat: Hat }): VNode | null {
-  const [events, , , reload] = useLooks(POLL_MS, (signal) => getOrderHistory(order, hat, signal), []);
+  const { data: events, reload } = usePolling(POLL_MS, (signal) => getOrderHistory(order, hat, signal), []);
   useEffect(reload, [JSON.stringify(order)]);
   if (!events?.length) return null;
   const rows = events.map(({ event, by, amount, at_ms: atMs }, index) => (

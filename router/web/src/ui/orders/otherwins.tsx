@@ -4,13 +4,13 @@ import type { OrderPage } from '../../core/order';
 import { href } from '../../core/routes';
 import { t, tn } from '../../i18n';
 import { getQuote } from '../../net/orders';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 
 const POLL_MS = 30_000;
 
 export function OtherWins({ order }: { order: OrderPage }): VNode | null {
   const isOwed = order.role === 'buyer' && order.payment_mode === 'direct' && order.state === 'awaiting_payment';
-  const [quote] = useLooks(POLL_MS, isOwed ? () => getQuote(order.auction, true) : undefined, [
+  const { data: quote } = usePolling(POLL_MS, isOwed ? () => getQuote(order.auction, true) : undefined, [
     isOwed,
     order.amount_due,
   ]);

@@ -4,7 +4,7 @@ import { href } from '../../core/routes';
 import { pathWithLot } from '../../core/sheets';
 import { money, t } from '../../i18n';
 import { listOwnPreBids, type OwnPreBid } from '../../net/prebids';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { Cover } from '../cover';
 import { Forward } from '../icons';
 
@@ -12,7 +12,7 @@ const POLL_MS = 30_000;
 
 /** `empty` takes the list's place once it is known to be empty. */
 export function PreBidList({ empty = null }: { empty?: VNode | null }): VNode | null {
-  const [items, , hasFailed] = useLooks(POLL_MS, listOwnPreBids, []);
+  const { data: items, hasFailed } = usePolling(POLL_MS, listOwnPreBids, []);
   if (!items)
     return hasFailed ? (
       <p class="banner warn" role="status">

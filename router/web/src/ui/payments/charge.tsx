@@ -7,7 +7,7 @@ import { actOnOrder } from '../../net/orders';
 import { getWallet } from '../../net/payments';
 import { hasAccount } from '../../net/session';
 import { useSingleAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine } from '../kit/states';
 import { Waiting } from './parts';
@@ -23,7 +23,7 @@ export function CardPayment({
   onChange: (order: OrderPage) => void;
   reload: () => void;
 }): VNode | null {
-  const [wallet] = useLooks(WALLET_POLL_MS, hasAccount.value ? getWallet : undefined, [hasAccount.value]);
+  const { data: wallet } = usePolling(WALLET_POLL_MS, hasAccount.value ? getWallet : undefined, [hasAccount.value]);
   const { isBusy, problem, run } = useSingleAction();
   const { charge, amount_due: due } = order;
   if (charge?.status === 'pending') return <Waiting text={t('charge.pending')} />;

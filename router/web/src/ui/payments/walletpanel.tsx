@@ -9,7 +9,7 @@ import { t } from '../../i18n';
 import { getWallet, removeAddress, removeCard, saveAddress, startCardSetup } from '../../net/payments';
 import { renew } from '../../net/session';
 import { useSingleAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { usePaymentSetup } from '../../state/payments';
 import { CreditCard, Trash, Truck } from '../icons';
 import { Confirm, Dialog } from '../kit/dialog';
@@ -23,7 +23,7 @@ const REMOVE = { address: removeAddress, card: removeCard };
 /** Renders nothing on a cluster below version 6, which has no wallets. */
 export function WalletPanel(): VNode | null {
   const takesCards = usePaymentSetup()?.takes_cards;
-  const [wallet, setWallet] = useLooks(POLL_MS, getWallet, []);
+  const { data: wallet, setData: setWallet } = usePolling(POLL_MS, getWallet, []);
   const [isEditing, setEditing] = useState(false);
   const [removing, setRemoving] = useState<WalletItem | undefined>(undefined);
   const { isBusy, problem, run } = useSingleAction();

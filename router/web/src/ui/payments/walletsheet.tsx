@@ -11,7 +11,7 @@ import { openHostedPage } from '../../net/hostedpage';
 import { getWallet, saveAddress, startCardSetup } from '../../net/payments';
 import { renew } from '../../net/session';
 import { useSingleAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { useOnReturn } from '../../state/returning';
 import { announce } from '../announce';
 import { CreditCard, Shield, Truck } from '../icons';
@@ -31,7 +31,7 @@ interface WalletSheetProps {
 }
 
 export function WalletSheet({ needs, onDone, onClose }: WalletSheetProps): VNode {
-  const [wallet, setWallet, hasFailed, reload] = useLooks(POLL_MS, getWallet, []);
+  const { data: wallet, setData: setWallet, hasFailed, reload } = usePolling(POLL_MS, getWallet, []);
   const [isEditing, setEditing] = useState(false);
   useOnReturn(reload);
   const missing = wallet && missingItem(wallet, needs);

@@ -10,7 +10,7 @@ import Missing from '../../pages/missing';
 import { categoryName, useCategories } from '../../state/catalog';
 import { useTitle } from '../../state/chrome';
 import { adoptCurrency, defaultCurrency } from '../../state/currency';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { navigate } from '../../state/navigation';
 import { ShowRoom } from '../../state/show';
 import { uploads } from '../../state/uploads';
@@ -61,7 +61,7 @@ export function PrepareShow({ id }: { id: string }): VNode {
 function Preparation({ room, show }: ShowProps): VNode {
   useTitle(show.title);
   useEffect(() => document.querySelector<HTMLElement>('main h1')?.focus({ preventScroll: true }), []);
-  const [shows] = useLooks(SHOWS_POLL_MS, listOwnShows, []);
+  const { data: shows } = usePolling(SHOWS_POLL_MS, listOwnShows, []);
   useEffect(() => adoptCurrency(shows ?? []), [shows]);
   const currencies = show.lots.length > 0 ? show.lots.map(({ currency }) => currency) : [defaultCurrency()];
   return (

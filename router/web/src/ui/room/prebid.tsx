@@ -10,7 +10,7 @@ import { isKey, locale, money, reason, t } from '../../i18n';
 import { getPreBid, placePreBid, withdrawPreBid } from '../../net/prebids';
 import { hasAccount, users } from '../../net/session';
 import { useSingleAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { preBidChanges } from '../../state/prebids';
 import { useSaleTerms } from '../../state/saleterms';
 import { Check } from '../icons';
@@ -76,7 +76,12 @@ function inputError(text: string, auction: Auction): string {
 function PreBidForm({ auction, onRefused, refreshMedia }: PreBidProps): VNode {
   const { id, version, currency, least, increments } = auction;
   // An edit of the lot can discard its pre-bids.
-  const [own, setOwn, hasFailed, reload] = useLooks(POLL_MS, (signal) => getPreBid(id, signal), [id, version]);
+  const {
+    data: own,
+    setData: setOwn,
+    hasFailed,
+    reload,
+  } = usePolling(POLL_MS, (signal) => getPreBid(id, signal), [id, version]);
   const [text, setText] = useState('');
   const [isChecked, setChecked] = useState(false);
   const [unconfirmed, setUnconfirmed] = useState<{ amount: number; version: number } | undefined>(undefined);

@@ -4,7 +4,7 @@ import { type Lot, lotNumber, type Show, upcoming } from '../../core/show';
 import { money, t, tn } from '../../i18n';
 import { getLotDetails } from '../../net/prebids';
 import { users } from '../../net/session';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { SkeletonRows } from '../kit/states';
 import { RemindButton } from '../remind';
 import { Rules } from './details';
@@ -18,7 +18,12 @@ const POLL_MS = 60_000;
 export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
   const { auction: id, title, start_price: startPrice, currency, cover } = lot;
   const load = (signal: AbortSignal) => getLotDetails(show.id, id, signal);
-  const [details, setDetails, hasFailed, reload] = useLooks(POLL_MS, load, [id, title, startPrice, cover]);
+  const {
+    data: details,
+    setData: setDetails,
+    hasFailed,
+    reload,
+  } = usePolling(POLL_MS, load, [id, title, startPrice, cover]);
   if (!details && !hasFailed) return <SkeletonRows count={2} />;
   if (!details) {
     return (

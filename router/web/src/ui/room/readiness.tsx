@@ -8,7 +8,7 @@ import { t, when } from '../../i18n';
 import { getOwnRecord } from '../../net/bidders';
 import { hasAccount, renewStanding, session } from '../../net/session';
 import { openSignIn, walletRequest } from '../../state/chrome';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { usePaymentSetup } from '../../state/payments';
 import { CreditCard } from '../icons';
 
@@ -70,7 +70,7 @@ export function CardPrompt(): VNode | null {
 }
 
 function Suspension(): VNode {
-  const [record] = useLooks(SUSPENSION_POLL_MS, getOwnRecord, []);
+  const { data: record } = usePolling(SUSPENSION_POLL_MS, getOwnRecord, []);
   const untilMs = record?.suspended_until_ms;
   const [unpaid, isCardBlocked] = [record?.failed_charges?.[0], record?.shared_card?.blocked];
   const isOver = record !== undefined && untilMs == null && !unpaid && !isCardBlocked;

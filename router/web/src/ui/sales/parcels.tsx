@@ -26,7 +26,7 @@ import {
 } from '../../net/parcels';
 import { listOwnShows } from '../../net/studio';
 import { useSingleAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { navigate, query } from '../../state/navigation';
 import { Box, Download, List, Truck } from '../icons';
 import { Dialog } from '../kit/dialog';
@@ -76,7 +76,11 @@ export function Parcels(): VNode {
   const [show, slips] = [params.get('show') ?? '', params.get('slips')];
   const wanted = useRef(PARCELS_PER_STEP);
   const pollMs = show === 'all' ? SLOW_POLL_MS : POLL_MS;
-  const [loaded, , failed, reload] = useLooks(pollMs, (signal) => load(show, wanted.current, signal), [show]);
+  const {
+    data: loaded,
+    hasFailed: failed,
+    reload,
+  } = usePolling(pollMs, (signal) => load(show, wanted.current, signal), [show]);
   const [search, setSearch] = useState('');
   const [filter, setFilter] = useState<ParcelFilter>('all');
   // An older cluster has only the list by lot.
@@ -139,7 +143,7 @@ const day = (unixMs: number): string =>
   new Date(unixMs).toLocaleDateString(locale.value, { month: 'short', day: 'numeric' });
 
 function ScopeSelect({ show }: { show: string }): VNode {
-  const [shows = []] = useLooks(SLOW_POLL_MS, listOwnShows, []);
+  const { data: shows = [] } = usePolling(SLOW_POLL_MS, listOwnShows, []);
   const started = shows.filter(({ live_at_ms: liveMs }) => liveMs != null);
   const isListed = ['', 'all', ...started.map(({ id }) => id)].includes(show);
   return (

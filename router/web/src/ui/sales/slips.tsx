@@ -7,7 +7,7 @@ import { getSellerSettings } from '../../net/orders';
 import { users } from '../../net/session';
 import { listOwnShows } from '../../net/studio';
 import { site } from '../../state/branding';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { Back } from '../icons';
 import { partyName } from '../kit/names';
 import { AddressView } from '../orders/address';
@@ -33,8 +33,8 @@ interface SlipsProps {
 export function PackingSlips({ parcels: initial, backHref, onShipped }: SlipsProps): VNode {
   // The screen must keep matching the paper, so later changes to `parcels` are ignored.
   const [parcels] = useState(initial);
-  const [shows = []] = useLooks(POLL_MS, listOwnShows, []);
-  const [settings] = useLooks(POLL_MS, getSellerSettings, []);
+  const { data: shows = [] } = usePolling(POLL_MS, listOwnShows, []);
+  const { data: settings } = usePolling(POLL_MS, getSellerSettings, []);
   const titles = new Map(shows.map(({ id, title }) => [id, title]));
   const [wantsPickList, setPickList] = useState(true);
   const heading = useRef<HTMLHeadingElement>(null);

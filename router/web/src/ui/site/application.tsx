@@ -5,7 +5,7 @@ import { t, when } from '../../i18n';
 import { applyToSell, getApproval, type SellerApplication, type SellerApproval } from '../../net/site';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { ErrorLine, SkeletonRows } from '../kit/states';
 import '../../styles/site.css';
 
@@ -13,7 +13,11 @@ const POLL_MS = 10_000;
 
 export function SellerGate({ children }: { children: ComponentChildren }): VNode {
   const [isApproved, setApproved] = useState(false);
-  const [approval, setApproval, hasFailed] = useLooks(POLL_MS, isApproved ? undefined : getApproval, [isApproved]);
+  const {
+    data: approval,
+    setData: setApproval,
+    hasFailed,
+  } = usePolling(POLL_MS, isApproved ? undefined : getApproval, [isApproved]);
   useEffect(() => {
     if (approval?.may_sell) setApproved(true);
   }, [approval]);

@@ -7,7 +7,7 @@ import { hasAccount, users } from '../../net/session';
 import { acceptDocuments, type DocumentRef, getPendingDocuments } from '../../net/site';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { SignOutButton } from '../signin';
 import '../../styles/site.css';
 
@@ -29,7 +29,7 @@ function PendingConsent({ hats }: { hats: Hat[] }): VNode | null {
     if (found.length === 0) setSettled(true);
     return found;
   };
-  const [pending, , , reload] = useLooks(RETRY_MS, isSettled ? undefined : load, [isSettled]);
+  const { data: pending, reload } = usePolling(RETRY_MS, isSettled ? undefined : load, [isSettled]);
   if (isSettled || !pending?.length) return null;
   const accept = async (): Promise<void> => {
     try {

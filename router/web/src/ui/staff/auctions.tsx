@@ -7,7 +7,7 @@ import { money, t } from '../../i18n';
 import { command, getAuction, listAuctions, listNames, problemOf, type SellerVerb } from '../../net/api';
 import { isOperator } from '../../net/session';
 import { useSingleAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { findNames } from '../../state/names';
 import { query } from '../../state/navigation';
 import { Cover } from '../cover';
@@ -35,7 +35,11 @@ async function load(id: string, signal: AbortSignal): Promise<Auction[]> {
 
 export function Auctions(): VNode {
   const [wanted, setWanted] = useState(new URLSearchParams(query.value).get('q') ?? '');
-  const [auctions, setAuctions, failed] = useLooks(POLL_MS, (signal) => load(wanted, signal), [wanted]);
+  const {
+    data: auctions,
+    setData: setAuctions,
+    hasFailed: failed,
+  } = usePolling(POLL_MS, (signal) => load(wanted, signal), [wanted]);
   const choose = (event: Event) =>
     setWanted(
       submitted(event)('auction')

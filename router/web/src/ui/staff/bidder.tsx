@@ -5,7 +5,7 @@ import { href } from '../../core/routes';
 import { t, when } from '../../i18n';
 import { banGuest, clearStrikes, getBidderRecord, unbanGuest } from '../../net/bidders';
 import { useSingleAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { submitted } from '../kit/forms';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine, SkeletonRows } from '../kit/states';
@@ -13,7 +13,11 @@ import { ErrorLine, SkeletonRows } from '../kit/states';
 const POLL_MS = 60_000;
 
 export function BidderPanel({ id }: { id: string }): VNode {
-  const [record, setRecord, hasFailed] = useLooks(POLL_MS, (signal) => getBidderRecord(id, signal), [id]);
+  const {
+    data: record,
+    setData: setRecord,
+    hasFailed,
+  } = usePolling(POLL_MS, (signal) => getBidderRecord(id, signal), [id]);
   const { problem, run } = useSingleAction();
   if (!record)
     return hasFailed ? (

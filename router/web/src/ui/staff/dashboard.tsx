@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { type CurrencySales, DAY_MS, type SalesDay } from '../../core/salesreport';
 import { locale, money, t } from '../../i18n';
 import { getSalesReport } from '../../net/salesreport';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { partyName } from '../kit/names';
 import { SkeletonRows } from '../kit/states';
 
@@ -158,7 +158,11 @@ function Breakdowns({ sales, onSeller }: { sales: CurrencySales; onSeller: (id: 
 export function SalesDashboard({ onSeller }: { onSeller: (id: string) => void }): VNode {
   const [days, setDays] = useState<(typeof PERIODS)[number]>(30);
   const [chosen, choose] = useState('');
-  const [report, , failed, retry] = useLooks(POLL_MS, (signal) => getSalesReport(days, signal), [days]);
+  const {
+    data: report,
+    hasFailed: failed,
+    reload: retry,
+  } = usePolling(POLL_MS, (signal) => getSalesReport(days, signal), [days]);
   const currencies = report?.currencies.toSorted((a, b) => b.sellers - a.sellers) ?? [];
   const sales = currencies.find(({ currency }) => currency === chosen) ?? currencies[0];
   return (

@@ -5,7 +5,7 @@ import { t } from '../../i18n';
 import { getSellerPayoutAccount, resetPayoutAccount } from '../../net/payments';
 import { isOperator } from '../../net/session';
 import { useSingleAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { Confirm } from '../kit/dialog';
 import { submitted } from '../kit/forms';
 import { ErrorLine } from '../kit/states';
@@ -15,7 +15,7 @@ const POLL_MS = 600_000;
 
 /** Renders nothing for a user without a payout account. */
 export function StaffPayoutAccount({ id }: { id: string }): VNode | null {
-  const [found, setFound] = useLooks(POLL_MS, (signal) => getSellerPayoutAccount(id, signal), [id]);
+  const { data: found, setData: setFound } = usePolling(POLL_MS, (signal) => getSellerPayoutAccount(id, signal), [id]);
   const [reason, setReason] = useState<string>();
   const { problem, run } = useSingleAction();
   if (!found?.account) return null;

@@ -14,7 +14,7 @@ import { addLot, listOwnShows } from '../../net/studio';
 import { useAction } from '../../state/action';
 import { queueDrafts, useLotAdder } from '../../state/addlots';
 import { type ListingDraft, useListingDraft } from '../../state/listing';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import type { ShowRoom } from '../../state/show';
 import { Cover } from '../cover';
 import { Dialog } from '../kit/dialog';
@@ -232,7 +232,9 @@ async function listFreeDrafts(seller: string, signal: AbortSignal): Promise<Auct
 function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const action = useAction();
   const [query, setQuery] = useState('');
-  const [drafts, , hasFailed] = useLooks(DRAFTS_POLL_MS, (signal) => listFreeDrafts(show.seller, signal), [show.id]);
+  const { data: drafts, hasFailed } = usePolling(DRAFTS_POLL_MS, (signal) => listFreeDrafts(show.seller, signal), [
+    show.id,
+  ]);
   if (!drafts)
     return hasFailed ? (
       <p class="banner warn" role="status">

@@ -9,7 +9,7 @@ import { showOfLot } from '../../net/studio';
 import type { Broadcaster } from '../../net/whip';
 import Missing from '../../pages/missing';
 import { useAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { go, navigate } from '../../state/navigation';
 import { Room } from '../../state/room';
 import { uploads } from '../../state/uploads';
@@ -141,7 +141,7 @@ function BeforeStart({
   const [dialog, setDialog] = useState<'edit' | 'schedule' | 'delete' | undefined>(undefined);
   const action = useAction();
   const { id, start_at_ms: startAtMs } = auction;
-  const [media = []] = useLooks(COVER_POLL_MS, (signal) => listGoods(id, 'seller', signal), [id]);
+  const { data: media = [] } = usePolling(COVER_POLL_MS, (signal) => listGoods(id, 'seller', signal), [id]);
   const close = () => setDialog(undefined);
   const remove = async () => {
     close();

@@ -11,7 +11,7 @@ import { locale, money, t, tn, when, withStrings } from '../../i18n';
 import { listAuctions, listEnded } from '../../net/api';
 import { listOwnShows, listRecentSales } from '../../net/studio';
 import { adoptCurrency } from '../../state/currency';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { go } from '../../state/navigation';
 import { Cover } from '../cover';
 import { Camera, Plus, Tag } from '../icons';
@@ -73,16 +73,16 @@ const showHref = ({ id, phase }: Show): string => href({ page: phase === 'upcomi
 export function StudioHome({ seller }: { seller: string }): VNode {
   const [isCreating, setIsCreating] = useState(false);
   // Each list has its own source, so one that is unavailable does not hide the others.
-  const [shows, , showsFailed] = useLooks(POLL_MS, listOwnShows, [seller]);
+  const { data: shows, hasFailed: showsFailed } = usePolling(POLL_MS, listOwnShows, [seller]);
   useEffect(() => adoptCurrency(shows ?? []), [shows]);
-  const [recent, , listingsFailed] = useLooks(
+  const { data: recent, hasFailed: listingsFailed } = usePolling(
     POLL_MS,
     async (signal) =>
       (await listAuctions({ states: 'draft,scheduled,live,closed', seller, hat: 'seller', signal })).items,
     [seller],
   );
-  const [archived = []] = useLooks(POLL_MS, (signal) => listEnded(ENDED_SHOWN, signal, seller), [seller]);
-  const [sales = []] = useLooks(POLL_MS, listRecentSales, [seller]);
+  const { data: archived = [] } = usePolling(POLL_MS, (signal) => listEnded(ENDED_SHOWN, signal, seller), [seller]);
+  const { data: sales = [] } = usePolling(POLL_MS, listRecentSales, [seller]);
   const listings =
     recent &&
     [...recent.filter((one) => !archived.some(({ id }) => id === one.id)), ...archived].map((auction) => {

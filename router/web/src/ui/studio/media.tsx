@@ -6,7 +6,7 @@ import type { Problem } from '../../core/types';
 import { isKey, reason, t } from '../../i18n';
 import { arrangeGoods, dropGood, listGoods } from '../../net/api';
 import { useAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import { removeUpload, startUploads, uploads } from '../../state/uploads';
 import { Back, Close, Forward, Photo, Play, Warning } from '../icons';
 import { GuardedButton } from '../kit/guarded';
@@ -129,7 +129,9 @@ export function MediaPicker({ files, onChange }: { files: readonly File[]; onCha
 
 /** Edits the media of an auction or show. Changes apply immediately. Lost media can be replaced even without `canAdd`. */
 export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: boolean }): VNode {
-  const [items = [], setItems] = useLooks(POLL_MS, (signal) => listGoods(owner, 'seller', signal), [owner]);
+  const { data: items = [], setData: setItems } = usePolling(POLL_MS, (signal) => listGoods(owner, 'seller', signal), [
+    owner,
+  ]);
   const action = useAction();
   const pending = uploads.value.filter((one) => one.owner === owner);
   const move = (item: string, index: number) =>

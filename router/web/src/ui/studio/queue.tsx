@@ -8,7 +8,7 @@ import { t } from '../../i18n';
 import { getAuction } from '../../net/api';
 import { changeLot, countPreBids } from '../../net/studio';
 import { useAction } from '../../state/action';
-import { useLooks } from '../../state/looks';
+import { usePolling } from '../../state/polling';
 import type { ShowRoom } from '../../state/show';
 import { LotSearch, NoMatch } from '../kit/lotsearch';
 import { AddLotDialog } from './addlot';
@@ -33,9 +33,11 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
   const [query, setQuery] = useState('');
   const [selection, select] = useState<readonly string[] | undefined>(undefined);
   const [open, setOpen] = useState<OpenDialog | undefined>(undefined);
-  const [preBids = {}, , , recount] = useLooks(PRE_BIDS_POLL_MS, (signal) => countPreBids(show.id, { signal }), [
-    show.id,
-  ]);
+  const { data: preBids = {}, reload: recount } = usePolling(
+    PRE_BIDS_POLL_MS,
+    (signal) => countPreBids(show.id, { signal }),
+    [show.id],
+  );
   const { waiting } = order;
   const [shown, started] = [searchLots(waiting, query), searchStarted(show, query)];
   const isSearching = query.trim() !== '';

@@ -4,7 +4,7 @@ import type { OrderDispute } from '../../../core/aftersale';
 import { href } from '../../../core/routes';
 import { t, when } from '../../../i18n';
 import { find } from '../../../net/replay';
-import { useLooks } from '../../../state/looks';
+import { usePolling } from '../../../state/polling';
 import { Download, Gavel, Play } from '../../icons';
 
 /** A node that has the clip may come back. */
@@ -22,7 +22,7 @@ export function DisputeLine({ dispute }: { dispute: OrderDispute }): VNode {
 }
 
 export function Evidence({ auction }: { auction: string }): VNode {
-  const [found] = useLooks(CLIP_POLL_MS, (signal) => find(auction, 0, signal), [auction]);
+  const { data: found } = usePolling(CLIP_POLL_MS, (signal) => find(auction, 0, signal), [auction]);
   const clip = found?.receipt?.clip;
   return (
     <section class="panel stack" data-testid="evidence">

@@ -4,7 +4,7 @@ import { useEffect } from 'preact/hooks';
 import type { OrderPage } from '../../../core/order';
 import { getAfterSale } from '../../../net/aftersale';
 import type { Hat } from '../../../net/session';
-import { useLooks } from '../../../state/looks';
+import { usePolling } from '../../../state/polling';
 import { DisputeLine, Evidence } from './dispute';
 import { RatingPanel } from './rating';
 import { Thread } from './thread';
@@ -14,7 +14,7 @@ const POLL_MS = 4_000;
 
 /** Renders nothing on a cluster below version 6. */
 export function AfterSalePanels({ order, hat }: { order: OrderPage; hat: Hat }): VNode | null {
-  const [summary, , , reload] = useLooks(POLL_MS, (signal) => getAfterSale(order, hat, signal), []);
+  const { data: summary, reload } = usePolling(POLL_MS, (signal) => getAfterSale(order, hat, signal), []);
   useEffect(reload, [order.state]);
   if (!summary) return null;
   return (

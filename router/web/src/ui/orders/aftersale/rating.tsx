@@ -7,7 +7,7 @@ import { t, when } from '../../../i18n';
 import { listSellerRatings, rateOrder, removeRating } from '../../../net/aftersale';
 import { type Hat, isOperator } from '../../../net/session';
 import { useSingleAction } from '../../../state/action';
-import { useLooks } from '../../../state/looks';
+import { usePolling } from '../../../state/polling';
 import { Star } from '../../icons';
 import { Confirm } from '../../kit/dialog';
 import { submitted } from '../../kit/forms';
@@ -154,7 +154,7 @@ function RatingForm({
 }
 
 export function SellerRatings({ seller }: { seller: string }): VNode | null {
-  const [ratings] = useLooks(RATINGS_POLL_MS, (signal) => listSellerRatings(seller, signal), [seller]);
+  const { data: ratings } = usePolling(RATINGS_POLL_MS, (signal) => listSellerRatings(seller, signal), [seller]);
   if (!ratings?.length) return null;
   return (
     <section class="stack seller-ratings" data-testid="seller-ratings">

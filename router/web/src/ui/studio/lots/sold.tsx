@@ -7,7 +7,7 @@ import { isWaiting } from '../../../core/studio';
 import { money, t } from '../../../i18n';
 import { changeLot, listRecentSales } from '../../../net/studio';
 import { useAction } from '../../../state/action';
-import { useLooks } from '../../../state/looks';
+import { usePolling } from '../../../state/polling';
 import type { ShowRoom } from '../../../state/show';
 import { GuardedButton } from '../../kit/guarded';
 import { LotSearch, NoMatch } from '../../kit/lotsearch';
@@ -31,7 +31,7 @@ export function SoldLots({ room, show }: { room: ShowRoom; show: Show }): VNode 
     lot.winner && !lot.winner_name ? { ...lot, winner_name: personName(lot.winner, undefined) } : lot,
   );
   const hasSales = started.some(({ winner }) => winner);
-  const [sales = []] = useLooks(SALES_POLL_MS, hasSales ? listRecentSales : undefined, [hasSales]);
+  const { data: sales = [] } = usePolling(SALES_POLL_MS, hasSales ? listRecentSales : undefined, [hasSales]);
   if (started.length === 0) return <p class="empty">{t('studio.lot.noResults')}</p>;
   const shown = searchLots(started, query);
   return (
