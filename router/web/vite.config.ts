@@ -15,7 +15,7 @@ export const BROWSERS = ['chrome111', 'edge111', 'firefox128', 'safari16', 'ios1
 const COMMON = {
   core: 'bidders|lotsearch|order|payments|refetch|show',
   net: 'bidders|orders|payments|prebids|push|replay|watch',
-  state: 'action|bidding|looks|mine|names|payments|prebids|returning',
+  state: 'action|bidding|looks|mine|names|payments|polling|prebids|returning',
   ui: 'amount|cover|follow|platform|kit/(lotsearch|names|states)|orders/aftersale/reputation',
   pages: 'missing',
 };
@@ -34,7 +34,14 @@ export default defineConfig({
     reportCompressedSize: false,
     rolldownOptions: { output: { codeSplitting: { groups } } },
   },
-  test: { include: ['src/**/*.test.ts', 'dev/*.test.ts'] },
+  test: {
+    pool: 'threads',
+    projects: [
+      // The core is pure and its tests mock no module, so they need no fresh worker for each file.
+      { extends: true, test: { name: 'core', include: ['src/core/**/*.test.ts'], isolate: false } },
+      { extends: true, test: { name: 'app', include: ['src/**/*.test.ts', 'dev/*.test.ts'], exclude: ['src/core/**'] } },
+    ],
+  },
   server: {
     host: '127.0.0.1',
     proxy: {
