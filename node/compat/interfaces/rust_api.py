@@ -56,7 +56,9 @@ def _function(crate: Crate, path: str, function: Json, *outer_generics: Json) ->
     if function["header"]["is_async"]:
         qualifier, call = "async ", f"crate::send({call}).await"
     output = crate.type(function["sig"]["output"] or {"tuple": []})
-    return f"{qualifier}fn call_{_identifier(path)}{parameters}({declared}){where} {{ let _: {output} = {call}; }}"
+    # A binding cannot have an `impl Trait` type, but a parameter can.
+    body = f"fn check(_: {output}) {{}} check({call});" if output.startswith("impl ") else f"let _: {output} = {call};"
+    return f"{qualifier}fn call_{_identifier(path)}{parameters}({declared}){where} {{ {body} }}"
 
 
 def _fields(crate: Crate, ids: list[int | None]) -> list[tuple[str, str]]:

@@ -17,6 +17,7 @@ PUBLIC_PATHS = {
     "bytes::bytes::Bytes": "bytes::Bytes",
     "core::fmt::Result": "std::fmt::Result",
     "core::future::future::Future": "Future",
+    "core::iter::traits::iterator::Iterator": "Iterator",
     "core::net::ip_addr::IpAddr": "std::net::IpAddr",
     "reqwest::async_impl::client::ClientBuilder": "reqwest::ClientBuilder",
     "serde_core::de::Deserialize": "serde::Deserialize",
