@@ -3,9 +3,10 @@
 use auction::{AuctionId, Currency, Id, Money};
 use commerce_types::ids::short_hash;
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 /// What has happened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum ActivityKind {
     /// The user won a lot, and has nothing to do yet.
@@ -57,6 +58,9 @@ pub enum ActivityKind {
 }
 
 impl ActivityKind {
+    /// Every kind.
+    pub const ALL: &[ActivityKind] = Self::VARIANTS;
+
     /// Whether the user must act on an order. Reading such an activity does not cancel its e-mail, but acting does.
     #[must_use]
     pub fn is_task(self) -> bool {
@@ -87,7 +91,7 @@ pub enum Area {
 }
 
 /// A kind of e-mail that a user can turn off.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum MailTopic {
     /// Payments that the user owes, offers and discarded pre-bids.
@@ -104,13 +108,7 @@ pub enum MailTopic {
 
 impl MailTopic {
     /// Every topic.
-    pub const ALL: [MailTopic; 5] = [
-        Self::Payments,
-        Self::Purchases,
-        Self::Sales,
-        Self::Messages,
-        Self::Disputes,
-    ];
+    pub const ALL: [MailTopic; MailTopic::VARIANTS.len()] = *Self::VARIANTS.first_chunk().unwrap();
 }
 
 /// The line of an order that an activity links to.

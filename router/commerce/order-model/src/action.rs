@@ -9,6 +9,7 @@ use commerce_types::{
     ids::system_actor,
 };
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 /// An actor's relation to an order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -300,34 +301,34 @@ pub enum RestoreAction {
     },
 }
 
-/// An action without its arguments.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// An action without its arguments. The API lists available actions in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, VariantArray)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "each variant is described at `Action`")]
 pub enum ActionName {
     Checkout,
-    CorrectAddress,
     Pay,
     ReportPayment,
     ConfirmPayment,
-    MarkPaid,
     RejectPayment,
     Ship,
     ConfirmDelivery,
-    Settle,
     Cancel,
-    Decline,
-    EndOverdue,
-    Refund,
     RefundInFull,
     RefundPart,
+    CorrectAddress,
     ConfirmRefund,
+    OpenDispute,
+    ResolveDispute,
     AdvanceRefund,
     ConfirmPayout,
     RetryTransfers,
+    MarkPaid,
+    Settle,
+    Decline,
+    EndOverdue,
+    Refund,
     SetDeadline,
-    OpenDispute,
-    ResolveDispute,
     /// Any action that only jobs take.
     Internal,
 }
@@ -355,6 +356,51 @@ impl ActionName {
             Self::Internal => &[System],
         };
         roles.contains(&role)
+    }
+
+    /// The instance that `available_actions` tries, or `None` if an order's page never offers the action. No stored
+    /// parcel has an empty address or carrier, so no example counts as a repeat.
+    pub(crate) fn example(self, amount_due: Money) -> Option<Action> {
+        let amount = Some(amount_due.get());
+        Some(match self {
+            Self::Checkout => Action::Checkout {
+                address: Address::default(),
+                lots: Vec::new(),
+                total: None,
+                guest_name: String::new(),
+            },
+            Self::Pay => Action::Pay {
+                method: String::new(),
+                amount,
+            },
+            Self::ReportPayment => Action::ReportPayment {
+                note: String::new(),
+                amount,
+            },
+            Self::ConfirmPayment => Action::ConfirmPayment { amount },
+            Self::RejectPayment => Action::RejectPayment,
+            Self::Ship => Action::Ship {
+                carrier: String::new(),
+                tracking_number: String::new(),
+                lots: None,
+            },
+            Self::ConfirmDelivery => Action::ConfirmDelivery,
+            Self::Cancel => Action::Cancel,
+            Self::RefundInFull => Action::RefundInFull,
+            Self::RefundPart => Action::RefundPart { amount: 1 },
+            Self::CorrectAddress => Action::CorrectAddress {
+                address: Address::default(),
+            },
+            Self::ConfirmRefund => Action::ConfirmRefund,
+            Self::OpenDispute => Action::OpenDispute,
+            Self::ResolveDispute => Action::ResolveDispute { refund: false },
+            Self::AdvanceRefund => Action::AdvanceRefund,
+            Self::ConfirmPayout => Action::ConfirmPayout,
+            Self::RetryTransfers => Action::RetryTransfers,
+            // The page offers `Cancel`, which covers these.
+            Self::Decline | Self::EndOverdue | Self::Refund => return None,
+            Self::MarkPaid | Self::Settle | Self::SetDeadline | Self::Internal => return None,
+        })
     }
 }
 
@@ -406,42 +452,6 @@ impl Action {
             | Action::AfterRestore(_)
             | Action::ErasePersonalData { .. } => ActionName::Internal,
         }
-    }
-
-    /// One instance of each action that an order's page can offer. No stored parcel has their empty address or carrier,
-    /// so none of them counts as a repeat.
-    pub(crate) fn examples(amount_due: Money) -> [Action; 17] {
-        let (amount, text) = (Some(amount_due.get()), String::new);
-        [
-            Action::Checkout {
-                address: Address::default(),
-                lots: Vec::new(),
-                total: None,
-                guest_name: text(),
-            },
-            Action::Pay { method: text(), amount },
-            Action::ReportPayment { note: text(), amount },
-            Action::ConfirmPayment { amount },
-            Action::RejectPayment,
-            Action::Ship {
-                carrier: text(),
-                tracking_number: text(),
-                lots: None,
-            },
-            Action::ConfirmDelivery,
-            Action::Cancel,
-            Action::CorrectAddress {
-                address: Address::default(),
-            },
-            Action::RefundInFull,
-            Action::RefundPart { amount: 1 },
-            Action::ConfirmRefund,
-            Action::AdvanceRefund,
-            Action::ConfirmPayout,
-            Action::RetryTransfers,
-            Action::OpenDispute,
-            Action::ResolveDispute { refund: false },
-        ]
     }
 }
 
@@ -558,4 +568,17 @@ pub enum Effect {
         /// The new start.
         to_ms: Option<u64>,
     },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_example_is_of_its_own_action() {
+        for name in ActionName::VARIANTS {
+            let example = name.example(Money::default());
+            assert!(example.is_none_or(|action| action.name() == *name), "{name:?}");
+        }
+    }
 }

@@ -14,6 +14,7 @@ use commerce_types::{
     cards::{ChargeSource, DeclineReason},
     error::{Error, Result},
 };
+use strum::VariantArray;
 
 /// Request ids that an order remembers.
 const REMEMBERED_REQUESTS: usize = 32;
@@ -227,7 +228,8 @@ pub fn available_actions(
         let is_accepted = dispatch(&mut draft, line, action).is_ok();
         is_accepted && (!draft.events.is_empty() || draft.order.transfers != current.order.transfers)
     };
-    let examples = Action::examples(current.order.amount_due(line)).into_iter();
-    let permitted = examples.filter(|action| action.name().is_for(actor.role));
-    permitted.filter(changes_order).map(|action| action.name()).collect()
+    let amount_due = current.order.amount_due(line);
+    let permitted = ActionName::VARIANTS.iter().filter(|name| name.is_for(actor.role));
+    let examples = permitted.filter_map(|name| name.example(amount_due));
+    examples.filter(changes_order).map(|action| action.name()).collect()
 }

@@ -29,12 +29,14 @@ use marketplace::{
 };
 use order_model::{Order, ledger::Balances};
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 /// Shards whose first pages are read together. Most are short in a cluster with little data.
 const SHARDS_PER_STEP: u32 = 16;
 
-/// A walk over all objects of one kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A walk over all objects of one kind. Passes run in this order: each comes before those that check what its repairs
+/// write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Pass {
     ClaimedGuests,
@@ -55,25 +57,6 @@ pub(super) enum Pass {
 }
 
 impl Pass {
-    /// A pass comes before those that check what its repairs write.
-    const ALL: [Pass; 15] = [
-        Pass::ClaimedGuests,
-        Pass::GuestOwners,
-        Pass::Shows,
-        Pass::Listings,
-        Pass::UnclosedAuctions,
-        Pass::ClosedAuctions,
-        Pass::PaidOrders,
-        Pass::Strikes,
-        Pass::Orders,
-        Pass::Purchases,
-        Pass::Disputes,
-        Pass::Threads,
-        Pass::Follows,
-        Pass::Followers,
-        Pass::Totals,
-    ];
-
     /// The kind of records that it walks. `None` for auctions.
     fn kind(self) -> Option<&'static str> {
         Some(match self {
@@ -151,7 +134,7 @@ pub(super) struct Position {
 
 impl Position {
     pub(super) fn first() -> Position {
-        Position::start_of(Pass::ALL[0])
+        Position::start_of(Pass::VARIANTS[0])
     }
 
     fn start_of(pass: Pass) -> Position {
@@ -167,7 +150,11 @@ impl Position {
         if self.finished_shards < cx.ports.cluster.shard_count() {
             return true;
         }
-        let next = Pass::ALL.into_iter().skip_while(|pass| *pass != self.pass).nth(1);
+        let next = Pass::VARIANTS
+            .iter()
+            .copied()
+            .skip_while(|pass| *pass != self.pass)
+            .nth(1);
         next.map(|pass| *self = Position::start_of(pass)).is_some()
     }
 

@@ -8,9 +8,10 @@
 use commerce_orders::records::{LedgerEntry, SellerEntryKind};
 use order_model::ledger::{Account, Balances};
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 /// A cause of changes to a seller's balance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub enum Category {
     /// The prices of the lots that were won, less those that were cancelled unpaid.
     Sales,
@@ -38,19 +39,7 @@ pub enum Category {
 
 impl Category {
     /// Every category, in the order of a statement.
-    pub const ALL: [Category; 11] = [
-        Self::Sales,
-        Self::Shipping,
-        Self::Unpaid,
-        Self::Refunds,
-        Self::Chargebacks,
-        Self::Commission,
-        Self::Fees,
-        Self::Adjustments,
-        Self::Payouts,
-        Self::DirectPayments,
-        Self::Repayments,
-    ];
+    pub const ALL: [Category; Category::VARIANTS.len()] = *Self::VARIANTS.first_chunk().unwrap();
 
     /// `None` for the accounts that make up the balance, and for the operator's own.
     fn of(account: Account, entry: &LedgerEntry) -> Option<Category> {
