@@ -16,7 +16,10 @@ use router_core::http::{
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use utoipa::{IntoParams, ToSchema};
+use utoipa::{
+    IntoParams, ToSchema,
+    openapi::{ObjectBuilder, Type},
+};
 
 const PAGE_SIZE: usize = 50;
 
@@ -25,8 +28,7 @@ const PAGE_SIZE: usize = 50;
 pub struct InboxItem {
     /// Increases in the order of arrival.
     number: u64,
-    /// Such as `won`, `payment_declined` or `message`. Later releases may add kinds.
-    #[schema(value_type = String)]
+    #[schema(schema_with = kind_schema)]
     kind: ActivityKind,
     /// `purchases`, `sales` or `account`.
     #[schema(value_type = String)]
@@ -48,6 +50,15 @@ pub struct InboxItem {
     currency: Option<String>,
     /// Its page in the web app.
     path: String,
+}
+
+fn kind_schema() -> ObjectBuilder {
+    let description = "What happened. Later releases may add kinds, so a client must accept an unknown one.";
+    let kinds = ActivityKind::ALL.iter().map(|kind| serde_json::json!(kind));
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .description(Some(description))
+        .enum_values(Some(kinds))
 }
 
 impl From<InboxEntry> for InboxItem {

@@ -6237,8 +6237,11 @@ export interface components {
             /** @description The lot whose order it is about. */
             auction?: string | null;
             currency?: string | null;
-            /** @description Such as `won`, `payment_declined` or `message`. Later releases may add kinds. */
-            kind: string;
+            /**
+             * @description What happened. Later releases may add kinds, so a client must accept an unknown one.
+             * @enum {string}
+             */
+            kind: "won" | "payment_due" | "offered" | "payment_declined" | "payment_rejected" | "payment_confirmed" | "shipped" | "delivered" | "refunded" | "pre_bid_discarded" | "sold" | "payout_account_needed" | "payment_reported" | "payment_received" | "address_changed" | "paid_out" | "chargeback" | "canceled" | "message" | "dispute_opened" | "dispute_resolved" | "application_approved" | "application_rejected";
             /**
              * Format: int64
              * @description The number of further lots that it is about.

@@ -1,14 +1,15 @@
 /** The user's activities, below the staff's queues. The list reloads whenever the unread counts do. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { isKey, money, t, when } from '../../i18n';
+import { money, t, when } from '../../i18n';
 import { type InboxItem, listActivity } from '../../net/inbox';
 import type { Hat } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { badges, badgeText } from '../../state/badges';
 import { inboxHats, markRead, refetchWithInbox, staffQueues } from '../../state/inbox';
-import { Bell, Box, Check, Close, CreditCard, Flag, Send, Shield, Tag, Trophy, Truck, Warning } from '../icons';
+import { Bell, Check, Shield } from '../icons';
 import { EmptyState, ErrorLine, SkeletonRows } from '../kit/states';
+import { appearanceOf } from './kinds';
 
 type Row = InboxItem & { hat: Hat };
 interface Listing {
@@ -16,31 +17,6 @@ interface Listing {
   hasMore: boolean;
 }
 
-const STYLES: Record<string, [icon: () => VNode, tone?: 'good' | 'warn' | 'bad']> = {
-  won: [Trophy, 'good'],
-  payment_due: [Trophy, 'warn'],
-  offered: [Tag, 'warn'],
-  payment_declined: [CreditCard, 'bad'],
-  payment_rejected: [Warning, 'bad'],
-  payment_confirmed: [Check, 'good'],
-  shipped: [Truck],
-  delivered: [Box],
-  refunded: [CreditCard],
-  pre_bid_discarded: [Warning, 'warn'],
-  sold: [Tag, 'good'],
-  payout_account_needed: [Warning, 'bad'],
-  payment_reported: [CreditCard, 'warn'],
-  payment_received: [Box, 'good'],
-  address_changed: [Truck, 'warn'],
-  paid_out: [Check, 'good'],
-  chargeback: [Flag, 'bad'],
-  canceled: [Close],
-  message: [Send],
-  dispute_opened: [Flag, 'bad'],
-  dispute_resolved: [Flag],
-  application_approved: [Check, 'good'],
-  application_rejected: [Close],
-};
 const STAFF_TABS = [
   ['disputes', 'disputes'],
   ['applications', 'sellers'],
@@ -148,8 +124,7 @@ export function ActivityList(): VNode {
 
 function ActivityRow({ row }: { row: Row }): VNode {
   const { kind, title, number, amount, currency, more_lots: n } = row;
-  const [Icon, tone = ''] = STYLES[kind] ?? [Bell];
-  const heading = `inbox.kind.${kind}`;
+  const { heading, Icon, tone = '' } = appearanceOf(kind);
   const facts = [amount != null && currency && money(amount, currency), when(row.at_ms)];
   // After a failure the activity stays unread.
   const read = (): void => void (row.read || markRead(row.hat, { from: number, up_to: number }).catch(() => undefined));
@@ -160,7 +135,7 @@ function ActivityRow({ row }: { row: Row }): VNode {
           <Icon />
         </span>
         <span class="inbox-text">
-          <strong>{t(isKey(heading) ? heading : 'inbox.kind.other')}</strong>
+          <strong>{t(heading)}</strong>
           {title && <span>{n ? t('inbox.lots', { title, n }) : title}</span>}
           <span class="faint small">{facts.filter(Boolean).join(' · ')}</span>
         </span>

@@ -1,0 +1,45 @@
+/** The heading and icon of each kind of activity. A kind in the OpenAPI document that lacks either does not compile. */
+import type { VNode } from 'preact';
+import type { Key } from '../../i18n';
+import type { InboxItem } from '../../net/inbox';
+import { Bell, Box, Check, Close, CreditCard, Flag, Send, Tag, Trophy, Truck, Warning } from '../icons';
+
+type ActivityKind = InboxItem['kind'];
+interface ActivityStyle {
+  Icon: () => VNode;
+  tone?: 'good' | 'warn' | 'bad';
+}
+
+const STYLES: Record<ActivityKind, ActivityStyle> = {
+  won: { Icon: Trophy, tone: 'good' },
+  payment_due: { Icon: Trophy, tone: 'warn' },
+  offered: { Icon: Tag, tone: 'warn' },
+  payment_declined: { Icon: CreditCard, tone: 'bad' },
+  payment_rejected: { Icon: Warning, tone: 'bad' },
+  payment_confirmed: { Icon: Check, tone: 'good' },
+  shipped: { Icon: Truck },
+  delivered: { Icon: Box },
+  refunded: { Icon: CreditCard },
+  pre_bid_discarded: { Icon: Warning, tone: 'warn' },
+  sold: { Icon: Tag, tone: 'good' },
+  payout_account_needed: { Icon: Warning, tone: 'bad' },
+  payment_reported: { Icon: CreditCard, tone: 'warn' },
+  payment_received: { Icon: Box, tone: 'good' },
+  address_changed: { Icon: Truck, tone: 'warn' },
+  paid_out: { Icon: Check, tone: 'good' },
+  chargeback: { Icon: Flag, tone: 'bad' },
+  canceled: { Icon: Close },
+  message: { Icon: Send },
+  dispute_opened: { Icon: Flag, tone: 'bad' },
+  dispute_resolved: { Icon: Flag },
+  application_approved: { Icon: Check, tone: 'good' },
+  application_rejected: { Icon: Close },
+};
+
+const isKnown = (kind: string): kind is ActivityKind => Object.hasOwn(STYLES, kind);
+
+/** Takes any string, because a page that stays open through an upgrade receives the newer server's kinds. */
+export function appearanceOf(kind: string): ActivityStyle & { heading: Key } {
+  if (!isKnown(kind)) return { heading: 'inbox.kind.other', Icon: Bell };
+  return { heading: `inbox.kind.${kind}`, ...STYLES[kind] };
+}
