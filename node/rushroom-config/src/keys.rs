@@ -7,10 +7,10 @@
 //!
 //! A default is any value that prints as the key's text. If a library has the default too, the row reads it from there.
 
+use super::ConfigError;
 use super::announce::AnnouncedHosts;
-use super::resolve::{Origins, Resolver};
-use super::value::{CurrencyAmounts, IceServers, InitialMembers, LogFormat, PaymentsProvider, TomlType, Value};
-use super::{ConfigError, Source};
+use super::resolve::{Flag, Key, Origins, Resolver, Source};
+use super::value::{CurrencyAmounts, IceServers, InitialMembers, LogFormat, PaymentsProvider, Value};
 use api::BidderLevel;
 use placement::roster::Roles;
 use router_core::http::trusted_proxies::Proxies;
@@ -32,59 +32,6 @@ fn host() -> raft_store::Options {
 
 fn media() -> sfu::Options {
     sfu::Options::default()
-}
-
-/// A property that few settings have.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Flag {
-    /// The value is a secret, so it can also be read from a file.
-    Sensitive,
-    /// The node adapts the value while the setting is unset.
-    Adaptive,
-}
-
-/// The metadata of one setting.
-#[derive(Debug)]
-pub struct Key {
-    /// Dotted name.
-    pub name: &'static str,
-    /// Names from earlier releases. They still work, with a warning.
-    pub(crate) aliases: &'static [&'static str],
-    /// The type's name in the reference.
-    pub(crate) type_name: &'static str,
-    pub(crate) toml_type: TomlType,
-    default: fn() -> String,
-    /// Unit, or empty.
-    pub(crate) unit: &'static str,
-    description: &'static str,
-    flags: &'static [Flag],
-}
-
-impl Key {
-    /// The default, in the syntax of `--set`.
-    pub(super) fn default_text(&self) -> String {
-        (self.default)()
-    }
-
-    /// The description for the reference and for generated files.
-    pub(super) fn help(&self) -> String {
-        let note = if self.is_sensitive() { " Sensitive." } else { "" };
-        format!("{}{note}", self.description)
-    }
-
-    fn is_sensitive(&self) -> bool {
-        self.flags.contains(&Flag::Sensitive)
-    }
-
-    /// For a sensitive setting, the key that names a file to read the value from instead.
-    pub fn file_key(&self) -> Option<String> {
-        self.is_sensitive().then(|| format!("{}_file", self.name))
-    }
-
-    /// Whether the node adapts the setting while it is unset. Setting it, even to its default, pins the value.
-    pub(super) fn is_adaptive(&self) -> bool {
-        self.flags.contains(&Flag::Adaptive)
-    }
 }
 
 static FILE_KEYS: LazyLock<Vec<String>> = LazyLock::new(|| KEYS.iter().filter_map(Key::file_key).collect());

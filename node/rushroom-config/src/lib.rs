@@ -27,7 +27,8 @@ pub use address::{host, is_wildcard};
 pub use keys::{Config, KEYS};
 pub use preflight::preflight;
 pub use render::{default_file, reference_table, settings_file};
-pub use source::{Environment, Flags, Source, TomlFile};
+pub use resolve::Source;
+pub use source::{Environment, Flags, TomlFile};
 pub use update::Update;
 pub use validate::{parse_operators, split_list};
 pub use value::{LogFormat, PaymentsProvider, parse_member};
@@ -520,7 +521,7 @@ mod tests {
             check_all("", &[(name, "6379")], &[], &[&format!("{name} (environment)")]);
         }
         for key in KEYS {
-            let environment = Environment::from_vars([(source::variable(key.name), "1".to_owned())]);
+            let environment = Environment::from_vars([(resolve::variable(key.name), "1".to_owned())]);
             assert!(environment.get(key.name).is_some(), "{}", key.name);
         }
     }

@@ -1,7 +1,7 @@
 //! Writes configuration files and the configuration reference from the table of settings.
 
 use super::value::TomlType;
-use super::{KEYS, source};
+use super::{KEYS, resolve};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -79,13 +79,16 @@ pub fn reference_table() -> String {
         } else {
             format!(" ({})", key.unit)
         };
-        let variable = source::variable(key.name);
+        let variable = resolve::variable(key.name);
         let aliases = match key.aliases {
             [] => String::new(),
             aliases => format!(" Deprecated alias: `{}`.", aliases.join("`, `")),
         };
         let file = key.file_key().map_or_else(String::new, |name| {
-            format!(" To read it from a file, set `{name}` (`{}`).", source::variable(&name))
+            format!(
+                " To read it from a file, set `{name}` (`{}`).",
+                resolve::variable(&name)
+            )
         });
         let _ = writeln!(
             out,

@@ -7,50 +7,11 @@
 use super::ConfigError;
 use super::encoding::paste_artifact;
 use super::keys::accepted_names;
+use super::resolve::{Setting, Source, variable};
 use super::service_links::is_service_link;
-use super::value::{TomlType, Value};
+use super::value::TomlType;
 use std::collections::BTreeMap;
 use toml::de::{DeTable, DeValue};
-
-/// The unparsed value of one setting.
-#[derive(Clone, Debug)]
-pub struct Setting {
-    /// The value as text.
-    pub text: String,
-    /// The origin: file and line, variable or flag.
-    pub origin: String,
-    /// The TOML type, or `None` for an untyped source.
-    toml_type: Option<TomlType>,
-}
-
-impl Setting {
-    /// An untyped value.
-    fn untyped(text: &str, origin: String) -> Setting {
-        Setting {
-            text: text.to_string(),
-            origin,
-            toml_type: None,
-        }
-    }
-
-    /// Checks the TOML type, if there is one, and parses the value.
-    pub fn read<T: Value>(&self) -> Result<T, String> {
-        match self.toml_type {
-            Some(found) if found != T::TOML_TYPE => {
-                Err(format!("expected {}, found {}", T::TOML_TYPE.name(), found.name()))
-            }
-            _ => T::parse(&self.text),
-        }
-    }
-}
-
-/// A source of settings.
-pub trait Source {
-    /// Looks up a key by its dotted name.
-    fn get(&self, key: &str) -> Option<Setting>;
-    /// Syntax errors and unknown keys in this source.
-    fn errors(&self) -> Vec<ConfigError>;
-}
 
 /// The current name of the setting that `name` is a likely typo of. `spell` converts a key to the syntax of `name`.
 fn suggestion(name: &str, spell: fn(&str) -> String) -> Option<String> {
@@ -206,11 +167,6 @@ pub struct Environment(BTreeMap<String, String>);
 
 /// Read by `rushroom admin`. They look like keys of the `admin` section, and may share an environment with a node.
 const ADMIN_CLI_VARIABLES: [&str; 3] = ["RUSHROOM_ADMIN_CA", "RUSHROOM_ADMIN_CERT", "RUSHROOM_ADMIN_KEY"];
-
-/// The name of the environment variable for `key`.
-pub(crate) fn variable(key: &str) -> String {
-    format!("RUSHROOM_{}", key.replace('.', "_").to_uppercase())
-}
 
 impl Environment {
     /// The environment of this process.

@@ -5,10 +5,15 @@
 //!
 //! A sensitive key such as `cluster.secret` can also be set by `cluster.secret_file`, which names a file with the value.
 
-use super::keys::Key;
-use super::source::{Setting, variable};
+mod key;
+mod setting;
+
+pub(crate) use key::{Flag, Key};
+pub use setting::Source;
+pub(crate) use setting::{Setting, variable};
+
+use super::ConfigError;
 use super::value::Value;
-use super::{ConfigError, Source};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
