@@ -3,8 +3,8 @@
 //! The operator may be able to reach only `--node`, for example through a forwarded port. Connections to other nodes
 //! therefore go through it (`relay`), and are made directly only if that fails or its release has no tunnels.
 
-use super::args::TlsArgs;
 use super::relay::Relay;
+use super::tls_args::TlsArgs;
 use futures_util::{StreamExt as _, stream};
 use proto::cluster::v1::media_files_client::MediaFilesClient;
 use proto::cluster::v1::{

@@ -11,6 +11,7 @@ mod args;
 mod backup;
 mod check;
 mod client;
+mod output;
 mod payments;
 mod regions;
 mod relay;
@@ -18,6 +19,8 @@ mod restore;
 mod rolling_restart;
 mod run;
 mod tables;
+mod timestamps;
+mod tls_args;
 mod token;
 mod webhooks;
 

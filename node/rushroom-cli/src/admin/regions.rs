@@ -1,49 +1,11 @@
-//! `rushroom admin regions`: its arguments, and the tables of home regions and round trips that `status` prints too.
+//! `rushroom admin regions`: the policy, and the tables of home regions and round trips that `status` prints too.
 
-use super::args::ChangeArgs;
-use super::tables::table;
-use clap::{Args, Subcommand, ValueEnum};
+use super::args::{LeaderArgs, SurvivalArg};
+use super::output::table;
 use placement::{LeaderRegions, NodeId, NodeState, RegionPolicy, ShardId, Survival, roster::Member};
 use rushroom_admin::convert::ClusterOverview;
 use rushroom_storage::backup::shard_ranges;
 use std::collections::BTreeSet;
-
-#[derive(Subcommand, Debug)]
-pub(crate) enum RegionsCommand {
-    /// Show the region policy, each region's shards, and the round trips between nodes.
-    Show,
-    /// Choose the regions that lead the shards, and the failure that every shard must survive.
-    Set {
-        #[command(flatten)]
-        leaders: LeaderArgs,
-        /// The largest failure that every shard must survive.
-        #[arg(long, value_name = "GOAL", value_enum, default_value_t = SurvivalArg::Zone)]
-        survive: SurvivalArg,
-        #[command(flatten)]
-        flags: ChangeArgs,
-    },
-    /// Remove the region policy, so that placement ignores regions.
-    Clear(ChangeArgs),
-}
-
-#[derive(Args, Debug)]
-#[group(required = true, multiple = false)]
-pub(crate) struct LeaderArgs {
-    /// Lead all auction shards from this region.
-    #[arg(long, value_name = "REGION")]
-    leader_region: Option<String>,
-    /// Divide the auction shards equally among these regions, comma-separated.
-    #[arg(long, value_name = "REGIONS", value_delimiter = ',')]
-    markets: Vec<String>,
-}
-
-#[derive(ValueEnum, Clone, Copy, Debug)]
-pub(crate) enum SurvivalArg {
-    /// Keep all replicas in the leader's region. Each such region needs shard nodes in three zones.
-    Zone,
-    /// Spread replicas over three regions. Every bid then waits for a round trip to another region.
-    Region,
-}
 
 pub(super) fn policy(leaders: &LeaderArgs, survive: SurvivalArg) -> RegionPolicy {
     RegionPolicy {

@@ -11,7 +11,7 @@
 
 use super::args::{AdminArgs, RollingRestartArgs};
 use super::client::NodeClient;
-use super::run::{print_rejection_json, refusal_line};
+use super::output::{print_rejection_json, refusal_line};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result};
 use placement::{ChangeRejection, NodeId, NodeState, ShardId};

@@ -2,11 +2,11 @@
 
 use super::args::{
     AdminArgs, AdminCommand, BackupArgs, ChangeArgs, ClusterCommand, NodeCommand, OpsCommand, OverrideArgs,
-    PlanCommand, RebalanceCommand, ShardCommand,
+    PlanCommand, RebalanceCommand, RegionsCommand, ShardCommand,
 };
 use super::client::{NodeClient, RequestError};
-use super::regions::{self, RegionsCommand};
-use super::{backup, check, payments, restore, rolling_restart, tables, token, webhooks};
+use super::output::{self, print_json, print_rejection_json, progress_bar, refusal_line};
+use super::{backup, check, payments, regions, restore, rolling_restart, tables, token, webhooks};
 use crate::{print_stderr, print_stdout};
 use anyhow::Result;
 use placement::{Constraint, MapChange, NodeId, Override, PlacementRules, ShardId, explain};
@@ -69,15 +69,6 @@ fn rejection_in(error: &anyhow::Error) -> Option<Rejection> {
     }
     let outermost = error.chain().next()?.downcast_ref::<BackupError>()?;
     Some(Rejection::new(outermost.code(), outermost.reason()))
-}
-
-pub(super) fn print_rejection_json(refused: Rejection) -> Result<()> {
-    print_json(&api::RejectedRequest { refused }).map(drop)
-}
-
-/// Prints indented JSON with sorted keys.
-fn print_json(value: &impl Serialize) -> Result<ExitCode> {
-    print_stdout(&format!("{:#}\n", serde_json::to_value(value)?))
 }
 
 async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
@@ -360,7 +351,7 @@ impl AdminSession<'_> {
         };
         let cells: Vec<Vec<String>> = rows.iter().map(cells).collect();
         self.print(&rows, || {
-            tables::table(&["shard", "live", "leader", "stalled ms"], &cells)
+            output::table(&["shard", "live", "leader", "stalled ms"], &cells)
         })
     }
 
@@ -419,23 +410,6 @@ impl AdminSession<'_> {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
-}
-
-/// Formats a rejection for the terminal.
-pub(crate) fn refusal_line(refused: &Rejection) -> String {
-    let hint = if refused.may_be_forced {
-        " (--force REASON overrides this)"
-    } else {
-        ""
-    };
-    format!("refused [{}]: {}{hint}", refused.code, refused.reason)
-}
-
-/// Renders a progress bar.
-pub(crate) fn progress_bar(done: usize, of: usize) -> String {
-    const WIDTH: usize = 24;
-    let full = done.min(of) * WIDTH / of.max(1);
-    format!("[{}{}]", "#".repeat(full), ".".repeat(WIDTH - full))
 }
 
 /// One progress line: a bar and the moves in progress.

@@ -1,44 +1,14 @@
-//! Human-readable output of `rushroom admin`: aligned tables and relative times.
+//! Human-readable output of `rushroom admin`: the tables of the cluster's state.
 
+use super::output::table;
 use super::regions;
+use super::timestamps::ago;
 use placement::roster::{Load, Member, Roles};
 use placement::{ClusterMap, NodeId, PlacementExplanation, ShardId, plan::remaining_moves};
 use proto::cluster::v1 as pb;
 use rushroom_admin::convert::ClusterOverview;
 use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
-
-/// Renders a table with a header row. Columns fit their content, and numeric columns are right-aligned.
-pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
-    let width = |i: usize| {
-        let cells = rows
-            .iter()
-            .filter_map(|row| row.get(i))
-            .map(|cell| cell.chars().count());
-        cells.chain([head[i].len()]).max().unwrap_or(0)
-    };
-    let right = |i: usize| !rows.is_empty() && rows.iter().all(|row| row.get(i).is_some_and(|cell| is_numeric(cell)));
-    let mut out = String::new();
-    let heads: Vec<String> = head.iter().map(|word| word.to_uppercase()).collect();
-    for row in std::iter::once(&heads).chain(rows) {
-        let mut line = String::new();
-        for (i, cell) in row.iter().enumerate().take(head.len()) {
-            let pad = " ".repeat(width(i).saturating_sub(cell.chars().count()));
-            let (before, after) = if right(i) {
-                (pad.as_str(), "")
-            } else {
-                ("", pad.as_str())
-            };
-            let _ = write!(line, "{before}{cell}{after}  ");
-        }
-        let _ = writeln!(out, "{}", line.trim_end());
-    }
-    out
-}
-
-fn is_numeric(cell: &str) -> bool {
-    cell == "-" || !cell.is_empty() && cell.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | '/'))
-}
 
 fn node_list(nodes: impl IntoIterator<Item = NodeId>) -> String {
     nodes
@@ -50,16 +20,6 @@ fn node_list(nodes: impl IntoIterator<Item = NodeId>) -> String {
 
 fn or_dash(node: Option<u64>) -> String {
     node.map_or("-".into(), |node| node.to_string())
-}
-
-/// Formats `then_ms` relative to `now_ms`, such as "2 min ago".
-pub(crate) fn ago(then_ms: u64, now_ms: u64) -> String {
-    match now_ms.saturating_sub(then_ms) / 1_000 {
-        s @ 0..=119 => format!("{s} s ago"),
-        s @ 120..=7_199 => format!("{} min ago", s / 60),
-        s @ 7_200..=172_799 => format!("{} h ago", s / 3_600),
-        s => format!("{} d ago", s / 86_400),
-    }
 }
 
 /// Each node's build, and whether the cluster version can be upgraded.
@@ -483,15 +443,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_fit_their_content_and_numbers_align_right() {
-        let rows = [vec!["7".into(), "seoul".into()], vec!["128".into(), "b".into()]];
-        assert_eq!(
-            table(&["shard", "zone"], &rows),
-            "SHARD  ZONE\n    7  seoul\n  128  b\n"
-        );
-    }
-
-    #[test]
     fn a_blocked_drain_is_listed() {
         let mut o = ClusterOverview::default();
         assert_eq!(moves(&o), "no moves in progress\n");
@@ -525,18 +476,5 @@ mod tests {
         o.backup.error = Some("node 2: access denied".into());
         check(&o, "continuous backup: FAILING");
         check(&o, "backup error: node 2: access denied\n");
-    }
-
-    #[test]
-    fn relative_times_use_one_unit() {
-        for (s, expected) in [
-            (0, "0 s ago"),
-            (119, "119 s ago"),
-            (120, "2 min ago"),
-            (7_200, "2 h ago"),
-            (172_800, "2 d ago"),
-        ] {
-            assert_eq!(ago(1_000, 1_000 + s * 1_000), expected);
-        }
     }
 }

@@ -1,7 +1,8 @@
 //! `rushroom admin token`: creates, lists and revokes the tokens of the HTTP admin API.
 
 use super::client::NodeClient;
-use super::tables::{ago, table};
+use super::output::table;
+use super::timestamps::ago;
 use crate::{print_stderr, print_stdout};
 use anyhow::Result;
 use clap::Subcommand;

@@ -1,7 +1,8 @@
 //! `rushroom admin webhooks`: lists and replays the events that an endpoint has not accepted.
 
 use super::client::NodeClient;
-use super::tables::{ago, table};
+use super::output::table;
+use super::timestamps::ago;
 use crate::print_stdout;
 use anyhow::{Result, ensure};
 use clap::Subcommand;

@@ -1,8 +1,8 @@
 //! `rushroom admin backup list` and `verify`. Both read only the object store and contact no node.
 
-use super::{backup_json, summary_line};
+use super::summary::{backup_json, summary_line};
 use crate::admin::args::BackupCommand;
-use crate::admin::restore::format_time;
+use crate::admin::timestamps::format_time;
 use crate::{print_stderr, print_stdout};
 use anyhow::Result;
 use placement::ShardId;

@@ -9,6 +9,7 @@
 mod inspect;
 mod media;
 pub(super) mod node_stores;
+mod summary;
 
 pub(crate) use inspect::inspect;
 
@@ -20,11 +21,12 @@ use marketplace::outbox::OUTBOX_VERSION;
 use placement::{ClusterMap, ShardId};
 use proto::cluster::v1::{self as pb, update_captures_request::Action};
 use rushroom_admin::{rejection::RejectionCode, responses};
-use rushroom_storage::backup::{BackupManifest, BackupStore, Recipients};
+use rushroom_storage::backup::{BackupStore, Recipients};
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
 use std::process::ExitCode;
 use std::time::Duration;
+use summary::{backup_json, summary_line};
 
 /// Attempts per shard, so that a backup survives a leader change.
 const MAX_ATTEMPTS: usize = 10;
@@ -259,20 +261,6 @@ where
         }
     }
     request().await
-}
-
-fn summary_line(name: &str, m: &BackupManifest) -> String {
-    format!("{name}  shard {}, index {}, {} bytes", m.shard, m.index, m.bytes)
-}
-
-fn backup_json(name: &str, manifest: Option<&BackupManifest>) -> Value {
-    match manifest {
-        None => json!({"name": name, "finished": false}),
-        Some(m) => json!({
-            "name": name, "finished": true, "shard": m.shard, "index": m.index, "bytes": m.bytes, "auctions": m.auctions,
-            "events": m.events, "digest": m.digest, "taken_ms": m.taken_ms,
-        }),
-    }
 }
 
 #[cfg(test)]

@@ -7,11 +7,13 @@
 //! All shards are fenced before the first is installed. Its jobs start at once, and must find the other shards offline
 //! rather than empty. A shard that fails to install does not stop the others.
 
+use super::outcome::follow_up;
 use super::prepare::{PreparedRestore, PreparedShard};
-use super::{follow_up, format_time, grpc_address, media, mode, regions, request_header, send, target_node};
+use super::request::{grpc_address, request_header, send, target_node};
+use super::{media, mode, regions};
 use crate::admin::args::{AdminArgs, RestoreArgs};
 use crate::admin::client::NodeClient;
-use crate::admin::tables;
+use crate::admin::timestamps::{ago, format_time};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Result, anyhow, ensure};
 use marketplace::outbox::OUTBOX_VERSION;
@@ -116,7 +118,7 @@ impl Restore<'_> {
                 "restored".to_owned()
             };
             let (shard, auctions) = (prepared.shard.0, prepared.auctions);
-            let age = tables::ago(prepared.taken_ms, now_ms);
+            let age = ago(prepared.taken_ms, now_ms);
             print_stderr(&format!(
                 "[{shard}/{total}] shard {shard}, {auctions} auctions, backed up {age}: {outcome}"
             ));

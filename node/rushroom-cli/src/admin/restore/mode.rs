@@ -2,11 +2,10 @@
 
 use super::guard::SourceWatch;
 use super::prepare::PreparedRestore;
-use crate::admin::args::{AdminArgs, RestoreArgs};
+use crate::admin::args::{AdminArgs, ModeCommand, PromoteArgs, RestoreArgs};
 use crate::admin::client::{NodeClient, RequestError};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, ensure};
-use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
 use futures_util::future::{join_all, try_join_all};
 use placement::{ClusterMap, ClusterMode, MapChange, ModeChange, RUN_STATE_VERSION, ShardId};
 use proto::cluster::v1 as pb;
@@ -21,30 +20,6 @@ use std::time::Duration;
 /// How long a change waits for a reachable node to learn of it.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
-
-#[derive(Subcommand, Debug)]
-pub(crate) enum ModeCommand {
-    /// Open a new cluster as an empty site, although its backup location holds another. That backup is kept.
-    StartFresh,
-    /// Make a restore drill the live site. It then charges cards, sends webhooks and takes backups.
-    Promote(PromoteArgs),
-    /// Release the jobs and scheduled starts that `restore --pause` holds. Paused auctions stay paused.
-    Resume,
-}
-
-#[derive(Args, Debug)]
-pub(crate) struct PromoteArgs {
-    /// Accept that the drill's sales become real, and that the source's later ones are lost. The reason is recorded in
-    /// the audit log.
-    #[arg(long, value_name = "REASON", value_parser = NonEmptyStringValueParser::new())]
-    force: Option<String>,
-    /// The source's backup location, if it has another URL here than where the drill was restored.
-    #[arg(long, value_name = "URL")]
-    from: Option<String>,
-    /// Do not check that the source has stopped. The reason is recorded in the audit log.
-    #[arg(long, value_name = "REASON", value_parser = NonEmptyStringValueParser::new())]
-    allow_running_source: Option<String>,
-}
 
 async fn change(client: &NodeClient, change: ModeChange, who: &str, reason: Option<&str>) -> Result<()> {
     commit(client, &MapChange::Mode(change), who, reason).await

@@ -3,9 +3,9 @@
 //! A restore rewinds trade, but must not bring back an erased account or lift a ban. Those are read from the location's
 //! latest state and applied to the older one here, so that the cluster never serves it without them.
 
-use super::format_time;
 use super::source::{Catalog, Source};
 use crate::admin::args::RestoreArgs;
+use crate::admin::timestamps::format_time;
 use crate::print_stderr;
 use anyhow::{Context as _, Result};
 use placement::{ClusterMap, RegionLayout, ShardId};

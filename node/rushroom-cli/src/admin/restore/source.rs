@@ -1,7 +1,7 @@
 //! Chooses what to restore from a location that may hold manual backups and the continuous backups of several clusters.
 
-use super::format_time;
 use crate::admin::args::RestoreArgs;
+use crate::admin::timestamps::format_time;
 use crate::print_stderr;
 use anyhow::{Result, bail, ensure};
 use placement::{ClusterMap, RegionLayout, ShardId};

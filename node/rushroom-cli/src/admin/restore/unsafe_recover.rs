@@ -1,9 +1,10 @@
 //! `rushroom admin unsafe-recover`: recreates a shard that has lost its quorum from the replica with the longest log.
 
-use super::{grpc_address, lost_auctions, lost_lines, report, request_header};
+use super::outcome::{lost_auctions, lost_lines, report};
+use super::request::{grpc_address, request_header, send};
 use crate::admin::args::{AdminArgs, RecoverArgs};
 use crate::admin::client::{NodeClient, RequestError};
-use crate::admin::tables;
+use crate::admin::output::table;
 use crate::{print_stderr, print_stdout};
 use anyhow::{Result, bail};
 use placement::{NodeId, ShardId};
@@ -65,7 +66,7 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
             ExitCode::FAILURE
         });
     }
-    let reply = super::send(client, &overview, node, head, None).await?;
+    let reply = send(client, &overview, node, head, None).await?;
     report(shard, node, &reply, Value::Null, args)
 }
 
@@ -162,6 +163,6 @@ fn replicas_table(overview: &ClusterOverview, shard: ShardId, states: &[ReplicaS
             states.len()
         )
     };
-    let table = tables::table(&["node", "state", "replica", "applied", "last index"], &rows);
+    let table = table(&["node", "state", "replica", "applied", "last index"], &rows);
     format!("shard {}\n{summary}\n\n{table}", shard.0)
 }

@@ -1,11 +1,19 @@
 //! Command-line arguments of `rushroom admin`.
 
+mod change;
+mod mode;
+mod regions;
+
+pub(crate) use change::ChangeArgs;
+pub(crate) use mode::{ModeCommand, PromoteArgs};
+pub(crate) use regions::{LeaderArgs, RegionsCommand, SurvivalArg};
+
 use super::payments::PaymentsCommand;
-use super::regions::RegionsCommand;
+use super::timestamps::parse_time;
+use super::tls_args::TlsArgs;
 use super::token::TokenCommand;
 use super::webhooks::WebhooksCommand;
 use clap::{Args, Subcommand};
-use rushroom_tls::{Tls, TlsError};
 use std::path::PathBuf;
 
 /// Options that all admin commands share.
@@ -30,68 +38,6 @@ pub(crate) struct AdminArgs {
     pub(crate) who: String,
     #[command(subcommand)]
     pub(crate) command: AdminCommand,
-}
-
-/// The client certificate for a cluster that uses mutual TLS. `rushroom node cert --operator NAME` issues one.
-#[derive(Args, Debug, Clone, Default)]
-pub(crate) struct TlsArgs {
-    /// The cluster's CA certificate.
-    #[arg(
-        long,
-        value_name = "FILE",
-        env = "RUSHROOM_ADMIN_CA",
-        global = true,
-        requires = "cert"
-    )]
-    ca: Option<PathBuf>,
-    /// An operator or auditor certificate, from `rushroom node cert`.
-    #[arg(
-        long,
-        value_name = "FILE",
-        env = "RUSHROOM_ADMIN_CERT",
-        global = true,
-        requires = "key"
-    )]
-    cert: Option<PathBuf>,
-    /// The certificate's private key.
-    #[arg(
-        long,
-        value_name = "FILE",
-        env = "RUSHROOM_ADMIN_KEY",
-        global = true,
-        requires = "ca"
-    )]
-    key: Option<PathBuf>,
-}
-
-impl TlsArgs {
-    /// Loads the client certificate for mutual TLS. Returns `None` if no TLS files are given.
-    pub(crate) fn load(&self) -> Result<Option<Tls>, TlsError> {
-        match (&self.ca, &self.cert, &self.key) {
-            (Some(ca), Some(cert), Some(key)) => Tls::open(ca.clone(), cert.clone(), key.clone(), None).map(Some),
-            _ => Ok(None),
-        }
-    }
-}
-
-/// Flags of every command that changes the cluster map.
-#[derive(Args, Debug, Clone, Default)]
-pub(crate) struct ChangeArgs {
-    /// Print the plan without applying it.
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-    /// Apply the change only if the cluster map is still at this version.
-    #[arg(long, value_name = "N")]
-    pub(crate) version: Option<u64>,
-    /// Override a safety check. The reason is recorded in the audit log.
-    #[arg(long, value_name = "REASON")]
-    pub(crate) force: Option<String>,
-    /// Wait until all replica moves and leadership transfers have finished.
-    #[arg(long)]
-    pub(crate) wait: bool,
-    /// Timeout of --wait, in seconds.
-    #[arg(long, value_name = "S", default_value_t = 600)]
-    pub(crate) timeout: u64,
 }
 
 #[derive(Subcommand, Debug)]
@@ -180,7 +126,7 @@ pub(crate) enum ClusterCommand {
         flags: ChangeArgs,
     },
     #[command(flatten)]
-    Mode(super::restore::ModeCommand),
+    Mode(ModeCommand),
 }
 
 #[derive(Subcommand, Debug)]
@@ -396,7 +342,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, conflicts_with_all = ["shard", "name", "on"])]
     pub(crate) all: bool,
     /// The moment to restore to, in RFC 3339, such as 2026-01-31T09:00:00Z. By default, the latest one.
-    #[arg(long, value_name = "TIME", conflicts_with = "name", value_parser = super::restore::parse_time)]
+    #[arg(long, value_name = "TIME", conflicts_with = "name", value_parser = parse_time)]
     pub(crate) at: Option<u64>,
     /// The history of the continuous backup to restore, from `backup list`. Required only if that is ambiguous.
     #[arg(long, visible_alias = "history", value_name = "ID", conflicts_with = "name")]
