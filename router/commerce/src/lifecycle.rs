@@ -5,7 +5,7 @@ use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     bidders::card_links,
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
     registry::Registry,
     webhooks::{self, WebhookEvent},
@@ -85,14 +85,16 @@ async fn announce_close(cx: &Context, view: &AuctionView) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 struct AuctionOpened {}
 
-#[async_trait]
 impl Job for AuctionOpened {
     const TYPE: &'static str = AUCTION_OPENED;
 
     fn queue(&self) -> String {
         AUCTION_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for AuctionOpened {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let view = read_auction(cx, attempt.partition).await?;
         // A restore can turn it back into a draft.
@@ -113,14 +115,16 @@ impl Job for AuctionOpened {
 #[derive(Serialize, Deserialize)]
 struct AuctionClosed {}
 
-#[async_trait]
 impl Job for AuctionClosed {
     const TYPE: &'static str = AUCTION_CLOSED;
 
     fn queue(&self) -> String {
         AUCTION_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for AuctionClosed {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(view) = read_auction(cx, attempt.partition).await? else {
             return Ok(JobOutcome::Done);

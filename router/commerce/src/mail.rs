@@ -9,7 +9,7 @@ use commerce_core::{
         contact::Contact,
         mail_queue::{self, FinishMail},
     },
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     metrics,
     ports::mail::{Brand, Mail, MailContent, MailError, Mailer},
     registry::Registry,
@@ -126,14 +126,16 @@ async fn mark_refused(cx: &Context, user: &Id, address: &str) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 struct MailActivities {}
 
-#[async_trait]
 impl Job for MailActivities {
     const TYPE: &'static str = mail_queue::JOB_TYPE;
 
     fn queue(&self) -> String {
         mail_queue::QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for MailActivities {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let user = attempt.partition;
         let mut entries = inbox::list(cx, user).await?;

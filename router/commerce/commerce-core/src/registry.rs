@@ -2,7 +2,7 @@
 
 use crate::{
     context::{Context, ErasureHook, Operation, Procedure, unreadable},
-    jobs::{Job, JobHandler, corrupt_job},
+    jobs::{JobHandler, RunJob, corrupt_job},
     records::{Erasure, Export, RecordKind, Retention},
 };
 use commerce_types::error::Result;
@@ -31,7 +31,7 @@ pub struct KindDeclaration {
 pub struct Registry {
     /// By [`Operation::NAME`].
     pub operations: BTreeMap<&'static str, OperationHandler>,
-    /// By [`Job::TYPE`].
+    /// By [`Job::TYPE`](crate::jobs::Job::TYPE).
     pub jobs: BTreeMap<&'static str, JobHandler>,
     /// By [`RecordKind::KIND`].
     pub kinds: BTreeMap<&'static str, KindDeclaration>,
@@ -71,7 +71,7 @@ impl Registry {
     }
 
     /// Lets the runner run jobs of this type.
-    pub fn job<J: Job>(&mut self) -> &mut Registry {
+    pub fn job<J: RunJob>(&mut self) -> &mut Registry {
         let handler: JobHandler = |cx, data, attempt| {
             Box::pin(async move {
                 let job: J = serde_json::from_str(data).map_err(|_| corrupt_job())?;

@@ -1,8 +1,13 @@
-//! The jobs that follow from a change of an order. Each reads the current state, so running one twice is harmless.
+//! The handlers of `jobs::orders`, and the erasure of a buyer's purchases. Each job reads the current state, so running
+//! it twice is harmless.
+
+pub use crate::jobs::orders::IndexPurchase;
 
 use super::{
     aftersale,
+    jobs::orders::{ExpireOrder, ExpirePersonalData, NotifyBuyer},
     migration::privacy::erase_checkouts,
+    operations::{ApplyAsSystem, LoadOrder},
     provider,
     records::{LineRef, Purchase, RetainedOrder},
     store,
@@ -11,8 +16,7 @@ use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
-    ports::Notification,
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Page, Stored},
     registry::Registry,
     seller_status::SellerStatus,
@@ -24,19 +28,15 @@ use commerce_types::{
 };
 use futures_util::future::try_join_all;
 use marketplace::account::AccountOp;
-use order_model::{Action, Order};
+use order_model::Action;
 use serde::{Deserialize, Serialize};
 
-const ORDER_QUEUE: &str = "orders";
 /// Orders whose personal data one transaction erases.
 const ERASURE_BATCH: usize = 50;
-/// The longest wait of the retention job, after which it notices a shorter `orders.address_days`.
-const RETENTION_RECHECK_MS: u64 = 86_400_000;
 /// Longer than any request takes to commit or time out.
 const IN_FLIGHT_MAX_MS: u64 = 60_000;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.operation::<ApplyAsSystem>().operation::<LoadOrder>();
     registry
         .operation::<ErasePersonalDataBatch>()
         .operation::<IndexPurchase>();
@@ -48,87 +48,8 @@ pub(super) fn register(registry: &mut Registry) {
     registry.operation::<RepeatOrderErasure>().job::<RepeatOrderErasure>();
 }
 
-/// Applies an action of a job to a whole order.
-#[derive(Serialize, Deserialize)]
-pub(super) struct ApplyAsSystem {
-    pub(super) seller: Id,
-    pub(super) order: u64,
-    pub(super) action: Action,
-}
-
 #[async_trait]
-impl Operation for ApplyAsSystem {
-    const NAME: &'static str = "order.apply_as_system";
-    type Output = Order;
-
-    fn partition(&self) -> &Id {
-        &self.seller
-    }
-
-    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Order> {
-        let (order, action) = (self.order, self.action.clone());
-        if action == Action::Expire {
-            excuse_unchargeable(tx, order).await?;
-        }
-        let ends_payment = matches!(action, Action::FinishAuthorization { .. } | Action::FinishCharge { .. });
-        let changed = store::apply_as_system(tx, LineRef::first_of(order), action).await?;
-        if ends_payment && changed.pending_authorizations().is_empty() {
-            tx.unschedule(&provider::CollectPayments { order });
-        }
-        Ok(changed)
-    }
-}
-
-/// A buyer earns no strike for an amount that the card processor does not take.
-async fn excuse_unchargeable(tx: &mut Transaction<'_>, id: u64) -> Result<()> {
-    let order = store::load(tx, id).await?;
-    for line in order.lines_where(|line| line.is_payable()) {
-        if !provider::is_chargeable(tx.context(), &order, line) {
-            store::apply_as_system(tx, LineRef { order: id, line }, Action::Excuse).await?;
-        }
-    }
-    Ok(())
-}
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct LoadOrder {
-    pub(crate) seller: Id,
-    pub(crate) order: u64,
-}
-
-#[async_trait]
-impl Operation for LoadOrder {
-    const NAME: &'static str = "order.load";
-    const IS_READ_ONLY: bool = true;
-    type Output = Order;
-
-    fn partition(&self) -> &Id {
-        &self.seller
-    }
-
-    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Order> {
-        store::load(tx, self.order).await
-    }
-}
-
-/// Advances the lines of an order whose deadlines have passed.
-#[derive(Serialize, Deserialize)]
-pub(super) struct ExpireOrder {
-    pub(super) order: u64,
-}
-
-#[async_trait]
-impl Job for ExpireOrder {
-    const TYPE: &'static str = "order.expire";
-
-    fn queue(&self) -> String {
-        ORDER_QUEUE.into()
-    }
-
-    fn key(&self) -> String {
-        self.order.to_string()
-    }
-
+impl RunJob for ExpireOrder {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if let Some(resumed_ms) = cx.resumed_after_restore_ms(attempt.partition).await? {
             // The restore may have lost a payment, and nobody could pay while the shard was down or paused.
@@ -146,25 +67,8 @@ impl Job for ExpireOrder {
     }
 }
 
-/// Erases the personal data of a seller's orders as their retention periods end.
-#[derive(Serialize, Deserialize)]
-pub(super) struct ExpirePersonalData {}
-
-impl ExpirePersonalData {
-    pub(super) fn next_run_ms(cx: &Context, oldest_ms: u64) -> u64 {
-        let expires_ms = oldest_ms.saturating_add(cx.options.address_retention_ms);
-        expires_ms.min(cx.now_ms() + RETENTION_RECHECK_MS)
-    }
-}
-
 #[async_trait]
-impl Job for ExpirePersonalData {
-    const TYPE: &'static str = "order.expire_personal_data";
-
-    fn queue(&self) -> String {
-        "erasure".into()
-    }
-
+impl RunJob for ExpirePersonalData {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let seller = attempt.partition.clone();
         cx.call(&ErasePersonalDataBatch { seller }).await?;
@@ -203,32 +107,8 @@ impl Operation for ErasePersonalDataBatch {
     }
 }
 
-/// Lists a line among its buyer's purchases: a job in the seller's partition, and an operation in the buyer's.
-#[derive(Serialize, Deserialize)]
-pub struct IndexPurchase {
-    /// The buyer, whose partition gets the entry.
-    pub buyer: Id,
-    /// The entry's record name.
-    pub name: String,
-    /// The entry.
-    pub purchase: Purchase,
-    /// The win or the offer, for the buyer's inbox. Since cluster version 7.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub activity: Option<commerce_core::inbox::Activity>,
-}
-
 #[async_trait]
-impl Job for IndexPurchase {
-    const TYPE: &'static str = "order.index_purchase";
-
-    fn queue(&self) -> String {
-        "indexes".into()
-    }
-
-    fn key(&self) -> String {
-        format!("{}.{}", self.purchase.at.order, self.purchase.at.line)
-    }
-
+impl RunJob for IndexPurchase {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }
@@ -301,14 +181,16 @@ async fn erase_purchase(cx: &Context, entry: &Stored<Purchase>) -> Result<()> {
     cx.records.delete_unchanged(entry).await.map(drop)
 }
 
-#[async_trait]
 impl Job for ErasePurchases {
     const TYPE: &'static str = "order.erase_purchases";
 
     fn queue(&self) -> String {
         "erasure".into()
     }
+}
 
+#[async_trait]
+impl RunJob for ErasePurchases {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let erased = ErasePurchases::erase(cx, attempt.partition).await;
         erased.map(|()| JobOutcome::Done)
@@ -356,7 +238,6 @@ impl Operation for RepeatOrderErasure {
     }
 }
 
-#[async_trait]
 impl Job for RepeatOrderErasure {
     const TYPE: &'static str = "order.repeat_erasure";
 
@@ -367,7 +248,10 @@ impl Job for RepeatOrderErasure {
     fn key(&self) -> String {
         self.at.order.to_string()
     }
+}
 
+#[async_trait]
+impl RunJob for RepeatOrderErasure {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         // A buyer who has signed in again may have entered the data on purpose. A claimed guest cannot return.
         let has_returned = is_registered(&self.buyer) && {
@@ -381,26 +265,8 @@ impl Job for RepeatOrderErasure {
     }
 }
 
-/// Sends a push notification about a line.
-#[derive(Serialize, Deserialize)]
-pub(super) struct NotifyBuyer {
-    pub(super) line: String,
-    pub(super) buyer: Id,
-    pub(super) notification: Notification,
-}
-
 #[async_trait]
-impl Job for NotifyBuyer {
-    const TYPE: &'static str = "order.notify";
-
-    fn queue(&self) -> String {
-        "notifications".into()
-    }
-
-    fn key(&self) -> String {
-        self.line.clone()
-    }
-
+impl RunJob for NotifyBuyer {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let sent = cx.ports.notifier.notify(&self.buyer, &self.notification).await;
         sent.map(|()| JobOutcome::Done)

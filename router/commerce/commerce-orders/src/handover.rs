@@ -4,7 +4,7 @@
 use super::{
     balances,
     close::{self, Close, Win},
-    migration::import::import,
+    import::import,
     outcomes, provider,
     records::{LineRef, Offer, Sale},
     store,

@@ -12,8 +12,14 @@
 //!   balances   a seller's ledger, debt and holds            staff     the staff's changes of those
 //!   sales_report   the site's sales, summed from all ledgers
 //!   activities what an order's events add to its parties' inboxes
+//!   import     the orders of sales whose close wrote no job
+//!   operations how a job reads and changes an order
 //!   store      writes a transition of `model` with its history, ledger entry and jobs
+//!   related    the records that change with an order        jobs      the payloads that `store` schedules
 //! ```
+//!
+//! A commit schedules jobs, and their handlers commit again. The payloads (`Job`) are therefore below `store`, in
+//! `jobs` and `related`, and the handlers (`RunJob`) are above it, in `effects`, `provider` and `aftersale`.
 
 pub mod actions;
 pub mod activities;
@@ -23,13 +29,17 @@ pub mod close;
 pub mod effects;
 pub mod guests;
 pub mod handover;
+mod import;
+mod jobs;
 pub mod lists;
 pub mod migration;
 pub mod offers;
+mod operations;
 pub mod outcomes;
 pub mod parcels;
 pub mod provider;
 pub mod records;
+mod related;
 pub mod sales_report;
 pub mod sellers;
 pub mod staff;
@@ -51,9 +61,11 @@ pub fn register(registry: &mut Registry) {
     effects::register(registry);
     guests::register(registry);
     handover::register(registry);
+    import::register(registry);
     lists::register(registry);
     migration::register(registry);
     offers::register(registry);
+    operations::register(registry);
     outcomes::register(registry);
     parcels::register(registry);
     provider::register(registry);

@@ -208,3 +208,24 @@ impl RecordKind for RetainedOrder {
     const ERASURE: Erasure = Erasure::Keep("it leads to the erasure of a buyer's data");
     const RETENTION: Retention = Retention::Until("the order's personal data is erased");
 }
+
+/// What a link to a lot's order needs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LotLink {
+    /// The lot.
+    pub auction: AuctionId,
+    /// The offer's number.
+    pub offer: u32,
+    /// The lot's title.
+    pub title: String,
+}
+
+impl From<&Line> for LotLink {
+    fn from(line: &Line) -> LotLink {
+        LotLink {
+            auction: line.auction.clone(),
+            offer: line.offer,
+            title: line.title.clone(),
+        }
+    }
+}

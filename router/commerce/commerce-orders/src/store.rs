@@ -1,19 +1,25 @@
 //! The only code that writes an order. The new state, its history, its ledger entry and its effects share one commit.
 
 use super::{
-    aftersale, balances,
-    effects::{ExpireOrder, ExpirePersonalData, IndexPurchase, NotifyBuyer},
-    outcomes::outcomes,
-    provider::{
-        CollectPayments, MakeTransfers, REQUEST_HEAD_START_MS, ReleasePayouts, earlier_charge, read_fee_later,
-        scan_pending, wake_seller, watch_chargebacks,
+    balances,
+    jobs::{
+        orders::{ExpireOrder, ExpirePersonalData, IndexPurchase, NotifyBuyer},
+        payments::{
+            CollectPayments, MakeTransfers, ReleasePayouts, read_fee_later, schedule_call, wake_seller,
+            watch_chargebacks,
+        },
     },
+    outcomes::outcomes,
     records::{LedgerEntry, LineRef, OpenOrder, Purchase, RetainedOrder, list_name, sortable},
+    related::{
+        self,
+        lost_charges::{earlier_charge, scan_pending},
+    },
     webhook_events::order_webhooks,
 };
+use auction::Id;
 use commerce_core::{
     context::{Context, Transaction},
-    jobs::Job,
     ports::Notification,
     records::Page,
     webhooks,
@@ -24,6 +30,8 @@ use order_model::{
     Action, Actor, Effect, EventKind, LineIndex, LineState, Order, PaymentMode, Request, RestoreAction, Role,
     Transition, ledger::Balances,
 };
+
+const PAGE_SIZE: usize = 200;
 
 pub(super) fn payment_mode(cx: &Context) -> PaymentMode {
     if cx.ports.payments.is_direct() {
@@ -37,6 +45,29 @@ pub(super) fn payment_mode(cx: &Context) -> PaymentMode {
 pub(super) async fn load(tx: &mut Transaction<'_>, id: u64) -> Result<Order> {
     let order = tx.get::<Order>(&sortable(id)).await?;
     order.ok_or_else(|| Error::NotFound(format!("there is no order {id}")))
+}
+
+/// Visits the id of each unfinished order, even after one has failed, and returns the first error.
+pub(super) async fn for_each_open_order<F>(cx: &Context, seller: &Id, visit: impl Fn(u64) -> F) -> Result<()>
+where
+    F: Future<Output = Result<()>>,
+{
+    let mut result = Ok(());
+    let mut after = None;
+    loop {
+        let page = Page {
+            after: after.as_deref(),
+            ..Page::first(PAGE_SIZE)
+        };
+        let open = cx.records.list::<OpenOrder>(seller, page).await?;
+        for entry in &open {
+            result = result.and(visit(entry.value.order).await);
+        }
+        if open.len() < PAGE_SIZE {
+            return result;
+        }
+        after = open.last().map(|entry| entry.name.clone());
+    }
 }
 
 /// Applies an action of a job, and saves the result.
@@ -119,7 +150,7 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
         effects,
     } = transition;
     let name = sortable(order.id);
-    aftersale::before_save(tx, &order, &events).await?;
+    related::before_save(tx, &order, &events).await?;
     tx.put(&name, &order).await?;
     crate::activities::record(tx, &order, &events).await?;
     if order.is_open() {
@@ -162,12 +193,6 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
         }
     }
     Ok(order)
-}
-
-/// A call that a request makes itself gets a head start over its job.
-fn schedule_call(tx: &mut Transaction<'_>, job: &impl Job, is_by_request: bool) -> Result<()> {
-    let delay_ms = if is_by_request { REQUEST_HEAD_START_MS } else { 0 };
-    tx.schedule_at(job, tx.now_ms() + delay_ms)
 }
 
 async fn post(

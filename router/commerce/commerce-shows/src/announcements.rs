@@ -9,7 +9,7 @@ use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
     follows::{follower_page, is_following},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::{Consistency, Notification},
     records::{Erasure, Export, Page, RecordKind, Retention, put_at, write},
     registry::Registry,
@@ -171,14 +171,16 @@ impl Operation for Announce {
 #[derive(Serialize, Deserialize)]
 struct AlertEdges {}
 
-#[async_trait]
 impl Job for AlertEdges {
     const TYPE: &'static str = "announcement.alert";
 
     fn queue(&self) -> String {
         "indexes".into()
     }
+}
 
+#[async_trait]
+impl RunJob for AlertEdges {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (partition, seller, at_ms) = (alert_partition(), attempt.partition.clone(), cx.now_ms());
         let oldest = cx
@@ -212,7 +214,6 @@ struct PushToFollowers {
     batch: Batch,
 }
 
-#[async_trait]
 impl Job for PushToFollowers {
     const TYPE: &'static str = "announcement.push";
 
@@ -230,7 +231,10 @@ impl Job for PushToFollowers {
             ),
         }
     }
+}
 
+#[async_trait]
+impl RunJob for PushToFollowers {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (seller, alerted_ms) = (attempt.partition, self.alerted_ms);
         let announcement = cx.records.get::<Announcement>(seller, LATEST).await?;

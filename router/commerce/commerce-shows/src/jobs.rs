@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::Context,
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
 use commerce_types::{
@@ -117,14 +117,16 @@ async fn end_if_banned(cx: &Context, show: &Show) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 struct StepShow {}
 
-#[async_trait]
 impl Job for StepShow {
     const TYPE: &'static str = SHOW_STEP;
 
     fn queue(&self) -> String {
         SHOW_STEP_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for StepShow {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(show) = show_in(cx, attempt.partition).await? else {
             return Ok(JobOutcome::Done);
@@ -140,14 +142,16 @@ impl Job for StepShow {
 #[derive(Serialize, Deserialize)]
 struct PublishShow {}
 
-#[async_trait]
 impl Job for PublishShow {
     const TYPE: &'static str = SHOW_PUBLISH;
 
     fn queue(&self) -> String {
         SHOW_PUBLISH_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for PublishShow {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(show) = show_in(cx, attempt.partition).await? else {
             return Ok(JobOutcome::Done);

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
 };
@@ -108,7 +108,6 @@ pub struct CheckListing {
     pub show: ShowId,
 }
 
-#[async_trait]
 impl Job for CheckListing {
     const TYPE: &'static str = "show.check_listing";
 
@@ -119,7 +118,10 @@ impl Job for CheckListing {
     fn key(&self) -> String {
         self.show.to_string()
     }
+}
 
+#[async_trait]
+impl RunJob for CheckListing {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let show = find(cx, &self.show).await?;
         let listing = show.and_then(|show| show.value.listing(cx.now_ms()));

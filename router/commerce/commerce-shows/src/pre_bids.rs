@@ -15,7 +15,7 @@ use auction::{Action, Actor, AuctionId, Command, Id, Phase, Rights};
 use commerce_core::{
     context::{Context, Operation, Transaction},
     inbox::{self, Activity, ActivityKind},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
     records::{Erasure, Export, Page, RecordKind, Retention, contention},
     registry::Registry,
@@ -378,7 +378,6 @@ struct ReviewPreBids {
     is_fallback: bool,
 }
 
-#[async_trait]
 impl Job for ReviewPreBids {
     const TYPE: &'static str = "pre_bids.review";
 
@@ -389,7 +388,10 @@ impl Job for ReviewPreBids {
     fn key(&self) -> String {
         format!("{}.{}", self.lot, u8::from(self.is_fallback))
     }
+}
 
+#[async_trait]
+impl RunJob for ReviewPreBids {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if let Some(show) = ShowId::parse(attempt.partition) {
             review(cx, &show, &self.lot).await?;
@@ -398,14 +400,16 @@ impl Job for ReviewPreBids {
     }
 }
 
-#[async_trait]
 impl Job for SweepPreBids {
     const TYPE: &'static str = SweepPreBids::NAME;
 
     fn queue(&self) -> String {
         SweepPreBids::QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for SweepPreBids {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(id) = ShowId::parse(attempt.partition) else {
             return Ok(JobOutcome::Done);

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Notification,
     records::{Erasure, Export, Page, RecordKind, Retention, contention},
     registry::Registry,
@@ -149,7 +149,6 @@ struct IndexReminder {
     lot: AuctionId,
 }
 
-#[async_trait]
 impl Job for IndexReminder {
     const TYPE: &'static str = "reminder.index";
 
@@ -160,7 +159,10 @@ impl Job for IndexReminder {
     fn key(&self) -> String {
         self.lot.as_str().into()
     }
+}
 
+#[async_trait]
+impl RunJob for IndexReminder {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let user = attempt.partition;
         let reminder = cx.records.get::<Reminder>(user, self.lot.as_str()).await?;
@@ -246,14 +248,16 @@ impl SendReminders {
     }
 }
 
-#[async_trait]
 impl Job for SendReminders {
     const TYPE: &'static str = "reminder.send";
 
     fn queue(&self) -> String {
         "reminders".into()
     }
+}
 
+#[async_trait]
+impl RunJob for SendReminders {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (lot, mut after, mut result) = (attempt.partition, None::<String>, Ok(JobOutcome::Done));
         while cx.now_ms() < self.due_ms + GIVE_UP_MS {

@@ -6,7 +6,7 @@ use auction::{ApprovalStatus, AuctionView, Id, Phase};
 use commerce_core::{
     bidders::{card_links::linked_accounts, history::BidderHistory, reviews, unpaid_wins::UnpaidWins},
     context::Context,
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
 };
 use commerce_orders::guests::{party_ids, same_person};
 use commerce_shows::pre_bids;
@@ -60,7 +60,6 @@ pub async fn withdraw_pre_bids(cx: &Context, account: &Account) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 pub(super) struct ReviewBidder<const IS_PAYMENT_DUE: bool> {}
 
-#[async_trait]
 impl<const IS_PAYMENT_DUE: bool> Job for ReviewBidder<IS_PAYMENT_DUE> {
     const TYPE: &'static str = if IS_PAYMENT_DUE {
         reviews::PAYMENT_JOB
@@ -71,7 +70,10 @@ impl<const IS_PAYMENT_DUE: bool> Job for ReviewBidder<IS_PAYMENT_DUE> {
     fn queue(&self) -> String {
         reviews::QUEUE.into()
     }
+}
 
+#[async_trait]
+impl<const IS_PAYMENT_DUE: bool> RunJob for ReviewBidder<IS_PAYMENT_DUE> {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         review_person(cx, attempt.partition, IS_PAYMENT_DUE).await?;
         let linked = linked_accounts(cx, attempt.partition).await?;

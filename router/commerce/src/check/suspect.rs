@@ -4,7 +4,7 @@ use super::violation::{Code, Outcome, Violation};
 use auction::Id;
 use commerce_core::{
     context::Context,
-    jobs::{self, Job, JobAttempt},
+    jobs::{self, Job, JobAttempt, RunJob},
 };
 use commerce_types::error::{Error, Result};
 use futures_util::future::BoxFuture;
@@ -67,7 +67,7 @@ impl<'a> Remedy<'a> {
     }
 
     /// Runs a job once, as its partition's runner would.
-    pub(super) fn run_job(action: &'static str, cx: &'a Context, partition: &Id, job: impl Job) -> Remedy<'a> {
+    pub(super) fn run_job(action: &'static str, cx: &'a Context, partition: &Id, job: impl RunJob) -> Remedy<'a> {
         let partition = partition.clone();
         Remedy::repair(action, async move {
             let attempt = JobAttempt {

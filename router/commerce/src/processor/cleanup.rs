@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
     wallet::{Unused, Wallet},
 };
@@ -75,7 +75,6 @@ struct DetachCard {
     card: String,
 }
 
-#[async_trait]
 impl Job for DetachCard {
     const TYPE: &'static str = "wallet.detach_card";
 
@@ -86,7 +85,10 @@ impl Job for DetachCard {
     fn key(&self) -> String {
         self.card.clone()
     }
+}
 
+#[async_trait]
+impl RunJob for DetachCard {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         // A processor may give a card that is saved again its old id.
         if Wallet::of(cx, attempt.partition).await?.has_card(&self.card) {
@@ -105,7 +107,6 @@ struct DeleteCustomer {
     customer: String,
 }
 
-#[async_trait]
 impl Job for DeleteCustomer {
     const TYPE: &'static str = "wallet.delete_customer";
 
@@ -116,7 +117,10 @@ impl Job for DeleteCustomer {
     fn key(&self) -> String {
         self.customer.clone()
     }
+}
 
+#[async_trait]
+impl RunJob for DeleteCustomer {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         // A lot may have closed during the erasure.
         if is_being_charged(cx, attempt.partition).await? {

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     payout_accounts::PayoutAccount,
     registry::Registry,
 };
@@ -197,14 +197,16 @@ struct RefreshAccount {
     started_ms: u64,
 }
 
-#[async_trait]
 impl Job for RefreshAccount {
     const TYPE: &'static str = "payout_account.refresh";
 
     fn queue(&self) -> String {
         QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for RefreshAccount {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let seller = attempt.partition;
         let Some(account) = PayoutAccount::of(cx, seller).await? else {

@@ -9,7 +9,7 @@ use auction::Id;
 use commerce_core::{
     bidders,
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
     wallet::{PendingSetup, Wallet, WalletChange},
 };
@@ -156,7 +156,6 @@ impl Operation for PollSetupsNow {
 #[derive(Serialize, Deserialize)]
 struct PollSetup(PendingSetup);
 
-#[async_trait]
 impl Job for PollSetup {
     const TYPE: &'static str = "wallet.poll_setup";
 
@@ -167,7 +166,10 @@ impl Job for PollSetup {
     fn key(&self) -> String {
         self.0.page.clone()
     }
+}
 
+#[async_trait]
+impl RunJob for PollSetup {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (user, PendingSetup { page, started_ms }) = (attempt.partition, &self.0);
         match poll(cx, user, page).await {

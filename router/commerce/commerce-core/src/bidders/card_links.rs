@@ -6,7 +6,7 @@
 use super::{QUEUE, failed_charges::FailedCharges, history::Strikes, is_enabled};
 use crate::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
@@ -258,7 +258,6 @@ impl Operation for SetHolder {
     }
 }
 
-#[async_trait]
 impl Job for SetHolder {
     const TYPE: &'static str = "card.set_holder";
 
@@ -270,7 +269,10 @@ impl Job for SetHolder {
     fn key(&self) -> String {
         self.card.as_str().into()
     }
+}
 
+#[async_trait]
+impl RunJob for SetHolder {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         if !self.is_holder && is_banned(cx, &self.account).await? {
             return Ok(JobOutcome::Done);

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
     seller_status::SellerStatus,
@@ -294,7 +294,6 @@ impl Operation for RecordOutcome {
     }
 }
 
-#[async_trait]
 impl Job for RecordOutcome {
     const TYPE: &'static str = "bidder.record_outcome";
 
@@ -306,7 +305,10 @@ impl Job for RecordOutcome {
         let outcome = if self.unpaid.is_some() { "unpaid" } else { "paid" };
         format!("{}.{outcome}.{}", self.order.order, self.bidder)
     }
+}
 
+#[async_trait]
+impl RunJob for RecordOutcome {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }
@@ -341,14 +343,16 @@ impl Operation for UpdateStrikes {
 #[derive(Serialize, Deserialize)]
 struct ExpireStrikes {}
 
-#[async_trait]
 impl Job for ExpireStrikes {
     const TYPE: &'static str = "bidder.expire_strikes";
 
     fn queue(&self) -> String {
         QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for ExpireStrikes {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (bidder, clears) = (attempt.partition.clone(), false);
         let next_ms = cx.call(&UpdateStrikes { bidder, clears }).await?;

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
@@ -132,14 +132,16 @@ impl Operation for CopyRestriction {
     }
 }
 
-#[async_trait]
 impl Job for CopyRestriction {
     const TYPE: &'static str = "bidder.copy_restriction";
 
     fn queue(&self) -> String {
         super::QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for CopyRestriction {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }

@@ -13,7 +13,7 @@ pub use crate::activity::{Activity, ActivityKind, Area, MailTopic, OrderLink};
 use crate::{
     context::{Context, Operation, Transaction},
     guest_owner::{GuestOwner, OWNER_RECORD},
-    jobs::{self, Job, JobAttempt, JobOutcome},
+    jobs::{self, Job, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
@@ -260,7 +260,6 @@ struct DeliverActivity {
     activity: Activity,
 }
 
-#[async_trait]
 impl Job for DeliverActivity {
     const TYPE: &'static str = "inbox.deliver";
 
@@ -271,7 +270,10 @@ impl Job for DeliverActivity {
     fn key(&self) -> String {
         format!("{}.{}", self.user, self.activity.id)
     }
+}
 
+#[async_trait]
+impl RunJob for DeliverActivity {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }

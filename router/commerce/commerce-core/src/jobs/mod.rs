@@ -20,9 +20,9 @@ use marketplace::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 
-/// An effect. Its JSON is a stored format, and must hold no personal data, because erasure does not visit jobs. The
-/// jobs that state machines write have the body `{}`. Register each type in its feature's `register`.
-#[async_trait]
+/// The payload of an effect. Its JSON is a stored format, and must hold no personal data, because erasure does not
+/// visit jobs. The jobs that state machines write have the body `{}`. Implement [`RunJob`] for each type too, and
+/// register it in its feature's `register`.
 pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The unique name of the type, without a slash.
     const TYPE: &'static str;
@@ -34,7 +34,12 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     fn key(&self) -> String {
         String::new()
     }
+}
 
+/// The handler of a [`Job`]. Scheduling needs only the payload, so a handler can be in a higher layer than the code
+/// that schedules it, and call that code.
+#[async_trait]
+pub trait RunJob: Job {
     /// Performs the effect. It must be idempotent, and two nodes may run it at once. An error retries it with backoff.
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome>;
 }

@@ -37,7 +37,6 @@ fn job(queue: &str, key: u32) -> TestJob {
     }
 }
 
-#[async_trait]
 impl Job for TestJob {
     const TYPE: &'static str = "test";
 
@@ -48,7 +47,10 @@ impl Job for TestJob {
     fn key(&self) -> String {
         self.key.to_string()
     }
+}
 
+#[async_trait]
+impl RunJob for TestJob {
     async fn run(&self, _: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         STARTED.with_borrow_mut(|started| started.push(self.key));
         sleep(Duration::from_millis(self.takes_ms)).await;

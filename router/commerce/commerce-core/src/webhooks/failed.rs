@@ -6,7 +6,7 @@
 use super::{DeliverWebhook, REPLAY_VERSION};
 use crate::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, Page, RecordKind, Retention, Stored, write},
     registry::Registry,
 };
@@ -98,14 +98,16 @@ impl Operation for RecordFailure {
 #[derive(Serialize, Deserialize)]
 struct ExpireFailures {}
 
-#[async_trait]
 impl Job for ExpireFailures {
     const TYPE: &'static str = "webhook.expire_failures";
 
     fn queue(&self) -> String {
         "webhook-expiry".into()
     }
+}
 
+#[async_trait]
+impl RunJob for ExpireFailures {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut entries = read_after(cx, attempt.partition, None).await?;
         if entries.is_empty() {

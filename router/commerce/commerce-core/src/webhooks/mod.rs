@@ -9,7 +9,7 @@ mod tests;
 
 use crate::{
     context::{Context, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     metrics,
     ports::{Consistency, DeliveryResult, Endpoint},
     records::{Erasure, Export, RecordKind, Retention},
@@ -192,7 +192,6 @@ impl DeliverWebhook {
     }
 }
 
-#[async_trait]
 impl Job for DeliverWebhook {
     const TYPE: &'static str = "webhook";
 
@@ -203,7 +202,10 @@ impl Job for DeliverWebhook {
     fn key(&self) -> String {
         self.event.id.clone()
     }
+}
 
+#[async_trait]
+impl RunJob for DeliverWebhook {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         // A single failure is common, and is retried within seconds, so it is not worth a write.
         let is_listed = attempt.failures > 0 || self.replay_to.is_some();

@@ -3,31 +3,32 @@
 //! An order's commit keeps one [`OpenDispute`] for each disputed lot. A job copies that record's current state to the
 //! queue, which is one partition for the whole site.
 
-use super::{LotLink, prune, set_index_entry, thread::ProblemReason};
+pub use crate::related::disputes::{OpenDispute, SyncDispute};
+
+use super::{prune, set_index_entry, thread::ProblemReason};
 use crate::{
     actions::OrderView,
-    records::{LineRef, sortable},
+    records::LineRef,
+    related::disputes::{NO_PERSONAL_DATA, UNTIL_RESOLVED, record_name, write},
     store,
 };
 use async_trait::async_trait;
-use auction::{Currency, Id, Money};
+use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
 };
 use commerce_types::{error::Result, ids::fixed_id};
 use futures_util::future::join_all;
 use order_model as model;
-use order_model::{Action, Event, EventKind, Line, LineIndex, LineState, Order, Role};
+use order_model::Action;
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
 
 /// How often an open dispute is queued again, in case a restore of the queue's shard has lost it.
 const REQUEUE_MS: u64 = 86_400_000;
-const UNTIL_RESOLVED: Retention = Retention::Until("the dispute is resolved");
-const NO_PERSONAL_DATA: Erasure = Erasure::Keep("it holds no personal data, and staff must still decide");
 
 /// The partition of the staff's queue.
 pub static QUEUE_PARTITION: LazyLock<Id> = LazyLock::new(|| fixed_id("disputes"));
@@ -35,31 +36,6 @@ pub static QUEUE_PARTITION: LazyLock<Id> = LazyLock::new(|| fixed_id("disputes")
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<OpenDispute>().kind::<QueuedDispute>();
     registry.job::<SyncDispute>().operation::<SyncDispute>();
-}
-
-/// In the seller's partition, named by the order's id and the line's index.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OpenDispute {
-    /// The disputed lot.
-    pub lot: LotLink,
-    /// Its total.
-    pub amount: Money,
-    /// The currency.
-    pub currency: Currency,
-    /// Who opened it. `System` stands for a chargeback, or for a restore that changed the auction's result.
-    pub opened_by: Role,
-    /// Unix time.
-    pub opened_ms: u64,
-    /// The reason that the party who opened it gave.
-    pub reason: Option<ProblemReason>,
-}
-
-impl RecordKind for OpenDispute {
-    const KIND: &'static str = "open_dispute";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("the order and its messages say the same");
-    const ERASURE: Erasure = NO_PERSONAL_DATA;
-    const RETENTION: Retention = UNTIL_RESOLVED;
 }
 
 /// An entry of the staff's queue, named by `SyncDispute::entry_name`.
@@ -81,55 +57,6 @@ impl RecordKind for QueuedDispute {
     const RETENTION: Retention = UNTIL_RESOLVED;
 }
 
-pub(super) fn record_name(LineRef { order, line }: LineRef) -> String {
-    format!("{}.{line}", sortable(order))
-}
-
-fn is_disputed(line: &Line) -> bool {
-    line.state() == LineState::Disputed
-}
-
-pub(super) fn is_any_open(lines: &[Line]) -> bool {
-    lines.iter().any(is_disputed)
-}
-
-/// Records the disputes that a change of an order opens or ends.
-pub(super) async fn track(tx: &mut Transaction<'_>, before: &[Line], order: &Order, events: &[Event]) -> Result<()> {
-    for (line, own) in order.lines.iter().enumerate() {
-        let at = LineRef {
-            order: order.id,
-            line: LineIndex(line),
-        };
-        match (before.get(line).is_some_and(is_disputed), is_disputed(own)) {
-            (false, true) => {
-                let opening = events.iter().find(|event| event.kind == EventKind::Disputed);
-                let dispute = OpenDispute {
-                    lot: own.into(),
-                    amount: own.total().get(),
-                    currency: order.currency,
-                    opened_by: opening.map_or(Role::System, |event| event.actor.role),
-                    opened_ms: tx.now_ms(),
-                    reason: None,
-                };
-                write(tx, at, &dispute).await?;
-            }
-            (true, false) => {
-                if let Some(dispute) = tx.get::<OpenDispute>(&record_name(at)).await? {
-                    tx.delete::<OpenDispute>(&record_name(at)).await?;
-                    tx.schedule(&SyncDispute::new(tx.partition(), at, &dispute))?;
-                }
-            }
-            _ => {}
-        }
-    }
-    Ok(())
-}
-
-async fn write(tx: &mut Transaction<'_>, at: LineRef, dispute: &OpenDispute) -> Result<()> {
-    tx.put(&record_name(at), dispute).await?;
-    tx.schedule(&SyncDispute::new(tx.partition(), at, dispute))
-}
-
 /// Opens a dispute with a reason. If another party has already opened one, it stays as it is.
 pub(super) async fn open(tx: &mut Transaction<'_>, view: &OrderView, reason: ProblemReason) -> Result<()> {
     let request = store::request(tx, view.actor.clone(), view.line, Action::OpenDispute);
@@ -144,53 +71,8 @@ pub(super) async fn open(tx: &mut Transaction<'_>, view: &OrderView, reason: Pro
     }
 }
 
-/// Makes the queue agree with one dispute: a job in the seller's partition, and an operation in the queue's. A dispute
-/// that is opened again has another time, and so its own job and entry.
-#[derive(Serialize, Deserialize)]
-pub struct SyncDispute {
-    seller: Id,
-    at: LineRef,
-    opened_ms: u64,
-}
-
-impl SyncDispute {
-    /// The job for the dispute of a line.
-    pub fn new(seller: &Id, at: LineRef, dispute: &OpenDispute) -> SyncDispute {
-        SyncDispute {
-            seller: seller.clone(),
-            at,
-            opened_ms: dispute.opened_ms,
-        }
-    }
-
-    /// The name of the dispute's entry in the staff's queue, which sorts by opening time.
-    pub fn entry_name(&self) -> String {
-        format!("{}.{}.{}", sortable(self.opened_ms), self.seller, record_name(self.at))
-    }
-
-    /// The dispute, if it is still open.
-    async fn source(&self, cx: &Context) -> Result<Option<OpenDispute>> {
-        let stored = cx
-            .records
-            .get::<OpenDispute>(&self.seller, &record_name(self.at))
-            .await?;
-        let dispute = stored.map(|stored| stored.value);
-        Ok(dispute.filter(|dispute| dispute.opened_ms == self.opened_ms))
-    }
-}
-
 #[async_trait]
-impl Job for SyncDispute {
-    const TYPE: &'static str = "dispute.sync";
-
-    fn queue(&self) -> String {
-        "indexes".into()
-    }
-
-    fn key(&self) -> String {
-        self.entry_name()
-    }
-
+impl RunJob for SyncDispute {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         Ok(match cx.call(self).await? {
             true => JobOutcome::RunAt(cx.now_ms() + REQUEUE_MS),
@@ -253,8 +135,11 @@ async fn confirm(cx: &Context, entry: QueuedDispute) -> Option<QueuedDispute> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::records::LotLink;
+    use auction::Currency;
     use commerce_core::testing::MemoryCluster;
     use marketplace::outbox::OUTBOX_VERSION;
+    use order_model::Role;
     use std::sync::Arc;
 
     /// A run of the job on a deposed leader. Between its read and its commit, the dispute ends and a newer run finishes.

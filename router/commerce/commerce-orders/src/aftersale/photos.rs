@@ -1,16 +1,14 @@
 //! The photos of an order's messages. They are records beside the thread, so they commit with their message, only the
 //! order's parties and operators can read them, and they are erased with the thread.
 
-use super::{call, thread::UNTIL_INACTIVE};
-use crate::{
-    actions::{Access, Caller, OrderRef},
-    records::sortable,
-};
+pub use crate::related::thread::Photo;
+
+use super::call;
+use crate::actions::{Access, Caller, OrderRef};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
 use commerce_types::error::Result;
@@ -19,27 +17,6 @@ use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<Photo>().operation::<ReadPhoto>();
-}
-
-/// One photo, named by its order's id and its number in the thread. Since cluster version 7.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Photo {
-    /// A WebP file in Base64.
-    pub webp: String,
-}
-
-impl Photo {
-    pub(super) fn name(order: u64, number: usize) -> String {
-        format!("{}.{number}", sortable(order))
-    }
-}
-
-impl RecordKind for Photo {
-    const KIND: &'static str = "order_photo";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Section("order_photos");
-    const ERASURE: Erasure = Erasure::Delete;
-    const RETENTION: Retention = UNTIL_INACTIVE;
 }
 
 /// Returns the caller's role in an order, and the photo with this number if there is one.

@@ -4,23 +4,30 @@
 //! the thread is its evidence. A seller cannot erase their account during a dispute.
 
 use super::{
-    disputes, messages,
+    messages,
     photos::Photo,
-    ratings::{self, Rating},
     thread::{Message, Thread},
-    unread::SyncUnread,
 };
-use crate::{guests::party_ids, lists, records::sortable, store};
+use crate::{
+    guests::party_ids,
+    lists,
+    records::sortable,
+    related::{
+        disputes,
+        ratings::{self, Rating},
+        thread_erasure::erase_thread,
+    },
+    store,
+};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
 };
 use commerce_types::error::Result;
-use marketplace::record::Change;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -63,45 +70,24 @@ pub(super) async fn start_retention(tx: &mut Transaction<'_>, order: u64) -> Res
     tx.schedule(&ExpireThreads {})
 }
 
-async fn erase_thread(tx: &mut Transaction<'_>, order: u64, thread: &Thread) -> Result<()> {
-    for number in 1..=thread.count {
-        tx.buffer(Message::KIND, &Message::name(order, number), None, Change::Delete);
-    }
-    for number in 1..=thread.photos.len() {
-        tx.buffer(Photo::KIND, &Photo::name(order, number), None, Change::Delete);
-    }
-    for (role, participant) in thread.participants() {
-        if !participant.unread.is_empty() {
-            tx.schedule(&SyncUnread::new(order, role, participant))?;
-        }
-    }
-    tx.delete::<Thread>(&sortable(order)).await
-}
-
 async fn is_disputed(tx: &mut Transaction<'_>, order: u64) -> Result<bool> {
     Ok(disputes::is_any_open(&store::load(tx, order).await?.lines))
-}
-
-/// Carries out an erasure that a dispute has postponed.
-pub(super) async fn erase_if_pending(tx: &mut Transaction<'_>, order: u64) -> Result<()> {
-    match tx.get::<Thread>(&sortable(order)).await? {
-        Some(thread) if thread.is_erasure_pending => erase_thread(tx, order, &thread).await,
-        _ => Ok(()),
-    }
 }
 
 /// Erases a seller's threads as their retention periods end.
 #[derive(Serialize, Deserialize)]
 struct ExpireThreads {}
 
-#[async_trait]
 impl Job for ExpireThreads {
     const TYPE: &'static str = "thread.expire_personal_data";
 
     fn queue(&self) -> String {
         "erasure".into()
     }
+}
 
+#[async_trait]
+impl RunJob for ExpireThreads {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let next_ms = cx.call(&EraseExpiredThreads(attempt.partition.clone())).await?;
         Ok(next_ms.map_or(JobOutcome::Done, JobOutcome::RunAt))

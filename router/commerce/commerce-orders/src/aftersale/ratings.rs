@@ -1,32 +1,32 @@
-//! Buyers' ratings of their orders, and each seller's reputation, which changes in the same commits. `score` decides
-//! which ratings count.
+//! Buyers' ratings of their orders, and each seller's reputation, which changes in the same commits.
+//! `related::score` decides which ratings count.
 
-use super::{
-    LotLink, call,
-    score::{self, ScanRatings, Score},
-};
+pub use crate::related::ratings::{OrderRating, Rating, Reputation};
+
+use super::call;
 use crate::{
     actions::{Access, Caller, OrderRef, OrderView},
     records::sortable,
+    related::{
+        ratings::{MAX_RECENT, read, reputation, was_paid},
+        score::{self, ScanRatings, Score},
+    },
 };
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
 use commerce_types::{
     BALANCES_VERSION,
     error::{Error, Result},
 };
-use order_model::{CancelReason, Line, LineState, Order, Role};
+use order_model::{LineState, Order, Role};
 use serde::{Deserialize, Serialize};
 
 /// How long a buyer can change a rating, from when they first gave it.
 pub const CHANGE_PERIOD_MS: u64 = 30 * 86_400_000;
-/// Ratings that a seller's profile shows.
-pub(super) const MAX_RECENT: usize = 20;
 /// How long after their payment a buyer can rate a lot that has not arrived.
 const UNDELIVERED_PERIOD_MS: u64 = 14 * 86_400_000;
 
@@ -35,102 +35,6 @@ pub(super) fn register(registry: &mut Registry) {
     registry.operation::<RateOrder>().operation::<RemoveRating>();
     registry.operation::<ReadReputation>();
     score::register(registry);
-}
-
-/// A buyer's opinion of an order. It is public, and does not name the buyer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rating {
-    /// From 1 to 5.
-    pub stars: u8,
-    /// May be empty.
-    pub comment: String,
-    /// The lot through which it was first given.
-    pub lot: LotLink,
-    /// When it was first given.
-    pub rated_ms: u64,
-}
-
-/// Named by an order's id.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct OrderRating {
-    /// The rating, unless there is none or staff have removed it.
-    pub published: Option<Rating>,
-    /// Staff have removed it, and the buyer cannot give another.
-    pub is_removed: bool,
-    /// The buyer has erased their account. No later erasure would find a new comment, so none can be added.
-    is_buyer_erased: bool,
-    /// The id under which it counts in the seller's score. Since format 2.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) rater: Option<Id>,
-}
-
-impl RecordKind for OrderRating {
-    const KIND: &'static str = "order_rating";
-    const FORMAT: u32 = 2;
-    const EXPORT: Export = Export::Section("ratings");
-    const ERASURE: Erasure = Erasure::Custom("the buyer's comment; a seller's erasure must not clear their record");
-    const RETENTION: Retention = Retention::Permanent;
-
-    fn format(&self) -> u32 {
-        if self.rater.is_some() { 2 } else { 1 }
-    }
-}
-
-/// A seller's totals. The stored ones cover every rating, and [`read_reputation`] returns those that count.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Reputation {
-    /// Lots that are paid and not refunded in full.
-    pub sold: u64,
-    /// Published ratings.
-    pub ratings: u64,
-    /// The sum of their stars.
-    pub stars: u64,
-    /// The orders that were rated last, newest first.
-    recent: Vec<u64>,
-    /// Only in a read's result: the score lacks some ratings, so these are the stored totals.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    needs_scan: bool,
-}
-
-impl RecordKind for Reputation {
-    const KIND: &'static str = "reputation";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("served publicly");
-    const ERASURE: Erasure = Erasure::Keep("signing in again must not clear a seller's record");
-    const RETENTION: Retention = Retention::Permanent;
-}
-
-pub(super) async fn reputation(tx: &mut Transaction<'_>) -> Result<Reputation> {
-    Ok(tx.get("").await?.unwrap_or_default())
-}
-
-pub(super) async fn read(tx: &mut Transaction<'_>, order: u64) -> Result<OrderRating> {
-    Ok(tx.get(&sortable(order)).await?.unwrap_or_default())
-}
-
-/// Keeps the sold count equal to the number of paid lots, as an order's lines change.
-pub(super) async fn count_sales(tx: &mut Transaction<'_>, before: &[Line], after: &[Line]) -> Result<()> {
-    let sold = |lines: &[Line]| lines.iter().filter(|line| line.undisputed_state().is_paid()).count() as u64;
-    if sold(before) == sold(after) {
-        return Ok(());
-    }
-    let mut totals = reputation(tx).await?;
-    totals.sold = (totals.sold + sold(after)).saturating_sub(sold(before));
-    tx.put("", &totals).await
-}
-
-/// Takes a rating out of the score, or puts it back, when a refund or a payment changes whether it counts.
-pub(super) async fn track_refunds(tx: &mut Transaction<'_>, before: &Order, order: &Order) -> Result<()> {
-    if score::is_refunded(before) == score::is_refunded(order) {
-        return Ok(());
-    }
-    let stored = read(tx, order.id).await?;
-    if stored.rater.is_some()
-        && let Some(mut score) = Score::read(tx).await?
-    {
-        score::update(tx, &mut score, order, &stored).await?;
-    }
-    Ok(())
 }
 
 /// Writes an order's rating, and corrects the totals for the one that it replaces.
@@ -160,22 +64,6 @@ async fn write(tx: &mut Transaction<'_>, order: &Order, new: &mut OrderRating) -
     }
     tx.put("", &totals).await?;
     tx.put(&sortable(order), new).await
-}
-
-/// The stars stay, so that the average does not change.
-pub(super) async fn erase_comment(tx: &mut Transaction<'_>, order: u64) -> Result<()> {
-    let mut stored = read(tx, order).await?;
-    stored.published.iter_mut().for_each(|rating| rating.comment.clear());
-    stored.is_buyer_erased = true;
-    tx.put(&sortable(order), &stored).await
-}
-
-/// Whether the buyer has paid for a line, even if they have got the money back. A sale that a restore has undone does
-/// not count.
-pub(super) fn was_paid(line: &Line) -> bool {
-    let state = line.undisputed_state();
-    let is_returned = matches!(state, LineState::RefundDue | LineState::Refunded);
-    state.is_paid() || is_returned && line.cancel_reason() != Some(CancelReason::Superseded)
 }
 
 /// Whether the buyer has paid for a lot, and the sale has since ended or they have waited long enough.

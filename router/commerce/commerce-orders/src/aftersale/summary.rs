@@ -1,14 +1,13 @@
 //! One read of an order's thread, dispute and rating. It includes no private text, so an open page can poll it.
 
-use super::{
-    call,
-    disputes::{self, OpenDispute},
-    ratings::{self, OrderRating},
-    thread::Thread,
-};
+use super::{call, ratings::check_can_rate, thread::Thread};
 use crate::{
     actions::{Access, Caller, OrderRef},
     records::{LineRef, sortable},
+    related::{
+        disputes::{self, OpenDispute},
+        ratings::{self, OrderRating},
+    },
 };
 use async_trait::async_trait;
 use auction::Id;
@@ -73,7 +72,7 @@ impl Operation for ReadSummary {
             last_message_ms: thread.as_ref().map(|thread| thread.last_ms),
             unread: reader.map_or(0, |reader| reader.unread.len()),
             dispute: tx.get(&disputes::record_name(LineRef { order, line })).await?,
-            can_rate: ratings::check_can_rate(tx, &self.0, &view, &rating).is_ok(),
+            can_rate: check_can_rate(tx, &self.0, &view, &rating).is_ok(),
             rating,
         }))
     }

@@ -1,18 +1,18 @@
 //! Tells users of new messages: by a list of unread threads in their own partition, and by push notification.
 
-use super::{
-    LotLink, prune, set_index_entry,
-    thread::{Participant, Thread},
-};
+pub use crate::related::unread::SyncUnread;
+
+use super::{LotLink, prune, set_index_entry, thread::Thread};
 use crate::{
     guests::{party_ids, same_person},
     records::sortable,
+    related::unread::job_key,
 };
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Notification,
     records::{Erasure, Export, Page, RecordKind, Retention, Stored},
     registry::Registry,
@@ -68,31 +68,6 @@ async fn confirm(cx: &Context, entry: Stored<UnreadThread>) -> Option<UnreadThre
     (!is_read).then_some(thread)
 }
 
-/// Makes a participant's list agree with a thread.
-#[derive(Clone, Serialize, Deserialize)]
-pub struct SyncUnread {
-    order: u64,
-    role: Role,
-    user: Id,
-}
-
-impl SyncUnread {
-    /// The job for one party to an order's thread.
-    pub fn new(order: u64, role: Role, participant: &Participant) -> SyncUnread {
-        let user = participant.id.clone();
-        SyncUnread { order, role, user }
-    }
-
-    /// The name of the thread's entry in the user's list of unread threads.
-    pub fn entry_name(&self, seller: &Id) -> String {
-        format!("{seller}.{}", job_key(self.order, self.role))
-    }
-}
-
-fn job_key(order: u64, role: Role) -> String {
-    format!("{order}.{}", if role == Role::Buyer { "buyer" } else { "seller" })
-}
-
 /// Reads a thread if the participant in `role` has unread messages in it.
 async fn unread_thread(cx: &Context, seller: &Id, order: u64, role: Role) -> Result<Option<Thread>> {
     let thread = cx.records.get::<Thread>(seller, &sortable(order)).await?;
@@ -101,17 +76,7 @@ async fn unread_thread(cx: &Context, seller: &Id, order: u64, role: Role) -> Res
 }
 
 #[async_trait]
-impl Job for SyncUnread {
-    const TYPE: &'static str = "thread.sync_unread";
-
-    fn queue(&self) -> String {
-        "indexes".into()
-    }
-
-    fn key(&self) -> String {
-        job_key(self.order, self.role)
-    }
-
+impl RunJob for SyncUnread {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (seller, job) = (attempt.partition.clone(), self.clone());
         cx.call(&UpdateUnread { seller, job }).await.map(|()| JobOutcome::Done)
@@ -153,7 +118,6 @@ pub(super) struct NotifyParticipant {
     pub(super) role: Role,
 }
 
-#[async_trait]
 impl Job for NotifyParticipant {
     const TYPE: &'static str = "thread.notify";
 
@@ -164,7 +128,10 @@ impl Job for NotifyParticipant {
     fn key(&self) -> String {
         job_key(self.order, self.role)
     }
+}
 
+#[async_trait]
+impl RunJob for NotifyParticipant {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if let Some(thread) = unread_thread(cx, attempt.partition, self.order, self.role).await?
             && let Some(recipient) = thread.participant(self.role)

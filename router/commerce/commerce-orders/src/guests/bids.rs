@@ -8,7 +8,7 @@ use auction::{Action, AuctionId, Command, Id, Reason};
 use commerce_core::{
     bidders,
     context::Context,
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
 };
 use commerce_types::{
     error::{Error, Result},
@@ -61,14 +61,16 @@ impl ClaimBids {
     }
 }
 
-#[async_trait]
 impl Job for ClaimBids {
     const TYPE: &'static str = "guest.claim_bids";
 
     fn queue(&self) -> String {
         bidders::CLAIM_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for ClaimBids {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         self.in_all_shards(cx).await.map(|()| JobOutcome::Done)
     }

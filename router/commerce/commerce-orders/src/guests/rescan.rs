@@ -6,7 +6,7 @@ use auction::{AuctionId, Id, Phase};
 use commerce_core::{
     bidders::CLAIM_QUEUE,
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
 };
 use commerce_types::{error::Result, ids::is_guest};
@@ -44,7 +44,6 @@ impl Operation for RescanClaims {
     }
 }
 
-#[async_trait]
 impl Job for RescanClaims {
     const TYPE: &'static str = "guest.rescan_claims";
 
@@ -56,7 +55,10 @@ impl Job for RescanClaims {
     fn key(&self) -> String {
         self.after.as_ref().map(String::from).unwrap_or_default()
     }
+}
 
+#[async_trait]
+impl RunJob for RescanClaims {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let scan = KeyScan {
             source: KeySource::UnclosedAuctions,

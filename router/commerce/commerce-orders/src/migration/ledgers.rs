@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
 };
@@ -107,14 +107,16 @@ impl Operation for UpgradeLedgers {
     }
 }
 
-#[async_trait]
 impl Job for UpgradeLedgers {
     const TYPE: &'static str = "ledger.upgrade_shard";
 
     fn queue(&self) -> String {
         "ledgers".into()
     }
+}
 
+#[async_trait]
+impl RunJob for UpgradeLedgers {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(shard) = shard_of_partition(&self.partition) else {
             return Ok(JobOutcome::Done);

@@ -5,9 +5,9 @@
 
 use crate::{
     balances,
-    effects::IndexPurchase,
     guests::RescanClaims,
     handover::hand_over,
+    jobs::orders::IndexPurchase,
     lists::offers_of,
     provider,
     records::{LineRef, Purchase, list_name},
@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::Page,
     registry::Registry,
 };
@@ -67,14 +67,16 @@ async fn has_scan_job(cx: &Context, partition: &Id) -> Result<bool> {
 #[derive(Serialize, Deserialize)]
 struct ShardUpgraded {}
 
-#[async_trait]
 impl Job for ShardUpgraded {
     const TYPE: &'static str = SHARD_UPGRADED;
 
     fn queue(&self) -> String {
         MIGRATION_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for ShardUpgraded {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if !is_new_shard(cx, attempt.partition).await? {
             let partition = fixed_id(CLUSTER_PARTITION);
@@ -132,14 +134,16 @@ impl Operation for ScheduleScan {
 #[derive(Serialize, Deserialize)]
 struct ScanCluster {}
 
-#[async_trait]
 impl Job for ScanCluster {
     const TYPE: &'static str = "sales.scan_cluster";
 
     fn queue(&self) -> String {
         MIGRATION_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for ScanCluster {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         for partition in (1..=cx.ports.cluster.shard_count()).filter_map(shard_partition) {
             let shard = Some(ScanShard::default());
@@ -195,7 +199,6 @@ struct ScanShard {
     is_retry: bool,
 }
 
-#[async_trait]
 impl Job for ScanShard {
     const TYPE: &'static str = "sales.scan_shard";
 
@@ -207,7 +210,10 @@ impl Job for ScanShard {
         let after = self.after.as_ref().map_or("", Id::as_str);
         format!("{after}{}", if self.is_retry { RETRY_SUFFIX } else { "" })
     }
+}
 
+#[async_trait]
+impl RunJob for ScanShard {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let page = closed_auctions(cx, attempt.partition, self.after.as_ref(), AUCTIONS_PER_JOB).await?;
         let repairs: Vec<_> = page.iter().map(|auction| repair(cx, auction)).collect();

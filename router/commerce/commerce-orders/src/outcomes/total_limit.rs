@@ -12,7 +12,7 @@ use commerce_core::{
     },
     context::{Context, Operation, Transaction},
     inbox::Activity,
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
 };
 use commerce_types::error::Result;
 use order_model::Order;
@@ -100,14 +100,16 @@ impl Operation for CheckUnpaidWins {
     }
 }
 
-#[async_trait]
 impl Job for CheckUnpaidWins {
     const TYPE: &'static str = "bidder.check_unpaid_wins";
 
     fn queue(&self) -> String {
         bidders::QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for CheckUnpaidWins {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         if cx.call(self).await? {
             return Ok(JobOutcome::RunAt(cx.now_ms() + RECHECK_MS));

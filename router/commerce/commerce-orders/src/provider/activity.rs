@@ -4,11 +4,12 @@
 //! order. An hourly sweep finds the changes whose webhooks were lost.
 
 use super::{charges::refresh_payment, load, processor, store_result, with_timeout};
+use crate::jobs::payments::{FEE_DELAY_MS, HOUR_MS, ReadFee};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
@@ -21,11 +22,6 @@ use order_model::{Action, Order, PaymentIndex};
 use serde::{Deserialize, Serialize};
 
 const QUEUE: &str = "processor";
-/// The reads that nobody waits for.
-pub(super) const READ_QUEUE: &str = "fees";
-const HOUR_MS: u64 = 3_600_000;
-/// The first read of a charge leaves time for its webhook, which makes that read unnecessary.
-const FEE_DELAY_MS: u64 = 2_000;
 /// How often a read is repeated because another one has changed the order meanwhile.
 const MAX_REREADS: usize = 3;
 /// Sweeps overlap, because the processor may list a change some time after it happened.
@@ -67,38 +63,8 @@ pub(crate) async fn sync(cx: &Context, order: &mut Order, payment: PaymentIndex)
     Err(Error::Unavailable("the charge keeps changing".into()))
 }
 
-/// Makes sure that the processor's fee for a payment is read. The old payments of an upgraded order are spread out,
-/// to leave the processor's rate limit to live charges.
-pub(crate) fn read_fee_later(tx: &mut Transaction<'_>, order: &Order, payment: PaymentIndex) -> Result<()> {
-    if tx.context().ports.payments.cards().is_none() {
-        return Ok(());
-    }
-    let is_new = order.payments[payment].received_ms == Some(tx.now_ms());
-    let spread_ms = order.id.wrapping_mul(100) % (24 * HOUR_MS);
-    let delay_ms = if is_new { FEE_DELAY_MS } else { spread_ms };
-    let order = order.id;
-    tx.schedule_at(&ReadFee { order, payment }, tx.now_ms() + delay_ms)
-}
-
-/// Reads a charge until the processor has determined its fee.
-#[derive(Serialize, Deserialize)]
-struct ReadFee {
-    order: u64,
-    payment: PaymentIndex,
-}
-
 #[async_trait]
-impl Job for ReadFee {
-    const TYPE: &'static str = "order.read_fee";
-
-    fn queue(&self) -> String {
-        READ_QUEUE.into()
-    }
-
-    fn key(&self) -> String {
-        format!("{}.{}", self.order, self.payment.0)
-    }
-
+impl RunJob for ReadFee {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut order = load(cx, attempt.partition, self.order).await?;
         let unread = order.payments.get(self.payment.0).filter(|own| own.facts.fee.is_none());
@@ -169,14 +135,16 @@ impl Operation for ScheduleSweep {
 #[derive(Serialize, Deserialize)]
 struct SweepCharges {}
 
-#[async_trait]
 impl Job for SweepCharges {
     const TYPE: &'static str = "processor.sweep";
 
     fn queue(&self) -> String {
         QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for SweepCharges {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let sweep = cx.records.get::<Sweep>(attempt.partition, "").await?;
         let Some((cards, sweep)) = cx.ports.payments.cards().zip(sweep) else {

@@ -1,12 +1,18 @@
 //! Collects an order's pending payments: by one authorization, or by a card charge that is prepared and then collected.
 
 use super::{activity, load, lost_charges, processor, scan, store_result, with_timeout};
-use crate::{order_number, records::LineRef, store};
+use crate::{
+    jobs::payments::{CollectPayments, POLL_INTERVAL_MS, RefreshPayment},
+    order_number,
+    records::LineRef,
+    related::lost_charges::scan_pending,
+    store,
+};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
 use commerce_types::{
@@ -21,10 +27,7 @@ use order_model::{
 };
 use serde::{Deserialize, Serialize};
 
-const QUEUE: &str = "charges";
-/// How often an unfinished charge is read, in case its webhook is lost.
-const POLL_INTERVAL_MS: u64 = 60_000;
-/// How often an open chargeback is read, for the same reason.
+/// How often an open chargeback is read, in case its webhook is lost.
 const CHARGEBACK_POLL_INTERVAL_MS: u64 = 3_600_000;
 
 pub(super) fn register(registry: &mut Registry) {
@@ -32,24 +35,8 @@ pub(super) fn register(registry: &mut Registry) {
     registry.operation::<RefreshPayment>().job::<RefreshPayment>();
 }
 
-/// Collects an order's pending payments, and stays scheduled until each has an outcome.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct CollectPayments {
-    pub(crate) order: u64,
-}
-
 #[async_trait]
-impl Job for CollectPayments {
-    const TYPE: &'static str = "order.collect";
-
-    fn queue(&self) -> String {
-        QUEUE.into()
-    }
-
-    fn key(&self) -> String {
-        self.order.to_string()
-    }
-
+impl RunJob for CollectPayments {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (mut order, mut result) = (load(cx, attempt.partition, self.order).await?, Ok(()));
         for payment in order.pending_authorizations() {
@@ -197,7 +184,7 @@ impl Operation for StorePrepared {
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Order> {
         if tx.last_restore().await?.map_or(0, |restore| restore.epoch) != self.payment.restore_epoch {
-            return Err(scan::scan_pending());
+            return Err(scan_pending());
         }
         let (order, payment) = (self.payment.order, PaymentIndex(self.payment.payment));
         let action = match self.prepared.clone() {
@@ -250,19 +237,6 @@ pub async fn refresh_payment(cx: &Context, payment: &PaymentRef) -> Result<()> {
     cx.call(&RefreshPayment(payment.clone())).await
 }
 
-/// Starts polling the order's open chargebacks.
-pub(crate) fn watch_chargebacks(tx: &mut Transaction<'_>, order: &Order) -> Result<()> {
-    for payment in order.payments_where(|payment| payment.chargeback == Some(Chargeback::Open)) {
-        let job = RefreshPayment(PaymentRef::new(order.seller.clone(), order.id, payment.0));
-        tx.schedule_at(&job, tx.now_ms() + POLL_INTERVAL_MS)?;
-    }
-    Ok(())
-}
-
-/// The operation that follows a webhook, and the job that it schedules.
-#[derive(Serialize, Deserialize)]
-pub(super) struct RefreshPayment(pub(super) PaymentRef);
-
 #[async_trait]
 impl Operation for RefreshPayment {
     const NAME: &'static str = "order.refresh_payment";
@@ -290,17 +264,7 @@ impl Operation for RefreshPayment {
 }
 
 #[async_trait]
-impl Job for RefreshPayment {
-    const TYPE: &'static str = "order.refresh_payment";
-
-    fn queue(&self) -> String {
-        QUEUE.into()
-    }
-
-    fn key(&self) -> String {
-        format!("{}.{}", self.0.order, self.0.payment)
-    }
-
+impl RunJob for RefreshPayment {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (mut order, payment) = (
             load(cx, attempt.partition, self.0.order).await?,

@@ -7,13 +7,14 @@
 use super::{processor, retry_delay_ms, with_timeout};
 use crate::{
     balances::{self, CreditPayout, SellerBook},
+    jobs::payments::TRANSFER_QUEUE,
     records::{SellerEntry, SellerEntryKind},
 };
 use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
 use commerce_types::{error::Result, payments::PaymentError, platform::CreditPayoutRequest};
@@ -51,18 +52,20 @@ impl PayCredit {
     }
 }
 
-#[async_trait]
 impl Job for PayCredit {
     const TYPE: &'static str = "balance.pay_credit";
 
     fn queue(&self) -> String {
-        super::transfers::QUEUE.into()
+        TRANSFER_QUEUE.into()
     }
 
     fn key(&self) -> String {
         self.currency.as_str().into()
     }
+}
 
+#[async_trait]
+impl RunJob for PayCredit {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let seller = attempt.partition;
         let book = self.advance(cx, seller, None).await?;

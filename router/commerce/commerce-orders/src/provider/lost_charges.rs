@@ -11,18 +11,19 @@
 //!
 //! Nothing is refunded automatically, because the lot may have shipped.
 
-use super::{RefreshPayment, close_pages, load, processor, with_timeout};
+use super::{close_pages, load, processor, with_timeout};
 use crate::{
+    jobs::payments::RefreshPayment,
     order_number,
     records::{LineRef, Sale, sortable},
+    related::lost_charges::{LostCharge, LostChargeState, LostChargesOfLot, ReviewLostCharge, earlier_charge, name_of},
     store,
 };
 use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
-    records::{Erasure, Export, RecordKind, Retention},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
 use commerce_types::{
@@ -30,95 +31,18 @@ use commerce_types::{
     cards::{ChargedLot, PaymentRef},
     error::{Error, Result},
 };
-use marketplace::outbox::RESTORE_QUEUE;
-use order_model::{Action, EarlierCharge, Line, Order, RestoreAction};
+use order_model::{Action, EarlierCharge, Order, RestoreAction};
 use serde::{Deserialize, Serialize};
 
 /// How often a charge that keeps a line on hold is read, to notice its refund.
 const POLL_INTERVAL_MS: u64 = 300_000;
 /// How long to wait for the outcome of a payment that was pending at the restore point.
 const PENDING_RECHECK_MS: u64 = 1_000;
-const FINANCIAL_RECORD: Erasure = Erasure::Keep("a financial record, with ids but no personal data");
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<LostCharge>().kind::<LostChargesOfLot>();
     registry.operation::<RecordLostCharge>().operation::<SettleLostCharge>();
     registry.operation::<LocateCharge>().job::<ReviewLostCharge>();
-}
-
-/// In the seller's partition, named by [`name_of`] the payment that it was made for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LostCharge {
-    hold: String,
-    pub lots: Vec<ChargedLot>,
-    pub state: LostChargeState,
-}
-
-/// How far a lost charge has been resolved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum LostChargeState {
-    /// A job is about to compare it with a line.
-    InReview,
-    /// No order matches it.
-    Unmatched,
-    /// The order with this id has it as a payment.
-    Adopted(u64),
-    /// The buyer has all of it back.
-    Returned,
-}
-
-impl RecordKind for LostCharge {
-    const KIND: &'static str = "lost_charge";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("a copy of the card processor's record");
-    const ERASURE: Erasure = FINANCIAL_RECORD;
-    const RETENTION: Retention = Retention::Permanent;
-}
-
-/// In the seller's partition, named after an auction.
-#[derive(Default, Serialize, Deserialize)]
-struct LostChargesOfLot {
-    payments: Vec<PaymentRef>,
-}
-
-impl RecordKind for LostChargesOfLot {
-    const KIND: &'static str = "lost_charges_of_lot";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("an index of the lost charges");
-    const ERASURE: Erasure = FINANCIAL_RECORD;
-    const RETENTION: Retention = Retention::Permanent;
-}
-
-/// At most one charge succeeds for a payment in one restore epoch.
-fn name_of(payment: &PaymentRef) -> String {
-    format!("{}.{}.{}", payment.order, payment.payment, payment.restore_epoch)
-}
-
-/// What the lost charges mean for a line. Those that are still unmatched are reviewed again.
-pub(crate) async fn earlier_charge(tx: &mut Transaction<'_>, line: &Line) -> Result<Option<EarlierCharge>> {
-    if tx.last_restore().await?.is_none() {
-        return Ok(None);
-    }
-    let index = tx.get::<LostChargesOfLot>(line.auction.as_str()).await?;
-    let mut found = None;
-    for payment in index.unwrap_or_default().payments {
-        let is_for_line = |lot: &ChargedLot| (&lot.auction, &lot.buyer) == (&line.auction, &line.buyer);
-        let lost = tx.get::<LostCharge>(&name_of(&payment)).await?;
-        let Some(mut lost) = lost.filter(|lost| lost.lots.iter().any(is_for_line)) else {
-            continue;
-        };
-        match lost.state {
-            LostChargeState::Adopted(_) => {}
-            LostChargeState::Returned => found = found.or(Some(EarlierCharge::Returned)),
-            LostChargeState::InReview | LostChargeState::Unmatched => {
-                (found, lost.state) = (Some(EarlierCharge::Unsettled), LostChargeState::InReview);
-                tx.put(&name_of(&payment), &lost).await?;
-                tx.schedule(&ReviewLostCharge(payment))?;
-            }
-        }
-    }
-    Ok(found)
 }
 
 /// For each of the lots that is now offered to the same buyer: its line and that line's order.
@@ -206,22 +130,8 @@ pub(super) async fn refresh(tx: &mut Transaction<'_>, payment: &PaymentRef) -> R
     Ok(true)
 }
 
-/// Reads a lost charge at the processor, and settles it. It stays scheduled while the charge keeps a line on hold.
-#[derive(Serialize, Deserialize)]
-struct ReviewLostCharge(PaymentRef);
-
 #[async_trait]
-impl Job for ReviewLostCharge {
-    const TYPE: &'static str = "restore.review_lost_charge";
-
-    fn queue(&self) -> String {
-        RESTORE_QUEUE.into()
-    }
-
-    fn key(&self) -> String {
-        name_of(&self.0)
-    }
-
+impl RunJob for ReviewLostCharge {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(lost) = cx.records.get::<LostCharge>(attempt.partition, &self.key()).await? else {
             return Ok(JobOutcome::Done);

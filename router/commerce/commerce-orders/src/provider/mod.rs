@@ -13,23 +13,20 @@ mod scan;
 mod transfers;
 mod wake;
 
-pub(super) use activity::{read_fee_later, start_sweep, sync};
+pub use crate::related::lost_charges::LostChargeState;
+pub(super) use activity::{start_sweep, sync};
 pub use charges::refresh_payment;
-pub(super) use charges::{CollectPayments, close_page, close_pages, collect, watch_chargebacks};
-pub(super) use lost_charges::earlier_charge;
-pub use lost_charges::{LocateCharge, LocatedCharge, LostChargeState};
-pub(super) use scan::scan_pending;
+pub(super) use charges::{close_page, close_pages, collect};
+pub use lost_charges::{LocateCharge, LocatedCharge};
 pub use scan::scanned_epoch;
-pub(super) use transfers::{MakeTransfers, make_transfers};
+pub(super) use transfers::make_transfers;
 pub use wake::release_payouts;
-pub(super) use wake::{ReleasePayouts, wake_seller};
 
 use super::{
-    effects::{ApplyAsSystem, LoadOrder},
+    operations::{ApplyAsSystem, LoadOrder, is_chargeable},
     outcomes,
 };
 use auction::Id;
-use charges::RefreshPayment;
 use commerce_core::{context::Context, ports::CardProcessor, registry::Registry};
 use commerce_types::{
     error::{Error, Result},
@@ -38,8 +35,6 @@ use commerce_types::{
 use order_model::{Action, LineIndex, Order};
 use std::time::Duration;
 
-/// A request makes the calls that it causes at once, so that it can report the result. The job follows if it fails.
-pub(super) const REQUEST_HEAD_START_MS: u64 = 1_000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RETRY_DELAY_MS: u64 = 6 * 3_600_000;
 
@@ -57,12 +52,6 @@ pub(super) fn register(registry: &mut Registry) {
 /// The wait after this many refusals in a row. It grows to hours, because a processor limits an account's reads.
 fn retry_delay_ms(failures: u32) -> u64 {
     (1_000_u64 << (2 * failures.min(16))).min(MAX_RETRY_DELAY_MS)
-}
-
-/// Whether the card processor can take the amount due for a line.
-pub(super) fn is_chargeable(cx: &Context, order: &Order, line: LineIndex) -> bool {
-    let cards = cx.ports.payments.cards();
-    cards.is_none_or(|cards| cards.check_amount(order.currency, order.amount_due(line).get()).is_ok())
 }
 
 /// Whether a buyer's saved card may be charged for a line without asking them.

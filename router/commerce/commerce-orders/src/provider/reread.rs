@@ -4,12 +4,12 @@
 //! disputes have changed. A payout is not listed, but can only belong to an order that was open at the restore point.
 
 use super::{activity, charges::refresh_payment, credit::PayCredit, load, processor, with_timeout};
-use crate::records::OpenOrder;
+use crate::{jobs::payments::READ_QUEUE, records::OpenOrder};
 use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Page, RecordKind},
     registry::Registry,
 };
@@ -127,12 +127,11 @@ impl Operation for Reread {
     }
 }
 
-#[async_trait]
 impl Job for Reread {
     const TYPE: &'static str = "restore.reread";
 
     fn queue(&self) -> String {
-        activity::READ_QUEUE.into()
+        READ_QUEUE.into()
     }
 
     fn key(&self) -> String {
@@ -141,7 +140,10 @@ impl Job for Reread {
             _ => self.epoch.to_string(),
         }
     }
+}
 
+#[async_trait]
+impl RunJob for Reread {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let next = match &self.step {
             RereadStep::Changes { since_ms, cursor } => {

@@ -2,17 +2,17 @@
 //!
 //! A restored shard prepares no charge and ends no unpaid sale until the scan has covered it. The scan closes the payment
 //! pages and intents that no order has committed, and records each successful charge that no order has as a
-//! [`LostCharge`](super::lost_charges::LostCharge). From then on, orders need only those records.
+//! [`LostCharge`](crate::related::lost_charges::LostCharge). From then on, orders need only those records.
 //!
 //! The processor can list its charges only by time. One scan therefore serves all shards that are waiting when it starts.
 
 use super::{load, lost_charges::RecordLostCharge, processor, reread, with_timeout};
-use crate::{balances, records::sortable};
+use crate::{balances, records::sortable, related::lost_charges::scan_pending};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Restore, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
 };
@@ -56,10 +56,6 @@ pub async fn scanned_epoch(cx: &Context, seller: &Id) -> Result<u64> {
     }
 }
 
-pub(crate) fn scan_pending() -> Error {
-    Error::Unavailable("the card payments made after the restore point are still being looked up".into())
-}
-
 /// Returns whether the shard needs a scan.
 async fn request_scan(cx: &Context, shard: u32) -> Result<bool> {
     let Some(own) = shard_partition(shard) else {
@@ -82,14 +78,16 @@ async fn request_scan(cx: &Context, shard: u32) -> Result<bool> {
 #[derive(Serialize, Deserialize)]
 struct ShardRestored {}
 
-#[async_trait]
 impl Job for ShardRestored {
     const TYPE: &'static str = SHARD_RESTORED;
 
     fn queue(&self) -> String {
         RESTORE_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for ShardRestored {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.resumed_after_restore_ms(attempt.partition).await?;
         let shard = shard_of_partition(attempt.partition).filter(|_| cx.ports.payments.cards().is_some());
@@ -159,14 +157,16 @@ impl Operation for RequestScan {
 #[derive(Serialize, Deserialize)]
 struct ScanCharges {}
 
-#[async_trait]
 impl Job for ScanCharges {
     const TYPE: &'static str = "restore.scan_charges";
 
     fn queue(&self) -> String {
         RESTORE_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for ScanCharges {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let stored = cx.records.get::<ChargeScan>(attempt.partition, "").await?;
         let before = stored.map(|stored| stored.value).unwrap_or_default();

@@ -1,12 +1,12 @@
 //! Makes an order's payouts, refunds and reversals.
 
 use super::{activity, load, retry_delay_ms, store_result, with_timeout};
-use crate::balances;
+use crate::{balances, jobs::payments::MakeTransfers};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
 use commerce_types::{
@@ -17,30 +17,12 @@ use order_model::{Action, Order, TransferIndex, TransferKind, TransferStatus};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-pub(super) const QUEUE: &str = "transfers";
-
 pub(super) fn register(registry: &mut Registry) {
     registry.job::<MakeTransfers>().operation::<ReadDestination>();
 }
 
-/// Makes an order's ready transfers. It stays scheduled while one is stuck, so that an alert reports it.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct MakeTransfers {
-    pub(crate) order: u64,
-}
-
 #[async_trait]
-impl Job for MakeTransfers {
-    const TYPE: &'static str = "order.transfer";
-
-    fn queue(&self) -> String {
-        QUEUE.into()
-    }
-
-    fn key(&self) -> String {
-        self.order.to_string()
-    }
-
+impl RunJob for MakeTransfers {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut order = load(cx, attempt.partition, self.order).await?;
         make_transfers(cx, &mut order).await?;

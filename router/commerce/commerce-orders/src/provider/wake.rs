@@ -1,16 +1,17 @@
 //! Resumes what waits for a seller: payouts, refunds that need their money, their credit, and their buyers' charges.
 
-use super::{MakeTransfers, credit::PayCredit, transfers::QUEUE};
+use super::credit::PayCredit;
 use crate::{
     balances::{self, SellerBook},
+    jobs::payments::{MakeTransfers, ReleasePayouts, WakeSeller},
     records::LineRef,
-    sellers, store,
+    store,
 };
 use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{JobAttempt, JobOutcome, RunJob},
     payout_accounts::PayoutAccount,
     records::Page,
     registry::Registry,
@@ -34,22 +35,8 @@ pub(super) fn register(registry: &mut Registry) {
     registry.job::<WakeSeller>();
 }
 
-/// Schedules [`release_payouts`] for the transaction's seller. Needs cluster version 7.
-pub(crate) fn wake_seller(tx: &mut Transaction<'_>) -> Result<()> {
-    tx.schedule(&WakeSeller {})
-}
-
-#[derive(Serialize, Deserialize)]
-struct WakeSeller {}
-
 #[async_trait]
-impl Job for WakeSeller {
-    const TYPE: &'static str = "balance.wake";
-
-    fn queue(&self) -> String {
-        QUEUE.into()
-    }
-
+impl RunJob for WakeSeller {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         release_payouts(cx, attempt.partition).await.map(|()| JobOutcome::Done)
     }
@@ -62,7 +49,7 @@ pub async fn release_payouts(cx: &Context, seller: &Id) -> Result<()> {
         let seller = seller.clone();
         cx.call(&ResumeOrder { seller, order }).await
     };
-    sellers::for_each_open_order(cx, seller, resume).await?;
+    store::for_each_open_order(cx, seller, resume).await?;
     match balances::is_enabled(cx) && cx.ports.payments.cards().is_some() {
         true => cx.call(&ResumeCredit(seller.clone())).await,
         false => Ok(()),
@@ -138,13 +125,6 @@ impl Operation for ResumeCredit {
     }
 }
 
-/// Requests an order's due payouts: a job, and the operation that it runs.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct ReleasePayouts {
-    pub(crate) seller: Id,
-    pub(crate) order: u64,
-}
-
 #[async_trait]
 impl Operation for ReleasePayouts {
     const NAME: &'static str = "order.release_payouts";
@@ -162,17 +142,7 @@ impl Operation for ReleasePayouts {
 }
 
 #[async_trait]
-impl Job for ReleasePayouts {
-    const TYPE: &'static str = "order.release_payouts";
-
-    fn queue(&self) -> String {
-        QUEUE.into()
-    }
-
-    fn key(&self) -> String {
-        self.order.to_string()
-    }
-
+impl RunJob for ReleasePayouts {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let started_ms = cx.now_ms();
         Ok(match cx.call(self).await? {

@@ -2,7 +2,7 @@
 
 use crate::{
     balances::{self, Hold, PayoutStanding, SellerBook},
-    provider,
+    jobs::payments::wake_seller,
     records::{SellerEntry, SellerEntryKind},
 };
 use async_trait::async_trait;
@@ -145,7 +145,7 @@ impl Operation for ChangeBalance {
             | BalanceChange::DebtPaid(currency, _) => self.post(tx, currency).await?,
         }
         tx.put("", &standing).await?;
-        provider::wake_seller(tx)
+        wake_seller(tx)
     }
 }
 
@@ -158,5 +158,5 @@ pub async fn after_ban_change(tx: &mut Transaction<'_>, status: SellerStatus) ->
     if std::mem::take(&mut standing.is_ban_waived) {
         tx.put("", &standing).await?;
     }
-    provider::wake_seller(tx)
+    wake_seller(tx)
 }

@@ -15,7 +15,7 @@ use commerce_core::{
         history::{OrderKey, PaidOrders, RecordOutcome},
     },
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
 use commerce_types::{
@@ -300,7 +300,6 @@ impl Operation for SyncBuyer {
     }
 }
 
-#[async_trait]
 impl Job for SyncBuyer {
     const TYPE: &'static str = "bidder.sync_order";
 
@@ -312,7 +311,10 @@ impl Job for SyncBuyer {
         let failed = self.failed.map(|at| at.0.to_string()).unwrap_or_default();
         format!("{}.{}.{}.{failed}", self.order.seller, self.order.order, self.buyer)
     }
+}
 
+#[async_trait]
+impl RunJob for SyncBuyer {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }

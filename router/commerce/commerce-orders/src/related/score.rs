@@ -11,7 +11,7 @@ use auction::Id;
 use commerce_core::{
     bidders::card_links::linked_accounts,
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
 };
@@ -25,7 +25,7 @@ const MAX_REFUNDED_STARS: u8 = 2;
 const MAX_PER_BUYER: usize = 20;
 const RATINGS_PER_STEP: usize = 50;
 
-pub(super) fn register(registry: &mut Registry) {
+pub(crate) fn register(registry: &mut Registry) {
     registry.kind::<Score>().kind::<BuyerRatings>();
     registry.operation::<ScanRatings>().job::<ScanRatings>();
 }
@@ -40,14 +40,14 @@ struct Vote {
 
 /// In a seller's partition, with an empty name.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Score {
-    pub(super) buyers: u64,
-    pub(super) stars: u64,
+pub(crate) struct Score {
+    pub(crate) buyers: u64,
+    pub(crate) stars: u64,
     /// The latest ratings that count, newest first.
     recent: Vec<Vote>,
     /// The name of the last rating that the scan has added.
     scanned: Option<String>,
-    pub(super) is_complete: bool,
+    pub(crate) is_complete: bool,
 }
 
 impl RecordKind for Score {
@@ -60,7 +60,7 @@ impl RecordKind for Score {
 
 impl Score {
     /// `None` below cluster version 7. A record proves that version to a node that has not learned it yet.
-    pub(super) async fn read(tx: &mut Transaction<'_>) -> Result<Option<Score>> {
+    pub(crate) async fn read(tx: &mut Transaction<'_>) -> Result<Option<Score>> {
         let stored = tx.get::<Score>("").await?;
         if stored.is_some() || tx.context().ports.cluster.version() < BALANCES_VERSION {
             return Ok(stored);
@@ -72,7 +72,7 @@ impl Score {
     }
 
     /// The orders of the latest ratings that count, newest first.
-    pub(super) fn recent_orders(&self) -> Vec<u64> {
+    pub(crate) fn recent_orders(&self) -> Vec<u64> {
         self.recent.iter().map(|vote| vote.order).collect()
     }
 
@@ -113,7 +113,7 @@ impl RecordKind for BuyerRatings {
 }
 
 /// Whether the buyer has got back more than half of the prices that they paid.
-pub(super) fn is_refunded(order: &Order) -> bool {
+fn is_refunded(order: &Order) -> bool {
     let paid = order.lines.iter().filter(|line| ratings::was_paid(line));
     let (kept, prices) = (kept_amount(order), paid.map(|line| line.price).sum::<Money>());
     kept + kept < prices
@@ -121,7 +121,7 @@ pub(super) fn is_refunded(order: &Order) -> bool {
 
 /// The id under which an order's rating counts. A claimed guest is their account, and accounts with the same card are
 /// its first holder. If the seller is among those, it is the seller, whose own ratings never count.
-pub(super) async fn rater_of(cx: &Context, order: &Order) -> Result<Id> {
+pub(crate) async fn rater_of(cx: &Context, order: &Order) -> Result<Id> {
     let Some(buyer) = order.lines.first().map(|line| &line.buyer) else {
         return Ok(order.seller.clone());
     };
@@ -134,7 +134,7 @@ pub(super) async fn rater_of(cx: &Context, order: &Order) -> Result<Id> {
 }
 
 /// Makes the score agree with an order and its rating. A rating without a rater is left to the scan.
-pub(super) async fn update(
+pub(crate) async fn update(
     tx: &mut Transaction<'_>,
     score: &mut Score,
     order: &Order,
@@ -154,9 +154,23 @@ pub(super) async fn update(
     tx.put("", score).await
 }
 
+/// Takes a rating out of the score, or puts it back, when a refund or a payment changes whether it counts.
+pub(super) async fn track_refunds(tx: &mut Transaction<'_>, before: &Order, order: &Order) -> Result<()> {
+    if is_refunded(before) == is_refunded(order) {
+        return Ok(());
+    }
+    let stored = ratings::read(tx, order.id).await?;
+    if stored.rater.is_some()
+        && let Some(mut score) = Score::read(tx).await?
+    {
+        update(tx, &mut score, order, &stored).await?;
+    }
+    Ok(())
+}
+
 /// Adds the next ratings of a seller to the score. As an operation, it leaves any others to the job.
 #[derive(Serialize, Deserialize)]
-pub(super) struct ScanRatings(pub(super) Id);
+pub(crate) struct ScanRatings(pub(crate) Id);
 
 #[async_trait]
 impl Operation for ScanRatings {
@@ -195,14 +209,16 @@ impl Operation for ScanRatings {
     }
 }
 
-#[async_trait]
 impl Job for ScanRatings {
     const TYPE: &'static str = "rating.scan";
 
     fn queue(&self) -> String {
         "indexes".into()
     }
+}
 
+#[async_trait]
+impl RunJob for ScanRatings {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }

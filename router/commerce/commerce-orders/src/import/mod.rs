@@ -3,10 +3,9 @@
 //!
 //! The sales of one show are imported in one commit, so that lots which were checked out together stay together.
 
-use super::{
-    Fulfillment,
-    convert::{self, StoredSale},
-};
+mod convert;
+pub(crate) mod formats;
+
 use crate::{
     balances,
     close::{self, Close},
@@ -22,6 +21,8 @@ use commerce_core::{
     seller_status::SellerStatus,
 };
 use commerce_types::error::{Error, Result};
+use convert::StoredSale;
+use formats::Fulfillment;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use marketplace::order::{Order as StoredOrder, OrderStatus as Stage};
 use order_model as model;

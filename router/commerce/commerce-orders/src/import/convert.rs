@@ -1,6 +1,6 @@
 //! Converts the sales that cluster versions 4 and 5 stored into lines of an order. No I/O.
 
-use super::Fulfillment;
+use super::formats::Fulfillment;
 use marketplace::order::{Order as StoredOrder, OrderStatus as Stage};
 use order_model::{
     Deadline, Funding, Line, LineIndex, LineState, Money, Order, Parcel, Payment, PaymentMethod, PaymentState,

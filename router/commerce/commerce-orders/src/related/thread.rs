@@ -1,8 +1,7 @@
 //! The records of a message thread, and its rules. An order has one thread for all of its lots. A second-chance offer
 //! is another order, and so has its own.
 
-use super::LotLink;
-use crate::records::sortable;
+use crate::records::{LotLink, sortable};
 use auction::{AuctionId, Id};
 use commerce_core::{
     records::{Erasure, Export, RecordKind, Retention},
@@ -18,9 +17,9 @@ pub const MAX_MESSAGES_PER_ROLE: u32 = 200;
 const MAX_PHOTOS_PER_ROLE: usize = 12;
 /// Request ids that a thread remembers.
 const REMEMBERED_REQUESTS: usize = 32;
-pub(super) const UNTIL_INACTIVE: Retention = Retention::Until("`orders.address_days` after the thread's last message");
+const UNTIL_INACTIVE: Retention = Retention::Until("`orders.address_days` after the thread's last message");
 
-pub(super) fn register(registry: &mut Registry) {
+pub(crate) fn register(registry: &mut Registry) {
     registry.kind::<Message>().kind::<Thread>();
 }
 
@@ -79,6 +78,27 @@ impl RecordKind for Message {
     const RETENTION: Retention = UNTIL_INACTIVE;
 }
 
+/// One photo, named by its order's id and its number in the thread. Since cluster version 7.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Photo {
+    /// A WebP file in Base64.
+    pub webp: String,
+}
+
+impl Photo {
+    pub(crate) fn name(order: u64, number: usize) -> String {
+        format!("{}.{number}", sortable(order))
+    }
+}
+
+impl RecordKind for Photo {
+    const KIND: &'static str = "order_photo";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Section("order_photos");
+    const ERASURE: Erasure = Erasure::Delete;
+    const RETENTION: Retention = UNTIL_INACTIVE;
+}
+
 /// The buyer or the seller of a thread.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Participant {
@@ -98,7 +118,7 @@ pub struct Thread {
     buyer: Participant,
     seller: Participant,
     /// The number of the last message.
-    pub(super) count: u32,
+    pub(crate) count: u32,
     /// The time of the last message.
     pub last_ms: u64,
     /// The ids of the latest requests, each with the number of its message.
@@ -107,7 +127,7 @@ pub struct Thread {
     pub is_erasure_pending: bool,
     /// Who sent each photo, from number 1. Since format 2.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) photos: Vec<Role>,
+    pub(crate) photos: Vec<Role>,
 }
 
 impl RecordKind for Thread {
@@ -152,13 +172,13 @@ impl Thread {
     }
 
     /// `None` for staff.
-    pub(super) fn participant(&self, role: Role) -> Option<&Participant> {
+    pub(crate) fn participant(&self, role: Role) -> Option<&Participant> {
         let mut participants = self.participants().into_iter();
         participants.find_map(|(own, participant)| (own == role).then_some(participant))
     }
 
     /// The number of the message that a request has already added.
-    pub(super) fn added_by(&self, request_id: &str) -> Option<u32> {
+    pub(crate) fn added_by(&self, request_id: &str) -> Option<u32> {
         let mut requests = self.requests.iter();
         requests.find_map(|(id, number)| (id == request_id).then_some(*number))
     }
@@ -187,7 +207,7 @@ impl Thread {
     }
 
     /// Counts a new photo, and returns its number.
-    pub(super) fn add_photo(&mut self, by: Role) -> Result<usize> {
+    pub(crate) fn add_photo(&mut self, by: Role) -> Result<usize> {
         if self.photos.iter().filter(|sender| **sender == by).count() >= MAX_PHOTOS_PER_ROLE {
             return Err(Error::Limit(format!(
                 "each party can send at most {MAX_PHOTOS_PER_ROLE} photos about an order"
@@ -198,7 +218,7 @@ impl Thread {
     }
 
     /// Marks the messages up to a number as read. Returns whether that leaves none unread where there were some.
-    pub(super) fn mark_read(&mut self, reader: Role, up_to: u32) -> bool {
+    pub(crate) fn mark_read(&mut self, reader: Role, up_to: u32) -> bool {
         let mut participants = self.participants_mut().into_iter();
         let Some((_, participant)) = participants.find(|(role, own)| *role == reader && !own.unread.is_empty()) else {
             return false;

@@ -1,0 +1,42 @@
+//! The records beside an order that its commit must keep consistent with it. Nothing here writes an order: the requests
+//! and jobs that do are in `aftersale` and `provider`.
+//!
+//! ```text
+//!   thread         a message thread and its rules     thread_erasure   deletes one
+//!   unread         the job that lists it as unread    disputes         one record per disputed lot
+//!   ratings        ratings and a seller's totals      score            which ratings count
+//!   lost_charges   charges that a restore has discarded
+//! ```
+
+pub(crate) mod disputes;
+pub(crate) mod lost_charges;
+pub(crate) mod ratings;
+pub(crate) mod score;
+pub mod thread;
+pub(crate) mod thread_erasure;
+pub(crate) mod unread;
+
+use crate::records::sortable;
+use commerce_core::context::Transaction;
+use commerce_types::error::Result;
+use order_model::{Event, EventKind, Order};
+
+/// Must run before each write of an order, while the transaction still reads the old one. It compares the two, so it
+/// does not depend on which action, migration or chargeback caused the change.
+pub(super) async fn before_save(tx: &mut Transaction<'_>, order: &Order, events: &[Event]) -> Result<()> {
+    let before = tx.get::<Order>(&sortable(order.id)).await?;
+    let old_lines = before.as_ref().map_or(&[][..], |before| &before.lines);
+    ratings::count_sales(tx, old_lines, &order.lines).await?;
+    // The sales of older releases earn no credit by being migrated.
+    if let Some(before) = &before
+        && events.iter().all(|event| event.kind != EventKind::Migrated)
+    {
+        score::track_refunds(tx, before, order).await?;
+        crate::outcomes::track(tx, before, order)?;
+    }
+    disputes::track(tx, old_lines, order, events).await?;
+    if disputes::is_any_open(old_lines) && !disputes::is_any_open(&order.lines) {
+        thread_erasure::erase_if_pending(tx, order.id).await?;
+    }
+    Ok(())
+}
