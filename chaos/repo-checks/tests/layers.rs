@@ -5,70 +5,102 @@
 use crate::tidy::{Source, sources};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Modules that are one layer, and may import each other.
-#[rustfmt::skip]
-const SINGLE_LAYERS: &[(&str, &[&str])] = &[
-    // The table of keys generates its parser, and the sources suggest the key that a misspelling is closest to.
-    ("node/rushroom-config", &["keys", "resolve", "source"]),
-    // A commit of an order schedules jobs, which commit to orders.
-    ("router/commerce/commerce-orders", &[
-        "actions", "aftersale", "close", "effects", "handover", "lists", "migration", "provider", "sellers", "store",
-    ]),
-];
+/// Directories that are checked at every depth too. In these, a file may not use an item that its parent defines.
+const LAYERED_DIRECTORIES: &[&str] = &["node/rushroom-cli/src/admin/"];
+/// The parent's name in the graph of a nested module.
+const PARENT: &str = "mod";
 
-/// For each top-level module, the top-level modules that it uses.
+/// For each child of a module, the siblings that it uses.
 type Graph = BTreeMap<String, BTreeSet<String>>;
 
-fn identifiers(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| !c.is_alphanumeric() && c != '_')
-        .filter(|word| !word.is_empty())
+fn is_separator(c: char) -> bool {
+    !c.is_alphanumeric() && c != '_'
 }
 
-/// The first segment of every path that follows `prefix`, including each path of a `{…}` group.
-fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
-    let mut names = Vec::new();
-    for rest in code.split(prefix).skip(1) {
-        names.extend(identifiers(rest).next());
+fn identifiers(text: &str) -> impl Iterator<Item = &str> {
+    text.split(is_separator).filter(|word| !word.is_empty())
+}
+
+/// The module of a file, by its path below `src`.
+fn module_of(file: &str) -> Vec<&str> {
+    match file.trim_end_matches(".rs").trim_end_matches("/mod") {
+        "lib" | "main" => Vec::new(),
+        path => path.split('/').collect(),
+    }
+}
+
+/// Resolves the path or `{…}` group at the start of `text` against `base`, and appends each result to `paths`.
+fn resolve<'a>(text: &'a str, mut base: Vec<&'a str>, paths: &mut Vec<Vec<&'a str>>) {
+    if text.starts_with('{') {
         let mut depth = 0;
-        for (at, c) in rest.char_indices() {
+        for (at, c) in text.char_indices() {
             depth += i32::from(c == '{') - i32::from(c == '}');
-            if depth == 0 {
-                break;
-            }
-            if depth == 1 && c == ',' && !rest[at + 1..].trim_start().starts_with('}') {
-                names.extend(identifiers(&rest[at..]).next());
+            match (depth, c) {
+                (0, _) => break,
+                (1, '{' | ',') => resolve(text[at + 1..].trim_start(), base.clone(), paths),
+                _ => {}
             }
         }
+        return;
     }
-    names
+    let segment = text.split(is_separator).next().unwrap();
+    match segment {
+        "crate" => base.clear(),
+        "super" => base.truncate(base.len().saturating_sub(1)),
+        "" if text.starts_with('*') => base.push("*"),
+        "" | "self" => {}
+        name => base.push(name),
+    }
+    match text[segment.len()..].strip_prefix("::") {
+        Some(rest) => resolve(rest, base, paths),
+        None => paths.push(base),
+    }
 }
 
-/// Builds a crate's graph from the code of its files, by their paths below `src`.
-fn module_graph(files: &[(&str, String)]) -> Graph {
-    let module_of = |path: &str| identifiers(path).next().unwrap().to_owned();
-    let (roots, files): (Vec<_>, Vec<_>) = files.iter().partition(|file| ["lib.rs", "main.rs"].contains(&file.0));
-    let modules: BTreeSet<String> = files.iter().map(|file| module_of(file.0)).collect();
+/// Every path in a file that starts with `crate` or `super`, relative to the crate root.
+fn used_paths<'a>(file: &'a str, code: &'a str) -> Vec<Vec<&'a str>> {
+    let mut paths = Vec::new();
+    for (at, _) in code.match_indices("crate::").chain(code.match_indices("super::")) {
+        if !code[..at].ends_with("::") {
+            resolve(&code[at..], module_of(file), &mut paths);
+        }
+    }
+    paths
+}
+
+/// The segment of `path` that follows `parent`.
+fn child_of<'a>(parent: &[&str], path: &[&'a str]) -> Option<&'a str> {
+    path.get(parent.len()).copied().filter(|_| path.starts_with(parent))
+}
+
+/// Builds the graph of `parent`'s children from the code of a crate's files, by their paths below `src`.
+fn module_graph(parent: &[&str], files: &[(&str, String)]) -> Graph {
+    let modules: BTreeSet<&str> = files
+        .iter()
+        .filter_map(|file| child_of(parent, &module_of(file.0)))
+        .collect();
+    let roots = files.iter().filter(|file| module_of(file.0) == parent);
     let mut reexports = BTreeMap::new();
-    for import in roots.iter().flat_map(|root| root.1.split("use ").skip(1)) {
+    for import in roots.flat_map(|root| root.1.split("use ").skip(1)) {
         let path = import.split(';').next().unwrap();
         let mut words = identifiers(path).skip_while(|word| ["crate", "self"].contains(word));
         if let Some(module) = words.next().filter(|word| modules.contains(*word)) {
             reexports.extend(words.map(|word| (word, module)));
         }
     }
-    let mut graph = Graph::new();
-    for (path, code) in files {
-        let from = module_of(path);
-        let mut names = names_after(code, "crate::");
-        if [format!("{from}.rs"), format!("{from}/mod.rs")].contains(&path.to_string()) {
-            names.extend(names_after(code, "super::"));
-        }
-        let used = names.into_iter().filter_map(|name| {
-            let module = modules.get(name).map(String::as_str);
-            module.or_else(|| reexports.get(name).copied())
-        });
-        let used: Vec<String> = used.filter(|to| *to != from).map(str::to_owned).collect();
-        graph.entry(from).or_default().extend(used);
+    let owner = |name: &str| {
+        let module = modules.get(name).or_else(|| reexports.get(name)).copied();
+        module.or((!parent.is_empty()).then_some(PARENT))
+    };
+    let mut graph = Graph::from([(PARENT.to_owned(), modules.iter().map(ToString::to_string).collect())]);
+    for (file, code) in files {
+        let Some(from) = child_of(parent, &module_of(file)) else {
+            continue;
+        };
+        let paths = used_paths(file, code);
+        let used = paths.iter().filter_map(|path| owner(child_of(parent, path)?));
+        let others = used.filter(|to| *to != from).map(str::to_owned);
+        graph.entry(from.to_owned()).or_default().extend(others);
     }
     graph
 }
@@ -76,7 +108,8 @@ fn module_graph(files: &[(&str, String)]) -> Graph {
 /// The imports that are part of a cycle, as `from -> to`.
 fn cyclic_imports(graph: &Graph) -> Vec<String> {
     let reaches = |start: &String, goal: &String| {
-        let (mut seen, mut stack) = (BTreeSet::new(), vec![start]);
+        let mut seen = BTreeSet::new();
+        let mut stack = vec![start];
         while let Some(module) = stack.pop() {
             stack.extend(graph[module].iter().filter(|next| seen.insert(*next)));
         }
@@ -90,27 +123,31 @@ fn cyclic_imports(graph: &Graph) -> Vec<String> {
 }
 
 #[test]
-fn top_level_modules_have_no_import_cycle() {
+fn modules_have_no_import_cycle() {
     let sources = sources();
+    for directory in LAYERED_DIRECTORIES {
+        let exists = sources.iter().any(|source| source.path.starts_with(directory));
+        assert!(exists, "{directory} has no Rust file");
+    }
     let mut crates: BTreeMap<&str, Vec<(&str, String)>> = BTreeMap::new();
+    let mut parents = BTreeSet::new();
     for Source { path, code, .. } in &sources {
         if let Some((name, file)) = path.split_once("/src/")
             && !file.starts_with("compat")
         {
             crates.entry(name).or_default().push((file, code.join("\n")));
+            parents.insert((name, Vec::new()));
+            if LAYERED_DIRECTORIES.iter().any(|directory| path.starts_with(directory)) {
+                parents.insert((name, module_of(file)));
+            }
         }
     }
     assert!(crates.len() > 15, "only {} crates were found", crates.len());
     let mut report = Vec::new();
-    for (name, files) in crates {
-        let layer = SINGLE_LAYERS
-            .iter()
-            .find(|row| row.0 == name)
-            .map_or(&[][..], |row| row.1);
-        let mut cyclic = cyclic_imports(&module_graph(&files));
-        cyclic.retain(|import| !import.split(" -> ").all(|module| layer.contains(&module)));
+    for (name, parent) in parents {
+        let cyclic = cyclic_imports(&module_graph(&parent, &crates[name]));
         if !cyclic.is_empty() {
-            report.push(format!("{name}: {}", cyclic.join(", ")));
+            report.push(format!("{name}/src/{}: {}", parent.join("/"), cyclic.join(", ")));
         }
     }
     assert!(report.is_empty(), "import cycles:\n{}", report.join("\n"));
@@ -119,18 +156,41 @@ fn top_level_modules_have_no_import_cycle() {
 #[test]
 fn cycles_are_found_through_groups_and_reexports() {
     let cycles_with = |storage: &str| {
-        cyclic_imports(&module_graph(&[
-            ("lib.rs", "pub use host::{Host, ReadError};".into()),
-            (
-                "host/mod.rs",
-                "use crate::{\n    config::{A, B},\n    storage::Wal,\n};".into(),
-            ),
-            ("config.rs", String::new()),
-            ("storage/wal.rs", storage.into()),
-        ]))
+        cyclic_imports(&module_graph(
+            &[],
+            &[
+                ("lib.rs", "pub use host::{Host, ReadError};".into()),
+                (
+                    "host/mod.rs",
+                    "use crate::{\n    config::{A, B},\n    storage::Wal,\n};".into(),
+                ),
+                ("config.rs", String::new()),
+                ("storage/wal.rs", storage.into()),
+            ],
+        ))
     };
     let cycle = ["host -> storage", "storage -> host"];
     assert!(cycles_with("use crate::{config::{A, host},};\nlet host = 1;").is_empty());
     assert_eq!(cycles_with("fn f(_: crate::host::Host) {}"), cycle);
     assert_eq!(cycles_with("use crate::{config::A, ReadError};"), cycle);
+}
+
+#[test]
+fn cycles_are_found_in_nested_modules() {
+    let cycles_with = |mode: &str| {
+        let files = [
+            ("admin/mod.rs", "pub use args::AdminArgs;\nfn helper() {}".into()),
+            ("admin/args.rs", "use super::restore::Mode;".into()),
+            ("admin/restore/mode.rs", mode.into()),
+        ];
+        cyclic_imports(&module_graph(&["admin"], &files))
+    };
+    let cycle = ["args -> restore", "restore -> args"];
+    assert!(cycles_with("use super::args;\nuse crate::args::A;").is_empty());
+    assert_eq!(cycles_with("use super::super::args::A;"), cycle);
+    assert_eq!(cycles_with("use crate::{print, admin::{args::A},};"), cycle);
+    assert_eq!(cycles_with("use crate::admin::AdminArgs;"), cycle);
+    for import in ["use crate::admin::helper;", "use super::super::*;"] {
+        assert!(cycles_with(import).contains(&"restore -> mod".to_owned()), "{import}");
+    }
 }
