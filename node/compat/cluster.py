@@ -47,10 +47,11 @@ def environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith("RUSHROOM_")}
 
 
-def run(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+def run(*arguments: str | Path, clock_offset_s: int = 0) -> subprocess.CompletedProcess[str]:
     """Runs one CLI command and captures its output. The caller checks the exit code."""
     command = [binary(), *arguments]
-    return subprocess.run(command, env=environment(), capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    variables = environment() | shifted_clock(clock_offset_s)
+    return subprocess.run(command, env=variables, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
 
 
 def require_release(version: str, checkout: Path) -> None:
@@ -119,10 +120,15 @@ def request(url: str, method: str = "GET", body: object = None, headers: dict[st
         return Response(response.status, response.headers, response.read())
 
 
+def _is_throttled(response: Response) -> bool:
+    """Such a request has had no effect. Any other 503 is a failure."""
+    return response.status == 429 or (response.status == 503 and b'"code":"busy"' in response.body)
+
+
 def paced_request(url: str, method: str, body: object, headers: dict[str, str]) -> Response:
-    """Like `request`, but waits whenever the user's rate limit is reached, which depends on the machine's speed."""
+    """Like `request`, but waits out a rate limit or an overload, which depend on the machine's speed."""
     deadline = time.monotonic() + TIMEOUT_S
-    while (response := request(url, method, body, headers)).status == 429 and time.monotonic() < deadline:
+    while _is_throttled(response := request(url, method, body, headers)) and time.monotonic() < deadline:
         time.sleep(0.1)
     return response
 

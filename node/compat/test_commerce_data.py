@@ -11,6 +11,7 @@ import time
 
 from cluster import request, wait_for
 from stored import stripe, webhooks
+from stored.balances import CREDIT, EXTERNAL_REFUND
 from stored.client import Client
 from stored.commerce import (
     ADOPTED,
@@ -25,11 +26,11 @@ from stored.commerce import (
     seller_of,
 )
 from stored.exchange import Exchange, check
-from stored.fixtures import RELEASED, Fixture, unpack
+from stored.fixtures import RELEASED, Fixture, fixture_paths, unpack
 from stored.marketplace import ADDRESS, RUNNER_UP_BID
 from stored.record_store import Job, RecordStore
 from stored.scenario import BUY_NOW
-from stored.testing import StoredDataCase
+from stored.testing import StoredDataCase, for_each
 
 # Times after the end of the recording. At the first, the rescheduled jobs are still waiting. At the second, they are
 # due, and so are the retries and polls. At the third, every deadline and retention period has passed.
@@ -44,11 +45,9 @@ CHANGING = (
 )
 
 
-def fixtures():
-    found = [Fixture.load(path.with_name("commerce")) for path in sorted(RELEASED.glob("*/data/commerce.tar.xz"))]
-    if not found:
-        raise FileNotFoundError(f"no commerce fixtures in {RELEASED}")
-    return found
+def changes_in_restore(exchange: Exchange) -> bool:
+    own_totals = ("/balance", "/statement") if exchange.user == f"{PREFIX}-seller" else ()
+    return any(part in exchange.path for part in CHANGING + own_totals)
 
 
 def at_version_7(exchange: Exchange) -> Exchange:
@@ -89,19 +88,26 @@ class Site:
         return [charge["amount"] for charge in charges], *moved
 
     def unfinished_jobs(self, jobs):
-        """A job that has succeeded is deleted, or sleeps until a later time."""
+        """Maps the unfinished ones to their stored state. A job that has succeeded is deleted, or sleeps."""
         store = RecordStore(self.node)
         partitions = {(job.shard, job.partition) for job in jobs}
         stored = {(job.partition, job.name): job for key in partitions for job in store.jobs(*key)}
         pairs = ((job, stored.get((job.partition, job.name))) for job in jobs)
-        return [new for old, new in pairs if new and (new.failures or new.due_ms <= old.due_ms)]
+        return {old: new for old, new in pairs if new and (new.failures or new.due_ms <= old.due_ms)}
 
     def await_due_jobs(self):
-        due = [job for job in self.jobs if job.due_ms <= self.cluster.now_s() * 1000]
+        due = {job: job for job in self.jobs if job.due_ms <= self.cluster.now_s() * 1000}
+
+        def have_succeeded():
+            # Each partition costs a process, so finished ones are not read again.
+            nonlocal due
+            due = self.unfinished_jobs(due)
+            return not due
+
         try:
-            wait_for("the stored jobs to succeed", lambda: not self.unfinished_jobs(due))
+            wait_for("the stored jobs to succeed", have_succeeded)
         except TimeoutError as error:
-            error.add_note("\n".join(map(str, self.unfinished_jobs(due))))
+            error.add_note("\n".join(map(str, due.values())))
             raise
         self.note_succeeded_types()
 
@@ -124,21 +130,17 @@ class CommerceCase(StoredDataCase):
 
 
 class ReleasedCommerce(CommerceCase):
-    def test_data_directory(self):
-        for fixture in fixtures():
-            with self.subTest(fixture.path.parts[-3]):
-                self.reopen(fixture)
+    @for_each(fixture_paths("commerce"))
+    def test_data_directory(self, path):
+        self.reopen(Fixture.load(path))
 
     def test_data_directory_at_version_7(self):
-        """The release's orders, ledgers and jobs continue in the same way after the upgrade."""
-        for fixture in fixtures():
-            with self.subTest(fixture.path.parts[-3]):
-                self.reopen(fixture, upgrade_to=7)
+        """The orders, ledgers and jobs of version 6 continue in the same way after the upgrade."""
+        self.reopen(Fixture.load(RELEASED / "0.3.0/data/commerce"), upgrade_to=7)
 
-    def test_continuous_backup(self):
-        for fixture in fixtures():
-            with self.subTest(fixture.path.parts[-3]):
-                self.restore(fixture)
+    @for_each(fixture_paths("commerce"))
+    def test_continuous_backup(self, path):
+        self.restore(Fixture.load(path))
 
     def reopen(self, fixture, upgrade_to=None):
         site = Site(fixture, fixture.cluster(self.scratch()))
@@ -162,6 +164,9 @@ class ReleasedCommerce(CommerceCase):
                     self.assert_interrupted_orders_finish(site)
                     self.assert_orders_continue(site)
                     self.assert_show_continues(site)
+                    if site.manifest.has_version(7):
+                        self.assert_balances_continue(site)
+                        self.assert_queued_mail_is_sent(site)
 
                 site.set_clock(MONTHS_LATER_S)
                 stand_in.set_clock(site.cluster.clock_offset_s)
@@ -170,18 +175,19 @@ class ReleasedCommerce(CommerceCase):
                     self.assert_deadlines_passed(site)
                     # Only now, because its stored job runs once a day.
                     self.assert_dispute_continues(site)
-                    if upgrade_to:
+                    if upgrade_to or site.manifest.has_version(7):
                         self.assert_ledgers_match_stripe(site)
         self.assertEqual({job.type for job in site.jobs} - site.succeeded_types, set())
 
     def restore(self, fixture):
         backup, key = self.continuous_backup(fixture)
-        self.succeeds("admin", "backup", "verify", backup.as_uri(), *key)
         site = Site(fixture, fixture.empty_cluster(self.scratch(), 1))
         # The secret is not in a backup. Without it, the recorded tokens would be invalid.
         site.node.data.mkdir(parents=True)
         shutil.copy(fixture.cluster(self.scratch()).nodes[0].data / "secret", site.node.data)
         site.set_clock(LATER_S)
+        self.cli_clock_offset_s = site.cluster.clock_offset_s
+        self.succeeds("admin", "backup", "verify", backup.as_uri(), *key)
         with webhooks.Receiver() as receiver, self.stand_in(fixture) as stand_in, site.cluster:
             stand_in.set_clock(site.cluster.clock_offset_s)
             source = ("--from", backup.as_uri(), *key)
@@ -192,7 +198,7 @@ class ReleasedCommerce(CommerceCase):
             site.set_clock(LATER_S + BACKOFF_S)
             site.cluster.start()
             site.await_due_jobs()
-            unchanged = [each for each in fixture.exchanges if not any(part in each.path for part in CHANGING)]
+            unchanged = [each for each in fixture.exchanges if not changes_in_restore(each)]
             self.assertEqual(check(list(map(at_version_7, unchanged)), site.node.http, site.manifest.tokens), [])
             self.assert_webhooks_arrived(site, receiver)
             self.assert_interrupted_orders_finish(site)
@@ -260,6 +266,22 @@ class ReleasedCommerce(CommerceCase):
         verdict = site.user("rival").bid(lot("show-waiting"), "below", {"amount": RUNNER_UP_BID - 500})
         self.assertEqual(verdict["leader"], site.manifest.ids[f"{PREFIX}-winner"])
 
+    def assert_balances_continue(self, site):
+        """A held credit is paid once it is released, and a repeated report of a refund changes nothing."""
+        operator = site.user("operator")
+        seller = site.user("held-seller")
+        self.assertEqual(seller.get("balance")["block"], "held")
+        actions = f"admin/users/{site.manifest.ids[f'{PREFIX}-held-seller']}/balance/actions"
+        operator.post(actions, action="release", reason="Checked")
+        self.assertEqual(wait_for("the credit", site.stripe.balance_transfers), [CREDIT])
+
+        operator.post(f"admin/orders/{lot('external')}/mark-refunded", **EXTERNAL_REFUND)
+        self.assertEqual(operator.get(f"orders/{lot('external')}")["refunded"], EXTERNAL_REFUND["amount"])
+
+    def assert_queued_mail_is_sent(self, site):
+        sent = [path.read_text() for path in (site.node.directory / "mail").glob("*.json")]
+        self.assertEqual(sum(f"{PREFIX}-regular@example.test" in mail for mail in sent), 1, sent)
+
     def assert_deadlines_passed(self, site):
         """What the jobs with a distant due time must do."""
         site.await_order("expiring", {"state": "canceled", "cancel_reason": "expired"})
@@ -289,6 +311,8 @@ class ReleasedCommerce(CommerceCase):
         # A restore has left this charge without an order.
         (lost,) = site.stripe.charges(lot(ON_HOLD))
         recorded = provider_balance("seller") + provider_balance("new-seller")
+        if site.manifest.has_version(7):
+            recorded += provider_balance("held-seller")
         self.assertEqual(recorded + lost["amount"] - lost["fee"], site.stripe.balance())
         charges, cursor = [], ""
         while cursor is not None:
@@ -303,7 +327,7 @@ class GuardDetectsLoss(CommerceCase):
     """Each check fails when something is taken away from a copy of the fixtures."""
 
     def setUp(self):
-        self.fixture = fixtures()[0]
+        self.fixture = Fixture.load(fixture_paths("commerce")[0])
 
     def test_backup_without_its_key(self):
         backup, _ = self.continuous_backup(self.fixture)

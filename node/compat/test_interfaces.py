@@ -4,7 +4,7 @@ import json
 import unittest
 
 from cluster import binary
-from interfaces import asyncapi, cli, config, grpc, metrics, openapi, routes, snapshot, sources
+from interfaces import asyncapi, cli, config, deploy, gateway, grpc, metrics, openapi, routes, snapshot, sources
 from interfaces.program import output
 from interfaces.record import running_node
 from interfaces.snapshot import REPOSITORY
@@ -12,7 +12,7 @@ from interfaces.snapshot import REPOSITORY
 
 class InterfaceTest(unittest.TestCase):
     def assert_compatible(self, name, breaks):
-        for version in snapshot.releases():
+        for version in snapshot.releases(name):
             with self.subTest(release=version):
                 found = breaks(snapshot.load(version, name))
                 if found:
@@ -34,8 +34,15 @@ class Binaries(InterfaceTest):
     def test_commands_and_flags(self):
         self.assert_compatible("cli", lambda released: cli.breaks(released, binary().parent))
 
+    def test_gateway(self):
+        self.assert_compatible("gateway", lambda released: gateway.breaks(released, REPOSITORY / gateway.COMMAND))
+
 
 class Sources(InterfaceTest):
+    def test_units_and_chart_values(self):
+        current = deploy.describe(REPOSITORY)
+        self.assert_compatible("deploy", lambda released: deploy.breaks(released, current))
+
     def test_declared_metrics(self):
         current = metrics.declared(REPOSITORY)
         self.assert_compatible("metrics", lambda released: metrics.breaks(released["declared"], current))

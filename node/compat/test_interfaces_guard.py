@@ -1,4 +1,4 @@
-"""The checks of config, CLI, metrics, gRPC and source names report each kind of break, and allow aliases."""
+"""The checks of every interface but HTTP and WebSocket report each kind of break, and allow aliases."""
 
 import sys
 import tempfile
@@ -6,7 +6,7 @@ import unittest
 from pathlib import Path
 
 from cluster import binary
-from interfaces import cli, config, grpc, metrics, record, snapshot, sources
+from interfaces import cli, config, deploy, gateway, grpc, metrics, record, snapshot, sources
 
 # Stands in for a build that renamed `lanes.window`. MODE selects how much of the old name it keeps.
 RENAMED_KEY = """
@@ -64,8 +64,8 @@ class Config(unittest.TestCase):
         )
 
     def test_alias_passes_only_if_its_variable_is_read(self):
-        program = Path(self.enterContext(tempfile.TemporaryDirectory()), "rushroom")
         for mode, expected in (("alias", []), ("no variable", ["variable RUSHROOM_LANES_WINDOW: ignored"])):
+            program = Path(self.enterContext(tempfile.TemporaryDirectory()), "rushroom")
             program.write_text(f"#!{sys.executable}\nMODE = {mode!r}\n{RENAMED_KEY}")
             program.chmod(0o755)
             self.assertEqual(self.breaks("lanes.window", program), expected)
@@ -187,6 +187,35 @@ class SourceNames(unittest.TestCase):
                 "alert RushroomAbsent: removed",
                 "variable CHAOS_ABSENT: removed",
                 "webhook type order.absent: removed",
+            ],
+        )
+
+
+class Gateway(unittest.TestCase):
+    def test_ignored_variable(self):
+        cases = snapshot.load("0.4.0", "gateway")["cases"]
+        program = Path(self.enterContext(tempfile.TemporaryDirectory()), "gateway")
+        for variable, case, aspect in (
+            ("MTX_SRTADDRESS", "own addresses", "listeners"),
+            ("MTX_SRT", "MTX_SRT=false", "listeners"),
+            ("GATEWAY_TRANSCODE_STREAMS", "invalid streams", "exit code"),
+            ("MTX_PATHDEFAULTS_SRTPUBLISHPASSPHRASE", "SRT without the passphrase", "key checks"),
+        ):
+            program.write_text(f"#!/bin/sh\nunset {variable}\nexec '{snapshot.REPOSITORY / gateway.COMMAND}'\n")
+            program.chmod(0o755)
+            found = gateway.breaks({"cases": {case: cases[case]}}, program)
+            self.assertIn(f"gateway, {case}: {aspect} changed", "\n".join(found))
+
+
+class Deploy(unittest.TestCase):
+    def test_removed_and_changed_names(self):
+        released = {"unit": {"absent.service User": "a"}, "chart value": {"shard.absent": 1, "sandbox": 1}}
+        self.assertEqual(
+            deploy.breaks(released, deploy.describe(snapshot.REPOSITORY)),
+            [
+                "unit absent.service User: removed",
+                "chart value shard.absent: removed",
+                "chart value sandbox: changed from 1 to true",
             ],
         )
 

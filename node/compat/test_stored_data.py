@@ -7,24 +7,25 @@ import dataclasses
 import json
 import shutil
 
+import pytest
 from cluster import NodeExited, request, wait_for
-from stored import continuation, cql, webhooks
+from stored import continuation, cql, pre_bids, webhooks
 from stored.client import Client
 from stored.exchange import EXPIRY_MARGIN_MS, check, compare, served_by
-from stored.fixtures import RELEASED, Fixture, releases
+from stored.fixtures import RELEASED, Fixture, fixture_paths, releases
 from stored.marketplace import ADDRESS, SHIPPING_FEE
 from stored.scenario import BUY_NOW, HIDDEN_MAXIMUM, INCREMENT, PREFIXES, TERMS
-from stored.testing import StoredDataCase
+from stored.testing import StoredDataCase, for_each
 
-
-def releases_below_version_6():
-    return [RELEASED / version / "data" for version in ("0.1.0", "0.2.0")]
+# Three nodes keep two cores busy. Several such clusters slow each other down, and spend longer on ticks and polls.
+ONE_AT_A_TIME = pytest.mark.xdist_group("three-nodes")
 
 
 def share_of(node, exchanges):
     """A shard's leader serves its values whichever node is asked, so three nodes can divide those reads."""
     divisible = [each for each in served_by(2, exchanges) if each.source == "shard"]
-    return divisible[node.id - 1 :: 3] + [each for each in exchanges if each not in divisible]
+    divided = set(map(id, divisible))
+    return divisible[node.id - 1 :: 3] + [each for each in exchanges if id(each) not in divided]
 
 
 def is_about_orders(exchange):
@@ -49,43 +50,7 @@ def at_version_6(fixture, exchange):
     return dataclasses.replace(exchange, value=value)
 
 
-class ReleasedData(StoredDataCase):
-    def test_one_node_data_directory(self):
-        """Since 0.3.0, the single node is the `commerce` fixture, which `test_commerce_data.py` opens."""
-        for release in releases_below_version_6():
-            with self.subTest(release.parent.name):
-                self.reopen(Fixture.load(release / "one-node"))
-
-    def test_three_node_data_directories(self):
-        for release in releases():
-            with self.subTest(release.parent.name):
-                self.reopen(Fixture.load(release / "three-nodes"))
-
-    def test_orders_migrate_in_a_running_cluster(self):
-        for release in releases_below_version_6():
-            for name in ("one-node", "three-nodes"):
-                with self.subTest(f"{release.parent.name} {name}"):
-                    self.upgrade(Fixture.load(release / name))
-
-    def test_backup(self):
-        for release in releases():
-            with self.subTest(release.parent.name):
-                self.restore(Fixture.load(release / "three-nodes"), self.backup(release))
-
-    def test_export(self):
-        for release in releases():
-            with self.subTest(release.parent.name):
-                export = release / "export.jsonl"
-                auction = json.loads(export.read_bytes().splitlines()[0])["auction"]
-                report = self.succeeds("verify", export)
-                for field in ("id", "leader", "price"):
-                    self.assertIn(str(auction[field]), report)
-
-    def test_cql_schema(self):
-        for release in releases():
-            with self.subTest(release.parent.name):
-                self.assertEqual(cql.differences((release / "schema.cql").read_text(), cql.SCHEMA.read_text()), [])
-
+class ReleasedDataCase(StoredDataCase):
     def reopen(self, fixture):
         cluster = fixture.cluster(self.scratch())
         for node in cluster.nodes:
@@ -112,11 +77,12 @@ class ReleasedData(StoredDataCase):
             self.assert_continues(fixture, cluster, receiver)
 
     def restore(self, fixture, backup):
-        self.succeeds("admin", "backup", "verify", backup.as_uri())
         # Shard 0 is the cluster map, which a new cluster creates for itself.
         each_shard = [["--shard", str(shard + 1)] for shard in range(int(fixture.manifest.settings["cluster.shards"]))]
         selections = [["--all"]] if (backup / "cluster").exists() else each_shard
         cluster = fixture.empty_cluster(self.scratch(), 1)
+        self.cli_clock_offset_s = cluster.clock_offset_s
+        self.succeeds("admin", "backup", "verify", backup.as_uri())
         (node,) = cluster.nodes
         # Backups before 0.3.0 hold no item media, which their manual says to copy separately.
         for old in [] if fixture.manifest.cluster_version else fixture.cluster(self.scratch()).nodes:
@@ -137,6 +103,8 @@ class ReleasedData(StoredDataCase):
         url, manifest = cluster.nodes[-1].http, fixture.manifest
         self.assertEqual(receiver.differences(manifest.undelivered, cluster.now_s), [])
         self.assert_auctions_continue(fixture, url)
+        if manifest.has_version(7):
+            self.assert_pre_bids_continue(fixture, url)
         if manifest.shows:
             continuation.Marketplace(fixture, url).run(receiver)
         for prefix in PREFIXES:
@@ -165,6 +133,17 @@ class ReleasedData(StoredDataCase):
                 export.write_bytes(winner.send("GET", f"/api/v1/auctions/{auction}/export").body)
                 self.succeeds("verify", export)
 
+    def assert_pre_bids_continue(self, fixture, url):
+        """The stored pre-bids open as the release opened the same ones, and both auctions remember the claim."""
+        site = continuation.Marketplace(fixture, url)
+        for prefix in PREFIXES:
+            seller = site.client(f"{prefix}-seller")
+            seller.post(f"auctions/{prefix}-pre-bids-waiting/start")
+            guest = fixture.manifest.ids[f"{prefix}-claimed"]
+            for path in (f"auctions/{prefix}-pre-bids-{name}" for name in ("opened", "waiting")):
+                continuation.expect(path, seller.get(path), leader=guest, price=pre_bids.OPENING_PRICE)
+                site.expect_refused(f"{prefix}-claimant", f"{path}/bids", {"amount": 2 * pre_bids.HIGHEST}, "leading")
+
     def assert_session_refreshes(self, fixture, cluster, user):
         """The longest session lasts ten years. After that, the key must still be recognised as one that has ended."""
         account = next(e.value for e in fixture.exchanges if (e.path, e.user) == ("/api/v1/me", user))
@@ -176,6 +155,52 @@ class ReleasedData(StoredDataCase):
         self.assertIn(outcome, allowed)
 
 
+class ReleasedData(ReleasedDataCase):
+    """Since 0.3.0, the single node is the `commerce` fixture, which `test_commerce_data.py` opens."""
+
+    @for_each(fixture_paths("one-node"))
+    def test_data_directory(self, path):
+        self.reopen(Fixture.load(path))
+
+    @for_each(fixture_paths("one-node"))
+    def test_orders_migrate_in_a_running_cluster(self, path):
+        self.upgrade(Fixture.load(path))
+
+    @for_each(fixture_paths("three-nodes"))
+    def test_backup(self, path):
+        self.restore(Fixture.load(path), self.backup(path.parent))
+
+    def test_export(self):
+        for release in releases():
+            with self.subTest(release.parent.name):
+                export = release / "export.jsonl"
+                auction = json.loads(export.read_bytes().splitlines()[0])["auction"]
+                report = self.succeeds("verify", export)
+                for field in ("id", "leader", "price"):
+                    self.assertIn(str(auction[field]), report)
+
+    def test_export_with_pre_bids(self):
+        report = self.succeeds("verify", RELEASED / "0.4.0/data/export-pre-bids.jsonl")
+        self.assertIn(f"price {pre_bids.OPENING_PRICE}", report)
+
+    def test_cql_schema(self):
+        for release in releases():
+            with self.subTest(release.parent.name):
+                self.assertEqual(cql.differences((release / "schema.cql").read_text(), cql.SCHEMA.read_text()), [])
+
+
+@ONE_AT_A_TIME
+class ReleasedCluster(ReleasedDataCase):
+    @for_each(fixture_paths("three-nodes"))
+    def test_data_directory(self, path):
+        self.reopen(Fixture.load(path))
+
+    @for_each([RELEASED / version / "data/three-nodes" for version in ("0.1.0", "0.2.0")])
+    def test_orders_migrate_in_a_running_cluster(self, path):
+        self.upgrade(Fixture.load(path))
+
+
+@ONE_AT_A_TIME
 class Upgrade(StoredDataCase):
     def test_show_runs_after_upgrade_to_version_5(self):
         fixture = Fixture.load(releases()[0] / "three-nodes")

@@ -4,6 +4,7 @@ Help text supplies defaults and required arguments. Whether a released name or v
 parser, so hidden aliases pass. Every probe ends in `--help`, so no command runs.
 """
 
+import functools
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -26,11 +27,13 @@ EXAMPLES = {
     "rushroom admin backup --to": "file:///backups",
     "rushroom admin backup list #1": "file:///backups",
     "rushroom admin backup verify #1": "file:///backups",
+    "rushroom admin cluster promote --from": "file:///backups",
     "rushroom admin node join #1": "id=4 zone=a region=local grpc=[::1]:9 http=http://[::1]:9 trunk=[::1]:9",
     "rushroom admin payments reconcile --since": "30d",
     "rushroom admin restore --at": "2026-01-31T09:00:00Z",
     "rushroom admin restore --cluster": "8c1f6e0b57d2a943",
     "rushroom admin restore --from": "file:///backups",
+    "rushroom admin restore --history": "8c1f6e0b57d2a943",
     "rushroom admin token create --expires-in": "90d",
     "rushroom cluster add-host #1": "127.0.0.1",
     "rushroom cluster init --backup-recipient": AGE_RECIPIENT,
@@ -53,6 +56,8 @@ ENTRY = re.compile(
 )
 
 
+# Releases repeat most of each other's probes.
+@functools.cache
 def _probe(directory: Path, command: str, *arguments: str) -> Outcome:
     program, *path = command.split()
     return run(directory / program, *path, *arguments, "--help")

@@ -4,6 +4,7 @@
 `config default` and `config doc`, under the key that an alias stands for.
 """
 
+import functools
 import json
 import re
 import tempfile
@@ -29,6 +30,8 @@ EXAMPLES = {
     "grpc.listen": ["[::1]:9"],
     "http.listen": ["[::1]:9"],
     "http.proxies": ["127.0.0.0/8,::1"],
+    "mail.from": ["orders@example.test"],
+    "mail.smtp_tls": ["tls", "none"],
     "media.announce": ["127.0.0.1", "::1"],
     "media.hls_base_url": ["http://127.0.0.1:9"],
     "media.ip": ["::1"],
@@ -37,6 +40,7 @@ EXAMPLES = {
     "media.srt_url": ["srt://127.0.0.1:9"],
     "payments.provider": ["fake"],
     "payments.stripe_currencies": ["USD,EUR"],
+    "payments.stripe_payout_countries": ["US,CA"],
     "payments.stripe_url": ["http://127.0.0.1:9"],
     "telemetry.format": ["json"],
     "turn.urls": ["stun:127.0.0.1:9"],
@@ -84,6 +88,12 @@ def _check(rushroom: Path, *arguments: str, env: dict[str, str] | None = None) -
     return run(rushroom, "config", "check", *arguments, env=env)
 
 
+# Releases repeat most of each other's values.
+@functools.cache
+def _check_variable(rushroom: Path, variable: str, value: str) -> Outcome:
+    return _check(rushroom, env={variable: value})
+
+
 def _check_file(rushroom: Path, values: Json) -> Outcome:
     with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
         file.writelines(f"{name} = {json.dumps(value)}\n" for name, value in values.items())
@@ -117,7 +127,7 @@ def _key_breaks(rushroom: Path, name: str, old: Json, current: Json) -> Iterator
             yield f"config key {name}: {aspect} changed from {before} to {after}"
     variable = old["variable"]
     for value in old["accepts"]:
-        if not (outcome := _check(rushroom, env={variable: value})).ok:
+        if not (outcome := _check_variable(rushroom, variable, value)).ok:
             yield f"config key {name}: {variable}={value} is refused: {outcome.error}"
     if variable != new["variable"] and not _is_read(rushroom, variable):
         yield f"variable {variable}: ignored"

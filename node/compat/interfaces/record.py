@@ -3,6 +3,7 @@
     RUSHROOM_BIN=RELEASE_BUILD/rushroom ../../.ci/netns python3 -m interfaces.record VERSION CHECKOUT
 
 `chaos` and `chaos-sim` of the release must be in the same directory as `rushroom`, unless `--programs` omits them.
+It needs PyYAML, which the Python of `.ci/compat install` has.
 """
 
 import argparse
@@ -16,7 +17,7 @@ from pathlib import Path
 
 from cluster import Cluster, binary, require_release
 
-from . import asyncapi, cli, config, grpc, metrics, openapi, routes, snapshot, sources
+from . import asyncapi, cli, config, deploy, gateway, grpc, metrics, openapi, routes, snapshot, sources
 from .program import output
 from .snapshot import Json
 
@@ -55,6 +56,8 @@ def describe(rushroom: Path, checkout: Path, programs: Sequence[str]) -> dict[st
         "metrics": {"declared": declared, "exported": exported},
         "grpc": grpc.describe(checkout),
         "sources": sources.describe(checkout, document),
+        "deploy": deploy.describe(checkout),
+        "gateway": gateway.describe(checkout / gateway.COMMAND),
     }
 
 

@@ -21,6 +21,7 @@ PAGES = [
     *("/a/{auction}", "/checkout/{auction}", "/orders/{auction}", "/studio/{auction}"),
     *("/problems/{code}", "/s/{show}", "/studio/shows/{show}", "/u/{user}"),
     *("/privacy", "/terms", "/studio/prepare/{show}"),
+    *("/activity", "/unsubscribe"),
 ]
 
 

@@ -1,6 +1,7 @@
 """Reads and writes snapshots: JSON files of named sections, with one item on each line so that a diff is readable."""
 
 import json
+from itertools import dropwhile
 from pathlib import Path
 from typing import Any
 
@@ -10,10 +11,12 @@ RELEASED = Path(__file__).resolve().parents[1] / "released"
 REPOSITORY = Path(__file__).resolve().parents[3]
 
 
-def releases() -> list[str]:
-    versions = sorted(path.parent.name for path in RELEASED.glob("*/interfaces"))
+def releases(name: str) -> list[str]:
+    """Returns the releases from the first one that has this snapshot."""
+    recorded = sorted(RELEASED.glob("*/interfaces"))
+    versions = [path.parent.name for path in dropwhile(lambda path: not (path / f"{name}.json").exists(), recorded)]
     if not versions:
-        raise FileNotFoundError(f"no interface snapshots in {RELEASED}")
+        raise FileNotFoundError(f"no {name} snapshots in {RELEASED}")
     return versions
 
 

@@ -28,5 +28,11 @@ class Client:
     def put(self, path: str, **body: object) -> None:
         self.send("PUT", f"/api/v1/{path}", body)
 
+    def pre_bid(self, auction: str, amount: int) -> None:
+        self.send("PUT", f"/api/v1/auctions/{auction}/pre-bid", {"amount": amount}, {"Idempotency-Key": "pre-bid"})
+
+    def withdraw_pre_bid(self, auction: str) -> None:
+        self.send("DELETE", f"/api/v1/auctions/{auction}/pre-bid", None, {"Idempotency-Key": "withdrawal"})
+
     def bid(self, auction: str, key: str, body: dict[str, Any]) -> Any:
         return self.send("POST", f"/api/v1/auctions/{auction}/bids", body, {"Idempotency-Key": key}).json()

@@ -74,7 +74,7 @@ def await_order(client: Client, name: str, expected: dict[str, Any]) -> Any:
 
 
 class CommerceScenario(Scenario):
-    """The recorder calls the public methods in their order here, with upgrades, backups and a restore in between."""
+    """The recorder calls the public methods in their order here, with upgrades, backups and restores in between."""
 
     def __init__(self, host: Host, operator: Client) -> None:
         super().__init__(PREFIX, host.sign_in, operator)
@@ -139,16 +139,24 @@ class CommerceScenario(Scenario):
             self.clients[role].put("me/wallet/address", **FULL_ADDRESS)
             self._save_card(role, card)
             self.read("shard", "me/wallet", role)
+
+    def erase_account(self) -> None:
+        self.clients["returner"].send("DELETE", "/api/v1/me")
+
+    def use_version_6(self) -> None:
+        """From version 7, no saved card is charged for a seller without a payout account."""
+        self._sell("needs-account", "winner", DELIVERED)
+
+    def list_before_restore(self) -> None:
         self.seller.post(f"auctions/{self._draft(ADOPTED)}/start")
         self._draft(ON_HOLD)
 
     def trade_before_restore(self) -> None:
-        """The restore discards all of this. It repeats the erasure, and finds the charges at Stripe."""
+        """The restore discards all of this, and finds the charges at Stripe."""
         self.seller.post(f"auctions/{lot(ON_HOLD)}/start")
         for name in (ADOPTED, ON_HOLD):
             self._buy(name, "winner")
             await_order(self.seller, name, {"state": "paid"})
-        self.clients["returner"].send("DELETE", "/api/v1/me")
 
     def trade_after_restore(self) -> None:
         self._buy(ADOPTED, "winner")
@@ -170,9 +178,7 @@ class CommerceScenario(Scenario):
         sold, upcoming, waiting = (self._draft(f"show-{name}") for name in ("sold", "next", "waiting"))
         self.seller.post(f"shows/{show}/lot-batches", lots=[{"auction": id_} for id_ in (sold, upcoming, waiting)])
         self.image(waiting)
-        self.clients["winner"].send(
-            "PUT", f"/api/v1/auctions/{waiting}/pre-bid", {"amount": RUNNER_UP_BID}, {"Idempotency-Key": "pre-bid"}
-        )
+        self.clients["winner"].pre_bid(waiting, RUNNER_UP_BID)
         for auction in (upcoming, waiting):
             self.clients["rival"].put(f"me/reminders/{auction}")
         self.seller.post(f"shows/{show}/next")
@@ -187,7 +193,8 @@ class CommerceScenario(Scenario):
 
     def trade(self) -> None:
         for name, (buyer, steps, expected) in ORDERS.items():
-            self._sell(name, buyer, steps)
+            if name != "needs-account":
+                self._sell(name, buyer, steps)
             await_order(self.clients[seller_of(name)], name, expected)
         for name, (buyer, steps, _) in INTERRUPTED.items():
             if steps:

@@ -11,6 +11,7 @@ import io
 import json
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -19,6 +20,8 @@ from cluster import TIMEOUT_S, Response, paced_request
 # Where a value is stored. A backup holds only `shard` values.
 Source = Literal["shard", "replica", "archive", "files", "map"]
 EVENTUALLY_CONSISTENT: set[Source] = {"replica", "archive", "map"}
+# A node omits these fields if their lookup takes over 500 ms (`best_effort.rs`). A later response must have them.
+BEST_EFFORT = tuple(f".{name} is missing" for name in ("show", "seller_name", "winner_name", "cover"))
 
 # The shard's clock at the time of the request.
 VOLATILE = {"now"}
@@ -117,13 +120,19 @@ def served_by(node_id: int, exchanges: list[Exchange]) -> list[Exchange]:
     return [exchange for exchange in exchanges if node_id == 1 or "/goods" not in exchange.path]
 
 
+def _may_catch_up(exchange: Exchange, differences: list[str]) -> bool:
+    return exchange.source in EVENTUALLY_CONSISTENT or all(each.endswith(BEST_EFFORT) for each in differences)
+
+
 def check(exchanges: list[Exchange], url: str, tokens: dict[str, str], timeout_s: float = TIMEOUT_S) -> list[str]:
-    """Returns every difference at the node at `url`. Only eventually consistent reads get time to catch up."""
+    """Returns every difference at the node at `url`. Only eventually consistent values get time to catch up."""
+    # Concurrent reads share their quorum rounds, which saves the nodes' CPU time too.
+    with ThreadPoolExecutor(max_workers=4) as pool:
+        results = list(pool.map(lambda exchange: exchange.differences(url, tokens), exchanges))
     found: list[str] = []
     deadline = time.monotonic() + timeout_s
-    for exchange in exchanges:
-        differences = exchange.differences(url, tokens)
-        while differences and exchange.source in EVENTUALLY_CONSISTENT and time.monotonic() < deadline:
+    for exchange, differences in zip(exchanges, results, strict=True):
+        while differences and _may_catch_up(exchange, differences) and time.monotonic() < deadline:
             time.sleep(0.1)
             differences = exchange.differences(url, tokens)
         found += differences

@@ -10,6 +10,12 @@ Since 0.3.0, these take the place of `one-node`:
 
 commerce.tar.xz, commerce.jsonl.xz    a node with card orders, every kind of record and a pending job of every type
 continuous-backup.tar.xz              the encrypted continuous backup of that node, with its item media
+
+Since 0.4.0:
+
+histories.tar.xz, histories.jsonl.xz  a node whose disk was rolled back
+histories-backups.tar.xz              its continuous backup with both histories, and an encrypted manual backup
+export-pre-bids.jsonl                 the export of an auction that opened with pre-bids
 """
 
 import dataclasses
@@ -30,6 +36,8 @@ REPOSITORY = RELEASED.parents[2]
 # A fixture is reopened this long after its recording, whatever today's date is. Every webhook retry is due by then, and
 # no show, notification, payment deadline or address has expired since.
 DOWNTIME_S = 3_600
+# Tests run side by side. Their load must not cause an election, or the clock stalls that make a leader step down.
+BUSY_MACHINE = {"raft.election_max_ms": "3000", "clock.max_lead_ms": "5000", "clock.step_ms": "2000"}
 
 
 def releases() -> list[Path]:
@@ -37,6 +45,14 @@ def releases() -> list[Path]:
     found = sorted(RELEASED.glob("*/data"))
     if not found:
         raise FileNotFoundError(f"no stored-data fixtures in {RELEASED}")
+    return found
+
+
+def fixture_paths(name: str) -> list[Path]:
+    """Returns the path for `Fixture.load` in every release that has this fixture."""
+    found = [release / name for release in releases() if (release / f"{name}.tar.xz").exists()]
+    if not found:
+        raise FileNotFoundError(f"no {name} fixtures in {RELEASED}")
     return found
 
 
@@ -59,13 +75,18 @@ class Manifest:
     undelivered: dict[str, Any] = field(default_factory=dict)
     # Recorded since release 0.3.0. The earlier fixtures are below version 6.
     cluster_version: int | None = None
-    # Only the `commerce` fixture has the following.
+    # Only the `commerce` fixture has the next two.
     # The pending jobs, as the fields of `record_store.Job`.
     jobs: list[dict[str, Any]] = field(default_factory=list)
     # The requests that changed the Stripe stand-in, as the fields of `stripe.Call`.
     stripe_calls: list[dict[str, Any]] = field(default_factory=list)
-    # The test-only age identity that decrypts the continuous backup.
+    # The test-only age identity that decrypts the fixture's backup.
     backup_identity: str | None = None
+    # Only in the `histories` fixture: the fields of each `Exchange`, by backup history. The node's own is the last.
+    histories: dict[str, list[dict[str, Any]]] = field(default_factory=dict)
+
+    def has_version(self, cluster_version: int) -> bool:
+        return self.cluster_version is not None and self.cluster_version >= cluster_version
 
 
 @dataclass(frozen=True)
@@ -98,14 +119,17 @@ class Fixture:
     def empty_cluster(self, directory: Path, size: int) -> Cluster:
         """Returns a cluster with the fixture's settings and date, without starting it."""
         cluster = restartable(directory, size, self.manifest.settings)
-        if self.manifest.stopped_at_s is not None:
-            cluster.clock_offset_s = self.manifest.stopped_at_s + DOWNTIME_S - int(time.time())
+        cluster.clock_offset_s = self.clock_offset_s()
         return cluster
+
+    def clock_offset_s(self) -> int:
+        stopped_at_s = self.manifest.stopped_at_s
+        return 0 if stopped_at_s is None else stopped_at_s + DOWNTIME_S - int(time.time())
 
 
 def restartable(directory: Path, size: int, settings: dict[str, str]) -> Cluster:
     """Returns a cluster that reopens quickly: a restarted node waits for `raft.election_max_ms` before it leads."""
-    return Cluster(directory, size, {"raft.election_max_ms": "300" if size == 1 else "3000"} | settings)
+    return Cluster(directory, size, ({"raft.election_max_ms": "300"} if size == 1 else BUSY_MACHINE) | settings)
 
 
 def pack(directory: Path, pattern: str, archive: Path) -> None:

@@ -30,13 +30,15 @@ from cluster import (
     run,
     wait_for,
 )
+from interfaces import sources
 
-from stored import cql, signin, webhooks
+from stored import cql, pre_bids, signin, webhooks
 from stored.client import Client
 from stored.exchange import Exchange
-from stored.fixtures import RELEASED, REPOSITORY, Fixture, Manifest, pack
+from stored.fixtures import RELEASED, Fixture, Manifest, pack
 from stored.marketplace import MarketplaceScenario
 from stored.record_commerce import CommerceRecorder
+from stored.record_histories import HistoriesRecorder
 from stored.record_kinds import Declared
 from stored.recorder import QUIET_PERIOD_S, Recorder, output
 from stored.scenario import PREFIXES, TERMS
@@ -97,12 +99,12 @@ class MarketplaceRecorder(Recorder):
             self.restart(COMPACT_EAGERLY)
             _, operator = self.sign_in("operator")
 
-            self.exchanges += MarketplaceScenario(PREFIXES[0], self, operator).run()
+            self.run_scenario(PREFIXES[0], operator)
             self.purge_logs(operator)
             self.restart(COMPACT_NEVER)
             before = [(snapshots(node), log_ranges(node)) for node in self.cluster.nodes]
 
-            self.exchanges += MarketplaceScenario(PREFIXES[1], self, operator).run()
+            self.run_scenario(PREFIXES[1], operator)
             operator.post("admin/changes", change={"kind": "weight", "node": 1, "weight": 2})
             self.exchanges += [
                 Exchange("map", "/api/v1/cluster", "operator"),
@@ -124,6 +126,12 @@ class MarketplaceRecorder(Recorder):
             raise RuntimeError(f"no webhook of these types is pending: {sorted(missing)}")
         manifest = dataclasses.replace(self.manifest, stopped_at_s=int(self.cluster.now_s()), undelivered=undelivered)
         Fixture(out / "three-nodes", manifest, self.exchanges).save(self.directory)
+
+    def run_scenario(self, prefix: str, operator: Client) -> None:
+        scenario = MarketplaceScenario(prefix, self, operator)
+        scenario.run()
+        pre_bids.add(scenario, self)
+        self.exchanges += scenario.exchanges
 
     def purge_logs(self, client: Client) -> None:
         """Edits a draft until every entry written so far is purged, so that the snapshots hold the only copy."""
@@ -184,12 +192,13 @@ def add_backup_and_export(recorder: Recorder, out: Path) -> None:
     backup.mkdir()
     recorder.admin("backup", "--to", backup.as_uri(), "--all")
     pack(backup, "*", out / "backup.tar.xz")
-    (out / "export.jsonl").write_bytes(request(f"{recorder.url}/api/v1/auctions/{PREFIXES[0]}-sold/export").body)
-    output("verify", out / "export.jsonl")
+    for name, auction in (("export.jsonl", "sold"), ("export-pre-bids.jsonl", "pre-bids-opened")):
+        (out / name).write_bytes(request(f"{recorder.url}/api/v1/auctions/{PREFIXES[0]}-{auction}/export").body)
+        output("verify", out / name)
 
 
 def add_schema(out: Path, checkout: Path) -> None:
-    source = checkout / cql.SCHEMA.relative_to(REPOSITORY)
+    (source,) = sources.files(checkout, cql.SCHEMA.name)
     schema = source.read_text(encoding="utf-8")
     if schema.encode() not in binary().read_bytes():
         raise RuntimeError(f"{source} is not the schema in RUSHROOM_BIN: record from the released commit")
@@ -217,6 +226,7 @@ def main() -> None:
         out.mkdir()
         add_schema(out, options.checkout)
         CommerceRecorder(scratch / "commerce", provider, declared).record(out)
+        HistoriesRecorder(scratch / "histories", provider).record(out)
         MarketplaceRecorder(scratch / "cluster", provider).record(out, record_video(scratch / "demo"))
         shutil.copytree(out, destination)
 

@@ -1,29 +1,32 @@
 """Records the `commerce` fixture and its continuous backup. `record.py` runs it.
 
 Some kinds of record exist only after an upgrade or a restore. The node therefore starts from the data of release 0.1.0,
-is upgraded to cluster versions 5 and 6, and is rewound by a restore before it makes most of its sales.
+is upgraded to cluster versions 5, 6 and 7, and is rewound by two restores before it makes most of its sales.
 """
 
 import dataclasses
 import json
 import shutil
-import subprocess
+import tempfile
 import time
+from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
 
 from cluster import request, run, wait_for
 
 from stored import commerce, stripe, webhooks
+from stored.balances import BalancesScenario
 from stored.client import Client
 from stored.fixtures import RELEASED, Fixture, Manifest, pack
 from stored.record_kinds import Declared, Inventory
-from stored.recorder import QUIET_PERIOD_S, Recorder, output
+from stored.recorder import QUIET_PERIOD_S, BackupKey, Recorder, output
 
 # Rescheduled jobs are due this long after the recording, so that a test can first read what they start from.
 JOB_DELAY_S = 600
 # `admin restore` exits with this if it has restored every shard, and leaves something to the operator.
 NEEDS_OPERATOR = 5
+MAIL_SETTINGS = {"mail.directory": "mail", "mail.from": "orders@example.test", "mail.delay_s": str(JOB_DELAY_S)}
 
 
 def is_accepted(event: webhooks.Event) -> bool:
@@ -43,10 +46,10 @@ class CommerceRecorder(Recorder):
         shutil.rmtree(node.data / "recordings")
         settings = origin.manifest.settings | {
             "webhooks.endpoints": f"{webhooks.ENDPOINT},{webhooks.GONE_ENDPOINT}",
-            "log.segment_bytes": str(1 << 20),
+            "log.segment_bytes": str(4 << 20),
         }
         # Scrubbing erased data would purge the log. Without it, the restore's snapshots stay the last ones.
-        provider = provider | {"log.erase_within_hours": "0"}
+        provider = provider | {"log.erase_within_hours": "0", "auth.oidc_scopes": "openid profile email"}
         tokens = {"operator": origin.manifest.tokens["operator"]}
         super().__init__(directory, Manifest(1, settings, ids={}, tokens=tokens, refresh_keys={}), provider)
         self.inventory = Inventory(node, declared)
@@ -55,8 +58,7 @@ class CommerceRecorder(Recorder):
     def record(self, out: Path) -> None:
         backup = self.directory / "continuous"
         backup.mkdir()
-        identity = subprocess.run(["age-keygen"], capture_output=True, text=True, check=True).stdout.split()
-        recipient = next(word for word in identity if word.startswith("age1"))
+        key = BackupKey.generate()
         with (
             webhooks.Receiver(is_accepted) as receiver,
             stripe.StandIn(self.directory, []),
@@ -64,17 +66,25 @@ class CommerceRecorder(Recorder):
         ):
             try:
                 scenario = self.upgrade()
-                self.manifest.settings.update(stripe.SETTINGS)
+                self.manifest.settings.update(stripe.SETTINGS | MAIL_SETTINGS)
                 through_proxy = {"payments.stripe_url": stripe.PROXY_URL}
                 self.restart(through_proxy)
                 scenario.set_up_site()
                 scenario.set_up_payments()
-                self.rewind(scenario)
+                # `Inventory` reads the pending erasure from a snapshot, and version 7 compresses their records.
+                self.rewind(scenario.erase_account)
+                scenario.use_version_6()
+                self.admin("cluster", "upgrade", "--to", "7")
+                self.await_migration("ledger.upgrade_shard")
+                scenario.end_new_seller_delay()
+                scenario.list_before_restore()
+                self.rewind(scenario.trade_before_restore)
                 scenario.trade_after_restore()
 
-                self.restart(through_proxy | {"backup.url": backup.as_uri(), "backup.recipients": recipient})
+                self.restart(through_proxy | {"backup.url": backup.as_uri(), "backup.recipients": key.recipient})
                 scenario.run_show()
                 scenario.trade()
+                scenario.use_version_7()
                 receiver.wait_until_quiet(QUIET_PERIOD_S)
                 proxy.is_down = True
                 scenario.trade_while_stripe_is_down()
@@ -94,40 +104,40 @@ class CommerceRecorder(Recorder):
             cluster_version=cluster_version,
             jobs=[dataclasses.asdict(job) for job in jobs],
             stripe_calls=[dataclasses.asdict(call) for call in proxy.calls],
-            backup_identity=identity[-1],
+            backup_identity=key.identity,
         )
         Fixture(out / "commerce", manifest, self.exchanges).save(self.directory)
         pack(backup, "*", out / "continuous-backup.tar.xz")
 
-    def upgrade(self) -> commerce.CommerceScenario:
+    def upgrade(self) -> BalancesScenario:
         self.restart({})
         self.admin("cluster", "upgrade", "--to", "5")
         self.await_status("PUT", "me/profile", {"bio": ""}, 204)
-        scenario = commerce.CommerceScenario(self, self.operator)
+        scenario = BalancesScenario(self, self.operator)
         scenario.use_version_5()
         self.admin("cluster", "upgrade", "--to", "6")
         self.await_status("GET", "admin/consistency", None, 200)
-        self.await_migration()
+        self.await_migration("sales.scan_shard")
+        scenario.rate_before_upgrade()
         return scenario
 
     def await_status(self, method: str, path: str, body: object, status: int) -> None:
         url, headers = f"{self.url}/api/v1/{path}", {"Authorization": f"Bearer {self.operator.token}"}
         wait_for(f"{method} {path}", lambda: request(url, method, body, headers).status == status)
 
-    def await_migration(self) -> None:
-        scans = 'rushroom_commerce_jobs_total{type="sales.scan_shard"'
-        wait_for("the scan of all sales", lambda: scans in request(f"{self.url}/metrics").body.decode())
+    def await_migration(self, job_type: str) -> None:
+        runs = f'rushroom_commerce_jobs_total{{type="{job_type}"'
+        wait_for(job_type, lambda: runs in request(f"{self.url}/metrics").body.decode())
         time.sleep(QUIET_PERIOD_S)
         self.inventory.scan()
 
-    def rewind(self, scenario: commerce.CommerceScenario) -> None:
-        """Restores the first of two backups, which repeats the erasure in the second."""
-        backups = self.directory / "manual"
-        backups.mkdir()
+    def rewind(self, discarded: Callable[[], None]) -> None:
+        """Takes a backup before and after `discarded`, and restores the first. That repeats the second's erasures."""
+        backups = Path(tempfile.mkdtemp(dir=self.directory))
         self.admin("backup", "--to", backups.as_uri(), "--all")
         time.sleep(1)
         at = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        scenario.trade_before_restore()
+        discarded()
         self.admin("backup", "--to", backups.as_uri(), "--all")
         self.inventory.scan()
         admin = ("admin", "--node", self.cluster.nodes[0].grpc, "--who", "recorder")
@@ -150,13 +160,3 @@ class CommerceRecorder(Recorder):
         for schema, values in seen.items():
             if missing := set(schemas[schema]["enum"]) - values:
                 raise RuntimeError(f"no card order has these values of {schema}: {sorted(missing)}")
-
-    def await_backup(self, backup: Path) -> None:
-        """Waits until the continuous backup can restore the present moment."""
-        now_ms = time.time() * 1000
-
-        def is_covered() -> bool:
-            listing = json.loads(self.admin("--json", "backup", "list", backup.as_uri()))
-            return any(window["until_ms"] > now_ms for each in listing["continuous"] for window in each["windows"])
-
-        wait_for("the continuous backup", is_covered)

@@ -7,6 +7,7 @@ state. It takes finished jobs from the release's own WAL, and commits them again
 
 import contextlib
 import re
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,6 +24,8 @@ COMMIT_START = re.compile(rb"(?=\x42[\x80-\xff]{0,2}[\x00-\x7f]\x0a)")
 # A restore writes this record straight into a snapshot, and the job `account.changed` deletes it.
 PENDING_ERASURE = "pending_erasure"
 ACCOUNT_CHANGED = "account.changed"
+# A job that is due sooner may finish before the node is killed.
+RECORDING_LEFT_S = 45
 
 
 @dataclass(frozen=True)
@@ -37,13 +40,16 @@ class Declared:
 
 
 def _names(code: str, trait: str, constant: str) -> set[str]:
-    """Returns an associated constant of every implementation of a trait. It is a literal, or names another constant."""
+    """Returns an associated constant of every implementation of a trait. It is a literal, or names other constants."""
     literals = dict(re.findall(r'const (\w+): &str = "([^"]+)"', code))
-    found = re.findall(rf"impl {trait} for \w+ \{{\s*const {constant}: &'static str = (?:\"([^\"]+)\"|(\w+));", code)
-    names = {literal or literals[name] for literal, name in found}
-    if not names or len(names) != len(re.findall(rf"\bimpl\b.*\b{trait} for ", code)):
+    inherent = re.findall(r'impl (\w+) \{[^;{}]*const (\w+): &str = "([^"]+)"', code)
+    literals |= {f"{owner}::{name}": literal for owner, name, literal in inherent}
+    expressions = re.findall(rf"\b{trait} for [\w<>]+ \{{\s*const {constant}: &'static str = ([^;]+);", code)
+    if not expressions or len(expressions) != len(re.findall(rf"\bimpl\b.*\b{trait} for ", code)):
         raise ValueError(f"cannot find the {constant} of every implementation of {trait}")
-    return names
+    # A generic implementation chooses with `if`.
+    values = [value for each in expressions for value in re.findall(r"\{\s*(\S+)\s*\}", each) or [each]]
+    return {value.strip('"') if '"' in value else literals[re.sub(r"^([a-z_]+::)+", "", value)] for value in values}
 
 
 def _writes(segment: bytes) -> Iterator[tuple[str, str, str, bytes | None]]:
@@ -100,13 +106,15 @@ class Inventory:
         """Commits a finished job of each type that has no pending one, and the erasure that a restore left pending."""
         self.scan()
         self.locate()
-        pending = {job.type for job in self.pending_jobs()}
+        jobs = self.pending_jobs()
+        stored = {(job.partition, job.name) for job in jobs}
+        pending = {job.type for job in jobs if job.failures or job.due_ms > (time.time() + RECORDING_LEFT_S) * 1000}
         erased = {partition for kind, partition, _ in self.written if kind == PENDING_ERASURE}
         for (kind, partition, name), value in reversed(self.written.items()):
             if kind == PENDING_ERASURE:
                 self.store.create(self.shards[partition], kind, partition, name, value)
             elif kind == JOB_KIND and partition in self.shards and job_type(name) not in pending:
-                if job_type(name) == ACCOUNT_CHANGED and partition not in erased:
+                if (partition, name) in stored or (job_type(name) == ACCOUNT_CHANGED and partition not in erased):
                     continue
                 self.store.create(
                     self.shards[partition], kind, partition, name, DUE_MS.pack(due_ms) + value[DUE_MS.size :]

@@ -1,9 +1,11 @@
 """What the recorders of all fixtures share."""
 
 import json
+import subprocess
 import time
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from cluster import Cluster, request, run, wait_for
 
@@ -21,6 +23,19 @@ def output(*arguments: str | Path) -> str:
     if result.returncode != 0:
         raise RuntimeError(f"rushroom {arguments} exited with {result.returncode}: {result.stdout}{result.stderr}")
     return result.stdout
+
+
+@dataclass(frozen=True)
+class BackupKey:
+    """An age key pair."""
+
+    identity: str
+    recipient: str
+
+    @classmethod
+    def generate(cls) -> Self:
+        words = subprocess.run(["age-keygen"], capture_output=True, text=True, check=True).stdout.split()
+        return cls(words[-1], next(word for word in words if word.startswith("age1")))
 
 
 class Recorder:
@@ -91,3 +106,13 @@ class Recorder:
             ]
         if problems:
             raise RuntimeError("\n".join(["the values to record are not stable:", *problems]))
+
+    def await_backup(self, backup: Path) -> None:
+        """Waits until the continuous backup can restore the present moment."""
+        now_ms = time.time() * 1000
+
+        def is_covered() -> bool:
+            listing = json.loads(self.admin("--json", "backup", "list", backup.as_uri()))
+            return any(window["until_ms"] > now_ms for each in listing["continuous"] for window in each["windows"])
+
+        wait_for("the continuous backup", is_covered)

@@ -31,8 +31,11 @@ SETTINGS = {
     "payments.stripe_secret_key": "sk_test_simulated",
     "payments.stripe_webhook_secret": WEBHOOK_SECRET,
     "payments.stripe_site": "compat",
+    # Otherwise the node asks Stripe for these, and reports others while it is down.
+    "payments.stripe_currencies": "KRW",
+    "payments.stripe_payout_countries": "KR",
 }
-FORWARDED_HEADERS = ("Authorization", "Content-Type", "Idempotency-Key")
+FORWARDED_HEADERS = ("Authorization", "Content-Type", "Idempotency-Key", "Stripe-Account", "Stripe-Version")
 
 
 @dataclass(frozen=True)
@@ -159,6 +162,10 @@ class Controls:
         charges = request(f"{self.url}/control/books").json()["charges"]
         # The scenario's charges have one lot each. The metadata lists it as `auction:offer:…`.
         return [charge for charge in charges if charge["metadata"]["rushroom_lots_0"].startswith(f"{auction}:")]
+
+    def balance_transfers(self) -> list[int]:
+        """Returns the amounts of the transfers that belong to no charge."""
+        return [each["amount"] for each in request(f"{self.url}/control/books").json()["balance_transfers"]]
 
     def balance(self) -> int:
         """Returns the platform's balance in the scenario's only currency."""

@@ -1,0 +1,88 @@
+"""The build under test tells a release's backup histories apart, and restores and continues the right one.
+
+A failure here means that the build breaks existing installations. Fix the build: never record a fixture again.
+"""
+
+import json
+
+from cluster import wait_for
+from stored.client import Client
+from stored.exchange import Exchange, check
+from stored.fixtures import Fixture, fixture_paths, unpack
+from stored.testing import StoredDataCase, for_each
+
+
+class ReleasedHistories(StoredDataCase):
+    def load(self, path):
+        self.fixture = Fixture.load(path)
+        self.tokens = self.fixture.manifest.tokens
+        self.cli_clock_offset_s = self.fixture.clock_offset_s()
+        backups = self.scratch()
+        unpack(path.with_name("histories-backups.tar.xz"), backups)
+        self.continuous = backups / "continuous"
+        self.manual = backups / "manual"
+
+    def new_node(self):
+        cluster = self.fixture.empty_cluster(self.scratch(), 1)
+        cluster.clock_offset_s = self.cli_clock_offset_s
+        return cluster
+
+    def restore_command(self, cluster, location):
+        # `test_commerce_data.py` sits through the watch for a running source.
+        source = ("--from", location.as_uri(), "--allow-running-source", "test")
+        return ("admin", "--node", cluster.nodes[0].grpc, "restore", "--all", *source)
+
+    def assert_format(self, location, expected):
+        formats = {json.loads(path.read_bytes())["format"] for path in location.rglob("manifest.json")}
+        self.assertEqual(formats, {expected})
+
+    @for_each(fixture_paths("histories"))
+    def test_each_history_restores_its_own_bids(self, path):
+        self.load(path)
+        self.assert_format(self.continuous, "rushroom-backup/3")
+        self.succeeds("admin", "backup", "verify", self.continuous.as_uri())
+        histories = self.fixture.manifest.histories
+        for restored in histories:
+            with self.new_node() as cluster:
+                restore = self.restore_command(cluster, self.continuous)
+                self.fails("backup_ambiguous", *restore)
+                self.succeeds(*restore, "--history", restored)
+                for history, reads in histories.items():
+                    differences = check([Exchange(**read) for read in reads], cluster.nodes[0].http, self.tokens)
+                    self.assertEqual(not differences, history == restored, differences)
+
+    @for_each(fixture_paths("histories"))
+    def test_node_continues_its_history(self, path):
+        """The restore replays this build's log segments onto the release's."""
+        self.load(path)
+        *_, current = self.fixture.manifest.histories
+        source = self.fixture.cluster(self.scratch())
+        source.settings["backup.url"] = self.continuous.as_uri()
+        (node,) = source.nodes
+
+        def backup_status():
+            return json.loads(self.succeeds("admin", "--node", node.grpc, "--json", "status"))["backup"]
+
+        with source:
+            self.assertEqual(check(self.fixture.exchanges, node.http, self.tokens), [])
+            Client(node.http, self.tokens["common"]).bid("forked", "later", {"amount": 5_000})
+            expected = [exchange.send(node.http, self.tokens) for exchange in self.fixture.exchanges]
+            now_ms = source.now_s() * 1000
+            wait_for("the backup", lambda: (backup_status()["restorable_until_ms"] or 0) > now_ms)
+            self.assertEqual(backup_status()["cluster"], current)
+        with self.new_node() as target:
+            self.succeeds(*self.restore_command(target, self.continuous), "--history", current)
+            self.assertEqual(check(expected, target.nodes[0].http, self.tokens), [])
+
+    @for_each(fixture_paths("histories"))
+    def test_encrypted_manual_backup(self, path):
+        self.load(path)
+        self.assert_format(self.manual, "rushroom-backup/4")
+        identity = self.scratch() / "backup.key"
+        identity.write_text(self.fixture.manifest.backup_identity)
+        self.succeeds("admin", "backup", "verify", self.manual.as_uri(), "--identity", identity)
+        with self.new_node() as cluster:
+            restore = self.restore_command(cluster, self.manual)
+            self.fails("backup_key", *restore)
+            self.succeeds(*restore, "--identity", identity)
+            self.assertEqual(check(self.fixture.exchanges, cluster.nodes[0].http, self.tokens), [])
