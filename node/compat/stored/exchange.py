@@ -127,7 +127,7 @@ def _may_catch_up(exchange: Exchange, differences: list[str]) -> bool:
 def check(exchanges: list[Exchange], url: str, tokens: dict[str, str], timeout_s: float = TIMEOUT_S) -> list[str]:
     """Returns every difference at the node at `url`. Only eventually consistent values get time to catch up."""
     # Concurrent reads share their quorum rounds, which saves the nodes' CPU time too.
-    with ThreadPoolExecutor(max_workers=4) as pool:
+    with ThreadPoolExecutor(max_workers=16) as pool:
         results = list(pool.map(lambda exchange: exchange.differences(url, tokens), exchanges))
     found: list[str] = []
     deadline = time.monotonic() + timeout_s

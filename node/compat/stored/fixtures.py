@@ -36,8 +36,6 @@ REPOSITORY = RELEASED.parents[2]
 # A fixture is reopened this long after its recording, whatever today's date is. Every webhook retry is due by then, and
 # no show, notification, payment deadline or address has expired since.
 DOWNTIME_S = 3_600
-# Tests run side by side. Their load must not cause an election, or the clock stalls that make a leader step down.
-BUSY_MACHINE = {"raft.election_max_ms": "3000", "clock.max_lead_ms": "5000", "clock.step_ms": "2000"}
 
 
 def releases() -> list[Path]:
@@ -129,7 +127,7 @@ class Fixture:
 
 def restartable(directory: Path, size: int, settings: dict[str, str]) -> Cluster:
     """Returns a cluster that reopens quickly: a restarted node waits for `raft.election_max_ms` before it leads."""
-    return Cluster(directory, size, ({"raft.election_max_ms": "300"} if size == 1 else BUSY_MACHINE) | settings)
+    return Cluster(directory, size, {"raft.election_max_ms": "300" if size == 1 else "3000"} | settings)
 
 
 def pack(directory: Path, pattern: str, archive: Path) -> None:
