@@ -249,10 +249,18 @@ pub type LogId = alias::LogIdOf<TypeConfig>;
 /// One log entry.
 pub type LogEntry = alias::EntryOf<TypeConfig>;
 /// A log entry's contents: blank, membership or application payload.
-pub type LogPayload = openraft::EntryPayload<EncodedPayload, u64, ReplicaNode>;
+pub type LogPayload = openraft::EntryPayload<EncodedPayload, Membership>;
 /// A group's membership and the id of the entry that set it.
 pub type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 /// A group's members.
 pub type Membership = openraft::Membership<u64, ReplicaNode>;
 /// A snapshot's last log id and membership.
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
+
+/// The voters of all joint configurations, in ascending order. openraft's `voter_ids` allocates, and this runs for every
+/// tick and proposal.
+pub(crate) fn voter_ids(members: &StoredMembership) -> impl Iterator<Item = u64> {
+    let configs = members.membership().get_joint_config();
+    let replicas = members.membership().nodes().map(|(replica, _)| *replica);
+    replicas.filter(|replica| configs.iter().any(|voters| voters.contains(replica)))
+}

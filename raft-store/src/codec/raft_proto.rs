@@ -13,7 +13,7 @@ use auction::ColdSummary;
 use bytes::Bytes;
 use openraft::{
     raft::{
-        AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+        AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
     vote::RaftLeaderId,
@@ -176,14 +176,14 @@ pub(crate) fn append_from(proto: pb::AppendRequest) -> Result<AppendEntriesReque
     })
 }
 
-pub(crate) fn appended_to(result: &StreamAppendResult<TypeConfig>) -> pb::AppendResponse {
+pub(crate) fn appended_to(result: &AppendResult<TypeConfig>) -> pb::AppendResponse {
     use pb::append_response::Result as R;
     let result = match result {
         Ok(log_id) => R::Matched(pb::Matched {
             log_id: opt_log_id_to(log_id.as_ref()),
         }),
-        Err(StreamAppendError::Conflict(log_id)) => R::Conflict(log_id_to(log_id)),
-        Err(StreamAppendError::HigherVote(vote)) => R::HigherVote(vote_to(vote)),
+        Err(AppendError::Conflict { log_id, hint: _ }) => R::Conflict(log_id_to(log_id)),
+        Err(AppendError::HigherVote(vote)) => R::HigherVote(vote_to(vote)),
     };
     pb::AppendResponse {
         result: Some(result),
@@ -191,12 +191,15 @@ pub(crate) fn appended_to(result: &StreamAppendResult<TypeConfig>) -> pb::Append
     }
 }
 
-pub(crate) fn appended_from(proto: pb::AppendResponse) -> Result<StreamAppendResult<TypeConfig>, DecodeError> {
+pub(crate) fn appended_from(proto: pb::AppendResponse) -> Result<AppendResult<TypeConfig>, DecodeError> {
     use pb::append_response::Result as R;
     Ok(match required(proto.result, "append.result")? {
         R::Matched(matched) => Ok(opt_log_id_from(matched.log_id)?),
-        R::Conflict(log_id) => Err(StreamAppendError::Conflict(log_id_from(log_id)?)),
-        R::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_from(Some(vote))?)),
+        R::Conflict(log_id) => Err(AppendError::Conflict {
+            log_id: log_id_from(log_id)?,
+            hint: None,
+        }),
+        R::HigherVote(vote) => Err(AppendError::HigherVote(vote_from(Some(vote))?)),
     })
 }
 
@@ -204,14 +207,16 @@ pub(crate) fn vote_request_to(request: &VoteRequest<TypeConfig>) -> pb::VoteRequ
     pb::VoteRequest {
         vote: Some(vote_to(&request.vote)),
         last_log_id: opt_log_id_to(request.last_log_id.as_ref()),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
+/// Leaves out `leadership_transfer`, which `Group::vote_in_transfer` handles.
 pub(crate) fn vote_request_from(proto: pb::VoteRequest) -> Result<VoteRequest<TypeConfig>, DecodeError> {
-    let mut request = VoteRequest::new(vote_from(proto.vote)?, opt_log_id_from(proto.last_log_id)?);
-    request.leadership_transfer = proto.leadership_transfer;
-    Ok(request)
+    Ok(VoteRequest::new(
+        vote_from(proto.vote)?,
+        opt_log_id_from(proto.last_log_id)?,
+    ))
 }
 
 pub(crate) fn vote_response_to(response: &VoteResponse<TypeConfig>) -> pb::VoteResponse {

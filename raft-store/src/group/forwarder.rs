@@ -18,7 +18,7 @@ use crate::{
     metrics,
     state::cluster_version::ClusterVersion,
     transport::peers::PeerConnections,
-    types::{EncodedPayload, LeaderId},
+    types::{EncodedPayload, LeaderId, voter_ids},
 };
 use openraft::{
     Instant as _, ServerState,
@@ -63,7 +63,7 @@ impl LeaseKeeper {
         let (leads, voters) = {
             let server = self.raft.server_metrics();
             let server = server.borrow_watched();
-            let voters = server.membership_config.voter_ids().count();
+            let voters = voter_ids(&server.membership_config).count();
             (server.state == ServerState::Leader, voters)
         };
         let fresh = || {

@@ -73,7 +73,7 @@ impl Group {
         let facts = ObservedGroup {
             leader: me,
             voters: membership.get_joint_config().iter().map(ids).collect(),
-            learners: membership.learner_ids().map(ReplicaId).collect(),
+            learners: membership.non_write_voter_ids().map(ReplicaId).collect(),
             pending: is_pending(&metrics),
             lag: lag(&metrics),
             closes_in_ms,

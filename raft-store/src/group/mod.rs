@@ -587,7 +587,7 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, ConfigError> {
         state_machine_channel_size: Some(256),
         // Sizes statistics that are unused here. The default reserves 144 KiB per replica.
         log_stage_capacity: Some(1),
-        api_batch_capacity: 256,
+        api_batch_capacity: Some(256),
         ..Config::default()
     };
     config.validate()

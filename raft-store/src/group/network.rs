@@ -36,8 +36,8 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{Backoff, RPCOption, RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
     type_config::alias::SnapshotOf,
 };
@@ -196,8 +196,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<TypeConfig>> {
-        let last = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
+    ) -> RpcResult<AppendResult<TypeConfig>> {
         let body = request::Body::Append(raft_proto::append_to(&rpc, 0));
         let answer = self
             .start_call(self.class, body, self.peers.options().heartbeat_timeout())?
@@ -208,21 +207,14 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         if self.peers.round_trips.allowance_ms(self.node) > 0 {
             self.wake_group();
         }
-        let response::Body::Append(appended) = answer? else {
-            return Err(unexpected_response());
-        };
-        Ok(match raft_proto::appended_from(appended).map_err(decode_error)? {
-            Ok(matched) if matched == last => AppendEntriesResponse::Success,
-            Ok(matched) => AppendEntriesResponse::PartialSuccess(matched),
-            Err(error) => AppendEntriesResponse::from(Err(error)),
-        })
+        decode_append_response(answer)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -405,7 +397,7 @@ where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
 {
     /// Returns the next response in order, and sends requests while it waits.
-    async fn next(&mut self) -> Option<RpcResult<StreamAppendResult<TypeConfig>>> {
+    async fn next(&mut self) -> Option<RpcResult<AppendResult<TypeConfig>>> {
         loop {
             let Pipeline {
                 client,
@@ -469,7 +461,7 @@ async fn next_request<S: Stream + Unpin>(input: &mut Option<S>) -> Option<S::Ite
     input.as_mut()?.next().await
 }
 
-fn decode_append_response(answer: Result<response::Body, CallError>) -> RpcResult<StreamAppendResult<TypeConfig>> {
+fn decode_append_response(answer: Result<response::Body, CallError>) -> RpcResult<AppendResult<TypeConfig>> {
     match answer? {
         response::Body::Append(appended) => raft_proto::appended_from(appended).map_err(decode_error),
         _ => Err(unexpected_response()),

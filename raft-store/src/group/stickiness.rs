@@ -11,6 +11,7 @@ use super::Group;
 use crate::types::{TypeConfig, Vote};
 use openraft::{
     async_runtime::watch::WatchReceiver,
+    errors::RaftError,
     raft::{TransferLeaderRequest, VoteRequest, VoteResponse},
 };
 use parking_lot::Mutex;
@@ -47,13 +48,7 @@ impl Group {
     }
 
     /// The rejection of a vote or pre-vote request while the leader's lease lasts. `None` lets openraft decide.
-    pub(crate) async fn reject_within_lease(
-        &self,
-        request: &VoteRequest<TypeConfig>,
-    ) -> Option<VoteResponse<TypeConfig>> {
-        if request.leadership_transfer {
-            return None;
-        }
+    pub(crate) async fn reject_within_lease(&self) -> Option<VoteResponse<TypeConfig>> {
         let vote = self.raft.server_metrics().borrow_watched().vote;
         if self.has_leader_contact(vote) {
             let last = self.raft.data_metrics().borrow_watched().last_log;
@@ -61,6 +56,20 @@ impl Group {
         }
         self.end_openraft_lease(vote).await;
         None
+    }
+
+    /// Votes in the election of a leadership transfer or a forced campaign, to which no lease applies.
+    ///
+    /// openraft waives its lease only if the request names the leader that this replica follows. The wire format has a
+    /// flag instead, because a replica that missed the last election would otherwise refuse for the longest lease.
+    pub(crate) async fn vote_in_transfer(
+        &self,
+        mut request: VoteRequest<TypeConfig>,
+    ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
+        // The metrics have only the durable vote, which may be older.
+        let followed = self.raft.with_raft_state(|state| *state.vote_ref()).await?;
+        request.leadership_transfer_from = Some(followed);
+        self.raft.vote(request).await
     }
 
     /// Lets openraft campaign and grant votes, unless its vote is no longer `vote`. A leadership transfer to another

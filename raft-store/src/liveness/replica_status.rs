@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     group::{Group, quiescence::LogComparison},
-    types::{LogId, Vote},
+    types::{LogId, Vote, voter_ids},
 };
 use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver};
 use placement::{ClusterMap, NodeId};
@@ -57,7 +57,7 @@ fn follower(group: &Group, detector: &FailureDetector, me: LocalNode, now: u64, 
     let server = group.raft.server_metrics();
     let server = server.borrow_watched();
     let members = &server.membership_config;
-    if !members.voter_ids().any(|id| id == group.id) {
+    if !voter_ids(members).any(|id| id == group.id) {
         return ReplicaRole::None;
     }
     let led_by = server.current_leader.filter(|id| *id != group.id);
@@ -77,7 +77,7 @@ fn follower(group: &Group, detector: &FailureDetector, me: LocalNode, now: u64, 
     let before = |node: &NodeId| Some(*node) != leader && succession_key(*node) < succession_key(me.node);
     let is_available = |node: &NodeId| !is_lost(detector, now, *node) && !detector.is_leaving(*node);
     let comparison = group.quiescence.log_comparison();
-    let voters = members.voter_ids().filter_map(node_of);
+    let voters = voter_ids(members).filter_map(node_of);
     let rank = match comparison {
         LogComparison::Longer => 0,
         LogComparison::Unknown => voters.filter(before).filter(is_available).count(),

@@ -14,8 +14,6 @@ pub(super) enum RequestError {
     NoBody,
     #[error("not an append")]
     NotAppend,
-    #[error("a conflict before the first entry")]
-    ConflictAtStart,
     #[error("this replica did not receive the leader's last entry in time")]
     BehindLeader,
     #[error("vote rejected: the current leader is alive")]

@@ -32,7 +32,7 @@ use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
 };
-use openraft::raft::{StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendError, AppendResult};
 use parking_lot::Mutex;
 use placement::NodeId;
 use proto::raft::v1::{self as pb, raft_server::Raft, request, response};
@@ -213,11 +213,15 @@ async fn serve(
     wake_or_reject(service, &group, request.body.as_ref())?;
     Ok(match request.body.ok_or(RequestError::NoBody)? {
         request::Body::Vote(vote) => {
+            let is_transfer = vote.leadership_transfer;
             let vote = raft_proto::vote_request_from(vote)?;
             let last = vote.last_log_id;
-            let response = match group.reject_within_lease(&vote).await {
-                Some(rejection) => rejection,
-                None => raft.vote(vote).await.map_err(RequestError::raft)?,
+            let response = if is_transfer {
+                group.vote_in_transfer(vote).await.map_err(RequestError::raft)?
+            } else if let Some(rejection) = group.reject_within_lease().await {
+                rejection
+            } else {
+                raft.vote(vote).await.map_err(RequestError::raft)?
             };
             if response.vote_granted {
                 group.quiescence.reset_election_timer();
@@ -231,7 +235,7 @@ async fn serve(
         request::Body::PreVote(vote) => {
             let vote = raft_proto::vote_request_from(vote)?;
             let last = vote.last_log_id;
-            let response = match group.reject_within_lease(&vote).await {
+            let response = match group.reject_within_lease().await {
                 Some(rejection) => rejection,
                 None => raft.pre_vote(vote).await.map_err(RequestError::raft)?,
             };
@@ -244,13 +248,7 @@ async fn serve(
         request::Body::Append(append) => {
             let append = raft_proto::append_from(append)?;
             group.leader_contact.record(append.vote);
-            let prev = append.prev_log_id;
-            let last = append.entries.last().map(|entry| entry.log_id).or(prev);
-            let response = raft.append_entries(append).await.map_err(RequestError::raft)?;
-            if prev.is_none() && response.is_conflict() {
-                return Err(RequestError::ConflictAtStart);
-            }
-            let result = response.into_stream_result(prev, last);
+            let result = raft.append_entries(append).await.map_err(RequestError::raft)?;
             note_leader_contact(&group, &result);
             response::Body::Append(raft_proto::appended_to(&result))
         }
@@ -299,8 +297,8 @@ fn wake_or_reject(service: &RaftService, group: &Arc<Group>, body: Option<&reque
 }
 
 /// Resets the election timer, unless the append came from a stale leader.
-fn note_leader_contact(group: &Group, result: &StreamAppendResult<TypeConfig>) {
-    if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+fn note_leader_contact(group: &Group, result: &AppendResult<TypeConfig>) {
+    if !matches!(result, Err(AppendError::HigherVote(_))) {
         group.quiescence.reset_election_timer();
     }
 }

@@ -185,7 +185,7 @@ async fn check(window: usize, appends: u64, sizes: &[usize]) {
             .stream_append(input, RPCOption::new(fake::HANG_TIMEOUT))
             .await
             .unwrap();
-        let index = |answer: RpcResult<StreamAppendResult<TypeConfig>>| answer.unwrap().unwrap().unwrap().index;
+        let index = |answer: RpcResult<AppendResult<TypeConfig>>| answer.unwrap().unwrap().unwrap().index;
         responses.map(index).collect::<Vec<u64>>().await
     };
     let (seen, acked) = tokio::join!(follower, leader);

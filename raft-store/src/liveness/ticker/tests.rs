@@ -72,7 +72,7 @@ async fn send_payload(group: &Group, term: u64, fits: bool, payload: LogPayload)
         leader_commit: None,
     };
     let taken = group.raft.append_entries(request).await.unwrap();
-    assert_eq!(taken.is_success(), fits, "{taken}");
+    assert_eq!(taken.is_ok(), fits, "{taken:?}");
     vote
 }
 
@@ -196,15 +196,38 @@ async fn votes_are_rejected_for_exactly_the_lease_that_the_distance_requires() {
         tokio::time::pause();
         group.leader_contact.record(leader);
         tokio::time::advance(Duration::from_millis(lease_ms)).await;
-        let rejection = group.reject_within_lease(&request).await.unwrap();
+        let rejection = group.reject_within_lease().await.unwrap();
         assert_eq!((rejection.vote, rejection.vote_granted), (leader, false));
         tokio::time::advance(Duration::from_millis(1)).await;
         tokio::time::resume();
-        assert!(group.reject_within_lease(&request).await.is_none());
+        assert!(group.reject_within_lease().await.is_none());
         assert!(group.raft.pre_vote(request.clone()).await.unwrap().vote_granted);
         for now_ms in [0, 500, 1_000] {
             group.peers.round_trips.record(NodeId(2), now_ms, 240);
         }
     }
+    host.halt().await;
+}
+
+/// The candidate took over from the leader of term 6, of which this replica has not heard.
+#[tokio::test]
+async fn a_transfer_overrides_the_lease_of_an_older_leader() {
+    let dir = tempfile::tempdir().unwrap();
+    let host = isolated_host(dir.path()).await;
+    let group = host.group(ShardId(0)).unwrap();
+    let leader = follow(&group, 5).await;
+    let last = LogId {
+        leader_id: *leader.leader_id(),
+        index: 100,
+    };
+    let mut request = openraft::raft::VoteRequest::new(Vote::new(7, group.id + 2), Some(last));
+    request.leadership_transfer_from = Some(Vote::new_committed(6, group.id + 3));
+    tokio::time::pause();
+    assert!(
+        !group.raft.vote(request.clone()).await.unwrap().vote_granted,
+        "openraft's lease has ended"
+    );
+    tokio::time::resume();
+    assert!(group.vote_in_transfer(request).await.unwrap().vote_granted);
     host.halt().await;
 }
