@@ -15,6 +15,7 @@ use router_admin::{
     tokens::ApiTokens,
     webhooks::FailedWebhooks,
 };
+use router_audit::AuditLog;
 use router_auth::{
     Authorizer, Tokens,
     api_token::{ApiTokenVerifier, TokenRecord},
@@ -24,6 +25,7 @@ use router_auth::{
     signer::Signer,
 };
 use router_books::BooksState;
+use router_core::webhook_endpoint::WebhookConfig;
 use router_core::{
     commerce_ports::RoutedCluster,
     http::{extract::ExtractorConfig, static_files::WebApp},
@@ -36,6 +38,8 @@ use router_core::{
     routing::ShardRouter,
     util::{cache_capacity::CacheCapacity, rate_limit::RateLimiter, shared_cache::SharedCache, time::Uptime},
 };
+use router_ephemeral::redis_state::RedisState;
+use router_history::HistoryState;
 use router_inbox::{
     InboxState,
     mail::{Channels, SiteMailer},
@@ -58,6 +62,7 @@ use router_media::{
     recordings::cache::RecordingsState,
     video::VideoState,
 };
+use router_orders::orders::legacy::webhooks::{self, Webhooks};
 use router_orders::{
     aftersale::{AfterSaleState, ratings},
     orders::{
@@ -67,26 +72,26 @@ use router_orders::{
     payments_api::{self, PaymentsState},
     sale_terms,
 };
-use router_services::{
-    account_store::{AccountStore, IndexQueue},
-    audit::{self, AuditLog},
-    history::HistoryState,
+use router_outbound::{
     push::{self, PushSender, PushService, notifier::PushNotifier},
-    redis_state::RedisState,
-    revocations,
-    webhooks::{self, WebhookConfig, Webhooks, sender::HttpWebhookSender},
+    webhook_sender::HttpWebhookSender,
 };
 use router_shows::{
     link_previews::{self, LinkPreviews},
     public_pages::{PublicPagesState, snapshot},
     search::SearchState,
-    shows::{ShowDirectory, ShowsState, feed::ShowFeeds},
+    shows::{ShowDirectory, ShowsState, feed},
 };
 use router_site::{
     site::{self, SiteState},
     social::{self, Social},
 };
-use router_socket::{live_updates::LiveUpdates, ws::SocketState};
+use router_socket::ws::SocketState;
+use router_users::{
+    account_store::{AccountStore, IndexQueue},
+    revocations,
+};
+use router_watch::{LiveUpdates, TopicSources, show_feeds::ShowFeeds};
 use std::{
     ops::Deref,
     sync::{Arc, atomic::AtomicUsize},
@@ -175,7 +180,9 @@ pub(crate) struct Services {
     pub(crate) chat: Arc<ChatService>,
     pub(crate) push: Arc<PushService>,
     pub(crate) mailer: Option<Arc<SiteMailer>>,
-    pub(crate) commerce: Arc<Commerce>,
+    /// All of commerce, with its job runner. Most features need only its context, `commerce`.
+    pub(crate) commerce_service: Arc<Commerce>,
+    pub(crate) commerce: Arc<commerce::Context>,
     pub(crate) legacy_orders: Arc<OrderService>,
 }
 
@@ -205,7 +212,7 @@ fn commerce(
     };
     Commerce::new(settings, ports, |registry| {
         registry.kind::<TokenRecord>();
-        audit::register_kinds(registry);
+        router_audit::register_kinds(registry);
         revocations::register(registry);
         social::register_kinds(registry);
         webhooks::register_kinds(registry);
@@ -244,7 +251,8 @@ impl Services {
         let audit = AuditLog::new(cluster.clone(), ports.journal.clone(), deadline);
         let webhooks = wire!(Webhooks:
             routes, records, sender; cluster: cluster, config: ports.webhooks.clone(), orders: ports.orders.clone());
-        let commerce = Arc::new(commerce(&options, ports, &push, mailer.clone(), &webhooks));
+        let commerce_service = Arc::new(commerce(&options, ports, &push, mailer.clone(), &webhooks));
+        let commerce = commerce_service.context().clone();
         let rooms = wire!(Rooms from ports(chats, redis):
             options, routes, accounts, commerce, uptime; rooms: Default::default());
         let attempts = limits.clone();
@@ -278,6 +286,7 @@ impl Services {
             rooms,
             push,
             mailer,
+            commerce_service,
             commerce,
         }
     }
@@ -363,19 +372,36 @@ fn item_media_state(services: &Services, ports: &Ports) -> Arc<ItemMediaState> {
         galleries: SharedCache::new(gallery::CAPACITY), sources: SharedCache::new(gallery::CAPACITY))
 }
 
+/// Registers the features' topics with the socket.
+fn topic_sources(
+    item_media: &Arc<ItemMediaState>,
+    recordings: &Arc<RecordingsState>,
+    orders: &Arc<OrdersState>,
+    social: &Arc<Social>,
+    inbox: &Arc<InboxState>,
+) -> TopicSources {
+    TopicSources {
+        media: router_media::item_media::topic::source(item_media.clone()),
+        order: router_orders::topics::order::source(orders.clone()),
+        bidders: router_live::bidders_api::topic::source(orders.routes.clone()),
+        account: social::account_topic::source(social.clone()),
+        inbox: router_inbox::topics::inbox_source(inbox.clone()),
+        staff_queues: router_inbox::topics::staff_source(inbox.clone()),
+        terms: router_orders::topics::terms::source(orders.clone(), recordings.rooms.clone()),
+        ended: router_media::recordings::topic::source(recordings.clone()),
+    }
+}
+
 fn socket_state(
     services: &Services,
     ports: &Ports,
     show_directory: &Arc<ShowDirectory>,
-    orders: &Arc<OrdersState>,
-    recordings: &Arc<RecordingsState>,
+    topics: TopicSources,
 ) -> Arc<SocketState> {
-    let live_updates = wire!(LiveUpdates
-        from services(options, routes, accounts, records, commerce, rooms) from show_directory(item_media):
-        orders, recordings;
-        legacy: services.legacy_orders.clone(),
-        topics: Mutex::default(), alert_task: Mutex::default(), next_watch: Default::default());
-    let show_feeds = wire!(ShowFeeds: show_directory; feeds: Mutex::default(), next_socket: Default::default());
+    let visibility = show_directory.item_media.clone();
+    let live_updates = Arc::new(LiveUpdates::new(services.options.clone(), topics, visibility));
+    let timeout = Duration::from_millis(services.options.deadline_ms);
+    let show_feeds = Arc::new(ShowFeeds::new(feed::source(show_directory.clone()), timeout));
     wire!(SocketState
         from services(options, routes, limits, tokens, authorizer, uptime, rooms, submitter, chat, commerce, draining)
         from ports(streams, admission): live_updates, show_feeds;
@@ -391,20 +417,22 @@ pub(crate) struct AppState(Arc<Features>);
 impl AppState {
     pub(crate) fn new(options: Options, ports: Ports) -> AppState {
         let services = Services::new(options, &ports);
-        let auctions = wire!(AuctionsState
-            from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce)
-            from ports(chats, admin, media_jobs));
         let social = wire!(Social from services(options, routes, limits, audit, accounts, records, commerce);
             images: Default::default());
         let history = wire!(HistoryState from services(routes, limits, audit, accounts) from ports(archive, chats));
         let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, records, commerce):
             history; legacy: services.legacy_orders.clone(), sale_terms: SharedCache::new(sale_terms::CAPACITY));
+        let auctions = wire!(AuctionsState
+            from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce)
+            from ports(chats, admin, media_jobs); shipping_fees: orders.clone());
         let search = search_state(&services, &ports);
         let site = site_state(&services, &ports);
         let item_media = item_media_state(&services, &ports);
         let show_directory = wire!(ShowDirectory from services(options, routes, accounts, rooms, commerce): item_media);
         let recordings = wire!(RecordingsState from services(routes, rooms, commerce) from ports(recordings);
             cache: Default::default());
+        let inbox = wire!(InboxState from services(routes, limits, commerce));
+        let topics = topic_sources(&item_media, &recordings, &orders, &social, &inbox);
         AppState(Arc::new(Features {
             accounts: wire!(AccountsState from services(
                 options, routes, limits, tokens, authorizer, signer, providers, redis, audit, accounts, commerce
@@ -414,13 +442,14 @@ impl AppState {
             after_sale: after_sale_state(&services),
             bidders: wire!(BiddersState from services(tokens): auctions),
             books: wire!(BooksState from services(limits, audit, accounts, commerce)),
-            consistency: wire!(ConsistencyCheck from services(limits, commerce, audit)),
+            consistency: wire!(ConsistencyCheck from services(limits, audit);
+                commerce: services.commerce_service.clone()),
             failed_webhooks: wire!(FailedWebhooks from services(limits, commerce, audit)),
             export: wire!(ExportState from services(options, routes, accounts, auction_lists):
                 orders, search, history, social),
             extractors: extractor_state(&services),
             hls: hls_state(&services, &ports),
-            inbox: wire!(InboxState from services(limits, commerce)),
+            inbox,
             link_previews: wire!(LinkPreviews:
                 social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState from services(routes, accounts, rooms): orders),
@@ -431,7 +460,7 @@ impl AppState {
             redis_sync: wire!(RedisSync from services(redis, routes, limits, tokens, rooms)),
             shows: wire!(ShowsState from services(commerce): auctions, show_directory),
             video: video_state(&services, &ports),
-            ws: socket_state(&services, &ports, &show_directory, &orders, &recordings),
+            ws: socket_state(&services, &ports, &show_directory, topics),
             auctions,
             history,
             item_media,
@@ -470,7 +499,7 @@ impl AppState {
         let site_interval = Duration::from_millis(services.options.intervals.site_poll_ms);
         erased::spawn(site::poll(Arc::downgrade(&services.commerce), site_interval));
         erased::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
-        erased::spawn(payments_api::monitor::run(Arc::downgrade(&services.commerce)));
+        erased::spawn(payments_api::monitor::run(Arc::downgrade(&services.commerce_service)));
         erased::spawn(settlement::run(Arc::downgrade(&services.legacy_orders)));
         let sweep_interval = Duration::from_millis(services.options.intervals.address_sweep_ms);
         erased::spawn(legacy::sweep_addresses(
@@ -478,7 +507,7 @@ impl AppState {
             sweep_interval,
         ));
         let jobs = run_jobs(
-            services.commerce.clone(),
+            services.commerce_service.clone(),
             services.admission.clone(),
             services.map.clone(),
         );

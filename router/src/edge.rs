@@ -9,12 +9,12 @@ use futures_util::future::BoxFuture;
 use router_admin::{consistency::ConsistencyCheck, tokens::ApiTokens, webhooks::FailedWebhooks};
 use router_auth::Tokens;
 use router_core::options::{IceServers, Options, ProviderOptions, Secret, SmtpLogin};
+use router_core::webhook_endpoint::WebhookEndpoint;
 use router_live::room::RoomStats;
 use router_orders::{
     orders::legacy::settlement,
     payments_api::reconciliation::{self, ReconciliationError, ReconciliationPage},
 };
-use router_services::webhooks::WebhookEndpoint;
 use router_socket::server;
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -192,7 +192,7 @@ impl Edge {
 
     fn job_warnings(&self) -> Vec<String> {
         let services = &self.state.services;
-        let mut failing = services.commerce.failing_jobs();
+        let mut failing = services.commerce_service.failing_jobs();
         let payments = failing.remove("transfers").unwrap_or(0) + settlement::waiting(&services.legacy_orders);
         let payments =
             (payments > 0).then(|| format!("payouts and refunds waiting for the payment provider: {payments}"));
@@ -204,7 +204,7 @@ impl Edge {
 
     /// Runs a commerce operation that another node has forwarded, and returns its encoded result.
     pub fn run_operation(&self, operation: Bytes) -> BoxFuture<'static, Bytes> {
-        let commerce = self.state.services.commerce.clone();
+        let commerce = self.state.services.commerce_service.clone();
         Box::pin(async move { commerce.serve(&operation).await })
     }
 

@@ -37,12 +37,12 @@ pub use router_core::options::{
     BidderPolicy, ExternalUrls, IceServers, LoginProtocol, MailOptions, Options, ProviderOptions, PushOptions, Secret,
     SecretString, SmtpLogin, SmtpTls, TaskIntervals,
 };
+pub use router_core::webhook_endpoint::{WebhookConfig, WebhookEndpoint};
 pub use router_core::{
     http::static_files::{WebApp, WebFile},
     ports, presence, records,
 };
+pub use router_ephemeral::chat;
+pub use router_ephemeral::redis_state::RedisState;
 pub use router_live::room::RoomStats;
 pub use router_orders::payments_api::reconciliation::{ReconciliationError, ReconciliationFinding, ReconciliationPage};
-pub use router_services::chat;
-pub use router_services::redis_state::RedisState;
-pub use router_services::webhooks::{WebhookConfig, WebhookEndpoint};

@@ -2,11 +2,16 @@
 
 use crate::tidy::{root, sources};
 use cargo_metadata::{Dependency, DependencyKind, MetadataCommand, Package};
+use std::collections::BTreeMap;
 
 /// The top-level directories. A crate depends only on crates in its own directory and in earlier ones.
 const LAYERS: &[&str] = &["proto", "raft-store", "sfu", "router", "node", "chaos"];
 /// Maximum lines in the `src` directory of a crate under `router/` or `node/`, with its unit tests.
 const CRATE_LINES_MAX: usize = 12_000;
+/// Maximum shipped crates in one chain of dependencies, which cargo cannot compile in parallel.
+const CHAIN_MAX: usize = 16;
+/// Maximum shipped crates that an edit of `order-model` recompiles.
+const ORDER_MODEL_REBUILDS_MAX: usize = 14;
 
 /// The workspace crates that each crate may depend on, as drawn in docs/architecture.md. A name that ends in `*` stands
 /// for a family of crates, and the first matching row applies.
@@ -37,6 +42,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("fake-login", &["client"]),
     ("fake-stripe", &[]),
     ("router-testkit", &["api", "archive", "auction", "marketplace", "placement", "router", "testkit"]),
+    // Features register their topics in `router-watch`, so the socket imports none but live auctions.
+    ("router-socket", &[
+        "admission", "api", "auction", "commerce-core", "commerce-shows", "commerce-types", "erased", "marketplace",
+        "placement", "router-auth", "router-core", "router-ephemeral", "router-live", "router-users", "router-watch",
+    ]),
     ("router*", &[
         "api", "archive", "auction", "commerce*", "marketplace", "media-store", "metric-table", "placement", "proto",
         "admission", "egress", "erased", "router-*",
@@ -70,7 +80,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
 const ALLOWED_IN_TESTS: &[(&str, &[&str])] = &[
     ("*", &["client", "emulator", "fake-stripe", "local-cluster", "testkit"]),
     // A feature's integration tests run in the whole edge, and with the real payment provider.
-    ("router*", &["router", "stripe-client"]),
+    ("router*", &["router", "router-testkit", "stripe-client"]),
     ("stripe-client", &["order-model"]),
     ("web-bundle", &["router", "router-testkit"]),
     ("node", &["*"]),
@@ -165,10 +175,44 @@ fn crates_of_the_edge_and_the_node_are_small_and_on_the_map() {
             wrong.push(format!("{directory} has {lines} lines: split it by feature"));
         }
         let map = std::fs::read_to_string(root().join(top).join("README.md")).unwrap();
-        if !map.contains(&format!("| `{inner}` | `{}` |", package.name)) {
+        if !map.contains(&format!("| `{inner}` |")) {
             wrong.push(format!("{top}/README.md does not list {inner}"));
         }
     }
     assert!(checked > 30, "only {checked} crates were found");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// The crates that a build of `root` compiles, each with the length of the longest chain from `root` to it.
+fn compiled_for<'a>(packages: &'a [Package], root: &'a str) -> BTreeMap<&'a str, usize> {
+    let mut chains = BTreeMap::new();
+    let mut pending = vec![(root, 1)];
+    while let Some((name, length)) = pending.pop() {
+        let Some(package) = packages.iter().find(|package| package.name == name) else {
+            continue;
+        };
+        if chains.get(name).is_none_or(|known| *known < length) {
+            chains.insert(name, length);
+            let dependencies = package.dependencies.iter().filter(|d| !is_for_tests(d));
+            pending.extend(dependencies.map(|dependency| (dependency.name.as_str(), length + 1)));
+        }
+    }
+    chains
+}
+
+#[test]
+fn the_shipped_crates_form_no_long_chain() {
+    let packages = packages();
+    let chains = compiled_for(&packages, "node");
+    assert!(chains.len() > 40, "only {} crates were found", chains.len());
+    assert!(chains.values().all(|length| *length <= CHAIN_MAX), "{chains:?}");
+}
+
+#[test]
+fn an_edit_of_the_order_model_recompiles_few_crates() {
+    let packages = packages();
+    let mut rebuilt = Vec::from_iter(compiled_for(&packages, "node").into_keys());
+    rebuilt.retain(|name| compiled_for(&packages, name).contains_key("order-model"));
+    assert!(rebuilt.contains(&"router-orders"), "{rebuilt:?}");
+    assert!(rebuilt.len() <= ORDER_MODEL_REBUILDS_MAX, "{rebuilt:?}");
 }

@@ -11,8 +11,8 @@ const CONSTRUCTORS: &[&str] = &[
 ];
 const ALLOWED: &[&str] = &[
     // These ask `Egress` before each request.
-    "router/edge/router-services/src/message_client.rs",
-    "router/edge/router-services/src/redis_state/",
+    "router/edge/router-outbound/src/message_client.rs",
+    "router/edge/router-ephemeral/src/redis_state/",
     "router/commerce/stripe-client/",
     "router/edge/router-inbox/src/mail/",
     // The transport of the media and backup stores, which are guarded above it.

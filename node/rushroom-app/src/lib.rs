@@ -171,7 +171,9 @@ fn start_health(
             upkeep.run_upkeep();
         }
     });
-    let readiness = Readiness::new(node.membership.clone(), node.edge.clone(), node.settings.clone());
+    let edge = node.edge.clone();
+    let edge_warnings = Box::new(move || edge.warnings());
+    let readiness = Readiness::new(node.membership.clone(), edge_warnings, node.settings.clone());
     node.tasks.spawn_boxed(readiness.clone().sample());
     let host = node.membership.host().cloned();
     let (measured, backup) = (certificates.clone(), node.backup.clone());

@@ -252,8 +252,10 @@ impl Parts<'_> {
 
     fn report_load(&self, edge: &Edge) -> impl Future<Output = ()> + Send + use<> {
         let (own, peers) = (self.own.clone(), self.shards.peers.clone());
-        let public_edge = self.config.node_roles.edge.then(|| edge.clone());
-        load_report::run(own, peers, public_edge, self.media.clone())
+        let edge = edge.clone();
+        let socket_load: load_report::SocketLoad = Box::new(move || edge.socket_load());
+        let socket_load = self.config.node_roles.edge.then_some(socket_load);
+        load_report::run(own, peers, socket_load, self.media.clone())
     }
 
     /// The callback for a leader change: closes the chats that this node no longer leads, and notifies clock subscribers.

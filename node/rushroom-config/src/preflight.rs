@@ -67,7 +67,7 @@ fn archive(config: &Config) -> Result<()> {
 
 fn redis(config: &Config) -> Result<()> {
     let is_valid =
-        config.redis_url.is_empty() || router_services::redis_state::RedisState::open(&config.redis_url).is_ok();
+        config.redis_url.is_empty() || router_ephemeral::redis_state::RedisState::open(&config.redis_url).is_ok();
     ensure!(
         is_valid,
         "must be redis://HOST:PORT or rediss://HOST:PORT, or several separated by commas"

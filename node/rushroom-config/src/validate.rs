@@ -285,7 +285,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         keys: &["webhooks.endpoints"],
-        is_valid: |c| router_services::webhooks::WebhookEndpoint::parse_list(&c.webhooks_endpoints).is_ok(),
+        is_valid: |c| router_core::webhook_endpoint::WebhookEndpoint::parse_list(&c.webhooks_endpoints).is_ok(),
         message: "must list up to 8 distinct http or https URLs, each followed by whsec_ secrets of 24 to 64 bytes",
     },
     Rule {

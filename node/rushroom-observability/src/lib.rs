@@ -5,5 +5,6 @@
 pub mod backup;
 pub mod exit_status;
 pub mod health;
+mod log_filter;
 pub mod log_queue;
 pub mod telemetry;

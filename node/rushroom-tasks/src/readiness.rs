@@ -2,7 +2,6 @@
 
 use super::settings_monitor::SettingsMonitor;
 use parking_lot::Mutex;
-use router::Edge;
 use rushroom_observability::health::ReadinessState;
 use rushroom_rpc::roster::Membership;
 use std::sync::Arc;
@@ -27,18 +26,21 @@ impl ContactDeadline {
     }
 }
 
+/// Returns the edge's current warnings about its dependencies.
+pub type EdgeWarnings = Box<dyn Fn() -> Vec<String> + Send + Sync>;
+
 pub struct Readiness {
     membership: Membership,
-    edge: Edge,
+    edge_warnings: EdgeWarnings,
     settings: Arc<SettingsMonitor>,
     contact: Mutex<ContactDeadline>,
 }
 
 impl Readiness {
-    pub fn new(membership: Membership, edge: Edge, settings: Arc<SettingsMonitor>) -> Arc<Readiness> {
+    pub fn new(membership: Membership, edge_warnings: EdgeWarnings, settings: Arc<SettingsMonitor>) -> Arc<Readiness> {
         Arc::new(Readiness {
             membership,
-            edge,
+            edge_warnings,
             settings,
             contact: Mutex::default(),
         })
@@ -109,7 +111,7 @@ impl Readiness {
         state
             .warnings
             .extend(host.into_iter().flat_map(raft_store::Host::damaged_replicas));
-        state.warnings.extend(self.edge.warnings());
+        state.warnings.extend((self.edge_warnings)());
         state
     }
 }

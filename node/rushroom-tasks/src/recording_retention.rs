@@ -2,7 +2,7 @@
 
 use auction::AuctionId;
 use placement::ClusterMap;
-use router::ports::{Auctions as _, Freshness};
+use router_core::ports::{Auctions as _, Freshness};
 use rushroom_rpc::adapters::ShardAdapter;
 use rushroom_storage::recordings::{RecordingStorage, SweepStats};
 use rushroom_storage::wall_clock::wall_ms;

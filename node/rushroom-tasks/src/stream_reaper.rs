@@ -24,7 +24,7 @@ use auction::{AuctionId, Id};
 use futures_util::{StreamExt as _, future::join_all};
 use placement::NodeId;
 use raft_store::{Host, ReadConsistency};
-use router::ports::ShardClocks as _;
+use router_core::ports::ShardClocks as _;
 use rushroom_rpc::adapters::ShardAdapter;
 use rushroom_rpc::grpc::{PeerClient, PeerPool};
 use sfu::{Media, StreamEvent};

@@ -15,7 +15,7 @@ use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Outcom
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
-use router::ports::{Auctions as _, OutgoingCommand, ShardClocks as _};
+use router_core::ports::{Auctions as _, OutgoingCommand, ShardClocks as _};
 use rushroom_metrics as metrics;
 use rushroom_rpc::adapters::ShardAdapter;
 use sfu::{Media, StreamEvent};
@@ -124,7 +124,11 @@ impl StreamReporter {
 
 /// A seller may talk to the room briefly after a single auction's result, but not after its cancellation, as by a ban.
 fn ends_stream(auction: &AuctionId, outcome: Outcome) -> bool {
-    outcome == Outcome::Cancelled || matches!(router::RoomId::of(auction), router::RoomId::Show(_))
+    outcome == Outcome::Cancelled
+        || matches!(
+            commerce_types::ids::RoomId::of(auction),
+            commerce_types::ids::RoomId::Show(_)
+        )
 }
 
 /// Exchanges stream events between this node's media plane and the shards.

@@ -8,11 +8,12 @@ use router_admin::AdminRoutes;
 use router_auth::route_state::ExtractorState;
 use router_books::BookRoutes;
 use router_core::http::route_table::{RouteGroups, RouteTable, mount};
+use router_history::HistoryRoutes;
 use router_inbox::InboxRoutes;
 use router_live::LiveRoutes;
 use router_media::MediaRoutes;
 use router_orders::OrderRoutes;
-use router_services::ServiceRoutes;
+use router_outbound::PushRoutes;
 use router_shows::ShowRoutes;
 use router_site::SiteRoutes;
 use router_socket::SocketRoutes;
@@ -43,7 +44,8 @@ macro_rules! feature_crates {
 }
 
 feature_crates! {
-    ServiceRoutes { history: history, push: services.push }
+    HistoryRoutes { history: history }
+    PushRoutes { push: services.push }
     LiveRoutes { auctions: auctions, bidders: bidders, chat: services.chat }
     MediaRoutes { hls: hls, item_media: item_media, recordings: recordings, video: video }
     SiteRoutes { site: site, social: social }

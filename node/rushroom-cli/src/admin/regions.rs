@@ -98,6 +98,7 @@ fn round_trips(o: &ClusterOverview) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::args::RegionsCommand;
     use clap::Parser;
     use placement::{ClusterMap, Node, PlacementRules, roster::Roster};
 

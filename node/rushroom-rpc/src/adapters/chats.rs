@@ -16,7 +16,7 @@ use placement::{ClusterMap, NodeId, ShardId};
 use router_core::ports::{ChatCommand, ChatMessage, Chats, PortError, Refusal, Subscribed};
 use router_core::presence::{PresenceReport, RemotePresence};
 use router_core::records;
-use router_services::chat::{ChatError, ChatRegistry, SenderRules, word_filter::WordFilter};
+use router_ephemeral::chat::{ChatError, ChatRegistry, SenderRules, word_filter::WordFilter};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 

@@ -90,11 +90,11 @@ impl ShardSource for ReplicaSource {
                 .filter(|event| event.seq == 1)
                 .and_then(|first| Some((first.at_ms?, first.shard_time.0))),
             stalled_ms: events.iter().map(stall_ms).sum(),
-            body: router::records::auction(&view, shard.0),
+            body: router_core::records::auction(&view, shard.0),
             bidders,
             events: events
                 .iter()
-                .map(|event| (event.seq, router::records::event(event)))
+                .map(|event| (event.seq, router_core::records::event(event)))
                 .collect(),
             order,
         };
@@ -121,7 +121,7 @@ impl ReplicaSource {
         Ok(order.map(|order| OrderRow {
             buyer: String::from(&order.buyer),
             changed_ms: order.changed_ms,
-            body: router::records::order(view, &order),
+            body: router_core::records::order(view, &order),
         }))
     }
 

@@ -5,7 +5,7 @@
 
 use placement::NodeId;
 use ring::hmac;
-use router::Secret;
+use router_core::options::Secret;
 use std::fmt;
 
 pub(super) fn fingerprint(secret: &Secret) -> u64 {

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, NodeState};
 use proto::cluster::v1::SettingsReport;
-use router::Secret;
+use router_core::options::Secret;
 use rushroom_config::{Config, is_wildcard};
 use rushroom_observability::health::ReadinessState;
 use rushroom_rpc::grpc::PeerPool;

@@ -1,6 +1,6 @@
 //! Web Push subscriptions: a browser's push endpoint (RFC 8030) and its message encryption keys (RFC 8291).
 //!
-//! A subscription belongs to a session and ends with it. The sender (`router-services`) removes subscriptions that the
+//! A subscription belongs to a session and ends with it. The sender (`router-outbound`) removes subscriptions that the
 //! push service no longer knows.
 
 use super::{Account, AccountError, TEXT_MAX};

@@ -9,6 +9,7 @@
 //!   bidders                      paid orders, strikes for unpaid wins, and bans of guests
 //!   upload_quota                 the bytes that each seller has uploaded
 //!   inbox                        each user's activities, e-mail address and preferences
+//!   chargeable                   the amounts that the card processor can charge
 //!   guest_owner                  the account that has claimed a guest
 //!   follows, seller_status       records that several features read
 //!   registry                     the table of operations, jobs and record kinds
@@ -21,6 +22,7 @@
 
 pub mod activity;
 pub mod bidders;
+pub mod chargeable;
 pub mod context;
 pub mod follows;
 pub mod guest_owner;

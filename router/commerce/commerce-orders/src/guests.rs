@@ -7,7 +7,7 @@
 mod bids;
 mod rescan;
 
-pub use commerce_core::guest_owner::{GuestOwner, OWNER_RECORD};
+pub use commerce_core::guest_owner::{ClaimedGuest, GuestOwner, MAX_GUESTS, OWNER_RECORD, party_ids, same_person};
 pub(crate) use rescan::RescanClaims;
 
 use async_trait::async_trait;
@@ -16,19 +16,11 @@ use bids::ClaimBids;
 use commerce_core::{
     bidders::reviews,
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
-    ports::Consistency,
-    records::{Erasure, Export, Page, RecordKind, Retention},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
-use commerce_types::{
-    error::{Error, Result},
-    ids::{is_guest, is_registered},
-};
+use commerce_types::error::{Error, Result};
 use serde::{Deserialize, Serialize};
-
-/// Each claimed guest adds a read to the account's list of purchases.
-const MAX_GUESTS: usize = 50;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<GuestOwner>().kind::<ClaimedGuest>();
@@ -37,49 +29,6 @@ pub(super) fn register(registry: &mut Registry) {
         .job::<ClaimGuest>()
         .job::<ClaimBids>();
     registry.operation::<RescanClaims>().job::<RescanClaims>();
-}
-
-/// In an account's partition, named after a guest that it claimed.
-#[derive(Clone, Serialize, Deserialize)]
-pub struct ClaimedGuest {}
-
-impl RecordKind for ClaimedGuest {
-    const KIND: &'static str = "claimed_guest";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Verbatim;
-    const ERASURE: Erasure = Erasure::Delete;
-    const RETENTION: Retention = Retention::UntilDeleted;
-}
-
-/// The ids whose orders belong to a user: an account and its claimed guests, or a guest that is still unclaimed.
-#[erased::boxed]
-pub async fn party_ids(cx: &Context, user: &Id) -> Result<Vec<Id>> {
-    // Every order request waits for this read, and a claim only ever adds access for its owner.
-    let records = cx.records.with_consistency(Consistency::Leader);
-    if is_guest(user) && records.get::<GuestOwner>(user, OWNER_RECORD).await?.is_some() {
-        return Ok(Vec::new());
-    }
-    let mut ids = vec![user.clone()];
-    if is_registered(user) {
-        // Concurrent claims can exceed the limit by a few.
-        let guests = records.list::<ClaimedGuest>(user, Page::first(2 * MAX_GUESTS)).await?;
-        ids.extend(guests.iter().filter_map(|guest| Id::parse(&guest.name)));
-    }
-    Ok(ids)
-}
-
-/// The bidder, followed by every other id of the same person.
-#[erased::boxed]
-pub async fn same_person(cx: &Context, bidder: &Id) -> Result<Vec<Id>> {
-    let mut owner = bidder.clone();
-    if is_guest(bidder) {
-        let Some(claim) = cx.records.get::<GuestOwner>(bidder, OWNER_RECORD).await? else {
-            return Ok(vec![owner]);
-        };
-        owner = claim.value.account;
-    }
-    let others = party_ids(cx, &owner).await?.into_iter().filter(|id| id != bidder);
-    Ok([bidder.clone()].into_iter().chain(others).collect())
 }
 
 /// Makes `account` the owner of `guest`. The caller has verified that one person holds both. Idempotent.
@@ -144,14 +93,16 @@ impl Operation for ClaimGuest {
     }
 }
 
-#[async_trait]
 impl Job for ClaimGuest {
     const TYPE: &'static str = "guest.list";
 
     fn queue(&self) -> String {
         "indexes".into()
     }
+}
 
+#[async_trait]
+impl RunJob for ClaimGuest {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         self.list_guest(cx).await?;
         // The strikes of the two ids now add up.

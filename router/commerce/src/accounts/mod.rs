@@ -11,7 +11,7 @@ use auction::{Action, Actor, AuctionId, AuctionView, Command, Id, Phase, Rights}
 use commerce_core::{
     bidders::card_links,
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
     registry::Registry,
     seller_status::SellerStatus,
@@ -78,14 +78,16 @@ pub(crate) fn is_open(view: &AuctionView) -> bool {
 #[derive(Serialize, Deserialize)]
 struct AccountChanged {}
 
-#[async_trait]
 impl Job for AccountChanged {
     const TYPE: &'static str = ACCOUNT_CHANGED;
 
     fn queue(&self) -> String {
         ACCOUNT_QUEUE.into()
     }
+}
 
+#[async_trait]
+impl RunJob for AccountChanged {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let erased = restored::finish_erasure(cx, attempt.partition).await;
         let banned = enforce_ban(cx, attempt.partition).await;
@@ -125,26 +127,6 @@ async fn cancel_in_all_shards(cx: &Context, seller: &Id) -> Result<()> {
     };
     let results = join_all((1..=cx.ports.cluster.shard_count()).map(cancel)).await;
     results.into_iter().collect()
-}
-
-/// Marks a seller's video streams in one shard as down. Their origins then disconnect the publishers.
-#[erased::boxed]
-pub async fn end_streams(cx: &Context, seller: &Id, shard: u32) -> Result<()> {
-    for view in cx.ports.cluster.unclosed_auctions(shard).await? {
-        let is_own = view.definition.seller == *seller;
-        if let Some((_, stream)) = view.stream.filter(|_| is_own) {
-            let command = Command {
-                auction: view.id,
-                actor: system_actor(),
-                // The key under which the origin reports the same event.
-                id: Id::parse(&format!("down-{stream}")),
-                first_sent: None,
-                action: Action::StreamDown { stream },
-            };
-            cx.ports.cluster.submit(command).await?;
-        }
-    }
-    Ok(())
 }
 
 /// Cancels a banned seller's open auctions and unpaid orders.

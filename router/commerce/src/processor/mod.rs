@@ -3,14 +3,12 @@
 //! ```text
 //!   wallets      a buyer's address and card setups        cleanup   detaches cards and deletes customers
 //!   onboarding   a seller's payout account                events    the processor's webhooks
-//!   listing      the amounts that can be charged
 //! ```
 //!
 //! The records, `wallet` and `payout_accounts`, are separate modules because `orders` reads them.
 
 pub(crate) mod cleanup;
 pub mod events;
-pub mod listing;
 pub mod onboarding;
 pub mod wallets;
 

@@ -27,6 +27,7 @@ use router_core::{
     records::{OwnChatRecord, SaleRecord},
     routing::{RouteError, ShardRouter},
 };
+use router_history::{HistoryState, archive_unavailable};
 use router_inbox::{activity, email_settings::EmailSettings};
 use router_live::{auctions::lists::AuctionLists, bidders_api::standing::BidderRecord};
 use router_orders::{
@@ -34,15 +35,12 @@ use router_orders::{
     orders::{OrdersState, privacy::CheckoutExport, settings::SellerSettings},
     payments_api::{payout_account::PayoutAccountBody, wallet::WalletBody},
 };
-use router_services::{
-    account_store::AccountStore,
-    history::{self, HistoryState, archive_unavailable},
-};
 use router_shows::search::{SearchState, scatter_gather::ListReader};
 use router_site::{
     site::{applications::ApplicationBody, consents::AcceptedDocument},
     social::{Social, follows, images, profiles, reminders, user_directory},
 };
+use router_users::account_store::AccountStore;
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -355,7 +353,7 @@ impl ExportWriter {
         let (list, mut next) = (format!("said/{}", self.account.id), None::<String>);
         self.begin(name);
         loop {
-            let page = history::handlers::page::<OwnChatRecord>(
+            let page = router_history::handlers::page::<OwnChatRecord>(
                 &self.state.history,
                 &list,
                 Some(PAGE_SIZE),

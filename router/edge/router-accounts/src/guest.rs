@@ -15,7 +15,7 @@ use router_core::{
         ids::{base32, is_guest, pack_name},
     },
 };
-use router_services::vetting::standing;
+use router_users::vetting::standing;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -103,7 +103,7 @@ pub(crate) fn display_name(name: &str) -> Result<String, Problem> {
     let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
     match name.trim() {
         "" => invalid("name: at least one character"),
-        name if name.chars().count() > router_services::chat::NAME_MAX => invalid("name: at most 40 characters"),
+        name if name.chars().count() > router_ephemeral::chat::NAME_MAX => invalid("name: at most 40 characters"),
         name if name.chars().any(char::is_control) => invalid("name: no control characters"),
         name => Ok(name.to_owned()),
     }

@@ -20,8 +20,8 @@ use router_core::{
     },
     util::time::wall_ms,
 };
-use router_services::account_store::handles::record_id;
 use router_site::social::user_directory;
+use router_users::account_store::handles::record_id;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

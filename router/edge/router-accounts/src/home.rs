@@ -8,7 +8,7 @@ use super::AccountsState;
 use auction::Id;
 use marketplace::account::{Account, AccountError, AccountOp, LinkOp, home_ids};
 use router_core::{http::problem::Problem, util::home_shard::first_in_market};
-use router_services::account_store::to_problem;
+use router_users::account_store::to_problem;
 use std::sync::Arc;
 
 fn alias_of(account: &Id) -> AccountOp {

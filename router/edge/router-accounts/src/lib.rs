@@ -16,18 +16,18 @@ mod routes;
 pub use routes::AccountRoutes;
 
 use auction::Id;
-use commerce::Commerce;
+use commerce::Context;
 use marketplace::account::{Account, AccountOp};
+use router_audit::AuditLog;
 use router_auth::{Authorizer, Tokens, login::ProviderEntry, rate_limits::RateLimits, signer::Signer};
 use router_core::{http::problem::Problem, options::Options, routing::ShardRouter, util::time::wall_ms};
+use router_ephemeral::redis_state::RedisState;
 use router_live::auctions::AuctionsState;
-use router_services::{
+use router_site::social::Social;
+use router_users::{
     account_store::AccountStore,
-    audit::AuditLog,
-    redis_state::RedisState,
     revocations::{PlannedRevocation, Reach},
 };
-use router_site::social::Social;
 use std::sync::Arc;
 
 /// State of the login and profile endpoints.
@@ -42,7 +42,7 @@ pub struct AccountsState {
     pub redis: RedisState,
     pub audit: AuditLog,
     pub accounts: Arc<AccountStore>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub auctions: Arc<AuctionsState>,
     pub social: Arc<Social>,
 }

@@ -29,8 +29,8 @@ use router_core::{
     },
     util::{ids::base32, renamed_fields::with_standard_names, time::wall_ms},
 };
-use router_services::{revocations::Reach, vetting::standing};
 use router_site::social::user_directory;
+use router_users::{revocations::Reach, vetting::standing};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

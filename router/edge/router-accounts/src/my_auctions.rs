@@ -1,6 +1,6 @@
 //! The caller's auctions: watched, bid on, sold and bought.
 //!
-//! The account stores the auction ids (see [`router_services::account_store`]), and the auctions' shards supply their state.
+//! The account stores the auction ids (see [`router_users::account_store`]), and the auctions' shards supply their state.
 //! Guests have no such lists.
 
 use auction::{Id, Outcome, Phase};
@@ -24,7 +24,7 @@ use router_core::{
 };
 use router_live::{auctions::queries::auction_body, room::Rooms};
 use router_orders::orders::OrdersState;
-use router_services::account_store::AccountStore;
+use router_users::account_store::AccountStore;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};

@@ -7,6 +7,7 @@ use axum::{
     http::StatusCode,
 };
 use marketplace::account::{Account, AccountOp};
+use router_audit::PersonalData;
 use router_auth::{AuthUser, TokenUser};
 use router_core::{
     http::{
@@ -15,8 +16,8 @@ use router_core::{
     },
     sentence,
 };
-use router_services::{account_store::handles, audit::PersonalData, revocations::Reach};
 use router_site::social::user_directory;
+use router_users::{account_store::handles, revocations::Reach};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;

@@ -9,6 +9,7 @@ use commerce::{
     Commerce,
     check::{self, Cursor, Outcome, RepairLog, Report, Violation},
 };
+use router_audit::AuditLog;
 use router_auth::{AuthUser, rate_limits::RateLimits};
 use router_core::{
     http::{
@@ -17,7 +18,6 @@ use router_core::{
     },
     sentence,
 };
-use router_services::audit::AuditLog;
 use serde::Deserialize;
 use std::{
     sync::Arc,

@@ -14,9 +14,9 @@ pub mod webhooks;
 
 pub use routes::AdminRoutes;
 
+use router_audit::AuditLog;
 use router_auth::{Authorizer, User};
 use router_core::{http::problem::Problem, options::Options, ports::Admin, routing::ShardRouter};
-use router_services::audit::AuditLog;
 use std::sync::Arc;
 
 /// State of the operator endpoints.

@@ -12,6 +12,7 @@ use axum::{
     extract::{Path, State},
     http::{HeaderMap, StatusCode},
 };
+use router_audit::{AuditLog, AuditedAction};
 use router_auth::{
     Caller,
     api_token::{self, TokenRecord, api_scopes},
@@ -28,7 +29,6 @@ use router_core::{
     sentence,
     util::time::wall_ms,
 };
-use router_services::audit::{AuditLog, AuditedAction};
 use std::sync::Arc;
 
 pub use api::admin::{ApiTokenInfo, NewApiToken};

@@ -3,7 +3,8 @@
 use api::admin::{FailedWebhookPage, WebhookReplay, WebhookReplayPage};
 use auction::{Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
-use commerce::{Commerce, webhooks::failed};
+use commerce::{Context, webhooks::failed};
+use router_audit::AuditLog;
 use router_auth::{AuthUser, rate_limits::RateLimits};
 use router_core::{
     http::{
@@ -13,7 +14,6 @@ use router_core::{
     },
     sentence,
 };
-use router_services::audit::AuditLog;
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::IntoParams;
@@ -26,7 +26,7 @@ pub struct FailedWebhooksError(Problem);
 /// The events that an endpoint has not accepted. The caller must have authorized the operator.
 pub struct FailedWebhooks {
     pub limits: Arc<RateLimits>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub audit: AuditLog,
 }
 

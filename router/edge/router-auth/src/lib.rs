@@ -6,7 +6,7 @@
 //!
 //! - A token's roles are claims, which handlers cannot read. The `authorizer` confirms them against the account.
 //! - Registered users log in through `login` and get short-lived access tokens plus a `refresh_token`.
-//! - A demotion, a ban or a global logout puts the user on the `revocation` list. `router_services::revocations`
+//! - A demotion, a ban or a global logout puts the user on the `revocation` list. `router_users::revocations`
 //!   copies it to every edge.
 //! - A `stream_key` is a JWT with a different audience and is never accepted as an access token.
 //! - An `api_token` is not a JWT. It is looked up on each use, and is valid only in the admin API.

@@ -2,16 +2,17 @@
 
 use auction::{Id, Reason};
 use commerce::{
-    Commerce,
+    Context,
     orders::{balances, model::ledger::Balances},
 };
 use commerce_types::BALANCES_VERSION;
+use router_audit::AuditLog;
 use router_auth::{User, rate_limits::RateLimits};
 use router_core::{
     http::problem::{EdgeCode, Problem},
     util::ids::is_registered,
 };
-use router_services::{account_store::AccountStore, audit::AuditLog};
+use router_users::account_store::AccountStore;
 use std::sync::Arc;
 
 /// State of the endpoints of balances and statements.
@@ -19,7 +20,7 @@ pub struct BooksState {
     pub limits: Arc<RateLimits>,
     pub audit: AuditLog,
     pub accounts: Arc<AccountStore>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
 }
 
 impl BooksState {

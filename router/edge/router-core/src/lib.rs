@@ -22,3 +22,4 @@ pub mod records;
 pub mod routing;
 pub mod util;
 pub mod viewer_state;
+pub mod webhook_endpoint;

@@ -4,6 +4,7 @@
 //!   activity   a user's list and badges          email_settings   the address, preferences and unsubscribing
 //!   staff      the lengths of the staff's queues mail             the `Mailer` port, over SMTP
 //!   links      the page of each activity         state            what the handlers share
+//!   topics     what a socket can watch
 //! ```
 
 #![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
@@ -15,6 +16,7 @@ pub mod mail;
 mod routes;
 pub mod staff;
 mod state;
+pub mod topics;
 
 pub use routes::InboxRoutes;
 pub use state::InboxState;

@@ -1,15 +1,16 @@
 //! The state of the handlers, and their checks of the caller.
 
 use auction::Reason;
-use commerce::Commerce;
+use commerce::Context;
 use router_auth::{User, rate_limits::RateLimits};
-use router_core::{http::problem::Problem, util::ids::is_registered};
+use router_core::{http::problem::Problem, routing::ShardRouter, util::ids::is_registered};
 use std::sync::Arc;
 
 /// State of the endpoints of the inbox and of e-mail settings.
 pub struct InboxState {
+    pub routes: Arc<ShardRouter>,
     pub limits: Arc<RateLimits>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
 }
 
 impl InboxState {

@@ -5,7 +5,7 @@ use auction::Id;
 use futures_util::{StreamExt, stream};
 use router_auth::{Tokens, rate_limits::RateLimits};
 use router_core::{routing::ShardRouter, util::rate_limit::RateLimiter};
-use router_services::redis_state::{RedisState, ViewerCounts, revocations::RevocationSync};
+use router_ephemeral::redis_state::{RedisState, ViewerCounts, revocations::RevocationSync};
 use std::{
     hash::Hash,
     net::IpAddr,

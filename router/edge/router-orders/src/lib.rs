@@ -2,12 +2,15 @@
 
 #![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
 
+pub mod address;
 pub mod aftersale;
 mod order_audit;
 pub mod orders;
 pub mod payments_api;
 mod routes;
 pub mod sale_terms;
+mod shipping_fees;
+pub mod topics;
 
 pub use orders::spreadsheet;
 pub use routes::OrderRoutes;

@@ -1,21 +1,21 @@
 //! The audit entries of operators' actions on orders.
 
 use commerce::{
-    Commerce,
+    Context,
     orders::{
         Caller, OrderRef, actions,
         model::{Action, ActionName, Role},
     },
 };
+use router_audit::order_label;
 use router_core::{audit_text::Sentence, sentence};
-use router_services::audit::order_label;
 
 pub(crate) fn label(target: &OrderRef) -> String {
     order_label(target.auction.as_str(), target.offer.unwrap_or(1))
 }
 
 /// Whether the caller is an operator who is not known to be the order's buyer or seller. Others cause no read.
-pub(crate) async fn acts_as_operator(commerce: &Commerce, target: &OrderRef, caller: &Caller) -> bool {
+pub(crate) async fn acts_as_operator(commerce: &Context, target: &OrderRef, caller: &Caller) -> bool {
     if !caller.is_operator {
         return false;
     }

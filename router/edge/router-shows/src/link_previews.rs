@@ -9,7 +9,9 @@ use axum::{
     http::{HeaderMap, Uri},
     response::Response,
 };
-use commerce::{ids::ShowId, shows::no_such_show, site::Site};
+use commerce_core::site::Site;
+use commerce_shows::no_such_show;
+use commerce_types::ids::ShowId;
 use router_auth::visibility::authorize_view;
 use router_core::{http::problem::Problem, ports::Freshness, util::shared_cache::SharedCache};
 use router_media::item_media::{ItemMediaState, gallery};

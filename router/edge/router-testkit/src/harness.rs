@@ -94,7 +94,8 @@ impl TestEdge {
         let serving = edge.clone();
         tokio::spawn(async move { serving.serve(listener, axum::Router::new()).await });
         let _ = rustls::crypto::ring::default_provider().install_default(); // without one, `reqwest` panics
-        let http = reqwest::Client::builder().no_proxy().build().unwrap();
+        let http = reqwest::Client::builder().tls_certs_only([]).no_proxy();
+        let http = http.build().unwrap();
         TestEdge {
             fake,
             recordings,

@@ -14,7 +14,6 @@ use super::tls_args::TlsArgs;
 use super::token::TokenCommand;
 use super::webhooks::WebhooksCommand;
 use clap::{Args, Subcommand};
-use std::path::PathBuf;
 
 /// Options that all admin commands share.
 #[derive(Args, Debug)]

@@ -2,9 +2,9 @@
 
 use super::AuctionsState;
 use auction::{Action, AuctionId, Rights};
+use router_audit::AuditedAction;
 use router_auth::User;
 use router_core::{http::problem::Problem, ports::Freshness, sentence};
-use router_services::audit::AuditedAction;
 
 /// Records a command before it is submitted, if it needs an entry.
 pub(super) async fn begin(

@@ -3,7 +3,7 @@
 use super::{AuctionsState, commands::submit_action};
 use auction::{Action, ApprovalStatus, AuctionId, Id, Phase, Reason, Rights, money::MONEY_MAX};
 use axum::extract::{Path, State};
-use commerce::ids::RoomId;
+use commerce_types::ids::RoomId;
 use futures_util::{StreamExt, stream};
 use router_auth::{AuthUser, User};
 use router_core::{

@@ -16,7 +16,7 @@ use axum::{
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use commerce::shows::pre_bids;
+use commerce_shows::pre_bids;
 use router_auth::{AuthUser, Bidder, User};
 use router_core::{
     dto::{Amount, AuctionBody, VerdictBody},
@@ -30,7 +30,7 @@ use router_core::{
     ports::Freshness,
     util::{currency::is_iso_4217, ids::base32},
 };
-use router_services::vetting::{gate, levels};
+use router_users::vetting::{gate, levels};
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -175,7 +175,7 @@ fn step_for(price: Money) -> Money {
 async fn check_currency(state: &AuctionsState, currency: Currency, edited: Option<&AuctionId>) -> Result<(), Problem> {
     let code = currency.as_str();
     let refusal = if is_iso_4217(code) {
-        match commerce::site::check_currency(&state.commerce, currency).await {
+        match commerce_core::site::check_currency(&state.commerce, currency).await {
             Ok(()) => return Ok(()),
             Err(error) => Problem::from(error),
         }
@@ -205,7 +205,7 @@ async fn to_definition(
     let mut definition = input.definition(user)?;
     levels::apply(&state.options, &state.commerce, level, &mut definition.terms)?;
     check_currency(state, definition.terms.currency, edited).await?;
-    commerce::processor::listing::check_terms(&state.commerce, &definition.terms)?;
+    commerce_core::chargeable::check_terms(&state.commerce, &definition.terms)?;
     if let Some(earlier) = &definition.relist_of
         && let Ok(view) = state.routes.read(earlier, Freshness::AtLeast(0)).await
         && view.definition.seller != user.id

@@ -6,6 +6,7 @@ pub mod commands;
 pub mod dispatch;
 pub mod lists;
 pub mod new_id;
+pub mod ports;
 pub(crate) mod pre_bids;
 pub mod queries;
 pub mod shared_media;
@@ -15,15 +16,16 @@ pub mod submit;
 #[cfg(test)]
 mod tests;
 
-use commerce::Commerce;
+use commerce_core::context::Context;
 use lists::AuctionLists;
+use router_audit::AuditLog;
 use router_auth::rate_limits::RateLimits;
 use router_core::{
     options::Options,
     ports::{Admin, Chats, MediaJobs},
     routing::ShardRouter,
 };
-use router_services::{account_store::AccountStore, audit::AuditLog};
+use router_users::account_store::AccountStore;
 use std::sync::Arc;
 use submit::CommandSubmitter;
 
@@ -36,7 +38,8 @@ pub struct AuctionsState {
     pub accounts: Arc<AccountStore>,
     pub submitter: Arc<CommandSubmitter>,
     pub auction_lists: Arc<AuctionLists>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
+    pub shipping_fees: Arc<dyn ports::ShippingFees>,
     pub media_jobs: Arc<dyn MediaJobs>,
     pub chats: Arc<dyn Chats>,
     /// Reports the replica's position for a local export.

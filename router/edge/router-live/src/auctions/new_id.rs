@@ -4,7 +4,7 @@
 //! let a retry during a rolling upgrade create a second auction.
 
 use auction::{Id, Reason};
-use commerce::ids::ShowId;
+use commerce_types::ids::ShowId;
 use placement::{ClusterMap, ShardId};
 use router_core::{
     http::problem::{EdgeCode, Problem},

@@ -9,11 +9,9 @@ use auction::{
     rules::pre_bid::PRE_BIDS_MAX, standing::SUSPENDED,
 };
 use axum::{extract::State, http::StatusCode};
-use commerce::{
-    ids::ShowId,
-    orders::{guests::party_ids, terms::CapFees},
-    shows::pre_bids,
-};
+use commerce_core::guest_owner::party_ids;
+use commerce_shows::pre_bids;
+use commerce_types::ids::ShowId;
 use router_auth::{AuthUser, Bidder};
 use router_core::{
     dto::Amount,
@@ -24,7 +22,7 @@ use router_core::{
     ports::Freshness,
     util::ids::base32,
 };
-use router_services::vetting::standing;
+use router_users::vetting::standing;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -105,17 +103,12 @@ pub(crate) async fn place(
         return Err(rejection(&verdict));
     }
     state.accounts.index_bid(&user.id, &auction);
-    let cap = CapFees {
-        seller: view.definition.seller,
-        auction: view.id,
-        currency: view.definition.terms.currency,
-    };
     // The pre-bid stands, so a failure from here on must make the client retry, and not read as a rejection.
     let lowered = match earlier {
         Some(earlier) if earlier > maximum => pre_bids::record_withdrawal(&state.commerce, &user.id, &auction).await,
         _ => Ok(()),
     };
-    let capped = Box::pin(state.commerce.call(&cap)).await;
+    let capped = state.shipping_fees.cap(&view).await;
     let replaced = Box::pin(withdraw_as_guest(&state, &auction, &user.id)).await;
     let indexed = match show {
         Some(show) => pre_bids::after_placing(&state.commerce, &user.id, &show, &auction, &view.definition.title).await,
@@ -156,7 +149,7 @@ async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> R
     if view.phase != Phase::Draft {
         return Ok(None);
     }
-    let Some(show) = commerce::shows::show_of(&state.commerce, &view.id).await? else {
+    let Some(show) = commerce_shows::show_of(&state.commerce, &view.id).await? else {
         return Err(Problem::reason(Reason::NotOpen).with_detail("the auction is neither scheduled nor in a show"));
     };
     // This read may be stale or fail, because the show copies its bans to the lot before it starts it.
@@ -171,7 +164,7 @@ async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> R
 /// Refuses an account that shares a card with the seller. The lot bans it only when it opens, which keeps its pre-bid.
 async fn check_card(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> Result<(), Problem> {
     let seller = &view.definition.seller;
-    let linked = commerce::bidders::card_links::linked_accounts(&state.commerce, seller).await?;
+    let linked = commerce_core::bidders::card_links::linked_accounts(&state.commerce, seller).await?;
     if bidder != seller && linked.contains(bidder) {
         return Err(Problem::reason(Reason::Barred));
     }

@@ -12,7 +12,8 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use commerce::{ids::RoomId, shows};
+use commerce_shows as shows;
+use commerce_types::ids::RoomId;
 use futures_util::stream;
 use placement::{NodeId, ShardId};
 use router_auth::{

@@ -2,7 +2,7 @@
 
 use super::AuctionsState;
 use auction::{AuctionId, Phase, Rights};
-use commerce::shows;
+use commerce_shows as shows;
 use marketplace::item_media::JobStatus;
 use router_auth::User;
 use router_core::http::problem::{EdgeCode, Problem};

@@ -3,11 +3,10 @@
 use super::AuctionsState;
 use api::LotStatus;
 use auction::{Action, AuctionId, Phase, Reason, Rights};
-use commerce::{
-    Context,
-    ids::RoomId,
-    shows::{self, LotSummary, Show},
-};
+use commerce_core::context::Context;
+use commerce_shows as shows;
+use commerce_shows::{LotSummary, Show};
+use commerce_types::ids::RoomId;
 use marketplace::outbox::shard_of_partition;
 use router_auth::User;
 use router_core::http::problem::{EdgeCode, Problem};
@@ -61,7 +60,7 @@ pub(super) async fn claim_for_start(
     }
     let draft = match shows::read_draft(&state.commerce, auction).await {
         // The shard rejects the command for the same reason.
-        Err(commerce::Error::Rejected(_)) => return Ok(()),
+        Err(commerce_types::error::Error::Rejected(_)) => return Ok(()),
         draft => draft?,
     };
     // The shard rejects a stranger's command, which must not keep the draft out of its seller's shows.

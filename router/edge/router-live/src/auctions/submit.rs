@@ -4,6 +4,7 @@
 //! control and goes to the shard's leader through the [`ShardRouter`], which retries until there is a verdict.
 //! `dispatch` runs the same steps for a WebSocket's bids, without a future.
 
+use super::ports::WebhookWatch;
 use crate::room::Rooms;
 use admission::Busy;
 use auction::{Action, AuctionId, Command, FIRST_SENT_BACKDATE_MS, Id, Money, ShardTime, Verdict, rules::RULES_V3};
@@ -18,7 +19,7 @@ use router_core::{
         bid_queue::{Admission, AdmissionControl},
     },
 };
-use router_services::{account_store::AccountStore, webhooks::Webhooks};
+use router_users::account_store::AccountStore;
 use std::{sync::Arc, time::Instant};
 use tracing::{Instrument, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
@@ -61,7 +62,7 @@ pub struct CommandSubmitter {
     pub routes: Arc<ShardRouter>,
     pub accounts: Arc<AccountStore>,
     pub rooms: Arc<Rooms>,
-    pub webhooks: Arc<Webhooks>,
+    pub webhooks: Arc<dyn WebhookWatch>,
     pub admission: AdmissionControl,
 }
 
@@ -147,7 +148,7 @@ impl CommandSubmitter {
         self.prepare(shard, &mut command)?;
         if matches!(command.action, Action::Start { .. } | Action::Schedule { .. }) {
             // Boxed, so that it does not enlarge a bid's future.
-            Box::pin(self.webhooks.watch(&command.auction)).await?;
+            self.webhooks.before_command(&command.auction).await?;
         }
         let admission = bid_amount(&command.action).map(|_| self.admit(shard, &command));
         let _permit = match admission.transpose()? {

@@ -6,7 +6,7 @@
 use super::{BiddersState, standing::BidderRecord};
 use crate::auctions::bidders::set_banned_everywhere;
 use axum::extract::{Path, State};
-use commerce::bidders::guest_bans;
+use commerce_core::bidders::guest_bans;
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
@@ -17,7 +17,7 @@ use router_core::{
     sentence,
     util::{ids::is_guest, text::checked_line},
 };
-use router_services::revocations::{PlannedRevocation, Reach};
+use router_users::revocations::{PlannedRevocation, Reach};
 use serde::Deserialize;
 use std::{
     sync::{Arc, Weak},

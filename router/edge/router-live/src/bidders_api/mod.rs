@@ -3,6 +3,7 @@
 pub mod guest_bans;
 pub mod restrictions;
 pub mod standing;
+pub mod topic;
 
 use crate::auctions::AuctionsState;
 use auction::{Id, Reason, Rights};

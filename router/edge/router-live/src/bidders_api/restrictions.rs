@@ -2,7 +2,7 @@
 
 use super::BiddersState;
 use auction::standing;
-use commerce::bidders::restrictions::{self, Restriction};
+use commerce_core::bidders::restrictions::{self, Restriction};
 use router_auth::StandingOverride;
 use std::{sync::Weak, time::Duration};
 

@@ -3,9 +3,9 @@
 use super::BiddersState;
 use auction::Id;
 use axum::extract::{Path, State};
-use commerce::{
-    Context,
+use commerce_core::{
     bidders::{guest_bans, history},
+    context::Context,
 };
 use router_auth::AuthUser;
 use router_core::{
@@ -14,7 +14,7 @@ use router_core::{
     sentence,
     util::ids::is_guest,
 };
-use router_services::vetting::{levels, standing};
+use router_users::vetting::{levels, standing};
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;

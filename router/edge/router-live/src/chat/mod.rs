@@ -1,4 +1,4 @@
-//! The edge's side of chat: posting and moderation. `router_services::chat` sequences the messages at the leader.
+//! The edge's side of chat: posting and moderation. `router_ephemeral::chat` sequences the messages at the leader.
 
 pub mod moderation;
 pub mod service;

@@ -5,6 +5,7 @@ use auction::{AuctionId, Id, Reason, Rights};
 use axum::extract::State;
 use futures_util::StreamExt;
 use marketplace::moderation::{ModerationAction, ModerationCommand};
+use router_audit::AuditedAction;
 use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
     audit_text,
@@ -16,10 +17,7 @@ use router_core::{
     ports::{ChatCommand, ChatEvent, ChatMessage, Freshness},
     util::{ids::base32, time::wall_ms},
 };
-use router_services::{
-    audit::AuditedAction,
-    chat::{TEXT_MAX, word_filter},
-};
+use router_ephemeral::chat::{TEXT_MAX, word_filter};
 use std::{sync::Arc, time::Duration};
 
 /// Maximum length of a banned word in characters.

@@ -2,13 +2,13 @@
 
 use crate::room::{ChatRefusal, Rooms};
 use auction::AuctionId;
+use router_audit::AuditLog;
 use router_auth::rate_limits::RateLimits;
 use router_core::{
     http::problem::{EdgeCode, Problem},
     ports::{ChatMessage, Chats, PortError, Refusal},
     routing::{RouteError, ShardRouter},
 };
-use router_services::audit::AuditLog;
 use std::sync::Arc;
 
 /// Posts chat messages. Also the state of the moderation endpoints.

@@ -6,10 +6,8 @@
 use super::{Room, Rooms, event_buffer::Topic};
 use auction::{AuctionId, Phase};
 use axum::extract::ws::Utf8Bytes;
-use commerce::{
-    ids::{RoomId, ShowId},
-    shows,
-};
+use commerce_shows as shows;
+use commerce_types::ids::{RoomId, ShowId};
 use router_core::frames::ServerFrame;
 use std::time::Duration;
 use tokio::time;

@@ -29,7 +29,8 @@ pub(crate) use feed::ChatRefusal;
 use self::audience::Audience;
 use auction::{AuctionId, AuctionView, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
-use commerce::{Commerce, ids::RoomId};
+use commerce_core::context::Context;
+use commerce_types::ids::RoomId;
 pub use event_buffer::Cursor;
 pub use event_buffer::Mode;
 use event_buffer::RoomState;
@@ -48,7 +49,8 @@ use router_core::{
     routing::{RouteError, ShardRouter},
     util::time::Uptime,
 };
-use router_services::{account_store::AccountStore, redis_state::RedisState};
+use router_ephemeral::redis_state::RedisState;
+use router_users::account_store::AccountStore;
 use std::{
     collections::HashMap,
     sync::{
@@ -469,7 +471,7 @@ pub struct Rooms {
     pub options: Arc<Options>,
     pub routes: Arc<ShardRouter>,
     pub accounts: Arc<AccountStore>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub chats: Arc<dyn Chats>,
     pub redis: RedisState,
     pub uptime: Uptime,
@@ -477,6 +479,16 @@ pub struct Rooms {
 }
 
 impl Rooms {
+    /// Like [`Rooms::enter`], but retries until it succeeds.
+    pub async fn enter_with_retries(self: &Arc<Self>, id: &AuctionId, retry_delay: Duration) -> RoomGuard {
+        loop {
+            if let Ok(guard) = self.enter(id).await {
+                return guard;
+            }
+            tokio::time::sleep(retry_delay).await;
+        }
+    }
+
     /// Returns a guard for the auction's room, opening the room if necessary.
     pub async fn enter(self: &Arc<Self>, id: &AuctionId) -> Result<RoomGuard, Problem> {
         let guard = self.guard(id).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;

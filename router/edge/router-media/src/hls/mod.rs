@@ -14,7 +14,7 @@ use auction::{
     rules::phase::{Access, Phase},
 };
 use cache::FileCache;
-use commerce::ids::RoomId;
+use commerce_types::ids::RoomId;
 use placement::NodeId;
 use router_auth::rate_limits::RateLimits;
 use router_core::{http::problem::Problem, options::Options, ports::Streams, util::shared_cache::SharedCache};

@@ -2,7 +2,7 @@
 
 use super::{ItemMediaState, worker};
 use auction::{AuctionId, Id};
-use commerce::shows;
+use commerce_shows as shows;
 use marketplace::item_media::{ItemMedia, JobStatus};
 use placement::NodeId;
 use router_auth::{User, visibility::read_visible};

@@ -6,16 +6,17 @@ pub(crate) mod jobs;
 pub mod lost;
 mod pre_bids;
 mod quota;
+pub mod topic;
 pub mod tus;
 mod unlisted;
 pub mod worker;
 
-use commerce::Commerce;
+use commerce_core::context::Context;
 use placement::{ClusterMap, NodeId, NodeState};
+use router_audit::AuditLog;
 use router_auth::{rate_limits::RateLimits, signer::Signer};
 use router_core::{options::Options, ports::MediaJobs, routing::ShardRouter};
 use router_live::room::Rooms;
-use router_services::audit::AuditLog;
 use std::sync::Arc;
 
 /// State of the item media endpoints and of the worker.
@@ -26,7 +27,7 @@ pub struct ItemMediaState {
     pub signer: Arc<Signer>,
     pub audit: AuditLog,
     pub rooms: Arc<Rooms>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub galleries: gallery::GalleryCache,
     pub sources: gallery::SourceCache,
     pub suspects: lost::Suspects,

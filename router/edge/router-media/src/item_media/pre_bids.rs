@@ -2,7 +2,8 @@
 
 use super::{ItemMediaState, worker};
 use auction::{AuctionId, Id};
-use commerce::shows::{self, pre_bids};
+use commerce_shows as shows;
+use commerce_shows::pre_bids;
 use futures_util::future::try_join_all;
 use marketplace::item_media::JobStatus;
 use router_core::http::problem::Problem;

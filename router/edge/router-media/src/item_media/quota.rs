@@ -1,14 +1,16 @@
-//! Applies `items.quota_bytes` to uploads. `commerce::upload_quota` keeps the count.
+//! Applies `items.quota_bytes` to uploads. `commerce_core::upload_quota` keeps the count.
 
 use super::ItemMediaState;
 use auction::Id;
-use commerce::upload_quota;
+use commerce_core::upload_quota;
 use router_core::http::problem::{EdgeCode, Problem};
 
 pub(super) async fn charge(state: &ItemMediaState, seller: &Id, upload: &str, bytes: u64) -> Result<(), Problem> {
     match upload_quota::charge(&state.commerce, seller, upload, bytes).await {
         Ok(()) => Ok(()),
-        Err(commerce::Error::Limit(detail)) => Err(Problem::edge(EdgeCode::UploadQuota).with_detail(detail)),
+        Err(commerce_types::error::Error::Limit(detail)) => {
+            Err(Problem::edge(EdgeCode::UploadQuota).with_detail(detail))
+        }
         Err(error) => Err(error.into()),
     }
 }

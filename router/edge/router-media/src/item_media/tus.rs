@@ -292,7 +292,7 @@ pub(crate) async fn append(
 /// Deletes an upload, and refunds it unless it has become part of its item.
 async fn discard(state: &ItemMediaState, store: &MediaStore, upload: &str, meta: &UploadMeta) -> Result<(), Problem> {
     store.delete_upload(upload).await.map_err(store_unavailable)?;
-    if commerce::upload_quota::is_enforced(&state.commerce)
+    if commerce_core::upload_quota::is_enforced(&state.commerce)
         && matches!(is_registered(state, upload, meta).await, Ok(false))
         && let Some(owner) = Id::parse(&meta.owner)
     {

@@ -1,7 +1,9 @@
 //! Loads an auction's events and recording manifests, and caches them briefly for concurrent viewers.
 
 use auction::{AuctionId, AuctionView, Event, Phase, Rights};
-use commerce::{Commerce, ids::RoomId, shows};
+use commerce_core::context::Context;
+use commerce_shows as shows;
+use commerce_types::ids::RoomId;
 use router_auth::User;
 use router_core::{
     http::{
@@ -47,7 +49,7 @@ pub struct RecordingsState {
     pub routes: Arc<ShardRouter>,
     pub rooms: Arc<Rooms>,
     pub recordings: Arc<dyn Recordings>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub cache: RecordingCache,
 }
 

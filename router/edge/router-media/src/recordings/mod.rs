@@ -4,3 +4,4 @@ pub mod cache;
 pub(crate) mod handlers;
 pub(crate) mod receipt;
 pub mod replays;
+pub mod topic;

@@ -20,7 +20,7 @@ use axum::{
     http::{HeaderName, HeaderValue, Method, StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
-use commerce::ids::RoomId;
+use commerce_types::ids::RoomId;
 use placement::NodeId;
 use router_auth::{
     Caller, TokenError, User,

@@ -19,6 +19,7 @@ use commerce::orders::{
     },
     model::Role,
 };
+use router_audit::{AuditedAction, PersonalData};
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
@@ -31,7 +32,6 @@ use router_core::{
     },
     sentence,
 };
-use router_services::{audit::AuditedAction, audit::PersonalData};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

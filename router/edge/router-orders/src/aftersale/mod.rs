@@ -16,13 +16,14 @@ pub(crate) mod summary;
 use auction::{AuctionId, Rights};
 use axum::extract::{Query, rejection::QueryRejection};
 use commerce::{
-    Commerce,
+    Context,
     orders::{Caller, OrderRef},
 };
 use marketplace::outbox::OUTBOX_VERSION;
+use router_audit::AuditLog;
 use router_auth::{User, rate_limits::RateLimits};
 use router_core::http::{problem::Problem, query};
-use router_services::{account_store::AccountStore, audit::AuditLog};
+use router_users::account_store::AccountStore;
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::IntoParams;
@@ -32,7 +33,7 @@ pub struct AfterSaleState {
     pub limits: Arc<RateLimits>,
     pub audit: AuditLog,
     pub accounts: Arc<AccountStore>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub reputations: ratings::ReputationCache,
 }
 

@@ -14,12 +14,12 @@ use commerce::orders::{
     balances,
     model::Role,
 };
+use router_audit::PersonalData;
 use router_auth::AuthUser;
 use router_core::http::{
     problem::{EdgeCode, Problem, Problems},
     text::invalid,
 };
-use router_services::audit::PersonalData;
 use std::sync::Arc;
 
 /// The size of a request with photos.

@@ -5,10 +5,12 @@ use super::{
     checkout::validated_address,
     dto::{OfferQuery, OrderPage, parse_lots},
 };
+use crate::address::ShippingAddress;
 use crate::order_audit;
 use auction::{Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{OrderRef, OrderView, actions, aftersale::external_refunds, model::Action};
+use router_audit::AuditedAction;
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
@@ -21,7 +23,6 @@ use router_core::{
     routing::RouteError,
     sentence,
 };
-use router_services::{audit::AuditedAction, fulfillment::address::ShippingAddress};
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::ToSchema;

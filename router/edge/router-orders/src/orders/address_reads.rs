@@ -4,9 +4,9 @@ use super::{
     OrdersState,
     dto::{OrderDetails, OrderPage, OrderRole},
 };
+use router_audit::{PersonalData, order_label};
 use router_auth::User;
 use router_core::http::problem::Problem;
-use router_services::audit::{PersonalData, order_label};
 
 /// The labels of the orders that show `user` another user's address.
 pub(super) fn foreign_addresses<'a>(user: &User, orders: impl IntoIterator<Item = &'a OrderDetails>) -> Vec<String> {

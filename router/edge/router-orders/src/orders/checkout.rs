@@ -5,6 +5,7 @@ use super::{
     dto::{OrderLot, OrderPage, Quote, parse_lots},
     render,
 };
+use crate::address::ShippingAddress;
 use auction::Reason;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{
@@ -21,7 +22,6 @@ use router_core::{
     },
     util::ids::is_guest,
 };
-use router_services::fulfillment::address::ShippingAddress;
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};

@@ -1,5 +1,6 @@
 //! The bodies of the order API. They are separate from the stored types, so that either can change alone.
 
+use crate::address::ShippingAddress;
 use auction::{AuctionId, Id};
 use commerce::{
     orders::{
@@ -9,7 +10,6 @@ use commerce::{
     ports::cards::{Chargeback, DeclineReason},
 };
 use router_core::http::problem::Problem;
-use router_services::fulfillment::address::ShippingAddress;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -286,18 +286,37 @@ pub(super) const FIRST_ACTIONS: [(ActionName, OrderActionName, AvailableAction);
     ]
 };
 
-/// The actions that need cluster version 6 or 7.
-pub(super) const LATER_ACTIONS: [(ActionName, AvailableAction); 9] = [
-    (ActionName::RefundInFull, AvailableAction::Refund),
-    (ActionName::RefundPart, AvailableAction::RefundPart),
-    (ActionName::CorrectAddress, AvailableAction::CorrectAddress),
-    (ActionName::ConfirmRefund, AvailableAction::ConfirmRefund),
-    (ActionName::OpenDispute, AvailableAction::OpenDispute),
-    (ActionName::ResolveDispute, AvailableAction::ResolveDispute),
-    (ActionName::AdvanceRefund, AvailableAction::AdvanceRefund),
-    (ActionName::ConfirmPayout, AvailableAction::ConfirmPayout),
-    (ActionName::RetryTransfers, AvailableAction::RetryTransfers),
-];
+impl AvailableAction {
+    /// The API's name of an action, or `None` if an order's page never offers it.
+    pub(super) fn from_model(name: ActionName) -> Option<AvailableAction> {
+        Some(match name {
+            ActionName::Checkout => Self::Checkout,
+            ActionName::Pay => Self::Pay,
+            ActionName::ReportPayment => Self::ReportPayment,
+            ActionName::ConfirmPayment => Self::ConfirmPayment,
+            ActionName::RejectPayment => Self::RejectPayment,
+            ActionName::Ship => Self::Ship,
+            ActionName::ConfirmDelivery => Self::ConfirmDelivery,
+            ActionName::Cancel => Self::Cancel,
+            ActionName::RefundInFull => Self::Refund,
+            ActionName::RefundPart => Self::RefundPart,
+            ActionName::CorrectAddress => Self::CorrectAddress,
+            ActionName::ConfirmRefund => Self::ConfirmRefund,
+            ActionName::OpenDispute => Self::OpenDispute,
+            ActionName::ResolveDispute => Self::ResolveDispute,
+            ActionName::AdvanceRefund => Self::AdvanceRefund,
+            ActionName::ConfirmPayout => Self::ConfirmPayout,
+            ActionName::RetryTransfers => Self::RetryTransfers,
+            ActionName::MarkPaid
+            | ActionName::Settle
+            | ActionName::Decline
+            | ActionName::EndOverdue
+            | ActionName::Refund
+            | ActionName::SetDeadline
+            | ActionName::Internal => return None,
+        })
+    }
+}
 
 /// Selects one offer of a lot.
 #[derive(Deserialize, IntoParams)]

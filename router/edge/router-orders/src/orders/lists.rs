@@ -26,7 +26,6 @@ use router_core::{
     },
     records::SaleRecord,
 };
-use router_services::history;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
@@ -99,9 +98,14 @@ impl OrdersState {
         number: Option<&str>,
     ) -> Result<Rows<ListedLine>, Problem> {
         let after = decode_cursor(cursor)?;
-        let mut rows =
-            history::handlers::read_records(&self.history, "orders", after, limit + 1, history::Coverage::EveryShard)
-                .await?;
+        let mut rows = router_history::handlers::read_records(
+            &self.history,
+            "orders",
+            after,
+            limit + 1,
+            router_history::Coverage::EveryShard,
+        )
+        .await?;
         let next = (rows.len() > limit).then(|| encode_cursor(rows[limit - 1].at_ms, &rows[limit - 1].id));
         rows.truncate(limit);
         let ids = |sale: SaleRecord| Id::parse(&sale.seller).zip(Id::parse(&sale.auction));
@@ -155,7 +159,7 @@ impl OrdersState {
         if self.is_legacy() {
             let list = user.map_or_else(|| "orders".into(), |user| format!("orders/{user}"));
             let (mut rows, next) =
-                history::handlers::page::<SaleRecord>(&self.history, &list, limit, cursor, require_all).await?;
+                router_history::handlers::page::<SaleRecord>(&self.history, &list, limit, cursor, require_all).await?;
             rows.retain(|sale| user.is_none_or(|user| sale.belongs_to(user)));
             return Ok((rows, next));
         }

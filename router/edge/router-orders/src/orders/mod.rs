@@ -30,16 +30,18 @@ pub(crate) mod staff;
 
 use auction::{AuctionId, Rights};
 use commerce::{
-    Commerce,
+    Context,
     orders::{Caller, model::SaleTerms},
 };
 use legacy::service::OrderService;
 use marketplace::outbox::OUTBOX_VERSION;
+use router_audit::AuditLog;
 use router_auth::{Tokens, User, rate_limits::RateLimits};
 use router_core::{
     http::problem::Problem, record_store::RecordStore, routing::ShardRouter, util::shared_cache::SharedCache,
 };
-use router_services::{account_store::AccountStore, audit::AuditLog, history::HistoryState};
+use router_history::HistoryState;
+use router_users::account_store::AccountStore;
 use std::sync::Arc;
 
 /// State of the order endpoints.
@@ -51,7 +53,7 @@ pub struct OrdersState {
     pub accounts: Arc<AccountStore>,
     pub records: Arc<RecordStore>,
     pub history: Arc<HistoryState>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub legacy: Arc<OrderService>,
     /// A lot's terms and whether they are frozen, by the lot and whether it has started.
     pub sale_terms: SharedCache<(AuctionId, bool), (SaleTerms, bool), Problem>,

@@ -8,6 +8,7 @@ use commerce::orders::{
     OrderRef, OrderView, actions,
     offers::{self, OfferConsent},
 };
+use router_audit::AuditedAction;
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
@@ -16,7 +17,6 @@ use router_core::{
     },
     sentence,
 };
-use router_services::audit::AuditedAction;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

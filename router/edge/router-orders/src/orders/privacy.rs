@@ -5,6 +5,7 @@ use super::{
     lists::{ListScope, PAGE_MAX},
     render::last_payment,
 };
+use crate::address::ShippingAddress;
 use auction::Id;
 use commerce::orders::{
     guests::party_ids,
@@ -12,7 +13,6 @@ use commerce::orders::{
     migration::{Fulfillment, privacy::checkouts_of},
 };
 use router_core::http::problem::Problem;
-use router_services::fulfillment::address::ShippingAddress;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;

@@ -5,8 +5,8 @@ use auction::{Currency, Id, Money, Reason, Rights};
 use axum::extract::{Path, State};
 use commerce::{
     BALANCES_VERSION, Context,
+    chargeable::check_shipping_rate,
     orders::terms::{self, ReplaceSettings},
-    processor::listing::check_shipping_rate,
     site::{FeeRules, fee_rules},
 };
 use router_auth::{AuthUser, Caller};

@@ -14,13 +14,13 @@ pub mod wallet;
 pub(crate) mod webhook;
 
 use auction::Reason;
-use commerce::Commerce;
+use commerce::Context;
+use router_audit::AuditLog;
 use router_auth::{User, login::flow_state::is_local_path, rate_limits::RateLimits};
 use router_core::{
     http::{problem::Problem, text::invalid},
     util::ids::is_registered,
 };
-use router_services::audit::AuditLog;
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -29,7 +29,7 @@ use utoipa::ToSchema;
 pub struct PaymentsState {
     pub limits: Arc<RateLimits>,
     pub audit: AuditLog,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
 }
 
 impl PaymentsState {

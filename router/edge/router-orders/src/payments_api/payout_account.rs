@@ -1,6 +1,7 @@
 //! A seller's account at the card processor.
 
 use super::{PaymentsState, ProviderPage, check_return_path};
+use crate::address::parse_country;
 use auction::{Id, Reason, Rights};
 use axum::{
     extract::{Path, State},
@@ -19,7 +20,6 @@ use router_core::{
     },
     sentence,
 };
-use router_services::fulfillment::address::parse_country;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

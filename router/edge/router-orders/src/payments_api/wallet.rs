@@ -1,6 +1,7 @@
 //! A buyer's saved address and card.
 
 use super::{PaymentsState, ProviderPage, check_return_path};
+use crate::address::ShippingAddress;
 use axum::extract::State;
 use commerce::{processor::wallets, wallet::Wallet};
 use router_auth::AuthUser;
@@ -9,7 +10,6 @@ use router_core::http::{
     problem::{Problem, Problems},
     text::invalid,
 };
-use router_services::fulfillment::address::ShippingAddress;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

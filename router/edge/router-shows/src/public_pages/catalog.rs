@@ -7,10 +7,9 @@ use super::PublicPagesState;
 use api::LotStatus;
 use archive::{SearchText, Spelling, TextQuery};
 use auction::{AuctionId, AuctionView, Id, Phase};
-use commerce::{
-    ids::ShowId,
-    shows::{self, Lot, Show},
-};
+use commerce_shows as shows;
+use commerce_shows::{Lot, Show};
+use commerce_types::ids::ShowId;
 use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use router_core::{

@@ -13,7 +13,7 @@ use crate::{search::SearchState, shows::ShowDirectory};
 use router_core::{options::Options, routing::ShardRouter};
 use router_live::room::Rooms;
 use router_media::item_media::ItemMediaState;
-use router_services::account_store::AccountStore;
+use router_users::account_store::AccountStore;
 use std::{sync::Arc, time::Duration};
 
 /// State of these endpoints.

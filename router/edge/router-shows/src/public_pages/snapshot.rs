@@ -3,7 +3,7 @@
 use super::PublicPagesState;
 use auction::AuctionId;
 use axum::{extract::State, http::HeaderMap, response::Response};
-use commerce::ids::RoomId;
+use commerce_types::ids::RoomId;
 use router_auth::visibility::authorize_view;
 use router_core::{
     dto::AuctionBody,

@@ -10,7 +10,7 @@ use auction::{AuctionView, Phase};
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use router_core::{http::problem::Problem, util::shared_cache::SharedCache};
-use router_services::history::archive_unavailable;
+use router_history::archive_unavailable;
 use std::{
     collections::HashMap,
     sync::{

@@ -25,11 +25,11 @@ use router_core::{
     records::add_standard_names,
     util::shared_cache::SharedCache,
 };
+use router_history::archive_unavailable;
 use router_live::auctions::{
     lists::{ActiveList, find_active},
     queries::auction_body,
 };
-use router_services::history::archive_unavailable;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::{

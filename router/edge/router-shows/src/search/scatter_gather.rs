@@ -11,7 +11,7 @@ use auction::{Id, Phase};
 use futures_util::future::{join_all, try_join_all};
 use placement::{NodeId, ShardId};
 use router_core::{http::problem::Problem, ports::Freshness, records};
-use router_services::history::archive_unavailable;
+use router_history::archive_unavailable;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},

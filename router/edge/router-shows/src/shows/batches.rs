@@ -8,10 +8,9 @@ use super::{
 };
 use auction::{AuctionId, Reason};
 use axum::extract::State;
-use commerce::{
-    Error,
-    shows::{self, ClaimedDraft, Lot, Show},
-};
+use commerce_shows as shows;
+use commerce_shows::{ClaimedDraft, Lot, Show};
+use commerce_types::error::Error;
 use router_auth::AuthUser;
 use router_core::http::{
     Json,
@@ -80,7 +79,7 @@ pub(crate) async fn add(
 }
 
 /// A copy of a copy refers to the first lot, so a reader follows one link at most.
-fn new_lot(show: &Show, draft: &ClaimedDraft, source: Option<&AuctionId>) -> commerce::Result<Lot> {
+fn new_lot(show: &Show, draft: &ClaimedDraft, source: Option<&AuctionId>) -> commerce_types::error::Result<Lot> {
     check_draft(show, &draft.view)?;
     let mut lot = draft.lot();
     if let Some(source) = source {

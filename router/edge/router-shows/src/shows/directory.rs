@@ -2,11 +2,10 @@
 
 use api::{LotStatus, ShowCard, ShowPhase};
 use auction::{AuctionId, AuctionView, Id};
-use commerce::{
-    Commerce,
-    ids::ShowId,
-    shows::{self, Lot, Show},
-};
+use commerce_core::context::Context;
+use commerce_shows as shows;
+use commerce_shows::{Lot, Show};
+use commerce_types::ids::ShowId;
 use futures_util::future::{join, join_all};
 use router_core::{
     http::problem::Problem,
@@ -19,7 +18,7 @@ use router_core::{
 };
 use router_live::room::Rooms;
 use router_media::item_media::{ItemMediaState, gallery};
-use router_services::account_store::AccountStore;
+use router_users::account_store::AccountStore;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -135,7 +134,7 @@ pub struct ShowDirectory {
     pub accounts: Arc<AccountStore>,
     pub rooms: Arc<Rooms>,
     pub item_media: Arc<ItemMediaState>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
 }
 
 impl ShowDirectory {

@@ -7,10 +7,9 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
-use commerce::{
-    ids::ShowId,
-    shows::{self, Show, ShowDetails},
-};
+use commerce_shows as shows;
+use commerce_shows::{Show, ShowDetails};
+use commerce_types::ids::ShowId;
 use router_auth::{AuthUser, Caller};
 use router_core::{
     http::{
@@ -24,7 +23,7 @@ use router_live::auctions::{
     commands::check_start_time,
     new_id::{IdKind, ShardQuery, new_id},
 };
-use router_services::vetting::{gate, levels};
+use router_users::vetting::{gate, levels};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
@@ -85,7 +84,7 @@ impl ShowInput {
 /// A show may keep its `current` category after the operator has removed it.
 async fn check_category(state: &ShowsState, details: &ShowDetails, current: Option<&str>) -> Result<(), Problem> {
     if let Some(category) = details.category.as_deref().filter(|id| Some(*id) != current) {
-        commerce::site::check_category(&state.commerce, category).await?;
+        commerce_core::site::check_category(&state.commerce, category).await?;
     }
     Ok(())
 }

@@ -3,7 +3,8 @@
 use super::ShowsState;
 use auction::{Id, Reason};
 use axum::extract::{Path, State};
-use commerce::{ids::ShowId, orders::terms, shows};
+use commerce_shows as shows;
+use commerce_types::ids::ShowId;
 use router_auth::Caller;
 use router_core::{
     dto::{AuctionBody, MediaBody},
@@ -52,7 +53,7 @@ pub(crate) async fn get(
     let lot = show.lot(&auction).ok_or_else(not_found)?;
     // A pre-bid names this version, so an older one would be rejected.
     let view = auctions.routes.read(&auction, Freshness::Linearizable).await?;
-    let (sale_terms, _) = Box::pin(terms::of_lot(&state.commerce, &view)).await?;
+    let shipping = auctions.shipping_fees.of_lot(&view).await?;
     let max_age = auctions.options.public_cache_ttl();
     let mut media = Box::pin(gallery::public(item_media, &auction, max_age)).await?;
     if media.is_empty()
@@ -63,7 +64,7 @@ pub(crate) async fn get(
     Ok(axum::Json(LotDetails {
         auction: auction_body(&auctions.routes, &view),
         media,
-        shipping_fee: sale_terms.base_fee.get(),
-        additional_shipping_fee: sale_terms.additional_fee.get(),
+        shipping_fee: shipping.base_fee,
+        additional_shipping_fee: shipping.additional_fee,
     }))
 }

@@ -7,10 +7,9 @@ use axum::{
     extract::{FromRequestParts, Path, State},
     http::request::Parts,
 };
-use commerce::{
-    ids::{RoomId, ShowId, stable_hash},
-    shows::{self, After, Lot, Show},
-};
+use commerce_shows as shows;
+use commerce_shows::{After, Lot, Show};
+use commerce_types::ids::{RoomId, ShowId, stable_hash};
 use futures_util::future::{join, try_join};
 use router_auth::AuthUser;
 use router_core::{
@@ -26,7 +25,7 @@ use router_live::auctions::{
     commands::require_seller,
     new_id::{IdKind, new_id},
 };
-use router_services::vetting::{gate, levels};
+use router_users::vetting::{gate, levels};
 use serde::{Deserialize, Deserializer};
 use std::sync::Arc;
 use utoipa::{
@@ -58,16 +57,16 @@ pub(super) fn auction_id(field: &str, text: &str) -> Result<AuctionId, Problem> 
 }
 
 /// Checks that a draft belongs to the show's seller and, unless the show already has it, meets the show's bidder level.
-pub(super) fn check_draft(show: &Show, draft: &AuctionView) -> commerce::Result<()> {
+pub(super) fn check_draft(show: &Show, draft: &AuctionView) -> commerce_types::error::Result<()> {
     if draft.definition.seller != show.seller {
-        return Err(commerce::Error::Forbidden(
+        return Err(commerce_types::error::Error::Forbidden(
             "auction: must belong to the show's seller".into(),
         ));
     }
     let is_new = show.lot(&draft.id).is_none();
     if is_new && Some(levels::effective(&draft.definition.terms)) < show.details.bidder_level {
         let why = "its bidder_level is below the show's; edit the draft first";
-        return Err(commerce::Error::invalid("auction", why));
+        return Err(commerce_types::error::Error::invalid("auction", why));
     }
     Ok(())
 }
@@ -229,7 +228,7 @@ pub(crate) async fn relist(
         show.add(queued, input.position.map(usize::from), shows::limits(&state.commerce))
     };
     if show.lot(&copy).is_none() {
-        commerce::processor::listing::check_terms(&state.commerce, &definition.terms)?;
+        commerce_core::chargeable::check_terms(&state.commerce, &definition.terms)?;
         // A dry run, so that a full or ended show leaves no draft behind.
         add(&mut show)?;
         Box::pin(create_draft(&state, &copy, definition.clone())).await?;

@@ -1,4 +1,4 @@
-//! The endpoints of shows, and the feed that sends them to sockets. `commerce::shows` stores and runs them.
+//! The endpoints of shows, and the feed that sends them to sockets. `commerce_shows` stores and runs them.
 //!
 //! The stream, chat, moderation, bans and viewer count belong to the show's stage, so they work as for any auction and
 //! outlast each lot.
@@ -16,11 +16,10 @@ pub(crate) mod stage;
 
 use auction::{Reason, Rights};
 use axum::{extract::FromRequestParts, http::request::Parts};
-use commerce::{
-    Commerce,
-    ids::ShowId,
-    shows::{self, Show, StoredShow},
-};
+use commerce_core::context::Context;
+use commerce_shows as shows;
+use commerce_shows::{Show, StoredShow};
+use commerce_types::ids::ShowId;
 pub use directory::ShowDirectory;
 use router_auth::User;
 use router_core::{
@@ -45,7 +44,7 @@ impl<S: Send + Sync> FromRequestParts<S> for ShowPath {
 /// State of the show endpoints.
 pub struct ShowsState {
     pub auctions: Arc<AuctionsState>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub show_directory: Arc<ShowDirectory>,
 }
 
@@ -76,7 +75,7 @@ impl ShowsState {
         id: &ShowId,
         user: &User,
         action: &'static str,
-        change: impl Fn(&mut Show) -> commerce::Result<()> + Send,
+        change: impl Fn(&mut Show) -> commerce_types::error::Result<()> + Send,
     ) -> Result<axum::Json<api::Show>, Problem> {
         self.authorize(id, user, action).await?;
         self.respond(shows::update(&self.commerce, id, change).await?).await

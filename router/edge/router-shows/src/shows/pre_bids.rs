@@ -3,15 +3,13 @@
 use super::{ShowPath, ShowsState, lots::auction_id};
 use auction::{AuctionId, Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
-use commerce::{
-    ids::ShowId,
-    orders::guests::party_ids,
-    records::Page,
-    shows::{
-        self, Lot,
-        pre_bids::{self, PlacedPreBid},
-    },
+use commerce_core::{guest_owner::party_ids, records::Page};
+use commerce_shows as shows;
+use commerce_shows::{
+    Lot,
+    pre_bids::{self, PlacedPreBid},
 };
+use commerce_types::ids::ShowId;
 use futures_util::future::try_join_all;
 use router_auth::AuthUser;
 use router_core::http::{

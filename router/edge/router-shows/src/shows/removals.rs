@@ -6,7 +6,8 @@ use super::{
 };
 use auction::{Action, AuctionId, Command, Phase, Reason};
 use axum::extract::State;
-use commerce::shows::{self, Show};
+use commerce_shows as shows;
+use commerce_shows::Show;
 use futures_util::future::try_join_all;
 use router_auth::{AuthUser, User};
 use router_core::http::{

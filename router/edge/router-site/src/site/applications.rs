@@ -3,7 +3,7 @@
 use super::SiteState;
 use auction::{Id, Reason, Rights};
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
-use commerce::site::applications::{self, ApplicationStatus, SellerApplication};
+use commerce_core::site::applications::{self, ApplicationStatus, SellerApplication};
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
@@ -15,7 +15,7 @@ use router_core::{
     sentence,
     util::ids::is_registered,
 };
-use router_services::vetting::gate;
+use router_users::vetting::gate;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};

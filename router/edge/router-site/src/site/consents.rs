@@ -6,7 +6,7 @@ use super::{
 };
 use auction::Id;
 use axum::extract::{Path, State};
-use commerce::site::{
+use commerce_core::site::{
     Document,
     consents::{self, Consent, Consents},
 };
@@ -50,7 +50,7 @@ pub struct ConsentRecord {
 }
 
 async fn respond(state: &SiteState, consents: Consents) -> Result<axum::Json<ConsentRecord>, Problem> {
-    let site = commerce::site::current(&state.commerce).await?;
+    let site = commerce_core::site::current(&state.commerce).await?;
     let pending = consents.pending(&site).into_iter();
     Ok(axum::Json(ConsentRecord {
         accepted: AcceptedDocument::all(&consents),

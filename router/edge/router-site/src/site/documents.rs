@@ -10,7 +10,7 @@ use axum::{
     http::HeaderMap,
     response::Response,
 };
-use commerce::site::{Document, DocumentText, SiteEdit};
+use commerce_core::site::{Document, DocumentText, SiteEdit};
 use router_auth::AuthUser;
 use router_core::{
     http::{
@@ -61,7 +61,7 @@ pub(crate) struct DocumentQuery {
 }
 
 async fn load(state: &SiteState, document: Document, version: u64) -> Result<Arc<PublicJson>, Problem> {
-    let stored = commerce::site::document(&state.commerce, document, version).await?;
+    let stored = commerce_core::site::document(&state.commerce, document, version).await?;
     let stored = stored.ok_or_else(not_hosted)?;
     let body = SiteDocument {
         document: document.into(),
@@ -86,7 +86,7 @@ pub(crate) async fn get(
 ) -> Result<Response, Problem> {
     state.limits.check_names(peer)?;
     let (document, requested) = (parse_document(&name)?, query(params)?.version);
-    let site = commerce::site::current(&state.commerce).await?;
+    let site = commerce_core::site::current(&state.commerce).await?;
     let in_force = site.documents.get(&document).map(|publication| publication.version);
     let version = requested.or(in_force).ok_or_else(not_hosted)?;
     let (key, read) = ((document, version), load(&state, document, version));

@@ -1,9 +1,9 @@
 //! The API's form of the site's fee rules.
 
 use auction::Currency;
-use commerce::{
-    Context,
-    processor::listing::check_shipping_rate,
+use commerce_core::{
+    chargeable::check_shipping_rate,
+    context::Context,
     site::{CurrencyFees, FeeRules},
 };
 use router_core::{

@@ -11,7 +11,7 @@ use axum::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use commerce::site::{Logo, LogoRef, SiteEdit};
+use commerce_core::site::{Logo, LogoRef, SiteEdit};
 use ring::digest::{SHA256, digest};
 use router_auth::AuthUser;
 use router_core::{
@@ -118,7 +118,7 @@ pub(crate) async fn get(
     let id = Id::parse(&id).ok_or_else(no_such_logo)?;
     let load = async {
         state.limits.check_names(peer)?;
-        let logo = commerce::site::logo(&state.commerce, &id).await?;
+        let logo = commerce_core::site::logo(&state.commerce, &id).await?;
         let png = logo.and_then(|logo| STANDARD.decode(logo.png).ok());
         png.map(Bytes::from).ok_or_else(no_such_logo)
     };

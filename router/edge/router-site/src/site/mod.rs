@@ -1,5 +1,5 @@
 //! The operator's site: its settings and branding, legal documents, consent, and the approval of sellers. The rules
-//! and records are in `commerce::site`.
+//! and records are in `commerce_core::site`.
 //!
 //! ```text
 //!   summary     what every client may know           settings       the operator's settings
@@ -23,11 +23,12 @@ pub use palette::button_color;
 
 use auction::{Id, Reason, Rights};
 use bytes::Bytes;
-use commerce::{
-    Commerce,
+use commerce_core::{
+    context::Context,
     ports::Consistency,
     site::{Document, Site, SiteEdit},
 };
+use router_audit::AuditLog;
 use router_auth::{User, rate_limits::RateLimits};
 use router_core::{
     audit_text::Sentence,
@@ -36,7 +37,7 @@ use router_core::{
     routing::ShardRouter,
     util::shared_cache::SharedCache,
 };
-use router_services::{account_store::AccountStore, audit::AuditLog};
+use router_users::account_store::AccountStore;
 use std::{
     sync::{Arc, Weak},
     time::Duration,
@@ -50,7 +51,7 @@ pub struct SiteState {
     pub limits: Arc<RateLimits>,
     pub audit: AuditLog,
     pub accounts: Arc<AccountStore>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub logos: SharedCache<Id, Bytes, Problem>,
     /// By version.
     pub documents: SharedCache<(Document, u64), Arc<PublicJson>, Problem>,
@@ -72,19 +73,21 @@ impl SiteState {
     /// Applies an operator's edit, and records `what` in the audit log.
     async fn edit(&self, operator: &User, edit: SiteEdit, what: Sentence) -> Result<Arc<Site>, Problem> {
         let entry = self.audit.begin(operator, what, None).await?;
-        entry.finish(commerce::site::edit(&self.commerce, edit).await).await
+        entry
+            .finish(commerce_core::site::edit(&self.commerce, edit).await)
+            .await
     }
 }
 
 /// Refreshes this node's copy of the settings until the edge is dropped. After a failed read the copy stays in use.
 #[erased::boxed]
-pub async fn poll(commerce: Weak<Commerce>, interval: Duration) {
+pub async fn poll(commerce: Weak<Context>, interval: Duration) {
     // Without a copy, this node can start no lot while the settings' shard is down, so the first read comes early.
     let mut delay = interval / 10;
     loop {
         tokio::time::sleep(delay).await;
         let Some(commerce) = commerce.upgrade() else { return };
-        match commerce::site::refresh(&commerce, Consistency::Leader).await {
+        match commerce_core::site::refresh(&commerce, Consistency::Leader).await {
             Ok(_) if commerce.has_outbox() => delay = interval,
             Ok(_) => {}
             Err(error) => tracing::debug!(%error, "cannot read the site's settings"),

@@ -8,10 +8,10 @@ use super::{
 };
 use auction::Currency;
 use axum::extract::State;
-use commerce::{
-    Context,
+use commerce_core::{
+    chargeable::check_shipping_rate,
+    context::Context,
     ports::Consistency,
-    processor::listing::check_shipping_rate,
     site::{Category, Headline, Selling, Settings, Site, SiteEdit},
 };
 use router_auth::AuthUser;
@@ -161,7 +161,7 @@ pub(crate) async fn get(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<SiteSettings>, Problem> {
     state.require_auditor(&user)?;
-    let site = commerce::site::refresh(&state.commerce, Consistency::Linearizable).await?;
+    let site = commerce_core::site::refresh(&state.commerce, Consistency::Linearizable).await?;
     Ok(axum::Json(SiteSettings::of(&site)))
 }
 
@@ -177,7 +177,7 @@ pub(crate) async fn put(
     state.require_operator(&user)?;
     let mut settings = request.validate(&state.commerce)?;
     if request.headline.is_none() {
-        let site = commerce::site::refresh(&state.commerce, Consistency::Linearizable).await?;
+        let site = commerce_core::site::refresh(&state.commerce, Consistency::Linearizable).await?;
         settings.headline.clone_from(&site.settings.headline);
     }
     let fees = request.fees.as_ref().map(|fees| fees.validate(&state.commerce));

@@ -12,7 +12,7 @@ use axum::{
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Redirect, Response},
 };
-use commerce::site::Site;
+use commerce_core::site::Site;
 use router_core::http::static_files;
 use serde_json::{Value, json};
 use std::{sync::Arc, time::Duration};
@@ -30,7 +30,7 @@ const DRILL_BANNER: &str = r#"<body><p class="drill-banner" role="status">
 /// The settings, or the defaults if this node cannot get them in time.
 #[erased::boxed]
 pub async fn site_for_page(state: &SiteState) -> Arc<Site> {
-    let read = tokio::time::timeout(FIRST_READ_TIMEOUT, commerce::site::current(&state.commerce)).await;
+    let read = tokio::time::timeout(FIRST_READ_TIMEOUT, commerce_core::site::current(&state.commerce)).await;
     read.ok().and_then(Result::ok).unwrap_or_default()
 }
 

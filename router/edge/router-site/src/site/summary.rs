@@ -2,7 +2,7 @@
 
 use super::SiteState;
 use axum::extract::State;
-use commerce::site::{Category, Document, Headline, LogoRef, Selling, Site};
+use commerce_core::site::{Category, Document, Headline, LogoRef, Selling, Site};
 use router_core::http::problem::Problem;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -160,8 +160,8 @@ impl SiteSummary {
             terms_url: hosted(Document::Terms).or_else(|| configured(&urls.terms)),
             privacy_url: hosted(Document::Privacy).or_else(|| configured(&urls.privacy)),
             contact_url: configured(&urls.contact),
-            has_inbox: commerce::inbox::is_enabled(&state.commerce),
-            has_email: commerce::inbox::is_enabled(&state.commerce) && state.options.mail.is_some(),
+            has_inbox: commerce_core::inbox::is_enabled(&state.commerce),
+            has_email: commerce_core::inbox::is_enabled(&state.commerce) && state.options.mail.is_some(),
         }
     }
 }
@@ -169,6 +169,6 @@ impl SiteSummary {
 /// Get the site's name, branding, currencies, categories and links. A change reaches every node within seconds.
 #[utoipa::path(get, path = "/api/v1/site", tag = "profiles", responses((status = 200, body = SiteSummary)))]
 pub(crate) async fn get(State(state): State<Arc<SiteState>>) -> Result<axum::Json<SiteSummary>, Problem> {
-    let site = commerce::site::current(&state.commerce).await?;
+    let site = commerce_core::site::current(&state.commerce).await?;
     Ok(axum::Json(SiteSummary::of(&state, &site)))
 }

@@ -1,4 +1,4 @@
-//! Following a seller. `commerce::follows` describes the two records of a follow.
+//! Following a seller. `commerce_core::follows` describes the two records of a follow.
 
 use super::Social;
 use auction::{Id, Reason};
@@ -6,10 +6,8 @@ use axum::{
     extract::{Path, State},
     http::StatusCode,
 };
-use commerce::{
-    announcements::LiveNotice,
-    follows::{Follower, Following, is_following},
-};
+use commerce_core::follows::{Follower, Following, is_following};
+use commerce_shows::announcements::LiveNotice;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use marketplace::account::AccountOp;
 use router_auth::AuthUser;

@@ -12,7 +12,7 @@ use axum::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use commerce::ids::short_hash;
+use commerce_types::ids::short_hash;
 use marketplace::outbox::OUTBOX_VERSION;
 use router_auth::AuthUser;
 use router_core::{
@@ -114,7 +114,7 @@ async fn load(records: &RecordStore, user: &Id, kind: ImageKind) -> Result<Optio
     };
     let webp = STANDARD.decode(&stored.value.webp);
     Ok(Some(CachedImage {
-        webp: Bytes::from(webp.map_err(|_| commerce::Error::Corrupt(SellerImage::KIND.into()))?),
+        webp: Bytes::from(webp.map_err(|_| commerce_types::error::Error::Corrupt(SellerImage::KIND.into()))?),
         etag: short_hash(&stored.value.webp, 12),
     }))
 }
@@ -199,7 +199,7 @@ pub(crate) async fn set(
     state.check_member(&user)?;
     let kind = ImageKind::parse(&image)?;
     if !state.commerce.has_outbox() {
-        return Err(commerce::Error::NeedsVersion(OUTBOX_VERSION).into());
+        return Err(commerce_types::error::Error::NeedsVersion(OUTBOX_VERSION).into());
     }
     let bytes = body(request, UPLOAD_BYTES_MAX).await?;
     if media_store::sniff(&bytes) != Some(media_store::MediaKind::Image) {

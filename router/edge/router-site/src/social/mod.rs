@@ -2,6 +2,8 @@
 //!
 //! All of them are stored as records (see [`router_core::record_store`]).
 
+pub mod account_topic;
+mod alerts;
 pub mod follows;
 pub mod images;
 pub mod notifications;
@@ -12,10 +14,11 @@ pub mod reports;
 pub mod user_directory;
 
 use auction::{Id, Reason, Rights};
-use commerce::{Commerce, orders::guests::party_ids, ports::Consistency};
+use commerce_core::{context::Context, guest_owner::party_ids, ports::Consistency};
+use router_audit::AuditLog;
 use router_auth::{User, rate_limits::RateLimits};
 use router_core::{http::problem::Problem, options::Options, record_store::RecordStore, routing::ShardRouter};
-use router_services::{account_store::AccountStore, audit::AuditLog};
+use router_users::account_store::AccountStore;
 use std::sync::Arc;
 
 /// State of the social endpoints.
@@ -26,7 +29,7 @@ pub struct Social {
     pub audit: AuditLog,
     pub accounts: Arc<AccountStore>,
     pub records: Arc<RecordStore>,
-    pub commerce: Arc<Commerce>,
+    pub commerce: Arc<Context>,
     pub images: images::SellerImages,
 }
 
@@ -58,7 +61,7 @@ impl Social {
     }
 }
 
-pub fn register_kinds(registry: &mut commerce::registry::Registry) {
+pub fn register_kinds(registry: &mut commerce_core::registry::Registry) {
     registry.kind::<profiles::Profile>().kind::<images::SellerImage>();
     registry
         .kind::<user_directory::DirectoryEntry>()
@@ -68,7 +71,7 @@ pub fn register_kinds(registry: &mut commerce::registry::Registry) {
 }
 
 /// Erases the report notes, follows and directory entry of an account or a guest whose erasure a restore has undone.
-async fn erase_after_restore(cx: &commerce::Context, user: &Id) -> commerce::Result<()> {
+async fn erase_after_restore(cx: &commerce_core::context::Context, user: &Id) -> commerce_types::error::Result<()> {
     let records = RecordStore {
         store: cx.records.with_consistency(Consistency::Linearizable),
     };
@@ -78,7 +81,10 @@ async fn erase_after_restore(cx: &commerce::Context, user: &Id) -> commerce::Res
         user_directory::remove(&records, user).await
     };
     let failed = |problem: Problem| format!("the user's social records were not erased: {}", problem.code);
-    erase.await.map_err(failed).map_err(commerce::Error::Unavailable)
+    erase
+        .await
+        .map_err(failed)
+        .map_err(commerce_types::error::Error::Unavailable)
 }
 
 /// The partition of records that belong to the whole site.
@@ -89,10 +95,8 @@ fn site_partition(name: &str) -> Result<Id, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use commerce::{
-        announcements::LiveNotice,
-        follows::{Follower, Following},
-    };
+    use commerce_core::follows::{Follower, Following};
+    use commerce_shows::announcements::LiveNotice;
     use router_core::record_store::RecordKind;
 
     #[track_caller]

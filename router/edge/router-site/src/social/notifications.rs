@@ -9,10 +9,8 @@ use super::{
 };
 use auction::Id;
 use axum::extract::State;
-use commerce::{
-    announcements::{self, LiveNotice},
-    follows::Following,
-};
+use commerce_core::follows::Following;
+use commerce_shows::announcements::{self, LiveNotice};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use router_auth::AuthUser;
 use router_core::{

@@ -6,7 +6,7 @@ use axum::{
     extract::{Path, State},
     http::StatusCode,
 };
-use commerce::follows::{Follower, is_following};
+use commerce_core::follows::{Follower, is_following};
 use marketplace::account::AccountOp;
 use router_auth::{AuthUser, Caller};
 use router_core::{
@@ -18,7 +18,7 @@ use router_core::{
     record_store::{Erasure, Export, RecordKind, Retention},
     util::ids::{is_guest, is_registered},
 };
-use router_services::account_store::handles;
+use router_users::account_store::handles;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;

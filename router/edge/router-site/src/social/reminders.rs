@@ -1,9 +1,9 @@
-//! Endpoints of the reminders for queued lots. `commerce::shows::reminders` stores and sends them.
+//! Endpoints of the reminders for queued lots. `commerce_shows::reminders` stores and sends them.
 
 use super::Social;
 use auction::Id;
 use axum::{extract::State, http::StatusCode};
-use commerce::shows::reminders::{self, REMINDERS_MAX, Reminder};
+use commerce_shows::reminders::{self, REMINDERS_MAX, Reminder};
 use router_auth::AuthUser;
 use router_core::{
     http::{

@@ -9,7 +9,8 @@ use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
-use commerce::{ids::ShowId, shows};
+use commerce_shows as shows;
+use commerce_types::ids::ShowId;
 use marketplace::account::AccountOp;
 use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
@@ -340,7 +341,7 @@ pub(crate) async fn list(
 
 /// The number of open cases.
 #[erased::boxed]
-pub async fn open_count(cx: &commerce::Context) -> Result<u64, Problem> {
+pub async fn open_count(cx: &commerce_core::context::Context) -> Result<u64, Problem> {
     Ok(cx.records.count::<Case>(&site_partition(OPEN)?).await?)
 }
 

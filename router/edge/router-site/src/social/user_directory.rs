@@ -8,6 +8,7 @@ use auction::{Id, Reason};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use icu_normalizer::ComposingNormalizerBorrowed;
 use marketplace::account::Account;
+use router_audit::PersonalData;
 use router_auth::AuthUser;
 use router_core::{
     http::{
@@ -16,7 +17,7 @@ use router_core::{
     },
     record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention},
 };
-use router_services::{account_store::handles, audit::PersonalData};
+use router_users::account_store::handles;
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use utoipa::{IntoParams, ToSchema};

@@ -4,7 +4,7 @@
 //! its own id.
 
 use auction::{AuctionId, FeedPosition, Id, Money, Reason, ShardTime, money::MONEY_MAX};
-use commerce::ids::RoomId;
+use commerce_types::ids::RoomId;
 use router_core::{
     dto::{Amount, REACTIONS},
     http::problem::Problem,

@@ -9,7 +9,7 @@ use super::{
 use admission::Class;
 use auction::{Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Reason, Verdict};
 use axum::extract::ws::Utf8Bytes;
-use commerce::ids::RoomId;
+use commerce_types::ids::RoomId;
 use router_auth::{
     VerifiedToken,
     lookalike::without_bidi_controls,
@@ -26,7 +26,7 @@ use router_live::{
     auctions::{dispatch::VerdictReceiver, submit::max_bid},
     room::{Mode, Room, RoomGuard, StartPoint, audience::Viewer},
 };
-use router_services::vetting::names::{self, RoomRole};
+use router_users::vetting::names::{self, RoomRole};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
@@ -260,7 +260,7 @@ impl Session {
                 return Flow::Continue;
             }
         };
-        if text.chars().count() > router_services::chat::TEXT_MAX {
+        if text.chars().count() > router_ephemeral::chat::TEXT_MAX {
             self.refuse(
                 Some(&a),
                 Some(&id),

@@ -29,7 +29,6 @@ mod viewer_state;
 mod watches;
 
 use self::{command::JoinOptions, shows::JoinRole, viewer_state::ViewerState};
-use crate::live_updates::{LiveUpdates, Watch};
 use auction::AuctionId;
 use connection::{Connection, UpgradedStream};
 use parking_lot::Mutex;
@@ -53,7 +52,8 @@ use router_live::{
     chat::service::ChatService,
     room::{RoomGuard, Rooms, StartPoint, Subscription, audience::Viewer},
 };
-use router_shows::shows::feed::ShowFeeds;
+use router_watch::show_feeds::ShowFeeds;
+use router_watch::{LiveUpdates, Watch};
 use std::{
     collections::HashMap,
     future::poll_fn,
@@ -84,7 +84,7 @@ pub struct SocketState {
     pub submitter: Arc<CommandSubmitter>,
     pub bids: Arc<BidDispatcher<inbound::SocketBid>>,
     pub chat: Arc<ChatService>,
-    pub commerce: Arc<commerce::Commerce>,
+    pub commerce: Arc<commerce_core::context::Context>,
     pub streams: Arc<dyn Streams>,
     pub draining: watch::Sender<bool>,
     /// Open WebSockets.

@@ -4,10 +4,10 @@
 //! retries with the same ids.
 
 use super::shows::JoinedShow;
-use crate::live_updates::FrameQueue;
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
 use router_live::room::{RoomGuard, StartPoint};
+use router_watch::FrameQueue;
 use std::{
     collections::VecDeque,
     sync::{

@@ -8,12 +8,13 @@ use super::{
     inbound::enter,
     reply_queue::{Reply, ReplyQueue},
 };
-use crate::live_updates::{Watch, WatchTopic};
 use auction::{AuctionId, FeedPosition, Id};
-use commerce::{ids::ShowId, shows::no_such_show};
+use commerce_shows::no_such_show;
+use commerce_types::ids::ShowId;
 use router_core::{http::problem::Problem, routing::changes::retry_delay, util::frame_buffer::FrameBuffer};
 use router_live::room::{RoomGuard, StartPoint};
-use router_shows::shows::feed::ShowSubscription;
+use router_watch::show_feeds::ShowSubscription;
+use router_watch::{Watch, WatchTopic};
 use tokio::time;
 use tokio_util::sync::{CancellationToken, DropGuard};
 

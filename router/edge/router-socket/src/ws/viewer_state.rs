@@ -1,13 +1,13 @@
 //! A join with `viewer_state`: the session pushes what a page would otherwise request when a lot starts or closes.
 
 use super::{Joined, Session, SocketState, reply_queue::ReplyQueue, shows::JoinRole};
-use crate::live_updates::{Watch, WatchTopic};
 use auction::Id;
 use router_core::frames::{ServerFrame, encode};
 use router_live::{
     auctions::standing,
     room::{Room, Stage},
 };
+use router_watch::{Watch, WatchTopic};
 use std::{sync::Arc, time::Duration};
 use tokio::time;
 use tokio_util::sync::{CancellationToken, DropGuard};

@@ -1,12 +1,12 @@
-//! The `watch` and `unwatch` frames, which subscribe a socket to [`crate::live_updates`].
+//! The `watch` and `unwatch` frames, which subscribe a socket to [`router_watch`].
 
 use super::{Flow, Session, command::WatchTarget};
-use crate::live_updates::WatchTopic;
 use auction::Reason;
 use router_core::{
     frames::ServerFrame,
     http::problem::{EdgeCode, Problem},
 };
+use router_watch::WatchTopic;
 
 /// Topics that one socket may watch.
 const WATCHES_MAX: usize = 100;

@@ -1,6 +1,7 @@
 //! The actions after checkout: first written to the fulfillment records, and then to each lot's order.
 
 use super::shipment::Shipment;
+use crate::orders::legacy::fulfillment::Lot;
 use crate::{
     order_audit,
     orders::{
@@ -15,9 +16,9 @@ use commerce::orders::{
     model::{Action, LineState},
 };
 use marketplace::order::{OrderAction, OrderStatus as Stage};
+use router_audit::AuditedAction;
 use router_auth::User;
 use router_core::{http::problem::Problem, sentence, util::time::wall_ms};
-use router_services::{audit::AuditedAction, fulfillment::Lot};
 
 /// Updates a lot's fulfillment. Returns whether the action has anything to store.
 fn record(action: &Action, lot: &mut Lot, now_ms: u64) -> bool {

@@ -1,6 +1,7 @@
 //! Quotes the shipping fee, and stores the address for one lot or several lots of one show.
 
 use super::shipment::{assign_fees, is_locked, is_unpaid, is_unshipped};
+use crate::orders::legacy::fulfillment::Lot;
 use crate::orders::{
     OrdersState,
     dto::{OrderLot, OrderPage, OrderRole, Quote},
@@ -13,7 +14,6 @@ use router_core::{
     http::{problem::Problem, text::invalid},
     util::{ids::is_guest, time::wall_ms},
 };
-use router_services::fulfillment::Lot;
 
 /// The most lots in one shipment.
 const MAX_LOTS: usize = 20;

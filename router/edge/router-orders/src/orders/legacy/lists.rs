@@ -1,5 +1,6 @@
 //! Order lists. The archive supplies the auctions, newest first. Each row's state is then read from the shards.
 
+use crate::orders::legacy::fulfillment::Lot;
 use crate::orders::{
     OrdersState,
     dto::{OrderDetails, OrderRole},
@@ -15,7 +16,6 @@ use router_core::{
     },
     records::SaleRecord,
 };
-use router_services::{fulfillment::Lot, history};
 use std::{cmp::Reverse, collections::BTreeMap};
 
 const PAGE_MAX: usize = 50;
@@ -77,12 +77,12 @@ impl OrdersState {
         for _ in 0..MAX_SCANS {
             let mut reads = Vec::new();
             for list in &lists {
-                let read = history::handlers::read_records(
+                let read = router_history::handlers::read_records(
                     &self.history,
                     list,
                     after.clone(),
                     PAGE_MAX,
-                    history::Coverage::every_node_if(filter.require_all),
+                    router_history::Coverage::every_node_if(filter.require_all),
                 );
                 reads.push(read);
             }

@@ -1,6 +1,7 @@
 //! Reads an order with its fulfillment and combined lots, and renders it for one of its parties.
 
 use super::shipment::{Shipment, is_unpaid};
+use crate::orders::legacy::fulfillment::Lot;
 use crate::orders::{
     OrdersState,
     dto::{FIRST_ACTIONS, OrderDetails, OrderLot, OrderPage, OrderProgress, OrderRole, PaymentMode},
@@ -19,7 +20,6 @@ use router_core::{
     record_store::Write,
     util::time::wall_ms,
 };
-use router_services::fulfillment::Lot;
 
 impl From<&Lot> for OrderLot {
     fn from(lot: &Lot) -> OrderLot {

@@ -5,18 +5,20 @@
 
 mod actions;
 mod checkout;
+pub mod fulfillment;
 pub(super) mod lists;
 mod lots;
 pub mod service;
 pub mod settlement;
 mod shipment;
+pub mod webhooks;
 
-use commerce::{Commerce, orders::migration::privacy::erase_expired};
+use commerce::{Context, orders::migration::privacy::erase_expired};
 use std::{sync::Weak, time::Duration};
 
 /// Erases expired checkouts until the edge is dropped.
 #[erased::boxed]
-pub async fn sweep_addresses(commerce: Weak<Commerce>, interval: Duration) {
+pub async fn sweep_addresses(commerce: Weak<Context>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
         let Some(commerce) = commerce.upgrade() else { return };

@@ -4,6 +4,7 @@
 //! order then rejects the payment, or never learns of it, the authorization is released. A payout or refund goes the
 //! other way: the order records the decision first, and [`super::settlement`] retries until the provider confirms.
 
+use crate::orders::legacy::{fulfillment::Lot, webhooks::Webhooks};
 use auction::{Actor, AuctionId, Money, Reason};
 use commerce::{
     orders::migration::Fulfillment,
@@ -19,11 +20,7 @@ use router_core::{
     routing::{RouteError, ShardRouter},
     util::ids::system_actor,
 };
-use router_services::{
-    fulfillment::Lot,
-    push::{self, PushService},
-    webhooks::Webhooks,
-};
+use router_outbound::push::{self, PushService};
 use std::{
     sync::{Arc, atomic::AtomicUsize},
     time::Duration,

@@ -1,10 +1,10 @@
 //! The rules for lots that ship together: fees, and who may do what in each status. No I/O.
 
 use crate::orders::dto::{OrderActionName, OrderRole, PaymentMode};
+use crate::orders::legacy::fulfillment::Lot;
 use auction::Money;
 use commerce::orders::model::{LineState, SaleTerms};
 use marketplace::order::OrderStatus as Stage;
-use router_services::fulfillment::Lot;
 
 impl OrderActionName {
     pub(super) fn is_for(self, role: OrderRole) -> bool {

@@ -1,6 +1,7 @@
 //! The list of a seller's parcels.
 
 use super::parse_show;
+use crate::address::ShippingAddress;
 use crate::orders::{
     OrdersState,
     dto::{OrderParty, OrderState},
@@ -14,14 +15,11 @@ use commerce::orders::{
     parcels::{self, ListPosition, LotGroup, ParcelScope},
 };
 use futures_util::future::join_all;
+use router_audit::{PersonalData, order_label};
 use router_auth::AuthUser;
 use router_core::http::{
     problem::{EdgeCode, Problem, Problems},
     query,
-};
-use router_services::{
-    audit::{PersonalData, order_label},
-    fulfillment::address::ShippingAddress,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

@@ -5,8 +5,8 @@ mod money;
 use super::{
     OrdersState,
     dto::{
-        AvailableAction, ChargeStatus, FIRST_ACTIONS, LATER_ACTIONS, OrderActionName, OrderCharge, OrderDetails,
-        OrderLot, OrderPage, OrderParty, OrderRole, PaymentMode, PayoutStatus,
+        AvailableAction, ChargeStatus, FIRST_ACTIONS, OrderActionName, OrderCharge, OrderDetails, OrderLot, OrderPage,
+        OrderParty, OrderRole, PaymentMode, PayoutStatus,
     },
 };
 use auction::Id;
@@ -252,8 +252,7 @@ fn actions(view: &OrderView, now_ms: u64) -> (Vec<OrderActionName>, Vec<Availabl
         _ => false,
     };
     let first = FIRST_ACTIONS.iter().filter(|(name, ..)| names.contains(name));
-    let later = LATER_ACTIONS.iter().filter(|(name, _)| names.contains(name));
-    let mut available: Vec<_> = first.clone().map(|row| row.2).chain(later.map(|row| row.1)).collect();
+    let mut available: Vec<_> = names.iter().copied().filter_map(AvailableAction::from_model).collect();
     let is_latest = view.sale.offers.last().is_some_and(|offer| offer.number == line.offer);
     let can_offer = is_latest && view.is_seller_active && !view.sale.runners_up.is_empty();
     if !is_buyer && can_offer && (line.state().is_ended() || is_overdue) {

@@ -1,8 +1,8 @@
 //! The columns of the sales export, in every format.
 
 use super::{Amount, Cell};
+use crate::address::ShippingAddress;
 use crate::orders::dto::{OrderDetails, OrderState};
-use router_services::fulfillment::address::ShippingAddress;
 
 /// A column's name, and how to get its cell from an order.
 pub(super) type Column = (&'static str, fn(&OrderDetails) -> Cell);

@@ -1,0 +1,29 @@
+//! The audit log: staff actions, changes of the cluster map, and reads of other users' personal data.
+//!
+//! From cluster version 6 its entries are records in the auction shards, so they are replicated and backed up. Below
+//! that they go to the archive. See `docs/operations/security.md`.
+
+#![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
+
+mod copy;
+mod entry;
+mod log;
+mod store;
+
+pub use entry::AuditKind;
+pub use log::{AuditLog, AuditedAction, PersonalData};
+
+use commerce_core::registry::Registry;
+use router_core::records::AuditRecord;
+
+pub fn register_kinds(registry: &mut Registry) {
+    registry.kind::<AuditRecord>().kind::<store::ImportedBatch>();
+}
+
+/// How an entry names an order: its auction, and the number of a second-chance offer.
+pub fn order_label(auction: &str, offer: u32) -> String {
+    match offer {
+        ..=1 => auction.into(),
+        _ => format!("{auction}#{offer}"),
+    }
+}

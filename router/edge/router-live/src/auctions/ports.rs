@@ -1,0 +1,31 @@
+//! What live auctions need from orders. `router-orders` implements these traits, so that a change to orders does not
+//! recompile this crate and its dependents.
+
+use async_trait::async_trait;
+use auction::{AuctionId, AuctionView, Money};
+use router_core::http::problem::Problem;
+
+/// A lot's shipping fees.
+pub struct LotShipping {
+    /// The fee for a parcel's first lot.
+    pub base_fee: Money,
+    /// The fee for each further lot.
+    pub additional_fee: Money,
+}
+
+/// The shipping fees to which a pre-bid commits its bidder.
+#[async_trait]
+pub trait ShippingFees: Send + Sync {
+    /// Reads the fees without a cache.
+    async fn of_lot(&self, lot: &AuctionView) -> commerce_types::error::Result<LotShipping>;
+
+    /// Keeps the fees from rising above their present amounts.
+    async fn cap(&self, lot: &AuctionView) -> commerce_types::error::Result<()>;
+}
+
+/// Webhooks below cluster version 6, which poll the auctions that they were told to watch.
+#[async_trait]
+pub trait WebhookWatch: Send + Sync {
+    /// Guarantees that the events of the command about to be sent are delivered.
+    async fn before_command(&self, auction: &AuctionId) -> Result<(), Problem>;
+}

@@ -1,0 +1,4 @@
+//! The socket topics of a sale.
+
+pub mod order;
+pub mod terms;

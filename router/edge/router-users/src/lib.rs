@@ -1,0 +1,7 @@
+//! What every feature needs to know about users: their accounts, whether they may bid or sell, and revoked access.
+
+#![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
+
+pub mod account_store;
+pub mod revocations;
+pub mod vetting;
