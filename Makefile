@@ -8,7 +8,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # ARGS if the current target was named on the command line, and nothing if it runs as a prerequisite.
 goal_args = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full quick dev test test-full test-release web demo-build build dist fix lint api alerts bench bench-report bench-compare bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full quick dev test test-full test-release web demo-build build dist fix lint advisories api alerts bench bench-report bench-compare bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## list the targets (ARGS: a word to filter by)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(goal_args)"
@@ -26,7 +26,7 @@ dev: ## build target/debug/rushroom incrementally, web app included
 	.ci/dev $(ARGS)
 
 test: ## run the default suite, as CI does: layout, web, lint, unit, compat, guides, e2e, sim, smoke (ARGS: the stages to run)
-	.ci/stages $(ARGS)
+	.ci/mirror .ci/stages $(ARGS)
 
 test-full: ## run the default suite with latency limits and Cassandra, plus build, api, pages, chaos, video, deploy (ARGS: stages)
 	.ci/stages --full $(ARGS)
@@ -59,7 +59,10 @@ dist: ## build only rushroom in release mode, and package a stripped tarball and
 	node/deploy/package $(TARGET)/release/rushroom out/dist
 
 lint: ## run the format checks and linters
-	.ci/stages lint $(ARGS)
+	.ci/mirror .ci/stages lint $(ARGS)
+
+advisories: ## check the dependencies against the RustSec and npm advisories; needs the internet
+	.ci/stages advisories $(ARGS)
 
 fix: ## format the Rust, TypeScript, JavaScript and Python code
 	$(CARGO) fmt --all $(ARGS)
@@ -72,9 +75,9 @@ bench: build ## run a benchmark: ARGS="core", "bids --clients 64 --seconds 10", 
 bench-report: ## measure the headline figures in about 30 minutes after the builds, and write them into the docs; needs root (ARGS: "--short", "--help")
 	PYTHONPATH=chaos/bench python3 -B -m report --target-dir $(TARGET) $(ARGS)
 
-bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.3.0 (built once per machine): ARGS="--costs sale --rounds 6"
-	.ci/release 0.3.0 out/rushroom-0.3.0
-	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench compare --baseline out/rushroom-0.3.0 $(ARGS)
+bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.4.0 (built once per machine): ARGS="--costs sale --rounds 6"
+	.ci/release 0.4.0 out/rushroom-0.4.0
+	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench compare --baseline out/rushroom-0.4.0 $(ARGS)
 
 bench-peers: build ## compare bid throughput with etcd and BullMQ (builds them into out/peers): ARGS="--rounds 3 --seconds 8"
 	chaos/peers/install out/peers log

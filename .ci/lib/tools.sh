@@ -2,7 +2,7 @@
 # Installs the programs that tests need, if they are missing: from Debian, conda-forge, crates.io, npm, PyPI and the Go
 # module proxy. Source it from the root of the repository.
 
-OUT=${OUT:-$PWD/out}
+OUT=$(realpath -m "${OUT:-out}")
 mkdir -p "$OUT"
 export WHIP_FFMPEG=${WHIP_FFMPEG:-$OUT/tools/ffmpeg/bin/ffmpeg}
 export GOHLSLIB=${GOHLSLIB:-$OUT/tools/bin/gohlslib}
@@ -38,7 +38,14 @@ deny_ready() {
 # Only from conda-forge, because building nextest would take longer than it saves.
 nextest_ready() {
   command -v cargo-nextest >/dev/null || [ -x "$OUT/tools/nextest/bin/cargo-nextest" ] ||
-    micromamba create -q -y -p "$OUT/tools/nextest" -c conda-forge cargo-nextest=0.9.100
+    micromamba create -q -y -p "$OUT/tools/nextest" -c conda-forge cargo-nextest=0.9.100 ||
+    { echo "cannot install cargo-nextest from conda-forge: install it, or micromamba"; return 1; }
+}
+
+actionlint_ready() {
+  command -v actionlint >/dev/null || [ -x "$OUT/tools/actionlint/bin/actionlint" ] ||
+    micromamba create -q -y -p "$OUT/tools/actionlint" -c conda-forge actionlint=1.7.12 ||
+    { echo "cannot install actionlint from conda-forge: install it, or micromamba"; return 1; }
 }
 
 unit_packages() {

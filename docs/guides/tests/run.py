@@ -5,12 +5,15 @@ import os
 import shutil
 import sys
 import tempfile
+import time
 import unittest
 from pathlib import Path
+from xml.etree import ElementTree
 
 import page
 import runner
 
+OUT = Path(os.environ.get("OUT", runner.REPO / "out")).resolve()
 GUIDES = {path.stem: path for path in sorted(runner.REPO.glob("docs/guides/*.md")) if path.name != "README.md"}
 
 
@@ -23,16 +26,25 @@ class Guide(unittest.TestCase):
     def __str__(self) -> str:
         return str(self.path.relative_to(runner.REPO))
 
+    def setUp(self) -> None:
+        self.started_s = time.monotonic()
+
+    def tearDown(self) -> None:
+        """Saves the guide's time for `.ci/times.py`."""
+        report = ElementTree.Element("testsuite")
+        ElementTree.SubElement(report, "testcase", name=str(self), time=f"{time.monotonic() - self.started_s:.3f}")
+        (OUT / "junit").mkdir(exist_ok=True)
+        ElementTree.ElementTree(report).write(OUT / "junit" / f"guide-{self.path.stem}.xml")
+
     def runTest(self) -> None:
-        out = Path(os.environ.get("OUT", runner.REPO / "out")).resolve()
-        directory = out / "guides" / self.path.stem
+        directory = OUT / "guides" / self.path.stem
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True)
         # A RUSHROOM_* variable would override a setting of the guide's nodes.
         variables = {name: value for name, value in os.environ.items() if not name.startswith("RUSHROOM_")}
         with tempfile.TemporaryDirectory() as programs:
             Path(programs, "rushroom").symlink_to(self.binary)
-            variables |= {"PATH": f"{programs}:{variables['PATH']}", "REPO": str(runner.REPO), "OUT": str(out)}
+            variables |= {"PATH": f"{programs}:{variables['PATH']}", "REPO": str(runner.REPO), "OUT": str(OUT)}
             runner.run(page.parse(self.path.read_text()), directory, variables)
         # A killed node may still be completing a write.
         shutil.rmtree(directory, ignore_errors=True)
