@@ -23,8 +23,11 @@ need() {
 }
 
 npm_ready() {
-  [ router/web/node_modules/.package-lock.json -nt router/web/package-lock.json ] ||
-    (cd router/web && npm ci --no-audit --no-fund)
+  local input
+  for input in package-lock.json package.json .npmrc; do
+    [ router/web/node_modules/.package-lock.json -nt "router/web/$input" ] ||
+      (cd router/web && npm ci --no-audit --no-fund) || return
+  done
 }
 
 # conda-forge's binary installs in seconds, and a build takes minutes.
@@ -35,17 +38,17 @@ deny_ready() {
   rm -rf "$OUT/tools/target"
 }
 
-# Only from conda-forge, because building nextest would take longer than it saves.
 nextest_ready() {
   command -v cargo-nextest >/dev/null || [ -x "$OUT/tools/nextest/bin/cargo-nextest" ] ||
     micromamba create -q -y -p "$OUT/tools/nextest" -c conda-forge cargo-nextest=0.9.100 ||
-    { echo "cannot install cargo-nextest from conda-forge: install it, or micromamba"; return 1; }
+    cargo install --quiet --locked --debug --root "$OUT/tools/nextest" cargo-nextest@0.9.100
 }
 
 actionlint_ready() {
   command -v actionlint >/dev/null || [ -x "$OUT/tools/actionlint/bin/actionlint" ] ||
     micromamba create -q -y -p "$OUT/tools/actionlint" -c conda-forge actionlint=1.7.12 ||
-    { echo "cannot install actionlint from conda-forge: install it, or micromamba"; return 1; }
+    GOBIN=$OUT/tools/actionlint/bin go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 ||
+    { echo "cannot install actionlint: install it, micromamba or Go"; return 1; }
 }
 
 unit_packages() {

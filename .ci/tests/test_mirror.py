@@ -58,3 +58,25 @@ class MirrorTest(WorkspaceTest):
     def test_it_can_be_disabled_and_refuses_to_overlap_the_checkout(self) -> None:
         self.assertEqual(self.run_in(self.first, "RUSHROOM_MIRROR= .ci/mirror pwd").stdout.strip(), str(self.first))
         self.assertIn("overlaps", self.run_in(self.first, "RUSHROOM_MIRROR=. .ci/mirror pwd", status=2).stdout)
+
+    def test_a_deleted_program_and_a_newly_ignored_file_do_not_survive(self) -> None:
+        write(self.first, {"node/src/bin/old.rs": "fn main() {}", "notes": ""})
+        self.run_in(self.first, ".ci/mirror sh -c 'cargo build -p node && mkdir node/node_modules'")
+        self.run_in(self.first, "rm node/src/bin/old.rs && echo /notes >>.gitignore")
+        listed = self.run_in(self.first, ".ci/mirror sh -c 'cargo build -p node && find .'").stdout.split()
+        kept = {"./target/debug/rushroom", "./node/node_modules"}
+        self.assertEqual({"./target/debug/old", "./notes", *kept} & set(listed), kept)
+
+    def test_a_terminated_run_holds_the_lock_until_its_command_ends(self) -> None:
+        command = "kill $PPID; sleep 0.3; flock -n ../lock true || echo still locked"
+        self.assertIn("still locked", self.run_in(self.first, f".ci/mirror sh -c '{command}'", status=143).stdout)
+
+    def test_a_directory_that_is_not_a_mirror_is_left_alone(self) -> None:
+        write(self.root, {"mirror/tree/thesis": "years of work"})
+        self.assertIn("is not a mirror", self.run_in(self.first, ".ci/mirror true", status=2).stdout)
+        self.assertTrue((self.root / "mirror/tree/thesis").exists())
+
+    def test_results_of_two_runs_are_not_mixed(self) -> None:
+        for name in ["one", "two"]:
+            self.run_in(self.first, f".ci/mirror mkdir -p out/smoke/{name}")
+        self.assertEqual(os.listdir(self.first / "out/smoke"), ["two"])
