@@ -92,7 +92,8 @@ class CacheTest(WorkspaceTest):
         self.environment["CRATES_LIMIT_KIB"] = str(one_build_kib + 10)
         second = self.clone("second")
         for clone in [first, second]:
-            self.append(clone, "router/edge/router-orders/Cargo.toml", f'base = {{ {self.source}, features = ["other"] }}')
+            dependency = f'base = {{ {self.source}, features = ["other"] }}'
+            self.append(clone, "router/edge/router-orders/Cargo.toml", dependency)
         self.run_in(first, ".ci/dev")
         self.assertLessEqual(sum((snapshot / path).stat().st_size for path in self.files()) // 1024, one_build_kib + 20)
         self.assertEqual(compiled(self.run_in(second, ".ci/dev")), OURS)
