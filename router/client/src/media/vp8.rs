@@ -116,7 +116,7 @@ impl Frames {
             partial.last = Some(number);
         }
         if let (Some(first), Some(last)) = (partial.first, partial.last)
-            && partial.packets == last + 1 - first
+            && first + partial.packets == last + 1
         {
             let partial = self.partial.remove(&timestamp)?;
             return Some(CompleteFrame {

@@ -178,17 +178,24 @@ impl ReplayPlan {
         sequence <= self.last_sequence
     }
 
-    /// Returns the compressed timestamp. A frame that is not in the plan, because all its packets arrived late, goes
-    /// just after its predecessor.
+    /// Returns the compressed timestamp. A frame that is not in the plan, because all its packets arrived late, is
+    /// interpolated between its neighbours. Receivers would merge two frames that had the same timestamp.
     pub fn timestamp(&self, timestamp: u32) -> u32 {
-        let later = |pair: &&(u32, u32)| (timestamp.wrapping_sub(pair.0) as i32) >= 0;
-        match self.frames.iter().rev().find(later) {
-            Some((known, compressed)) => compressed.wrapping_add(timestamp.wrapping_sub(*known).min(self.step / 2)),
-            None => self
-                .frames
-                .first()
-                .map_or(timestamp, |(_, compressed)| compressed.wrapping_sub(1)),
-        }
+        let is_reached = |pair: &(u32, u32)| (timestamp.wrapping_sub(pair.0) as i32) >= 0;
+        let Some(index) = self.frames.iter().rposition(is_reached) else {
+            let first = self.frames.first();
+            return first.map_or(timestamp, |(_, compressed)| compressed.wrapping_sub(1));
+        };
+        let (known, compressed) = self.frames[index];
+        let elapsed = timestamp.wrapping_sub(known);
+        let offset = match self.frames.get(index + 1) {
+            Some((next, next_compressed)) => {
+                let compressed_gap = next_compressed.wrapping_sub(compressed).min(self.step);
+                (u64::from(elapsed) * u64::from(compressed_gap) / u64::from(next.wrapping_sub(known))) as u32
+            }
+            None => elapsed.min(self.step / 2),
+        };
+        compressed.wrapping_add(offset)
     }
 }
 
@@ -226,10 +233,13 @@ mod tests {
     }
 
     #[test]
-    fn an_unplanned_frame_falls_between_its_neighbours() {
-        let plan = ReplayPlan::compress([(1, 0), (5, 9_000)].into_iter(), 90).unwrap();
-        let middle = plan.timestamp(3_000);
-        assert!(plan.timestamp(0) < middle && middle < plan.timestamp(9_000));
+    fn unplanned_frames_get_distinct_timestamps_between_their_neighbours() {
+        for first in [0u32, u32::MAX - 4_000] {
+            let frame = |n: u32| first.wrapping_add(n * 3_000);
+            let plan = ReplayPlan::compress([(1, frame(0)), (65, frame(64))].into_iter(), 90).unwrap();
+            let replayed: Vec<u32> = (0..=64).map(|n| plan.timestamp(frame(n)).wrapping_sub(first)).collect();
+            assert!(replayed.is_sorted_by(|a, b| a < b), "{replayed:?}");
+        }
     }
 
     #[test]
