@@ -75,6 +75,27 @@ async fn a_cancelled_or_unsupported_upload_is_refunded() {
     create(&edge, &seller, "tea", 1).await.unwrap_err();
 }
 
+/// A request can list the chunks just before the worker deletes them, and then read no image from them.
+#[tokio::test]
+async fn a_registered_upload_is_not_judged_by_its_chunks_again() {
+    let store = MediaStore::new(Arc::new(InMemory::new()), Path::default(), None, true);
+    let media_store = Some(store.clone());
+    let edge = TestEdge::over(Fake::new(), options(), |ports| Ports { media_store, ..ports }).await;
+    let seller = edge.guest("seller").await;
+    edge.draft(&seller, "tea").await;
+    let upload = create(&edge, &seller, "tea", 100).await.unwrap();
+    for start in [&b"\x89PNG\r\n\x1a\n"[..], b""] {
+        store.delete_chunks(upload.rsplit('/').next().unwrap()).await.unwrap();
+        let mut body = start.to_vec();
+        body.resize(100, 0);
+        let chunk = edge.http.patch(edge.url(&upload)).bearer_auth(&seller.token);
+        let chunk = chunk.header("content-type", "application/offset+octet-stream");
+        assert_eq!(send_json(chunk.header("upload-offset", "0").body(body)).await.0, 204);
+        let offset = edge.http.head(edge.url(&upload)).bearer_auth(&seller.token);
+        assert_eq!(offset.send().await.unwrap().headers()["upload-offset"], "100");
+    }
+}
+
 #[tokio::test]
 async fn the_default_quota_is_one_tebibyte() {
     let (edge, seller) = start(Fake::new(), options()).await;

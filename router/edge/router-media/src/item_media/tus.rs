@@ -226,14 +226,18 @@ pub(crate) async fn offset(
 ) -> Result<Response, Problem> {
     let store = store(&state)?;
     let meta = own_upload(store, &upload, &user).await?;
-    let mut position = store.offset(&upload).await.map_err(store_unavailable)?;
-    check_length(store, &upload, &meta, position).await?;
-    if position == meta.bytes {
-        complete(&state, store, &upload, &meta, &user).await?;
-    } else if position == 0 && is_registered(&state, &upload, &meta).await? {
-        // The upload was processed and its chunks were deleted.
-        position = meta.bytes;
-    }
+    let stored = store.offset(&upload).await;
+    // The worker deletes a registered upload's chunks, the first one first, and may do so during the listing.
+    let position = if matches!(stored, Ok(0) | Err(_)) && is_registered(&state, &upload, &meta).await? {
+        meta.bytes
+    } else {
+        let position = stored.map_err(store_unavailable)?;
+        check_length(store, &upload, &meta, position).await?;
+        if position == meta.bytes {
+            complete(&state, store, &upload, &meta, &user).await?;
+        }
+        position
+    };
     let mut response = tus_response(StatusCode::OK, &[(OFFSET, position), (LENGTH, meta.bytes)]);
     let metadata = meta.metadata.and_then(|value| HeaderValue::try_from(value).ok());
     response.headers_mut().extend(metadata.map(|value| (METADATA, value)));
@@ -280,11 +284,11 @@ pub(crate) async fn append(
         .await
         .map_err(store_unavailable)?;
     let is_new = from < SNIFF_BYTES as u64 && position >= SNIFF_BYTES as u64;
-    if is_new || position == meta.bytes {
-        sniff_kind(&state, store, &upload, &meta).await?;
-    }
     if position == meta.bytes {
         complete(&state, store, &upload, &meta, &user).await?;
+    } else if is_new {
+        let magic_bytes = store.magic_bytes(&upload).await.map_err(store_unavailable)?;
+        sniff_kind(&state, store, &upload, &meta, &magic_bytes).await?;
     }
     Ok(tus_response(StatusCode::NO_CONTENT, &[(OFFSET, position)]))
 }
@@ -307,9 +311,9 @@ async fn sniff_kind(
     store: &MediaStore,
     upload: &str,
     meta: &UploadMeta,
+    magic_bytes: &[u8],
 ) -> Result<MediaKind, Problem> {
-    let first = store.magic_bytes(upload).await.map_err(store_unavailable)?;
-    let refused = match media_store::sniff(&first) {
+    let refused = match media_store::sniff(magic_bytes) {
         Some(MediaKind::Image) if meta.bytes > IMAGE_BYTES_MAX => {
             Problem::edge(EdgeCode::TooLarge).with_detail(format!("an image may have at most {IMAGE_BYTES_MAX} bytes"))
         }
@@ -341,13 +345,15 @@ async fn complete(
         Id::parse(&meta.auction).ok_or_else(not_found)?,
         Id::parse(upload).ok_or_else(not_found)?,
     );
-    let kind = match sniff_kind(state, store, upload, meta).await? {
-        MediaKind::Image => marketplace::item_media::MediaKind::Image,
-        MediaKind::Video => marketplace::item_media::MediaKind::Video,
-    };
+    // The worker deletes a registered upload's chunks, so this read counts only if the upload is unregistered afterwards.
+    let magic_bytes = store.magic_bytes(upload).await;
     if is_registered(state, upload, meta).await? {
         return Ok(());
     }
+    let kind = match sniff_kind(state, store, upload, meta, &magic_bytes.map_err(store_unavailable)?).await? {
+        MediaKind::Image => marketplace::item_media::MediaKind::Image,
+        MediaKind::Video => marketplace::item_media::MediaKind::Video,
+    };
     pre_bids::discard(state, &auction, &user.id).await?;
     let action = MediaAction::Add {
         id: id.clone(),
