@@ -477,6 +477,7 @@ mod tests {
             // Variables of other tools are ignored.
             ("RUSHROOM_BIN", &[]),
             ("RUSHROOM_NETNS", &[]),
+            ("RUSHROOM_MIRROR", &[]),
             ("RUSHROOM_TEST_OTLP_GRPC", &[]),
             ("NODE_ID", &[]),
         ];

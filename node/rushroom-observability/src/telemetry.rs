@@ -125,7 +125,8 @@ impl Filter<Registry> for SkipRaftShutdownErrors {
 
 /// Whether an openraft message reports only that its core task, or a channel to it, is gone.
 fn is_shutdown_error(message: &str) -> bool {
-    const CLOSED_CHANNEL: [&str; 6] = [
+    const CLOSED_CHANNEL: [&str; 7] = [
+        "notification channel closed while flushing",
         "failed to receive from RaftCore",
         " to RaftCore; when:",
         "to-Raft tx send error",

@@ -5,7 +5,7 @@
 //!   the voter, earlier:     "vote granted; my log ends at 9000, from leader 3"  -->  the probes are resolved locally
 //! ```
 //!
-//! A new leader finds each follower's match index by binary search, and replicates nothing new until then. On busy
+//! A new leader finds a lagging follower's match index by binary search, and sends it nothing new until then. On busy
 //! nodes that stalls a shard for about 100 ms. But a vote response includes the voter's last log id. If both logs end
 //! with entries from the same leader, and the voter's is no longer, then it is a prefix of the leader's (Raft's Log
 //! Matching property). Those entries are durable, because the vote was written after them.

@@ -562,7 +562,7 @@ fn max_elections(liveness: &NodeLiveness) -> usize {
 /// Campaigns against the leader of `vote`, whose lease has expired.
 async fn campaign(group: &Group, vote: Vote, pre_vote: bool) {
     metrics::campaign();
-    // The timer is reset only after an append's fsync, so it can expire while the leader's appends still arrive.
+    // An append with entries resets the timer only after its fsync, so the timer can expire while such appends arrive.
     if pre_vote && group.has_leader_contact(vote) {
         return;
     }
