@@ -11,6 +11,8 @@ pub(crate) const QUIESCED_MULTIPLIER: u32 = 10;
 pub(crate) const QUIESCED_MISSED_INTERVALS: u64 = 3;
 /// Cap on an announced interval, in lease durations.
 pub(crate) const MAX_INTERVAL_LEASES: u64 = 10;
+/// For how many leases a silent node must have been lost before a process at another address may take its place.
+pub(crate) const TAKEOVER_LEASES: u32 = 8;
 /// What TCP adds to the round trip before it retransmits: Linux's `TCP_RTO_MIN`.
 const RETRANSMIT_DELAY_MS: u64 = 200;
 /// Number of retransmission timeouts that two losses in a row cost, because the second timeout is twice as long.

@@ -28,6 +28,9 @@ pub enum OpenError {
     /// The stored data is corrupt, and the node must not run with it.
     #[error("stored data is corrupt: {0}")]
     Corrupt(String),
+    /// A replica has stopped because its committed entries differ from its group's. An operator must reset the node.
+    #[error("{0}")]
+    Diverged(String),
     /// openraft failed to start.
     #[error("raft: {0}")]
     Raft(String),

@@ -51,7 +51,7 @@ pub use group::BackupPosition;
 pub use host::{
     ArmError, BackupSession, CAPTURE_LEASE, CONTACT_LEASE, ChangeError, ChangeRequest, ClockReading, GroupStatus, Host,
     LogBatch, NodeVersion, Options, PendingChanges, ReadConsistency, RecoveryError, RecoveryOutcome, RecoveryPlan,
-    RestoreSource, Role, SessionState, ShardLog,
+    RestoreSource, Role, SessionState, ShardLog, VoterWait, report_data_loss,
 };
 pub use rebalance::rpc::{MovesService, request_rejoin};
 pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};

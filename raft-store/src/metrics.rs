@@ -91,6 +91,10 @@ metric_table::declare! {
     DEGRADED: Gauge = "rushroom_raft_degraded" or "rushroom_raft_unfit",
         "1 while this node should not lead, by reason: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step or wall_time";
     LOG_MEMORY: Gauge = "rushroom_raft_log_memory_bytes", "Estimated memory of all Raft logs";
+    DIVERGED_REPLICAS: Counter = "rushroom_raft_diverged_replicas_total",
+        "Appends that a follower refused because they contradict its committed entries";
+    ROLLBACKS: Counter = "rushroom_raft_rollbacks_total",
+        "Local replicas that started without entries that they had acknowledged to the current leader";
 
     STALL_TRANSFERS: Counter = "rushroom_clock_stall_leader_transfers_total"
         or "rushroom_clock_strained_given_up_total", "Leadership transfers from this node because of clock stalls";
@@ -151,6 +155,8 @@ pub fn initialize() {
     }
     counter!(STALL_TRANSFERS).increment(0);
     counter!(CLOCK_STEPS).increment(0);
+    counter!(DIVERGED_REPLICAS).increment(0);
+    counter!(ROLLBACKS).increment(0);
     feed_subscribers(0);
     moves_in_progress(0, 0);
 }
@@ -299,6 +305,16 @@ pub(crate) fn batched_writes(count: usize) {
 /// Counts a quorum read.
 pub fn read_index() {
     counter!(READ_INDEX).increment(1);
+}
+
+/// Counts an append that a diverged follower refused.
+pub(crate) fn diverged_replica() {
+    counter!(DIVERGED_REPLICAS).increment(1);
+}
+
+/// Counts a local replica that has lost acknowledged entries.
+pub(crate) fn rollback() {
+    counter!(ROLLBACKS).increment(1);
 }
 
 /// Counts a leadership transferred because of clock stalls.

@@ -85,6 +85,12 @@ pub enum Mutant {
     LostReplicaReused,
     /// A replica with a corrupt cold record never asks to be replaced.
     DamageNotRepaired,
+    /// A restarted replica votes and acknowledges without asking the other voters what it may have forgotten.
+    RestartedReplicaVotes,
+    /// A follower does not compare its leader's entries with its own committed ones.
+    CommittedEntryOverwritten,
+    /// Peers accept every process that claims a node's id.
+    CloneAccepted,
 }
 
 /// Injects a bug into every shard in this process.

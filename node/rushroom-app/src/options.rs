@@ -28,6 +28,7 @@ pub(super) fn host_options(
 ) -> raft_store::Options {
     let mut options = raft_store::Options {
         node: NodeId(config.node_id),
+        address: config.own_member().map(|member| member.grpc),
         dir: config.node_dir.join("raft"),
         shards: config.cluster_shards,
         initial_members: if joined.is_some() {

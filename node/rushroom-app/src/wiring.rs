@@ -175,7 +175,7 @@ impl Parts<'_> {
         tasks.spawn_boxed(stream_reaper::run(host.clone(), shards.clone(), self.media.clone()));
         tasks.spawn_boxed(Archiver::new(shards.me, host.clone(), archive.clone(), self.admission.clone()).run());
         if let Some(own) = config.own_member() {
-            tasks.spawn_boxed(join::update_address(own, self.tls.clone(), host.map()));
+            tasks.spawn_boxed(join::update_address(own, self.tls.clone(), host.clone()));
         }
         if let Some(location) = self.backup_location.clone() {
             tasks.spawn_boxed(run_state::check_backup_location(host.clone(), location));

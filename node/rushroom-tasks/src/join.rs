@@ -5,8 +5,8 @@
 //!   DIR/raft/joined: R     written before the log records R, so that a crash in between does not join twice
 //! ```
 //!
-//! At startup every node, including an initial member, compares its addresses with the map. If they differ, it reports
-//! them to a peer, which it can reach even though the peer cannot reach it yet.
+//! Every node, including an initial member, compares its addresses with each new map, and reports them if they differ.
+//! It does so only once its peers have accepted the process, which they refuse to a clone.
 //!
 //! Joining assigns no shards. The reconciler does that once the node responds.
 
@@ -14,19 +14,19 @@ pub mod rebuild;
 pub mod stale_map;
 
 use anyhow::{Context as _, Result, bail};
-use placement::{ClusterMap, Node, NodeId, ReplicaId};
+use placement::{ClusterMap, Node, NodeId, NodeState, ReplicaId};
 use proto::cluster::v1::{self as pb, admin_client::AdminClient, change_request::Change};
-use raft_store::codec::ProtoCodec as _;
+use raft_store::{Host, codec::ProtoCodec as _};
 use rushroom_config::{Config, split_list};
 use rushroom_tls as tls;
 use rushroom_tls::Tls;
 use std::{io::Write as _, path::Path, sync::Arc, time::Duration};
-use tokio::sync::watch;
 
 /// Connect and request timeout. Committing a change may take 10 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Retry delay after no node accepted the address change.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+const CONFIRMATION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Joins the cluster if necessary. Returns this node's meta shard replica id, or `None` for an initial member
 /// that has not been rebuilt.
@@ -71,6 +71,7 @@ async fn request_join(config: &Config, tls: Option<&Tls>) -> Result<ReplicaId> {
                 .is_some_and(|Refused(refusal)| refusal.code == "taken") =>
         {
             let channel = connect(address, tls).await?;
+            raft_store::report_data_loss(channel.clone(), id).await;
             Ok(raft_store::request_rejoin(channel, &me).await?)
         }
         Err(error) => Err(error),
@@ -120,31 +121,45 @@ async fn change(address: &str, tls: Option<&Tls>, change: Change, me: NodeId) ->
     )?)
 }
 
-/// Updates this node's addresses in the cluster map if they have changed. Retries until it succeeds.
+/// Keeps this node's addresses in the cluster map current.
 #[erased::boxed]
-pub async fn update_address(me: Node, tls: Option<Tls>, mut maps: watch::Receiver<Arc<ClusterMap>>) {
+pub async fn update_address(me: Node, tls: Option<Tls>, host: Host) {
     let addresses = |node: &Node| [node.grpc.clone(), node.http.clone(), node.trunk.clone()];
-    while maps.wait_for(|map| map.nodes.contains_key(&me.id)).await.is_ok() {
-        let map = maps.borrow().clone();
-        if map
-            .nodes
-            .get(&me.id)
-            .is_some_and(|known| addresses(known) == addresses(&me))
-        {
+    let mut maps = host.map();
+    let mut updated_version = 0;
+    loop {
+        let is_outdated = |map: &Arc<ClusterMap>| {
+            map.rebalance.version >= updated_version
+                && map.node_state(me.id) != NodeState::Decommissioned
+                && map
+                    .nodes
+                    .get(&me.id)
+                    .is_some_and(|known| addresses(known) != addresses(&me))
+        };
+        let Ok(map) = maps.wait_for(is_outdated).await.map(|map| map.clone()) else {
             return;
+        };
+        if !host.is_confirmed() {
+            tokio::time::sleep(CONFIRMATION_POLL_INTERVAL).await;
+        } else if let Some(updated) = report_address(&me, tls.as_ref(), &map).await {
+            tracing::info!(grpc = %me.grpc, http = %me.http, "updated this node's addresses in the cluster map");
+            updated_version = updated.rebalance.version.max(map.rebalance.version + 1);
+        } else {
+            tokio::time::sleep(RETRY_DELAY).await;
         }
-        // Try peers first: while they cannot reach this node, it knows neither the latest map nor the leader.
-        let others = map.nodes.values().filter(|node| node.id != me.id);
-        for address in others.chain([&me]).map(|node| &node.grpc) {
-            match change(address, tls.as_ref(), Change::Address(me.to_proto()), me.id).await {
-                Ok(_) => {
-                    return tracing::info!(grpc = %me.grpc, http = %me.http, "updated this node's addresses in the cluster map");
-                }
-                Err(error) => tracing::warn!(via = %address, %error, "cannot update this node's addresses; will retry"),
-            }
-        }
-        tokio::time::sleep(RETRY_DELAY).await;
     }
+}
+
+/// Tries the peers first, because those of an older release cannot reach this node until its address is in the map.
+async fn report_address(me: &Node, tls: Option<&Tls>, map: &ClusterMap) -> Option<ClusterMap> {
+    let others = map.nodes.values().filter(|node| node.id != me.id);
+    for address in others.chain([me]).map(|node| &node.grpc) {
+        match change(address, tls, Change::Address(me.to_proto()), me.id).await {
+            Ok(updated) => return Some(updated),
+            Err(error) => tracing::warn!(via = %address, %error, "cannot update this node's addresses; will retry"),
+        }
+    }
+    None
 }
 
 fn persist_replica_id(path: &Path, replica: ReplicaId) -> std::io::Result<()> {

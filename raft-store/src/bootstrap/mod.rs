@@ -113,6 +113,11 @@ pub(crate) fn load_or_create_disk_id(disk: &impl Disk, dir: &Path) -> io::Result
     Ok(disk_id)
 }
 
+/// Whether an earlier process has given the directory a disk id.
+pub(crate) fn has_disk_id(disk: &impl Disk, dir: &Path) -> bool {
+    disk.read(&dir.join(DISK_ID_FILE)).is_ok()
+}
+
 /// Deletes the disk id once the WAL names a meta replica, so that a directory that loses only its WAL is in no roster.
 pub(crate) fn remove_disk_id(disk: &impl Disk, dir: &Path) -> io::Result<()> {
     match disk.remove(&dir.join(DISK_ID_FILE)) {

@@ -32,6 +32,7 @@ mod local_replica;
 pub(crate) mod membership;
 mod network;
 pub(crate) mod pager;
+pub(crate) mod participation;
 mod proposal_queue;
 pub(crate) mod quiescence;
 mod registry;
@@ -148,6 +149,7 @@ pub(crate) struct Group {
     pub(crate) snapshots: SnapshotDir,
     pub(crate) low_water_bytes: u64,
     leadership: watch::Sender<Leadership>,
+    participation: watch::Sender<participation::Participation>,
     proposals: ProposalQueue,
     batcher: batching::Batcher,
     lease_keeper: LeaseKeeper,
@@ -236,6 +238,7 @@ impl Group {
             snapshots: context.snapshots.clone(),
             low_water_bytes: context.low_water_bytes,
             leadership: watch::Sender::default(),
+            participation: watch::Sender::default(),
             proposals,
             batcher,
             lease_keeper: lease_keeper.clone(),
@@ -575,7 +578,8 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, ConfigError> {
         install_snapshot_timeout: millis(options.snapshot_timeout),
         enable_pre_vote: Some(options.pre_vote),
         enable_leader_restore: Some(false),
-        // A rolled-back disk or a corrupt last WAL batch shortens a follower's log, which the leader must then refill.
+        // The leader refills a rolled-back follower. That is safe, because the follower votes as if it still had the
+        // entries (`host::confirmation`). Without this, the follower's fault would stop its leader.
         allow_log_reversion: Some(true),
         max_payload_entries: options.append_entries_max,
         // `compaction` triggers snapshots and purges by size in bytes.

@@ -25,7 +25,7 @@ use crate::{
     },
     metrics,
     state::commit_urgency::{CommitUrgency, Urgency},
-    storage::{cold::ColdStore, snapshot::SnapshotData},
+    storage::{cold::ColdStore, log_store::divergence::DIVERGED_CODE, snapshot::SnapshotData},
     transport::peers::{CallError, PeerConnections, PendingCall, TrafficClass},
     types::{LogId, ReplicaNode, TypeConfig, Vote},
 };
@@ -462,6 +462,9 @@ async fn next_request<S: Stream + Unpin>(input: &mut Option<S>) -> Option<S::Ite
 }
 
 fn decode_append_response(answer: Result<response::Body, CallError>) -> RpcResult<AppendResult<TypeConfig>> {
+    if matches!(&answer, Err(CallError::Refused(reason)) if reason.starts_with(DIVERGED_CODE)) {
+        metrics::diverged_replica();
+    }
     match answer? {
         response::Body::Append(appended) => raft_proto::appended_from(appended).map_err(decode_error),
         _ => Err(unexpected_response()),

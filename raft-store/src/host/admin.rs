@@ -125,6 +125,7 @@ impl Host {
             self.check_builds(&map, &request).await.map_err(ChangeError::Refused)?;
             let planned =
                 plan(&map, &request.change, rules, now_ms, request.force.as_deref()).map_err(ChangeError::Refused)?;
+            self.check_address(&request).map_err(ChangeError::Refused)?;
             self.check_stop(&map, &request).await.map_err(ChangeError::Refused)?;
             // Shards that were restored over HTTP must open with a promotion, which looks for a running source.
             if request.change == MapChange::Mode(placement::ModeChange::StartFresh) && self.has_user_data() {
@@ -194,6 +195,17 @@ impl Host {
                 }
                 Ok(())
             }
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses to give a running node the address of another process, such as its clone.
+    fn check_address(&self, request: &ChangeRequest) -> Result<(), ChangeRejection> {
+        let MapChange::Address(node) = &request.change else {
+            return Ok(());
+        };
+        match self.inner.context.peers.stated_address(node.id) {
+            Some(address) if address != node.grpc => Err(ChangeRejection::NodeIdInUse(node.id)),
             _ => Ok(()),
         }
     }

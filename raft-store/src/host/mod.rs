@@ -13,6 +13,7 @@ mod admin;
 mod admission;
 mod archive_source;
 mod backup;
+mod confirmation;
 mod contact;
 mod gauges;
 mod health_monitor;
@@ -28,6 +29,7 @@ mod types;
 pub use admin::{ChangeError, ChangeRequest, NodeVersion};
 pub use archive_source::PendingChanges;
 pub use backup::{ArmError, BackupSession, CAPTURE_LEASE, LogBatch, SessionState, ShardLog};
+pub use confirmation::{VoterWait, report_data_loss};
 pub use contact::CONTACT_LEASE;
 pub use options::Options;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
@@ -92,6 +94,7 @@ struct HostInner {
     liveness: Arc<NodeLiveness>,
     health: Arc<NodeHealth>,
     repairs: Arc<repair::Repairs>,
+    confirmations: Arc<confirmation::Confirmations>,
     rounds: Arc<Rounds>,
     map: watch::Sender<Arc<ClusterMap>>,
     /// The map version that `replicas` reflects, or `u64::MAX` before the first map.
@@ -187,6 +190,8 @@ impl Host {
         let service = RaftService {
             groups: self.inner.registry.clone(),
             liveness: self.inner.liveness.clone(),
+            peers: self.inner.context.peers.clone(),
+            positions: Arc::new(confirmation::PositionServer(Arc::downgrade(&self.inner))),
         };
         RaftServer::new(service)
             .max_decoding_message_size(MESSAGE_MAX)
@@ -240,7 +245,7 @@ impl Host {
         self.inner.context.cluster_time.timestamp_us()
     }
 
-    /// Whether the node has a cluster map and each of its groups has a known leader, which may be unreachable.
+    /// Whether the node has a cluster map and each of its replicas is confirmed and knows a leader, reachable or not.
     #[must_use]
     pub fn ready(&self) -> bool {
         let map = self.inner.map.borrow().clone();
@@ -248,7 +253,7 @@ impl Host {
         let led = |shard| {
             locals
                 .get(&shard)
-                .is_some_and(|local| local.group.current_leadership().leader.is_some())
+                .is_some_and(|local| local.group.is_confirmed() && local.group.current_leadership().leader.is_some())
         };
         // A new or rebuilt node first replays maps from before it was admitted.
         let admitted = |meta: &Arc<LocalReplica>| meta.group.id <= map.last_replica_id;

@@ -5,6 +5,7 @@
 //!   DIR/node             this node's id, so that no other node opens the directory
 //!   DIR/log-begun        marks that a WAL was created, so that a lost WAL is detected
 //!   DIR/disk-id, roster  see `bootstrap`
+//!   DIR/diverged         see `group::participation`
 //!   DIR/wal/             see `wal`
 //!   DIR/snapshots/       see `snapshot`
 //!   DIR/cold/            see `cold`
@@ -13,6 +14,7 @@
 use super::{
     Host, HostInner, Options,
     admission::{self, AdmissionState},
+    confirmation::{self, Confirmations},
     health_monitor, repair,
     replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
 };
@@ -24,7 +26,7 @@ use crate::{
     group::{
         Group, GroupContext, GroupOpenError, GroupRegistry, LocalReplica,
         compaction::{self, scrub::Scrubber},
-        pager, shard_upgrade,
+        pager, participation, shard_upgrade,
     },
     health::NodeHealth,
     liveness::{self, NodeLiveness},
@@ -43,7 +45,7 @@ use crate::{
         snapshot::SnapshotDir,
         wal::{self, RecordVisitor, Wal, WalError},
     },
-    transport::{peers::PeerConnections, runtime},
+    transport::{peers::PeerConnections, processes::NodeProcess, runtime},
     types::ReplicaNode,
 };
 use erased::JoinSetExt as _;
@@ -72,16 +74,20 @@ const INITIALIZE_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError> {
     validate_options(&options)?;
-    let (lock, wal, recovered) = open_wal(&options, &env).await?;
     let (snapshots, cold) = data_dirs(&options, &env);
+    if let Some(reason) = participation::recorded_divergence(&snapshots.disk, &options.dir) {
+        return Err(OpenError::Diverged(reason));
+    }
+    let (lock, wal, recovered) = open_wal(&options, &env).await?;
+    // A directory that has only a disk id may be a snapshot from before the bootstrap.
+    let is_new_directory = recovered.is_empty() && !bootstrap::has_disk_id(&snapshots.disk, &options.dir);
     // After an error the caller may move the directory, so nothing must keep writing to it.
     let admission = disk_state(&options, &snapshots.disk, &recovered).await;
     let admission = admission.inspect_err(|_| wal.close())?;
-    let peers = Arc::new(PeerConnections::new(options.raft.clone(), options.connector.clone()));
-    peers.set_addresses(options.initial_members.iter().map(|node| (node.id, node.grpc.clone())));
     let failed = watch::channel(None).0;
     let health = Arc::new(NodeHealth::default());
     let cluster_time = ClusterTime::new(options.time.clone(), skew_options(&options), health.clone());
+    let peers = peer_connections(&options, cluster_time.incarnation(), failed.clone());
     let context = GroupContext {
         cluster_time: Arc::new(cluster_time),
         backup_progress: Arc::new(crate::group::BackupProgress::new(options.raft.backup_hold)),
@@ -116,6 +122,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         liveness: Arc::new(liveness),
         health,
         repairs: Arc::default(),
+        confirmations: Arc::new(Confirmations::new(is_new_directory)),
         map: watch::channel(Arc::new(ClusterMap::default())).0,
         reconciled_version: AtomicU64::new(u64::MAX),
         move_blockers: watch::channel(BTreeMap::new()).0,
@@ -125,6 +132,21 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         _lock: lock,
     });
     start_or_halt(Host { inner }).await
+}
+
+fn peer_connections(
+    options: &Options,
+    incarnation: u64,
+    failed: watch::Sender<Option<String>>,
+) -> Arc<PeerConnections> {
+    let peers = PeerConnections::new(options.raft.clone(), options.connector.clone());
+    peers.set_addresses(options.initial_members.iter().map(|node| (node.id, node.grpc.clone())));
+    let process = NodeProcess {
+        node: options.node,
+        incarnation,
+        address: options.address.clone().or_else(|| peers.address_of(options.node)),
+    };
+    Arc::new(peers.for_process(process, failed))
 }
 
 /// Locks the data directory, unless the disk is simulated, and recovers the WAL.
@@ -382,6 +404,7 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
             map: inner.map.borrow().clone(),
         })
     }));
+    tasks.spawn_boxed(confirmation::run(Arc::downgrade(inner), inner.confirmations.clone()));
     tasks.spawn_boxed(health_monitor::run(Arc::downgrade(inner)));
     tasks.spawn_boxed(repair::scan_cold_stores(
         Arc::downgrade(inner),
@@ -550,8 +573,15 @@ pub(super) async fn open_replica(
     id: u64,
     members: BTreeMap<u64, ReplicaNode>,
 ) -> Result<Arc<Group>, GroupOpenError> {
+    let opening = &inner.confirmations.opening;
+    opening.lock().insert(shard, id);
     let recovered = inner.closed_logs.lock().remove(&shard.0);
-    let group = Group::open(&inner.context, shard, id, recovered).await?;
+    let opened = Group::open(&inner.context, shard, id, recovered).await;
+    if matches!(opened, Err(GroupOpenError::Corrupt(..))) {
+        opening.lock().remove(&shard);
+    }
+    let group = opened?;
+    inner.begin_confirmation(&group, &members);
     let options = leader_state::LeaderOptions {
         clock: inner.options.clock,
         queue: inner.options.queue,
@@ -570,6 +600,7 @@ pub(super) async fn open_replica(
     );
     inner.replicas_version.fetch_add(1, Ordering::Release);
     inner.registry.insert(group.clone());
+    opening.lock().remove(&shard);
     // Rendezvous order for an auction shard, node order for shard 0.
     let order: Vec<u64> = match inner.options.node {
         _ if shard == ShardId::META => members.keys().copied().collect(),
@@ -595,7 +626,7 @@ fn initialization_order(inner: &HostInner, shard: ShardId, members: &BTreeMap<u6
 /// Initializes a new group's membership. The preferred replica does so at once and becomes leader; the others are a
 /// fallback. A replica that joins an existing group has empty `members`, and is added by the leader.
 async fn initialize_group(group: Arc<Group>, members: BTreeMap<u64, ReplicaNode>, rank: usize) {
-    if members.is_empty() {
+    if members.is_empty() || !group.confirmed().await {
         return;
     }
     let (opened_at, rank) = (tokio::time::Instant::now(), u32::try_from(rank).unwrap_or(u32::MAX));

@@ -19,6 +19,8 @@ use std::{path::PathBuf, time::Duration};
 pub struct Options {
     /// This node's id.
     pub node: NodeId,
+    /// The gRPC address at which peers reach this process. By default it is the one in `initial_members`.
+    pub address: Option<String>,
     /// The data directory. It is created if missing, and locked against other processes.
     pub dir: PathBuf,
     /// Number of auction shards, fixed at bootstrap.
@@ -65,6 +67,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             node: NodeId(1),
+            address: None,
             dir: PathBuf::from("data"),
             shards: 128,
             initial_members: Vec::new(),

@@ -24,7 +24,7 @@
 //!
 //! This module is sans-IO: time is an argument, in milliseconds.
 
-use crate::config::{DOUBLE_LOSS_TIMEOUTS, MAX_INTERVAL_LEASES, QUIESCED_MISSED_INTERVALS};
+use crate::config::{DOUBLE_LOSS_TIMEOUTS, MAX_INTERVAL_LEASES, QUIESCED_MISSED_INTERVALS, TAKEOVER_LEASES};
 use placement::NodeId;
 use std::collections::BTreeMap;
 
@@ -190,6 +190,17 @@ impl FailureDetector {
     pub(crate) fn stream_opened(&mut self, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.open_streams += 1;
+        }
+    }
+
+    /// Whether a new process may take a peer's place. A restart in place need not wait for the lease, if the previous
+    /// process has closed its stream. One at another address may be a clone, which a short pause must not let in.
+    pub(crate) fn is_vacant(&self, now: u64, node: NodeId, has_moved: bool) -> bool {
+        match self.liveness(now, node) {
+            PeerLiveness::Lost { at, exited } => {
+                !has_moved || exited || now >= at + self.lease_ms * u64::from(TAKEOVER_LEASES)
+            }
+            _ => !has_moved && self.peers.get(&node).is_none_or(|peer| peer.open_streams == 0),
         }
     }
 

@@ -50,7 +50,11 @@ use crate::{
     proposer::ProposerHandle,
     state::cluster_version::{self, ClusterVersion},
     storage::wal::Wal,
-    transport::{peers::PeerConnections, round_trips::Distance},
+    transport::{
+        peers::PeerConnections,
+        processes::{NodeProcess, ProcessRefusal},
+        round_trips::Distance,
+    },
 };
 use delay::DelayMeter;
 use election_timer::TimerOptions;
@@ -233,6 +237,23 @@ impl NodeLiveness {
         }
     }
 
+    /// Decides whether the sender of a heartbeat may act as its node.
+    pub(crate) fn accept_process(&self, process: &NodeProcess) -> Result<(), ProcessRefusal> {
+        let node = process.node;
+        // A node's own heartbeats reach it if it has the former address of a peer.
+        if node == self.me || self.peers.processes.incarnation_of(node) == Some(process.incarnation) {
+            return Ok(());
+        }
+        let addresses = self.peers.address_of(node).zip(process.address.as_ref());
+        let has_moved = addresses.is_some_and(|(known, stated)| known != *stated);
+        let is_vacant = self.detector.lock().is_vacant(self.now(), node, has_moved);
+        self.peers.processes.accept(process, is_vacant)?;
+        if let Some(address) = &process.address {
+            self.peers.add_if_unknown(node, address);
+        }
+        Ok(())
+    }
+
     /// Records that a peer opened a heartbeat stream.
     pub(crate) fn stream_opened(&self, node: NodeId) {
         self.detector.lock().stream_opened(node);
@@ -362,6 +383,7 @@ impl NodeLiveness {
                 last.is_ok_and(|last| replica_status::is_caught_up_with(&group, from, &vote, last))
             });
             is_caught_up
+                && group.is_confirmed()
                 && replica_status::digest_matches(&group, &request)
                 && group.quiescence.try_quiesce(seen, self.wake_at(&group))
         });

@@ -19,7 +19,7 @@ pub(super) enum ReplicaRole {
     Leader(LeaderStatus),
     /// A voting follower or candidate, with its current vote.
     Follower(FollowerStatus, Vote),
-    /// A learner, or an uninitialized or stopped replica.
+    /// A learner, or an uninitialized, unconfirmed or stopped replica.
     None,
 }
 
@@ -48,7 +48,9 @@ pub(super) fn role(
     let state = group.raft.server_metrics().borrow_watched().state;
     match state {
         ServerState::Leader => leader(group, detector, now),
-        ServerState::Follower | ServerState::Candidate => follower(group, detector, me, now, map),
+        ServerState::Follower | ServerState::Candidate if group.is_confirmed() => {
+            follower(group, detector, me, now, map)
+        }
         _ => ReplicaRole::None,
     }
 }

@@ -1,6 +1,9 @@
 //! Why the server refuses a Raft request. The peer receives the message as `Response.refused`.
 
-use crate::{codec::DecodeError, group::AccessError};
+use crate::{
+    codec::DecodeError,
+    group::{AccessError, participation::ParticipationError},
+};
 use proto::raft::v1::response;
 use std::fmt::Display;
 
@@ -10,6 +13,8 @@ pub(super) enum RequestError {
     Access(#[from] AccessError),
     #[error(transparent)]
     Malformed(#[from] DecodeError),
+    #[error(transparent)]
+    Participation(#[from] ParticipationError),
     #[error("the request has no body")]
     NoBody,
     #[error("not an append")]

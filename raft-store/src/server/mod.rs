@@ -15,7 +15,7 @@
 //!
 //! If the listener supplies the peer's identity (`PeerIdentity`), a replica's messages are accepted only from the node
 //! that hosts it. A node therefore cannot vote, append or send heartbeats as another. The listener in `node` decides
-//! who may connect.
+//! who may connect. With or without that identity, only one process may speak for a node (`transport::processes`).
 
 mod error;
 mod snapshot_receiver;
@@ -24,12 +24,13 @@ use crate::{
     codec::raft_proto,
     group::{Group, GroupRegistry, quiescence::LogComparison},
     liveness::NodeLiveness,
-    transport::connector::PeerIdentity,
+    transport::{connector::PeerIdentity, peers::PeerConnections, processes::NodeProcess},
     types::TypeConfig,
 };
 use error::RequestError;
 use futures_util::{
     StreamExt,
+    future::BoxFuture,
     stream::{self, BoxStream},
 };
 use openraft::raft::{AppendError, AppendResult};
@@ -61,6 +62,49 @@ const FRAME_RESPONSES: usize = 64;
 pub struct RaftService {
     pub(crate) groups: GroupRegistry,
     pub(crate) liveness: Arc<NodeLiveness>,
+    pub(crate) peers: Arc<PeerConnections>,
+    pub(crate) positions: Arc<dyn PositionSource>,
+}
+
+/// The host's side of the RPCs that confirm a peer's restarted replicas.
+pub(crate) trait PositionSource: Send + Sync + 'static {
+    fn positions(&self, request: pb::PositionsRequest) -> BoxFuture<'static, Result<pb::PositionsReply, Status>>;
+    fn record_data_loss(&self, node: NodeId);
+}
+
+/// A peer's stream of requests.
+struct PeerRequests {
+    identity: Option<PeerIdentity>,
+    process: Option<NodeProcess>,
+    peers: Arc<PeerConnections>,
+    messages: Streaming<pb::Requests>,
+}
+
+impl PeerRequests {
+    /// The next message. The stream ends once another process runs as the sender's node.
+    async fn next(&mut self) -> Option<pb::Requests> {
+        let message = self.messages.message().await.ok()?;
+        message.filter(|_| !self.peers.processes.is_refused(self.process.as_ref()))
+    }
+}
+
+impl RaftService {
+    fn peer_requests(&self, request: Request<Streaming<pb::Requests>>) -> PeerRequests {
+        PeerRequests {
+            identity: peer_identity(&request),
+            process: NodeProcess::from_headers(request.metadata()),
+            peers: self.peers.clone(),
+            messages: request.into_inner(),
+        }
+    }
+
+    fn named_response<T>(&self, stream: T) -> Response<T> {
+        let mut response = Response::new(stream);
+        if let Some(process) = &self.peers.own_process {
+            process.add_to(response.metadata_mut());
+        }
+        response
+    }
 }
 
 type ResponseSender = mpsc::Sender<pb::Response>;
@@ -75,19 +119,17 @@ impl Raft for RaftService {
         requests: Request<Streaming<pb::Requests>>,
     ) -> Result<Response<Self::ControlStream>, Status> {
         let (responses, out) = response_channel(Arc::default());
-        let peer = peer_identity(&requests);
-        let work = control(self.clone(), peer, requests.into_inner(), responses);
+        let work = control(self.clone(), self.peer_requests(requests), responses);
         tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
-        Ok(Response::new(out))
+        Ok(self.named_response(out))
     }
 
     async fn append(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<Self::AppendStream>, Status> {
         let is_batched = Arc::new(AtomicBool::new(false));
         let (responses, out) = response_channel(is_batched.clone());
-        let peer = peer_identity(&requests);
-        let work = append(self.groups.clone(), peer, requests.into_inner(), responses, is_batched);
+        let work = append(self.groups.clone(), self.peer_requests(requests), responses, is_batched);
         tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
-        Ok(Response::new(out))
+        Ok(self.named_response(out))
     }
 
     async fn snapshot(
@@ -108,22 +150,39 @@ impl Raft for RaftService {
         Ok(Response::new(progress))
     }
 
+    async fn get_positions(
+        &self,
+        request: Request<pb::PositionsRequest>,
+    ) -> Result<Response<pb::PositionsReply>, Status> {
+        check_sender(peer_identity(&request), request.get_ref().node)?;
+        self.positions.positions(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn report_data_loss(&self, report: Request<pb::DataLossReport>) -> Result<Response<pb::Blank>, Status> {
+        check_sender(peer_identity(&report), report.get_ref().node)?;
+        self.positions.record_data_loss(NodeId(report.get_ref().node));
+        Ok(Response::new(pb::Blank {}))
+    }
+
     async fn pulse(
         &self,
         request: Request<Streaming<pb::NodeHeartbeat>>,
     ) -> Result<Response<pb::HeartbeatStreamEnd>, Status> {
         let peer = peer_identity(&request);
+        let address = NodeProcess::from_headers(request.metadata()).and_then(|process| process.address);
         let mut heartbeats = request.into_inner();
         let work = async {
             let mut stream_guard: Option<HeartbeatStreamGuard> = None;
             while let Some(heartbeat) = heartbeats.message().await? {
                 let node = NodeId(heartbeat.node);
-                if peer.is_some_and(|PeerIdentity(node)| node.0 != heartbeat.node) {
-                    return Err(Status::permission_denied(
-                        "[not_yours] a node can only send its own heartbeats",
-                    ));
-                }
+                check_sender(peer, heartbeat.node)?;
                 self.groups.check_fence().map_err(Status::from)?;
+                let process = NodeProcess {
+                    node,
+                    incarnation: heartbeat.incarnation,
+                    address: address.clone(),
+                };
+                self.liveness.accept_process(&process).map_err(Status::from)?;
                 self.liveness.handle_heartbeat(heartbeat);
                 if stream_guard.as_ref().is_none_or(|stream_guard| stream_guard.1 != node) {
                     self.liveness.stream_opened(node);
@@ -150,6 +209,15 @@ fn peer_identity<T>(request: &Request<T>) -> Option<PeerIdentity> {
     request.extensions().get::<PeerIdentity>().copied()
 }
 
+fn check_sender(peer: Option<PeerIdentity>, sender: u64) -> Result<(), Status> {
+    if peer.is_some_and(|PeerIdentity(node)| node.0 != sender) {
+        return Err(Status::permission_denied(
+            "[not_yours] a node can only speak for itself",
+        ));
+    }
+    Ok(())
+}
+
 /// A queue of responses, and the stream that sends them in batches. `is_batched` says whether the last message had
 /// several requests.
 fn response_channel(
@@ -174,14 +242,10 @@ fn response_channel(
     (tx, out.fuse().boxed())
 }
 
-async fn control(
-    service: RaftService,
-    peer: Option<PeerIdentity>,
-    mut requests: Streaming<pb::Requests>,
-    responses: ResponseSender,
-) {
+async fn control(service: RaftService, mut requests: PeerRequests, responses: ResponseSender) {
     let permits = Arc::new(Semaphore::new(CONTROL_MAX));
-    while let Ok(Some(message)) = requests.message().await {
+    let peer = requests.identity;
+    while let Some(message) = requests.next().await {
         #[cfg(feature = "sim")]
         crate::testing::count_io(|io| io.messages += 1);
         for request in message.requests {
@@ -216,6 +280,7 @@ async fn serve(
             let is_transfer = vote.leadership_transfer;
             let vote = raft_proto::vote_request_from(vote)?;
             let last = vote.last_log_id;
+            group.check_candidate(last)?;
             let response = if is_transfer {
                 group.vote_in_transfer(vote).await.map_err(RequestError::raft)?
             } else if let Some(rejection) = group.reject_within_lease().await {
@@ -235,6 +300,7 @@ async fn serve(
         request::Body::PreVote(vote) => {
             let vote = raft_proto::vote_request_from(vote)?;
             let last = vote.last_log_id;
+            group.check_candidate(last)?;
             let response = match group.reject_within_lease().await {
                 Some(rejection) => rejection,
                 None => raft.pre_vote(vote).await.map_err(RequestError::raft)?,
@@ -246,6 +312,7 @@ async fn serve(
             response::Body::PreVote(raft_proto::vote_response_to(&response))
         }
         request::Body::Append(append) => {
+            check_append(&group, &append)?;
             let append = raft_proto::append_from(append)?;
             group.leader_contact.record(append.vote);
             let result = raft.append_entries(append).await.map_err(RequestError::raft)?;
@@ -253,6 +320,9 @@ async fn serve(
             response::Body::Append(raft_proto::appended_to(&result))
         }
         request::Body::Transfer(transfer) => {
+            if transfer.to == group.id {
+                group.check_candidate(group.log.last_log_id())?;
+            }
             let transfer = raft_proto::transfer_from(transfer)?;
             let transfer = group.without_met_condition(transfer);
             let response = tokio::time::timeout(group.lease(), raft.handle_transfer_leader(transfer))
@@ -262,6 +332,14 @@ async fn serve(
             response::Body::Transfer(raft_proto::transferred_to(&response))
         }
     })
+}
+
+/// Checks that the replica may follow the sender of an append. A malformed id fails later, when the request is decoded.
+fn check_append(group: &Arc<Group>, append: &pb::AppendRequest) -> Result<(), RequestError> {
+    let entries = append.entries.iter().map(|entry| entry.log_id);
+    let ids = entries.chain([append.prev_log_id, append.leader_commit]);
+    let ids = ids.filter_map(|id| raft_proto::log_id_from(id?).ok());
+    Ok(group.check_leader(&raft_proto::vote_from(append.vote)?, ids)?)
 }
 
 /// The vote in a request, which identifies the sending replica.
@@ -314,13 +392,13 @@ struct AppendSession {
 
 async fn append(
     groups: GroupRegistry,
-    peer: Option<PeerIdentity>,
-    mut requests: Streaming<pb::Requests>,
+    mut requests: PeerRequests,
     responses: ResponseSender,
     is_batched: Arc<AtomicBool>,
 ) {
     let mut sessions: HashMap<u32, AppendSession> = HashMap::new();
-    while let Ok(Some(message)) = requests.message().await {
+    let peer = requests.identity;
+    while let Some(message) = requests.next().await {
         #[cfg(feature = "sim")]
         crate::testing::count_io(|io| {
             io.messages += 1;
@@ -376,6 +454,7 @@ async fn dispatch_append(
     }
     match sessions.get(&request.group) {
         Some(session) => {
+            check_append(&session.group, &append)?;
             session.group.quiescence.wake_with_live_leader();
             let sent = session.requests.send((request.call, append)).await;
             sent.map_err(|_| RequestError::SessionEnded)

@@ -2,5 +2,6 @@
 
 pub mod connector;
 pub(crate) mod peers;
+pub(crate) mod processes;
 pub(crate) mod round_trips;
 pub(crate) mod runtime;

@@ -24,10 +24,11 @@
 //! encryption.
 
 use crate::{
-    config::{RaftOptions, loss_allowance},
+    config::{RaftOptions, TAKEOVER_LEASES, loss_allowance},
     storage::snapshot::rate_limit::SnapshotRateLimiter,
     transport::{
         connector::Connector,
+        processes::{NodeProcess, PeerProcesses, RefusalStreak},
         round_trips::{Distance, RoundTrips},
     },
 };
@@ -40,12 +41,12 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     error::Error,
     io,
-    sync::atomic::AtomicU64,
+    sync::{Arc, atomic::AtomicU64},
     time::{Duration, Instant},
 };
 use tokio::{
     runtime::Handle,
-    sync::{Notify, mpsc, oneshot},
+    sync::{Notify, mpsc, oneshot, watch},
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming, transport::Channel};
@@ -129,6 +130,11 @@ pub(crate) struct PeerConnections {
     pub(crate) round_trips: RoundTrips,
     /// The round trip to the farthest edge. Edges are not Raft peers, so `Host::set_edge_round_trip_ms` sets it.
     pub(crate) edge_round_trip_ms: AtomicU64,
+    /// This process, which each stream names.
+    pub(crate) own_process: Option<NodeProcess>,
+    pub(crate) processes: Arc<PeerProcesses>,
+    /// Receives the reason when a peer has refused this process for good.
+    failed: watch::Sender<Option<String>>,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: Mutex<BTreeMap<(NodeId, TrafficClass), mpsc::Sender<QueuedCall>>>,
     heartbeats: Mutex<BTreeMap<NodeId, mpsc::Sender<NodeHeartbeat>>>,
@@ -149,6 +155,9 @@ impl PeerConnections {
             runtime: Handle::current(),
             round_trips: RoundTrips::default(),
             edge_round_trip_ms: AtomicU64::new(0),
+            own_process: None,
+            processes: Arc::default(),
+            failed: watch::Sender::default(),
             addresses: RwLock::default(),
             links: Mutex::default(),
             heartbeats: Mutex::default(),
@@ -156,6 +165,32 @@ impl PeerConnections {
             refused: Mutex::default(),
             lost: RwLock::default(),
             ticker_wakeup: Notify::new(),
+        }
+    }
+
+    /// Names `process` in each stream, and reports its final refusal to `failed`.
+    pub(crate) fn for_process(self, process: NodeProcess, failed: watch::Sender<Option<String>>) -> PeerConnections {
+        PeerConnections {
+            own_process: Some(process),
+            failed,
+            ..self
+        }
+    }
+
+    fn named_request<T>(&self, message: T) -> tonic::Request<T> {
+        let mut request = tonic::Request::new(message);
+        if let Some(process) = &self.own_process {
+            process.add_to(request.metadata_mut());
+        }
+        request
+    }
+
+    /// Stops this node if the end of a heartbeat stream proves that another process has its place.
+    fn stop_if_refused(&self, refusals: &mut RefusalStreak, error: Option<&Status>) {
+        let detection_time = self.options.quiesced_detection_time() + self.options.election_max * TAKEOVER_LEASES;
+        if refusals.is_final(error, detection_time + loss_allowance(ALLOWANCE_MAX_MS)) && self.failed.borrow().is_none()
+        {
+            self.failed.send_replace(error.map(|error| error.message().to_owned()));
         }
     }
 
@@ -173,13 +208,25 @@ impl PeerConnections {
         self.addresses.write().extend(addresses);
     }
 
+    /// Adds a peer that has joined since this node's cluster map was current.
+    pub(crate) fn add_if_unknown(&self, node: NodeId, address: &str) {
+        self.addresses.write().entry(node).or_insert_with(|| address.to_owned());
+    }
+
+    /// The address that a live peer has stated.
+    pub(crate) fn stated_address(&self, node: NodeId) -> Option<String> {
+        self.processes.address_of(node).filter(|_| !self.is_lost(node))
+    }
+
+    /// A stated address precedes that of the cluster map, whose update may need this very connection.
     pub(crate) fn address_of(&self, node: NodeId) -> Option<String> {
-        self.addresses.read().get(&node).cloned()
+        let stated = self.stated_address(node);
+        stated.or_else(|| self.addresses.read().get(&node).cloned())
     }
 
     /// Queues a request. `PendingCall` yields the response. `timeout` is for a LAN, and grows with the distance.
     pub(crate) fn call(
-        self: &std::sync::Arc<Self>,
+        self: &Arc<Self>,
         node: NodeId,
         class: TrafficClass,
         group: u32,
@@ -206,7 +253,7 @@ impl PeerConnections {
 
     /// Opens the links to live distant peers, or keeps them from idling, so that neither an election nor the first
     /// command after a pause waits for a handshake. It sends an empty request, which the peer refuses.
-    pub(crate) fn keep_distant_links_open(self: &std::sync::Arc<Self>) {
+    pub(crate) fn keep_distant_links_open(self: &Arc<Self>) {
         let is_wanted = |node: &NodeId| self.round_trips.distance(*node) == Distance::Far && !self.is_lost(*node);
         for node in self.nodes().into_iter().filter(is_wanted) {
             for class in [TrafficClass::Control, TrafficClass::Append] {
@@ -250,24 +297,24 @@ impl PeerConnections {
     }
 
     /// Sends a node heartbeat, best effort. The next one supersedes it.
-    pub(crate) fn send_heartbeat(self: &std::sync::Arc<Self>, node: NodeId, heartbeat: NodeHeartbeat) {
+    pub(crate) fn send_heartbeat(self: &Arc<Self>, node: NodeId, heartbeat: NodeHeartbeat) {
         let mut heartbeats = self.heartbeats.lock();
         let link = heartbeats.entry(node).or_insert_with(|| {
             let (tx, rx) = mpsc::channel(HEARTBEAT_QUEUE);
             let _entered = self.runtime.enter();
-            erased::spawn(run_heartbeat_stream(std::sync::Arc::downgrade(self), node, rx));
+            erased::spawn(run_heartbeat_stream(Arc::downgrade(self), node, rx));
             tx
         });
         let _ = link.try_send(heartbeat);
     }
 
-    fn link(self: &std::sync::Arc<Self>, node: NodeId, class: TrafficClass) -> mpsc::Sender<QueuedCall> {
+    fn link(self: &Arc<Self>, node: NodeId, class: TrafficClass) -> mpsc::Sender<QueuedCall> {
         let mut links = self.links.lock();
         let link = links.entry((node, class)).or_insert_with(|| {
             let (tx, rx) = mpsc::channel(self.options.link_queue.max(1));
             let _entered = self.runtime.enter();
             // The task holds a weak reference, so it ends when the host drops `PeerConnections`.
-            erased::spawn(run_link(std::sync::Arc::downgrade(self), node, class, rx));
+            erased::spawn(run_link(Arc::downgrade(self), node, class, rx));
             tx
         });
         link.clone()
@@ -275,7 +322,7 @@ impl PeerConnections {
 
     /// A lazily connected channel to a node, cached until its address changes or it turns out to be distant.
     pub(crate) fn channel(&self, node: NodeId, class: TrafficClass) -> Result<Channel, CallError> {
-        let address = self.addresses.read().get(&node).cloned();
+        let address = self.address_of(node);
         let address = address.ok_or_else(|| CallError::Unreachable(format!("node {} has no address", node.0)))?;
         let distance = self.round_trips.distance(node);
         let mut channels = self.channels.lock();
@@ -319,7 +366,7 @@ impl PeerConnections {
             .max_decoding_message_size(MESSAGE_MAX)
             .max_encoding_message_size(MESSAGE_MAX);
         let (tx, rx) = mpsc::channel(8);
-        let requests = ReceiverStream::new(rx);
+        let requests = self.named_request(ReceiverStream::new(rx));
         let opened = async {
             match class {
                 TrafficClass::Control => client.control(requests).await,
@@ -327,13 +374,16 @@ impl PeerConnections {
             }
         };
         let timeout = connect_timeout(&self.options, self.round_trips.distance(node));
-        match tokio::time::timeout(timeout, opened).await {
-            Ok(response) => Ok(LinkStream {
-                tx,
-                rx: response.map_err(unreachable)?.into_inner(),
-            }),
-            Err(_) => Err(CallError::Unreachable("connecting timed out".into())),
-        }
+        let Ok(response) = tokio::time::timeout(timeout, opened).await else {
+            return Err(CallError::Unreachable("connecting timed out".into()));
+        };
+        let response = response.map_err(unreachable)?;
+        Ok(LinkStream {
+            tx,
+            responder: NodeProcess::from_headers(response.metadata()),
+            processes: self.processes.clone(),
+            rx: response.into_inner(),
+        })
     }
 }
 
@@ -362,18 +412,20 @@ async fn run_heartbeat_stream(
     mut heartbeats: mpsc::Receiver<NodeHeartbeat>,
 ) {
     let (mut backoff, mut has_reported) = (RECONNECT_BACKOFF_MIN, false);
+    let mut refusals = RefusalStreak::default();
     let distance = || peers.upgrade().map(|peers| peers.round_trips.distance(node));
     loop {
         let Some(strong) = peers.upgrade() else { return };
         let backoff_max = strong.options.heartbeat * 2;
         let was_far = distance() == Some(Distance::Far);
         let channel = strong.channel(node, TrafficClass::Control);
+        let (tx, rx) = mpsc::channel(HEARTBEAT_QUEUE);
+        let request = strong.named_request(ReceiverStream::new(rx));
         drop(strong);
         if let Ok(channel) = channel {
-            let (tx, rx) = mpsc::channel(HEARTBEAT_QUEUE);
             let mut client = RaftClient::new(channel);
             let connected_at = Instant::now();
-            let mut sent = std::pin::pin!(client.pulse(ReceiverStream::new(rx)));
+            let mut sent = std::pin::pin!(client.pulse(request));
             let reason = loop {
                 tokio::select! {
                     ended = &mut sent => break ended.err(),
@@ -389,6 +441,7 @@ async fn run_heartbeat_stream(
             tracing::debug!(node = node.0, ?reason, "the heartbeat stream to a peer ended");
             let Some(strong) = peers.upgrade() else { return };
             strong.drop_outdated_channel(node, TrafficClass::Control);
+            strong.stop_if_refused(&mut refusals, reason.as_ref());
             match reason {
                 Some(reason) if is_connection_refused(&reason) => {
                     strong.refused.lock().insert(node);
@@ -432,6 +485,8 @@ fn is_connection_refused(status: &Status) -> bool {
 struct LinkStream {
     tx: mpsc::Sender<Requests>,
     rx: Streaming<Responses>,
+    responder: Option<NodeProcess>,
+    processes: Arc<PeerProcesses>,
 }
 
 /// Calls that were sent and await their response.
@@ -558,6 +613,9 @@ async fn run_stream(
                 return None;
             },
             message = stream.rx.message() => match message {
+                Ok(Some(_)) if stream.processes.is_refused(stream.responder.as_ref()) => {
+                    return ended("another process runs as the peer's node");
+                }
                 Ok(Some(message)) => message.responses.into_iter().for_each(|response| pending.complete(response)),
                 Ok(None) => return ended("the peer closed the stream"),
                 Err(status) => return ended(status.message()),

@@ -4,5 +4,6 @@ pub(crate) mod cold;
 pub(crate) mod lost_log;
 pub(crate) mod memory;
 pub(crate) mod records;
+pub(crate) mod rollback;
 pub(crate) mod snapshots;
 pub(crate) mod stale_log;

@@ -9,7 +9,7 @@ use std::{path::Path, time::Duration};
 const SHARD: ShardId = ShardId(1);
 const SNAPSHOT: &str = "snapshots/shard-0001.snap";
 
-fn copy_dir(from: &Path, to: &Path) {
+pub(crate) fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
         if entry.path().is_dir() {
@@ -78,7 +78,7 @@ async fn a_log_that_conflicts_with_the_snapshot_is_discarded_at_startup() {
     }
 }
 
-/// A disk that is rolled back, like a corrupt last WAL batch, takes entries that the leader has counted as replicated.
+/// A disk that is rolled back takes entries that the leader has counted as replicated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_has_lost_acknowledged_entries_gets_them_again() {
     let mut cluster = TestCluster::start_three(1).await;
@@ -115,25 +115,4 @@ async fn a_follower_that_has_lost_acknowledged_entries_gets_them_again() {
         let view = host.read(SHARD, &lot, ReadConsistency::AtLeast(0)).await;
         assert_eq!(view.unwrap().bids, 10);
     }
-}
-
-/// Pins the bound in `docs/design/repair.md`: Raft cannot tell a replica that has forgotten a write from one that lags.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_is_lost_if_one_of_its_two_copies_is_rolled_back_while_the_other_is_down() {
-    let mut cluster = TestCluster::start_three(1).await;
-    let (_, lot) = open_auction(&cluster, "lot", 3_600_000).await;
-    cluster.wait_for_agreement(SHARD).await;
-    let (data, image) = (cluster.data_dir(2), cluster.dir.path().join("image"));
-    cluster.crash(3).await;
-    cluster.crash(2).await;
-    copy_dir(&data, &image);
-    cluster.start(2).await;
-    assert_eq!(bid(&cluster, SHARD, &lot, 5).await.outcome, Ok(()));
-    cluster.crash(1).await;
-    cluster.crash(2).await;
-    std::fs::remove_dir_all(&data).unwrap();
-    copy_dir(&image, &data);
-    cluster.start(2).await;
-    cluster.start(3).await;
-    assert_eq!(bid(&cluster, SHARD, &lot, 2).await.outcome, Ok(()), "a lower bid");
 }

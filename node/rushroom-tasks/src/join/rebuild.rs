@@ -102,6 +102,7 @@ async fn readmit_through(peer: &str, tls: Option<&Tls>, me: &Node) -> Result<Rep
     if let Some(shard) = shard_without_quorum(&map, me.id, &open) {
         bail!("shard {} has no running quorum without this node", shard.0);
     }
+    raft_store::report_data_loss(channel.clone(), me.id).await;
     Ok(raft_store::request_rejoin(channel, me).await?)
 }
 

@@ -13,6 +13,7 @@
 
 #[cfg(test)]
 mod crash_tests;
+pub(crate) mod divergence;
 mod reconcile;
 pub(crate) mod replay;
 #[cfg(test)]
@@ -330,10 +331,14 @@ impl LogStore {
         })
     }
 
+    /// The id of its newest entry.
+    pub(crate) fn last_log_id(&self) -> Option<LogId> {
+        self.memory.lock().last_log_id()
+    }
+
     /// Term and index of its newest entry.
     pub(crate) fn last_term_and_index(&self) -> (u64, u64) {
-        let last = self.memory.lock().last_log_id();
-        last.map_or((0, 0), |id| (id.leader_id.term, id.index))
+        self.last_log_id().map_or((0, 0), |id| (id.leader_id.term, id.index))
     }
 
     /// Copies the log into the form that recovery would return for `replica`. The group must have stopped.
@@ -564,6 +569,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// either can reach the disk ahead of the WAL's queue, where it would contradict the entries removed here.
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let from = last.map_or(0, |id| id.index + 1);
+        self.memory.lock().check_truncation(from).map_err(io::Error::other)?;
         // Memory first, so that a concurrent `rewrite` cannot queue the removed entries behind the truncation.
         self.memory.lock().truncate(from);
         if mutant_skips(SkippedWrite::Truncate) {

@@ -109,6 +109,14 @@ impl Raft for FakePeer {
         Err(Status::unimplemented("no snapshots here"))
     }
 
+    async fn get_positions(&self, _: Request<pb::PositionsRequest>) -> Result<Response<pb::PositionsReply>, Status> {
+        Err(Status::unimplemented("the fake peer has no replicas"))
+    }
+
+    async fn report_data_loss(&self, _: Request<pb::DataLossReport>) -> Result<Response<pb::Blank>, Status> {
+        Err(Status::unimplemented("the fake peer has no replicas"))
+    }
+
     async fn pulse(
         &self,
         _: Request<Streaming<pb::NodeHeartbeat>>,

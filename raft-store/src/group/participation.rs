@@ -1,0 +1,137 @@
+//! How far a replica may take part in its group: not at all after a restart, and never again once it has diverged.
+//!
+//! `host::confirmation` advances a restarted replica. `server` and `liveness` enforce the result.
+
+use super::Group;
+use crate::{
+    storage::{
+        disk::{Disk, replace_file},
+        log_store::divergence::{DIVERGED_CODE, LogDiverged},
+        run_blocking,
+    },
+    types::{LeaderId, LogId, Vote},
+};
+use openraft::raft::VoteRequest;
+use std::{path::Path, sync::Arc};
+
+/// The file that keeps a diverged node from starting. It would serve its own version of finished auctions.
+const DIVERGED_FILE: &str = "diverged";
+
+/// What a replica may do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Participation {
+    /// It may have forgotten votes and entries, so it neither votes nor acknowledges.
+    #[default]
+    Unconfirmed,
+    /// Whatever it has acknowledged is in a log that ends at this id. It follows a leader, and votes as if it had that log.
+    CatchingUp(LogId),
+    /// It is an ordinary Raft replica.
+    Confirmed,
+    /// Its leader has contradicted a committed entry.
+    Diverged,
+}
+
+/// Why a replica refuses a request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ParticipationError {
+    #[error("this replica has restarted, and is waiting for the positions of the other voters")]
+    Unconfirmed,
+    #[error("the candidate may lack entries that this replica acknowledged before its restart")]
+    CandidateBehind,
+    #[error("{DIVERGED_CODE} this replica has stopped, because its committed entries differ from the leader's")]
+    Diverged,
+}
+
+impl Group {
+    pub(crate) fn participation(&self) -> Participation {
+        let participation = *self.participation.borrow();
+        match participation {
+            Participation::CatchingUp(floor) if self.log.last_log_id() >= Some(floor) => Participation::Confirmed,
+            other => other,
+        }
+    }
+
+    /// Changes the participation of a replica that has not diverged. Returns whether it changed.
+    pub(crate) fn set_participation(&self, next: Participation) -> bool {
+        self.participation
+            .send_if_modified(|current| *current != Participation::Diverged && std::mem::replace(current, next) != next)
+    }
+
+    /// Whether this replica may campaign and lead.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.participation() == Participation::Confirmed
+    }
+
+    /// Waits until the replica is confirmed. Returns `false` if it stops first.
+    pub(crate) async fn confirmed(&self) -> bool {
+        let mut changes = self.participation.subscribe();
+        let confirmed = changes.wait_for(|current| *current == Participation::Confirmed);
+        self.stopping.run_until_cancelled(confirmed).await.is_some()
+    }
+
+    /// Checks that this replica may vote for a log that ends at `last`.
+    pub(crate) fn check_candidate(&self, last: Option<LogId>) -> Result<(), ParticipationError> {
+        match self.participation() {
+            Participation::Unconfirmed => Err(ParticipationError::Unconfirmed),
+            Participation::Diverged => Err(ParticipationError::Diverged),
+            Participation::CatchingUp(floor) if last < Some(floor) => Err(ParticipationError::CandidateBehind),
+            Participation::CatchingUp(_) | Participation::Confirmed => Ok(()),
+        }
+    }
+
+    /// Checks that this replica may follow the leader of `vote`, whose log has `ids`. A contradiction stops the node.
+    pub(crate) fn check_leader(
+        self: &Arc<Self>,
+        vote: &Vote,
+        ids: impl Iterator<Item = LogId>,
+    ) -> Result<(), ParticipationError> {
+        match self.participation() {
+            Participation::Unconfirmed => return Err(ParticipationError::Unconfirmed),
+            Participation::Diverged => return Err(ParticipationError::Diverged),
+            Participation::CatchingUp(_) | Participation::Confirmed => {}
+        }
+        self.log.check_leader_entries(vote, ids).map_err(|diverged| {
+            if self.set_participation(Participation::Diverged) {
+                erased::spawn(self.clone().stop_diverged(diverged));
+            }
+            ParticipationError::Diverged
+        })
+    }
+
+    async fn stop_diverged(self: Arc<Self>, diverged: LogDiverged) {
+        let reason = format!(
+            "{diverged}. This node's files may hold the only copy of acknowledged writes. `rushroom node reset` sets \
+             them aside, and lets the cluster rebuild the node; see docs/operations/runbooks.md"
+        );
+        tracing::error!(shard = self.shard.0, "{reason}");
+        let text = format!("shard {}: {reason}\n", self.shard.0);
+        let disk = self.snapshots.disk.clone();
+        let mut data_dir = self.snapshots.dir.clone();
+        data_dir.pop();
+        if let Err(error) = run_blocking(move || replace_file(&disk, &data_dir, DIVERGED_FILE, text.as_bytes())).await {
+            tracing::error!(%error, "cannot mark the data directory as diverged");
+        }
+        self.fail(&reason);
+    }
+
+    /// Durably promises to ignore every leader below `leader_id`. Returns whether the promise holds.
+    pub(crate) async fn raise_vote(&self, leader_id: LeaderId) -> bool {
+        // A vote for itself would make this replica a candidate. The next id outranks it, and is sent to nobody.
+        let vote = Vote::new(
+            leader_id.term,
+            leader_id.node_id + u64::from(leader_id.node_id == self.id),
+        );
+        let longest_log = LogId {
+            leader_id: vote.leader_id,
+            index: u64::MAX - 1,
+        };
+        let response = self.vote_in_transfer(VoteRequest::new(vote, Some(longest_log))).await;
+        response.is_ok_and(|response| response.vote.leader_id >= leader_id)
+    }
+}
+
+/// Why the node in `data_dir` has stopped, if one of its replicas has diverged.
+pub(crate) fn recorded_divergence(disk: &impl Disk, data_dir: &Path) -> Option<String> {
+    let bytes = disk.read(&data_dir.join(DIVERGED_FILE)).ok()?;
+    Some(String::from_utf8_lossy(&bytes).trim().to_owned())
+}

@@ -1,0 +1,352 @@
+//! Keeps a replica out of its group after a restart, until the other voters have shown what it may have forgotten.
+//!
+//! ```text
+//!   unconfirmed --enough responses--> adopt the highest vote --> catching up --has the longest log--> confirmed
+//! ```
+//!
+//! Nothing on a disk can prove that it is not an old snapshot, so every restart takes this path. It follows the recovery
+//! protocol of Viewstamped Replication, except that unconfirmed replicas respond too. A cluster therefore recovers from
+//! a power cut of all nodes, once all voters are back. `evidence` decides, and `group::participation` enforces.
+
+mod evidence;
+mod rpc;
+
+pub(super) use rpc::PositionServer;
+pub use rpc::report_data_loss;
+
+use super::{Host, HostInner};
+use crate::{
+    group::{Group, participation::Participation},
+    metrics,
+    types::{Membership, ReplicaNode},
+};
+use evidence::{NodeResponse, Responses};
+use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use parking_lot::Mutex;
+use placement::{NodeId, ShardId, rtt::ALLOWANCE_MAX_MS};
+use proto::raft::v1 as pb;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Weak},
+    time::Duration,
+};
+use tokio::{sync::Notify, time::Instant};
+use tonic::{Code, Status};
+
+/// The peers are polled at an eighth of the time that the newest replica has waited, within these limits.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
+/// How long a node's report that it has lost its data stays valid.
+const DATA_LOSS_LIFETIME: Duration = Duration::from_secs(5);
+/// From this cluster version on, every member serves `GetPositions`.
+const POSITIONS_VERSION: u32 = 8;
+/// What an override adds to the term. The missing node may have seen later terms. If it returns, its entries must
+/// neither share their ids with new ones nor win an election against them.
+const OVERRIDE_TERM_STEP: u64 = 1_000_000;
+
+/// A local replica that cannot take part in its shard until other nodes respond.
+#[derive(Clone, Debug)]
+pub struct VoterWait {
+    /// The replica's shard.
+    pub shard: ShardId,
+    /// The nodes that it waits for.
+    pub missing: Vec<NodeId>,
+    /// The time since it began to wait for them.
+    pub waited: Duration,
+}
+
+/// The progress of one replica that is not confirmed yet.
+struct Inquiry {
+    group: Arc<Group>,
+    opened_at: Instant,
+    /// The voters of a group that may not have been initialized.
+    initial_membership: Membership,
+    responses: Responses,
+    missing: Vec<NodeId>,
+    missing_since: Instant,
+    /// An operator has given up on a node, and the term is not raised yet.
+    is_overridden: bool,
+    has_reported_rollback: bool,
+}
+
+/// The state that the confirmation task shares with the host.
+#[derive(Default)]
+pub(super) struct Confirmations {
+    /// The data directory was empty when this process started, so no replica that it opens has run before.
+    is_new_directory: bool,
+    inquiries: Mutex<BTreeMap<ShardId, Inquiry>>,
+    /// The replicas that are being opened.
+    pub(super) opening: Mutex<BTreeMap<ShardId, u64>>,
+    /// When each node last reported that it has lost its data.
+    data_losses: Mutex<BTreeMap<NodeId, Instant>>,
+    wake: Notify,
+}
+
+impl Confirmations {
+    pub(super) fn new(is_new_directory: bool) -> Confirmations {
+        Confirmations {
+            is_new_directory,
+            ..Confirmations::default()
+        }
+    }
+}
+
+impl HostInner {
+    /// Starts to confirm a replica that has just opened. That includes an empty one, because the disk may have been
+    /// rolled back to before its creation.
+    pub(super) fn begin_confirmation(&self, group: &Arc<Group>, initial_members: &BTreeMap<u64, ReplicaNode>) {
+        let has_fresh_id = self
+            .options
+            .replacement_meta_replica
+            .is_some_and(|fresh| fresh.0 == group.id);
+        if self.confirmations.is_new_directory || has_fresh_id || mutant_skips_confirmation() {
+            group.set_participation(Participation::Confirmed);
+            return;
+        }
+        let voters = initial_members.keys().copied().collect();
+        let inquiry = Inquiry {
+            group: group.clone(),
+            opened_at: Instant::now(),
+            initial_membership: Membership::new(vec![voters], initial_members.clone()).unwrap_or_default(),
+            responses: Responses::new(),
+            missing: Vec::new(),
+            missing_since: Instant::now(),
+            is_overridden: false,
+            has_reported_rollback: false,
+        };
+        self.confirmations.inquiries.lock().insert(group.shard, inquiry);
+        self.confirmations.wake.notify_one();
+    }
+
+    /// The nodes that have just reported the loss of their data. A running node disproves the report of a namesake.
+    fn nodes_without_data(&self) -> Vec<NodeId> {
+        let mut reports = self.confirmations.data_losses.lock();
+        reports.retain(|node, at| at.elapsed() < DATA_LOSS_LIFETIME && !self.liveness.is_alive(*node));
+        reports.keys().copied().collect()
+    }
+}
+
+fn mutant_skips_confirmation() -> bool {
+    #[cfg(feature = "sim")]
+    return crate::testing::is_enabled(crate::testing::Mutant::RestartedReplicaVotes);
+    #[cfg(not(feature = "sim"))]
+    false
+}
+
+impl Host {
+    /// The local replicas that wait for other nodes. That is normal for a moment after each start.
+    #[must_use]
+    pub fn voter_waits(&self) -> Vec<VoterWait> {
+        let inquiries = self.inner.confirmations.inquiries.lock();
+        let waiting = inquiries.values().filter(|inquiry| !inquiry.missing.is_empty());
+        let wait = |inquiry: &Inquiry| VoterWait {
+            shard: inquiry.group.shard,
+            missing: inquiry.missing.clone(),
+            waited: inquiry.missing_since.elapsed(),
+        };
+        waiting.map(wait).collect()
+    }
+
+    /// Lets the replicas that wait for `nodes` continue as if those had lost their data, and returns their shards. If
+    /// this node's disk was rolled back, that loses the writes which only `nodes` still have.
+    #[allow(clippy::must_use_candidate, reason = "the shards are only for the audit entry")]
+    pub fn stop_waiting_for(&self, nodes: &[NodeId]) -> Vec<ShardId> {
+        let mut shards = BTreeSet::new();
+        for (shard, inquiry) in self.inner.confirmations.inquiries.lock().iter_mut() {
+            for node in inquiry.missing.extract_if(.., |node| nodes.contains(node)) {
+                inquiry.responses.insert(node, NodeResponse::default());
+                inquiry.is_overridden = true;
+                shards.insert(*shard);
+            }
+        }
+        self.inner.confirmations.wake.notify_one();
+        shards.into_iter().collect()
+    }
+
+    /// Whether the peers have accepted this process as their node, and it has the cluster map that they had then.
+    #[must_use]
+    pub fn is_confirmed(&self) -> bool {
+        self.group(ShardId::META).is_some_and(|meta| meta.is_confirmed())
+    }
+}
+
+/// The outcome of one request to one peer.
+struct PollResult {
+    node: NodeId,
+    sent_at: Instant,
+    reply: Result<pb::PositionsReply, Status>,
+}
+
+/// Confirms replicas until the task is aborted. It polls all nodes, because the local membership may be outdated.
+pub(super) async fn run(host: Weak<HostInner>, confirmations: Arc<Confirmations>) {
+    let mut polls = FuturesUnordered::new();
+    let mut polled = BTreeSet::new();
+    let mut next_poll = Instant::now();
+    loop {
+        let Some(inner) = host.upgrade() else { return };
+        record_data_losses(&inner, &inner.nodes_without_data());
+        let shards: Vec<ShardId> = confirmations.inquiries.lock().keys().copied().collect();
+        join_all(shards.iter().map(|shard| advance(&inner, *shard))).await;
+        let newest = remove_finished(&confirmations);
+        if let Some(opened_at) = newest.filter(|_| next_poll <= Instant::now()) {
+            let sent_at = Instant::now();
+            next_poll = sent_at + (opened_at.elapsed() / 8).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
+            let request = pb::PositionsRequest {
+                node: inner.options.node.0,
+                incarnation: inner.context.cluster_time.incarnation(),
+                groups: confirmations.inquiries.lock().keys().map(|shard| shard.0).collect(),
+            };
+            for node in inner.context.peers.nodes() {
+                if node != inner.options.node && polled.insert(node) {
+                    let peers = inner.context.peers.clone();
+                    let request = request.clone();
+                    polls.push(async move {
+                        let reply = rpc::request_positions(&peers, node, request).await;
+                        PollResult { node, sent_at, reply }
+                    });
+                }
+            }
+        }
+        drop(inner);
+        tokio::select! {
+            biased;
+            Some(result) = polls.next() => {
+                polled.remove(&result.node);
+                let Some(inner) = host.upgrade() else { return };
+                record_poll(&inner, result);
+            }
+            () = confirmations.wake.notified() => {}
+            () = tokio::time::sleep_until(next_poll), if newest.is_some() => {}
+        }
+    }
+}
+
+/// Forgets the replicas that are confirmed or closed. Returns when the newest of the others was opened.
+fn remove_finished(confirmations: &Confirmations) -> Option<Instant> {
+    let mut inquiries = confirmations.inquiries.lock();
+    inquiries.retain(|_, Inquiry { group, .. }| {
+        let is_confirmed = group.is_confirmed();
+        if is_confirmed {
+            group.set_participation(Participation::Confirmed);
+        }
+        !is_confirmed && !group.stopping.is_cancelled()
+    });
+    inquiries.values().map(|inquiry| inquiry.opened_at).max()
+}
+
+fn record_data_losses(inner: &HostInner, nodes: &[NodeId]) {
+    for node in nodes.iter().filter(|node| !inner.liveness.is_alive(**node)) {
+        for inquiry in inner.confirmations.inquiries.lock().values_mut() {
+            inquiry.responses.insert(*node, NodeResponse::default());
+        }
+    }
+}
+
+fn record_poll(inner: &HostInner, result: PollResult) {
+    let PollResult { node, sent_at, reply } = result;
+    let reply = match reply {
+        Ok(reply) => reply,
+        Err(status) => {
+            tracing::debug!(node = node.0, %status, "cannot get a peer's log positions");
+            // An older release has no positions to give, and a rolling upgrade must not wait for it.
+            if status.code() == Code::Unimplemented && rpc::stored_map(inner).cluster_version() < POSITIONS_VERSION {
+                for inquiry in inner.confirmations.inquiries.lock().values() {
+                    inquiry.group.set_participation(Participation::Confirmed);
+                }
+            }
+            return;
+        }
+    };
+    let without_data: Vec<NodeId> = reply.nodes_without_data.into_iter().map(NodeId).collect();
+    record_data_losses(inner, &without_data);
+    // A candidate that does not respond may hold a vote of the previous process. Until its election has timed out, the
+    // other voters cannot stand in for it.
+    let election_timeout = Duration::from_millis(inner.options.raft.lease_ms(ALLOWANCE_MAX_MS));
+    let is_after_elections = sent_at > inner.context.started_at + election_timeout;
+    let mut inquiries = inner.confirmations.inquiries.lock();
+    for mut group in reply.groups {
+        let Some(inquiry) = inquiries.get_mut(&ShardId(group.group)) else {
+            continue;
+        };
+        if let Some(position) = &mut group.position {
+            position.confirmed &= is_after_elections;
+            inquiry.report_rollback(position);
+        }
+        match rpc::decode_response(group, reply.last_replica_id) {
+            Ok(response) => drop(inquiry.responses.insert(node, response)),
+            Err(error) => tracing::warn!(node = node.0, %error, "a peer sent a malformed log position"),
+        }
+    }
+}
+
+impl Inquiry {
+    fn report_rollback(&mut self, leader: &pb::ReplicaPosition) {
+        let acknowledged = leader.acknowledged.get(&self.group.id).copied();
+        let last_index = self.group.log.last_log_id().map(|id| id.index);
+        let is_unchanged = self.group.participation() == Participation::Unconfirmed;
+        if is_unchanged && acknowledged > last_index && !std::mem::replace(&mut self.has_reported_rollback, true) {
+            metrics::rollback();
+            tracing::warn!(
+                shard = self.group.shard.0,
+                acknowledged,
+                last_index,
+                "this replica has lost entries that it had acknowledged, and gets them again from the leader. Its disk \
+                 was rolled back, or does not keep synced writes"
+            );
+        }
+    }
+
+    fn set_missing(&mut self, missing: Vec<NodeId>) {
+        if missing.iter().any(|node| !self.missing.contains(node)) {
+            self.missing_since = Instant::now();
+        }
+        self.missing = missing;
+    }
+}
+
+/// Lets a replica take part as far as the responses allow. Returns `None` if they allow nothing new.
+async fn advance(inner: &HostInner, shard: ShardId) -> Option<()> {
+    let inquiries = &inner.confirmations.inquiries;
+    let group = inquiries.lock().get(&shard)?.group.clone();
+    let mut own = rpc::local_position(&group).await?;
+    let before = group.participation();
+    let (mut bound, is_overridden) = {
+        let mut inquiries = inquiries.lock();
+        let inquiry = inquiries
+            .get_mut(&shard)
+            .filter(|inquiry| inquiry.group.id == group.id)?;
+        if own.last_log.is_none() {
+            own.membership = inquiry.initial_membership.clone();
+        }
+        // The group may still list an earlier replica of this node, whose data is lost.
+        inquiry.responses.insert(inner.options.node, NodeResponse::default());
+        let bound = evidence::upper_bound(&own, &inquiry.responses);
+        let is_gone = |node: &NodeId| *node != inner.options.node && !inner.liveness.is_alive(*node);
+        inquiry.set_missing(match &bound {
+            Ok(bound) => bound.holder.into_iter().filter(is_gone).collect(),
+            Err(missing) => missing.clone(),
+        });
+        (bound.ok()?, inquiry.is_overridden)
+    };
+    // A group without entries has nothing to outrank, and could not be initialized after a vote.
+    if is_overridden && bound.last_log.is_some() {
+        bound.vote.term += OVERRIDE_TERM_STEP;
+    }
+    let needs_vote = (before == Participation::Unconfirmed || is_overridden) && bound.vote > own.vote;
+    if needs_vote && !group.raise_vote(bound.vote).await {
+        return None;
+    }
+    inquiries.lock().get_mut(&shard)?.is_overridden &= !is_overridden;
+    // Every bound is valid. A later one is lower if its holder has crashed before syncing its last entries.
+    let floor = match before {
+        Participation::Unconfirmed => bound.last_log,
+        Participation::CatchingUp(floor) => bound.last_log.min(Some(floor)),
+        Participation::Confirmed | Participation::Diverged => return None,
+    };
+    if before == Participation::Unconfirmed && own.membership.nodes().count() > 1 {
+        // The leader's messages were refused until now.
+        group.quiescence.reset_election_timer();
+    }
+    group.set_participation(floor.map_or(Participation::Confirmed, Participation::CatchingUp));
+    Some(())
+}

@@ -1,0 +1,158 @@
+//! A node starts from an old copy of its disk, in place or as a clone (G27, G28).
+
+use super::stale_log::copy_dir;
+use crate::common::{TIMEOUT, TestCluster, bid, open_auction};
+use auction::AuctionId;
+use placement::{NodeId, ShardId};
+use raft_store::{Host, OpenError, Options, ReadConsistency};
+use std::{path::PathBuf, time::Duration};
+
+const SHARD: ShardId = ShardId(1);
+/// Several election timeouts, within which a replica that was going to vote would have.
+const ELECTIONS: Duration = Duration::from_secs(2);
+
+async fn cluster_with_lot() -> (TestCluster, AuctionId) {
+    let cluster = TestCluster::start_three(1).await;
+    let (_, lot) = open_auction(&cluster, "lot", 3_600_000).await;
+    cluster.wait_for_agreement(SHARD).await;
+    (cluster, lot)
+}
+
+async fn wait_until_ready(cluster: &TestCluster) {
+    let is_ready = |cluster: &TestCluster| cluster.running.values().all(|node| node.host.ready());
+    cluster.wait_until("the running nodes are ready", is_ready).await;
+}
+
+/// Copies the disk of node 2, which is restarted for that.
+async fn take_image(cluster: &mut TestCluster) -> PathBuf {
+    let image = cluster.dir.path().join("image");
+    cluster.crash(2).await;
+    copy_dir(&cluster.data_dir(2), &image);
+    cluster.start(2).await;
+    wait_until_ready(cluster).await;
+    image
+}
+
+/// Leaves three bids only on node 1, which is down. Node 2 has forgotten them, and node 3 never had them.
+async fn forget_three_bids() -> (TestCluster, AuctionId) {
+    let (mut cluster, lot) = cluster_with_lot().await;
+    let image = take_image(&mut cluster).await;
+    cluster.crash(3).await;
+    for n in 5..8 {
+        assert_eq!(bid(&cluster, SHARD, &lot, n).await.outcome, Ok(()));
+    }
+    cluster.wait_for_agreement(SHARD).await;
+    cluster.crash(1).await;
+    cluster.crash(2).await;
+    std::fs::remove_dir_all(cluster.data_dir(2)).unwrap();
+    copy_dir(&image, &cluster.data_dir(2));
+    cluster.start(2).await;
+    cluster.start(3).await;
+    let has_waited = |cluster: &TestCluster| {
+        assert_eq!(cluster.leader_of(SHARD), None, "a leader was elected without the bids");
+        let waits = cluster.running.values().flat_map(|node| node.host.voter_waits());
+        let for_node_1 = waits.filter(|wait| wait.missing == [NodeId(1)] && wait.waited > ELECTIONS);
+        for_node_1.count() == 4
+    };
+    cluster
+        .wait_until("both replicas of both nodes wait for node 1", has_waited)
+        .await;
+    assert!(cluster.running.values().all(|node| !node.host.ready()));
+    (cluster, lot)
+}
+
+async fn assert_all_have_bids(cluster: &TestCluster, lot: &AuctionId, count: u64) {
+    wait_until_ready(cluster).await;
+    cluster.wait_for_agreement(SHARD).await;
+    for node in cluster.running.values() {
+        let view = node.host.read(SHARD, lot, ReadConsistency::AtLeast(0)).await;
+        assert_eq!(view.unwrap().bids, count);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolled_back_and_a_lagging_replica_wait_for_the_one_that_has_the_bids() {
+    let (mut cluster, lot) = forget_three_bids().await;
+    cluster.start(1).await;
+    assert!(bid(&cluster, SHARD, &lot, 2).await.outcome.is_err(), "a lower bid");
+    assert_all_have_bids(&cluster, &lot, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_an_override_the_replica_that_has_the_bids_stops_and_stays_stopped() {
+    let (mut cluster, lot) = forget_three_bids().await;
+    for node in cluster.running.values() {
+        assert_eq!(node.host.stop_waiting_for(&[NodeId(9)]), []);
+        assert_eq!(node.host.stop_waiting_for(&[NodeId(1)]), [ShardId::META, SHARD]);
+    }
+    assert_eq!(bid(&cluster, SHARD, &lot, 2).await.outcome, Ok(()));
+
+    cluster.start(1).await;
+    let failed = tokio::time::timeout(TIMEOUT, cluster.running[&1].host.failed()).await;
+    assert!(failed.unwrap().contains("[diverged]"));
+    cluster.crash(1).await;
+    assert!(matches!(
+        Host::open(cluster.options(1)).await,
+        Err(OpenError::Diverged(_))
+    ));
+    assert_all_have_bids(&cluster, &lot, 1).await;
+
+    // Its files still have the three bids.
+    cluster.crash(2).await;
+    cluster.crash(3).await;
+    std::fs::remove_file(cluster.data_dir(1).join("diverged")).unwrap();
+    cluster.start(1).await;
+    let is_open = |cluster: &TestCluster| cluster.running[&1].host.digest(SHARD).is_some();
+    cluster.wait_until("the replica is open", is_open).await;
+    let view = cluster.running[&1].host.read(SHARD, &lot, ReadConsistency::AtLeast(0));
+    assert_eq!(view.await.unwrap().bids, 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_override_loses_nothing_if_no_disk_was_rolled_back() {
+    let (mut cluster, lot) = cluster_with_lot().await;
+    assert_eq!(bid(&cluster, SHARD, &lot, 0).await.outcome, Ok(()));
+    cluster.crash(1).await;
+    cluster.crash(2).await;
+    cluster.start(2).await;
+    let is_waiting = |cluster: &TestCluster| cluster.running[&2].host.voter_waits().len() == 2;
+    cluster.wait_until("node 2 waits", is_waiting).await;
+    assert_eq!(cluster.running[&2].host.stop_waiting_for(&[NodeId(1)]).len(), 2);
+    assert_eq!(bid(&cluster, SHARD, &lot, 1).await.outcome, Ok(()));
+    cluster.start(1).await;
+    assert_all_have_bids(&cluster, &lot, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_power_cut_that_also_takes_a_disk_needs_no_operator() {
+    let (mut cluster, lot) = cluster_with_lot().await;
+    cluster.crash(3).await;
+    assert_eq!(bid(&cluster, SHARD, &lot, 0).await.outcome, Ok(()));
+    cluster.crash(1).await;
+    cluster.crash(2).await;
+    std::fs::remove_dir_all(cluster.data_dir(2)).unwrap();
+    cluster.start_all().await;
+    assert_eq!(bid(&cluster, SHARD, &lot, 1).await.outcome, Ok(()));
+    assert_all_have_bids(&cluster, &lot, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_clone_stops_and_leaves_its_original_in_the_quorum() {
+    let (mut cluster, lot) = cluster_with_lot().await;
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let options = Options {
+        dir: take_image(&mut cluster).await,
+        address: Some(listener.local_addr().unwrap().to_string()),
+        ..cluster.options(2)
+    };
+    cluster.crash(3).await;
+    let clone = Host::open(options).await.unwrap();
+    assert_eq!(bid(&cluster, SHARD, &lot, 0).await.outcome, Ok(()));
+    let failed = tokio::time::timeout(TIMEOUT, clone.failed()).await;
+    assert!(failed.unwrap().contains("[duplicate_node]"));
+    assert!(!clone.is_confirmed());
+    clone.halt().await;
+    assert_eq!(bid(&cluster, SHARD, &lot, 1).await.outcome, Ok(()));
+    cluster.start(3).await;
+    assert_all_have_bids(&cluster, &lot, 2).await;
+}
