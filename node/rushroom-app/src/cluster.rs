@@ -37,7 +37,10 @@ pub(super) async fn open_membership(
             Host::open_on(consensus, options)
         };
         let replacement = stale_map::rejoin(config, tls).await?;
-        let mut host = open(join::ensure_joined(config, tls).await?, replacement).await;
+        let mut host = match raft_store::storage::state_file_damage(&config.node_dir.join("raft/joined")) {
+            Some(damage) => Err(OpenError::Corrupt(damage)),
+            None => open(join::ensure_joined(config, tls).await?, replacement).await,
+        };
         if host.is_ok() && replacement.is_some() {
             fs::remove_file(stale_map::marker(config)).context("finishing the reset of the cluster map")?;
         }
@@ -117,7 +120,10 @@ fn with_remedy(error: OpenError, config: &Config) -> anyhow::Error {
         OpenError::Corrupt(_) | OpenError::Raft(_) if has_peers(config) => {
             "To rebuild this node from the other replicas, run `rushroom node reset` with its config and start it again"
         }
-        OpenError::Corrupt(_) => "The config names no other node to rebuild this one from: restore a backup",
+        OpenError::Corrupt(_) => {
+            "The config names no other node to rebuild this one from: restore a backup, or see \"A single node with \
+             corrupt data\" in docs/operations/runbooks.md"
+        }
         _ => return error.into(),
     };
     anyhow::anyhow!("{error}. {remedy}")

@@ -62,8 +62,13 @@ ssize_t pwrite64(int fd, const void *bytes, size_t n, off64_t at) {
 
 /// Builds the shim in `dir`.
 fn shim(dir: &Path) -> PathBuf {
+    build_shim(dir, SHIM)
+}
+
+/// Compiles C code to a shared library in `dir`.
+pub(super) fn build_shim(dir: &Path, code: &str) -> PathBuf {
     let (source, library) = (dir.join("shim.c"), dir.join("shim.so"));
-    std::fs::write(&source, SHIM).unwrap();
+    std::fs::write(&source, code).unwrap();
     let mut cc = std::process::Command::new("cc");
     let built = cc
         .args(["-shared", "-fPIC", "-O1", "-o"])

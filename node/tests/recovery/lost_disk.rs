@@ -1,5 +1,7 @@
 //! Real nodes that restart on an empty or corrupt data directory, with their usual config.
 
+mod bad_sector;
+
 use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
 use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, http, wait_for_readyz};
 use client::{Api, Session};

@@ -18,7 +18,7 @@
 
 pub(crate) mod meta_shard;
 
-use crate::storage::disk::{Disk, replace_file};
+use crate::storage::disk::{Disk, bad_sector::is_bad_sector, replace_file};
 use placement::NodeId;
 use std::{collections::BTreeMap, io, path::Path};
 
@@ -141,10 +141,11 @@ pub(crate) fn store_roster(disk: &impl Disk, dir: &Path, roster: &Roster) -> io:
     replace_file(disk, dir, ROSTER_FILE, lines.concat().as_bytes())
 }
 
+/// An unreadable file counts as missing, as malformed contents do.
 fn read_text(disk: &impl Disk, path: &Path) -> io::Result<Option<String>> {
     match disk.read(path) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound || is_bad_sector(&error) => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -43,6 +43,7 @@ use crate::{
         log_store::{RecoveredLog, replay::LogReplay},
         run_blocking,
         snapshot::SnapshotDir,
+        state_file_damage,
         wal::{self, RecordVisitor, Wal, WalError},
     },
     transport::{peers::PeerConnections, processes::NodeProcess, runtime},
@@ -267,6 +268,12 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => return Err(OpenError::InUse(dir.display().to_string())),
         Err(TryLockError::Error(source)) => return Err(io("locking")(source)),
+    }
+    if let Some(damage) = ["node", "format"]
+        .iter()
+        .find_map(|name| state_file_damage(&dir.join(name)))
+    {
+        return Err(OpenError::Corrupt(damage));
     }
     claim_directory(&dir.join("node"), options.node)?;
     cluster_version::check_data_dir(&AnyDisk::Os, dir).map_err(|error| match error {

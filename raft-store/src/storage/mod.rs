@@ -17,6 +17,7 @@ mod simulated_disk;
 pub(crate) mod snapshot;
 pub mod wal;
 
+pub use disk::bad_sector::state_file_damage;
 #[cfg(feature = "sim")]
 pub use simulated_disk::SimulatedDisk;
 

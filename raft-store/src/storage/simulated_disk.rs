@@ -1,6 +1,9 @@
 //! The simulator's handle to a node's disk, through which it injects latency, fsync errors, bit rot and crashes.
 
-use super::{cold::FILE_HEADER_LEN, disk::slow::SlowDisk};
+use super::{
+    cold::FILE_HEADER_LEN,
+    disk::{faulty::SectorFault, slow::SlowDisk},
+};
 use std::time::Duration;
 
 /// A node's simulated disk, with its own seed. It outlives the node's crashes.
@@ -28,6 +31,18 @@ impl SimulatedDisk {
     #[must_use]
     pub fn corrupt_cold_record(&self) -> bool {
         self.0.flip_random_bit("cold", FILE_HEADER_LEN as usize)
+    }
+
+    /// Zeroes the last used sector of a stopped node's WAL. Returns false if the disk has no WAL.
+    #[must_use]
+    pub fn zero_last_wal_sector(&self) -> bool {
+        self.0.damage_last_wal_sector(SectorFault::Zeroed)
+    }
+
+    /// Makes the last used sector of a stopped node's WAL give EIO. Returns false if the disk has no WAL.
+    #[must_use]
+    pub fn fail_last_wal_sector(&self) -> bool {
+        self.0.damage_last_wal_sector(SectorFault::Unreadable)
     }
 
     /// Returns the disk as a restart finds it. A power loss drops some or all unsynced writes.

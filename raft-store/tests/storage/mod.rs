@@ -1,5 +1,6 @@
 //! Compaction, snapshots, the cold store, erasure and startup from damaged files on real hosts.
 
+pub(crate) mod bad_sector;
 pub(crate) mod cold;
 pub(crate) mod lost_log;
 pub(crate) mod memory;

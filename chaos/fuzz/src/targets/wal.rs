@@ -186,6 +186,7 @@ pub fn corpus() -> Vec<Vec<u8>> {
 fn read_with_fixed_salts(dir: &Path) -> Vec<u8> {
     let files = fs::read_dir(dir).expect("listing the corpus");
     let mut paths: Vec<_> = files.map(|file| file.expect("listing the corpus").path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "seg"));
     paths.sort();
     let mut input = Vec::new();
     for (path, previous_salt) in paths.iter().zip(0u64..) {

@@ -302,7 +302,7 @@ fn verdict_text(report: &WalReport, shard: Option<u32>, verdict: Option<WalVerdi
         Some(WalVerdict::Torn) => format!(
             "torn: the last batch is incomplete and may belong to any shard; before it, {whose} lost no records. After a crash \
              this is normal: the batch was never acknowledged, and the next start truncates it. After a clean shutdown it \
-             means corruption\n"
+             means that the disk is damaged\n"
         ),
         Some(WalVerdict::Damaged) => match shard {
             Some(shard) => format!("damaged: the lost records may belong to shard {shard}\n"),

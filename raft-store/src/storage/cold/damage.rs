@@ -4,7 +4,10 @@
 //! A marked store still serves its other records. `host::repair` has the replica replaced.
 
 use super::{ColdStore, corruption_error};
-use crate::{metrics, storage::disk::Disk};
+use crate::{
+    metrics,
+    storage::disk::{Disk, bad_sector::is_bad_sector},
+};
 use std::{io, path::PathBuf};
 
 impl<D: Disk> ColdStore<D>
@@ -70,8 +73,7 @@ where
 
     /// Treats EIO and a truncated file as corruption. Otherwise the same error would recur after every restart.
     pub(super) fn classify_read_error(&self, number: u64, error: io::Error) -> io::Error {
-        let bad_sector = error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error());
-        if bad_sector || error.kind() == io::ErrorKind::UnexpectedEof {
+        if is_bad_sector(&error) || error.kind() == io::ErrorKind::UnexpectedEof {
             self.corrupt_record(number, error)
         } else {
             error

@@ -1,4 +1,4 @@
-//! An in-memory disk for fault injection: torn writes, power loss, failed or hung fsyncs and a full disk.
+//! An in-memory disk for fault injection: torn writes, power loss, failed or hung fsyncs, bad sectors and a full disk.
 //!
 //! ```text
 //!   write_at --> cache and `dirty` --sync--> `durable`
@@ -8,12 +8,13 @@
 //! For tests and simulations (`slow`) only: it panics if one of its own files is missing.
 #![allow(clippy::unwrap_used)]
 
-use crate::storage::disk::{Disk, DiskFile};
+use crate::storage::disk::{Disk, DiskFile, bad_sector::SECTOR_BYTES};
 use parking_lot::{Condvar, Mutex};
 use rand::{Rng, RngExt};
 use std::{
     collections::BTreeMap,
     io,
+    ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -30,6 +31,42 @@ struct Inode {
     sync_failed: bool,
     /// At least one fsync succeeded.
     synced: bool,
+    /// Sectors that give EIO until they are overwritten in full.
+    unreadable: Vec<Range<usize>>,
+}
+
+impl Inode {
+    fn read(&self, range: Range<usize>) -> io::Result<&[u8]> {
+        if self
+            .unreadable
+            .iter()
+            .any(|bad| bad.start.max(range.start) < bad.end.min(range.end))
+        {
+            return Err(rustix::io::Errno::IO.into());
+        }
+        Ok(&self.cache[range])
+    }
+
+    /// The file after a crash that left these bytes. Its bad sectors stay.
+    fn after_crash(&self, bytes: Vec<u8>) -> Inode {
+        Inode {
+            unreadable: self.unreadable.clone(),
+            ..FaultyDisk::synced_inode(bytes)
+        }
+    }
+}
+
+/// How a sector goes bad.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SectorFault {
+    Zeroed,
+    Overwritten,
+    /// Reads fail with EIO.
+    Unreadable,
+}
+
+impl SectorFault {
+    pub(crate) const ALL: [SectorFault; 3] = [SectorFault::Zeroed, SectorFault::Overwritten, SectorFault::Unreadable];
 }
 
 #[derive(Clone)]
@@ -145,7 +182,7 @@ impl FaultyDisk {
                     from = to;
                 }
             }
-            inodes.insert(*id, FaultyDisk::synced_inode(inode.durable));
+            inodes.insert(*id, state.inodes[id].after_crash(inode.durable));
         }
         FaultyDisk::from_parts(inodes, names, state.next)
     }
@@ -155,7 +192,7 @@ impl FaultyDisk {
         let state = self.0.0.lock();
         let inodes = state.inodes.iter();
         let inodes = inodes
-            .map(|(id, inode)| (*id, FaultyDisk::synced_inode(inode.cache.clone())))
+            .map(|(id, inode)| (*id, inode.after_crash(inode.cache.clone())))
             .collect();
         FaultyDisk::from_parts(inodes, state.names.clone(), state.next)
     }
@@ -167,6 +204,7 @@ impl FaultyDisk {
             dirty: Vec::new(),
             sync_failed: false,
             synced: true,
+            unreadable: Vec::new(),
         }
     }
 
@@ -223,6 +261,35 @@ impl FaultyDisk {
         }
     }
 
+    /// Damages the sector that holds byte `at`.
+    pub(crate) fn damage_sector(&self, path: &Path, at: usize, fault: SectorFault) {
+        let mut state = self.0.0.lock();
+        let id = state.names[path];
+        let inode = state.inodes.get_mut(&id).unwrap();
+        let start = at - at % SECTOR_BYTES;
+        let sector = start..inode.cache.len().min(start + SECTOR_BYTES);
+        let fill: u8 = match fault {
+            SectorFault::Zeroed => 0,
+            SectorFault::Overwritten => 0xa5,
+            SectorFault::Unreadable => {
+                inode.unreadable.push(sector);
+                return;
+            }
+        };
+        for bytes in [&mut inode.cache, &mut inode.durable] {
+            write(bytes, start, &vec![fill; sector.len()]);
+        }
+    }
+
+    /// Damages the last used sector of the WAL. Returns false if there is no WAL.
+    pub(crate) fn damage_last_wal_sector(&self, fault: SectorFault) -> bool {
+        let Some((path, bytes)) = self.segments().pop() else {
+            return false;
+        };
+        self.damage_sector(&path, bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0), fault);
+        true
+    }
+
     /// The paths and contents of all WAL segments, sorted by name.
     pub(crate) fn segments(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let state = self.0.0.lock();
@@ -277,7 +344,8 @@ impl Disk for FaultyDisk {
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         self.with_state(|state| {
             let id = state.names.get(path).ok_or(io::ErrorKind::NotFound)?;
-            Ok(state.inodes[id].cache.clone())
+            let inode = &state.inodes[id];
+            Ok(inode.read(0..inode.cache.len())?.to_vec())
         })
     }
 
@@ -357,7 +425,7 @@ impl DiskFile for FaultyFile {
             let cache = &state.inodes[&self.1].cache;
             let from = cache.len().min(at as usize);
             let n = out.len().min(cache.len() - from);
-            out[..n].copy_from_slice(&cache[from..from + n]);
+            out[..n].copy_from_slice(state.inodes[&self.1].read(from..from + n)?);
             Ok(n)
         })
     }
@@ -376,6 +444,9 @@ impl DiskFile for FaultyFile {
             let inode = state.inodes.get_mut(&self.1).unwrap();
             write(&mut inode.cache, at as usize, &bytes[..n as usize]);
             inode.dirty.push((at as usize, bytes[..n as usize].to_vec()));
+            inode
+                .unreadable
+                .retain(|bad| bad.start < at as usize || bad.end > (at + n) as usize);
             if let Some(left) = &mut state.faults.power_loss_after {
                 *left -= n;
                 if n < bytes.len() as u64 {

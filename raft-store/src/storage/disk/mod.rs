@@ -12,6 +12,7 @@
 //!
 //! There are no retries and no buffering. A segment is read once, in full, at startup; snapshots are read in chunks.
 
+pub(crate) mod bad_sector;
 #[cfg(any(test, feature = "sim"))]
 #[cfg_attr(not(test), allow(dead_code))]
 pub(crate) mod faulty;

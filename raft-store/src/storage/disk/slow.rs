@@ -14,7 +14,7 @@
 
 use super::{
     Disk, DiskFile,
-    faulty::{DiskFaults, FaultyDisk, FaultyFile},
+    faulty::{DiskFaults, FaultyDisk, FaultyFile, SectorFault},
 };
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -131,6 +131,13 @@ impl SlowDisk {
         state.cache.flip_bit(path, at, bit);
         state.backing.flip_bit(path, at, bit);
         true
+    }
+
+    /// Damages the last used sector of the WAL. Returns false if there is no WAL.
+    pub(crate) fn damage_last_wal_sector(&self, fault: SectorFault) -> bool {
+        self.complete_pending();
+        let state = self.state.lock();
+        state.cache.damage_last_wal_sector(fault) && state.backing.damage_last_wal_sector(fault)
     }
 
     /// Completes all pending operations, which makes earlier syncs durable.

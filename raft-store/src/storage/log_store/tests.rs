@@ -249,11 +249,8 @@ async fn vote_survives_deletion_of_its_segment() {
         log.purge(log_id(1, n * 100 + 90)).await.unwrap();
     }
     log.wal.close();
-    let names = std::fs::read_dir(dir.path())
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name());
-    let first = names.min().unwrap();
-    assert_ne!(first, "wal-0000000000000001.seg", "the first segment should be gone");
+    let first = dir.path().join("wal-0000000000000001.seg");
+    assert!(!first.exists(), "the first segment should be gone");
     let mut log = reopen(dir.path(), REPLICA).await;
     assert_eq!(log.read_vote().await.unwrap(), Some(vote));
     let state = log.get_log_state().await.unwrap();

@@ -1,6 +1,6 @@
 //! Sequential, checksummed access to the body of a snapshot file.
 
-use crate::storage::disk::{DiskFile, read_exact_at};
+use crate::storage::disk::{DiskFile, bad_sector, read_exact_at};
 use std::{
     io::{self, Read, Write},
     ops::Range,
@@ -32,7 +32,8 @@ impl<'a, F> BodyReader<'a, F> {
 impl<F: DiskFile> Read for BodyReader<'_, F> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let len = (self.unread.end - self.unread.start).min(out.len() as u64) as usize;
-        read_exact_at(self.file, &mut out[..len], self.unread.start)?;
+        read_exact_at(self.file, &mut out[..len], self.unread.start)
+            .map_err(|error| bad_sector::classify(self.path, error))?;
         self.unread.start += len as u64;
         self.crc32c = crc32c::crc32c_append(self.crc32c, &out[..len]);
         if self.unread.is_empty() && self.crc32c != self.expected_crc32c {

@@ -37,7 +37,7 @@ use crate::{
     codec::{self, raft_proto},
     storage::{
         compression::COMPRESSION_VERSION,
-        disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at},
+        disk::{AnyDisk, AnyFile, Disk, DiskFile, bad_sector, read_exact_at},
         scratch::ScratchDir,
     },
     types::{LogId, SnapshotMeta},
@@ -135,13 +135,17 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
     fn open_unverified(disk: &impl Disk<File = F>, path: &Path) -> io::Result<(SnapshotMeta, VerifiedSnapshot<F>)> {
         let invalid =
             |message: String| io::Error::new(io::ErrorKind::InvalidData, format!("{}: {message}", path.display()));
-        let file = disk.open(path)?;
-        let size = file.len()?;
+        let classify = |error| bad_sector::classify(path, error);
+        let file = disk.open(path).map_err(classify)?;
+        let size = file.len().map_err(classify)?;
+        if size < HEADER_LEN as u64 {
+            return Err(invalid("the file is shorter than its header".into()));
+        }
         let mut head = [0; HEADER_LEN];
-        read_exact_at(&file, &mut head, 0).map_err(|_| invalid("the file is shorter than its header".into()))?;
+        read_exact_at(&file, &mut head, 0).map_err(classify)?;
         let parts = FileHeader::parse(&head, size).map_err(|error| invalid(error.to_string()))?;
         let mut meta = vec![0; parts.meta as usize];
-        read_exact_at(&file, &mut meta, HEADER_LEN as u64)?;
+        read_exact_at(&file, &mut meta, HEADER_LEN as u64).map_err(classify)?;
         let head_crc32c = crc32c::crc32c_append(crc32c::crc32c(&head[..24]), &meta);
         let body_offset = HEADER_LEN as u64 + u64::from(parts.meta);
         let meta = raft_pb::SnapshotMeta::decode(&meta[..]).map_err(|error| invalid(error.to_string()))?;
@@ -182,7 +186,7 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
     pub(crate) fn read_chunk(&self, at: u64, len: usize) -> io::Result<Bytes> {
         let len = self.size.saturating_sub(at).min(len as u64) as usize;
         let mut chunk = vec![0; len];
-        read_exact_at(&self.file, &mut chunk, at)?;
+        read_exact_at(&self.file, &mut chunk, at).map_err(|error| bad_sector::classify(&self.path, error))?;
         Ok(Bytes::from(chunk))
     }
 
@@ -492,7 +496,7 @@ mod tests {
     use super::{AnyDisk, ColdSummary, HEADER_LEN, SnapshotDir, SnapshotFile, SnapshotFormat, encode_header};
     use crate::{
         codec::raft_proto,
-        storage::disk::faulty::{DiskFaults, FaultyDisk},
+        storage::disk::faulty::{DiskFaults, FaultyDisk, SectorFault},
         types::{LeaderId, LogId, SnapshotMeta},
     };
     use openraft::vote::RaftLeaderId;
@@ -595,6 +599,22 @@ mod tests {
                 "{faults:?}"
             );
             assert_eq!(disk.file_count(), 1, "{faults:?}: the temporary file is deleted");
+        }
+    }
+
+    #[test]
+    fn eio_is_reported_as_corruption() {
+        for at in [0, 5_000, 10_000] {
+            let disk = FaultyDisk::default();
+            put(&disk, &parts(1, 10_000)).unwrap();
+            let (_, open) = file().read_from(&disk).unwrap().unwrap();
+            disk.damage_sector(&file().path, at, SectorFault::Unreadable);
+            for error in [
+                file().read_from(&disk).unwrap_err(),
+                open.read_chunk(at as u64, 1).unwrap_err(),
+            ] {
+                assert_eq!(error.kind(), std::io::ErrorKind::InvalidData, "{error}");
+            }
         }
     }
 

@@ -19,7 +19,7 @@ use super::{
     scan::{ScanItem, SegmentScanner},
     segment,
 };
-use crate::storage::disk::{Disk, OsDisk};
+use crate::storage::disk::OsDisk;
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -121,8 +121,7 @@ pub struct WalReport {
 pub enum WalVerdict {
     /// All durable data is provably present.
     Sound,
-    /// The last batch is incomplete, and its shards are unknown. After a crash this is an unacknowledged write; after a
-    /// clean shutdown it is corruption.
+    /// The last batch is incomplete, and its shards are unknown. It lies beyond the recorded durable end.
     Torn,
     /// Durable data is missing. For a shard: some of that data is, or may be, its own.
     Damaged,
@@ -281,10 +280,8 @@ fn report(segment_dir: &Path) -> Result<WalReport, WalError> {
         Err(other) => return Err(other),
     };
     out.torn = read.tail.as_ref().is_some_and(|tail| tail.torn);
-    out.end = read
-        .tail
-        .as_ref()
-        .map_or((read.next_seq, 0), |tail| (tail.header.seq, tail.offset));
+    let end = read.end();
+    out.end = (end.segment, end.offset as usize);
     for line in &mut out.segments {
         let pinned_by = read.group_index.pins.get(&line.seq);
         line.pinned_by = pinned_by.map_or_else(Vec::new, |groups| groups.keys().copied().collect());
@@ -318,10 +315,7 @@ fn report(segment_dir: &Path) -> Result<WalReport, WalError> {
 }
 
 fn load(path: &Path) -> Result<Vec<u8>, WalError> {
-    OsDisk.read(path).map_err(|source| WalError::Io {
-        what: format!("reading {}", path.display()),
-        source,
-    })
+    Ok(recover::load(&OsDisk, path)?.bytes)
 }
 
 fn list(segment_dir: &Path) -> Result<Vec<(u64, PathBuf)>, WalError> {

@@ -16,9 +16,10 @@
 //! ```
 //!
 //! **Recovery** (`recover`) replays the segments in order and passes each record (see `record` for the format) to its
-//! group. The last batch may be a torn write (`scan`). It was never acknowledged, so it is truncated. Anything
-//! unreadable before it is corruption, which `integrity` attributes to groups: their replicas stop and are rebuilt
-//! under new ids, while the other groups continue. If the corruption cannot be attributed, the node refuses to start.
+//! group. The last batch may be a torn write (`scan`), unless `segment::durable_end` shows that it was synced. A torn
+//! write was never acknowledged, so it is truncated. Anything else that is unreadable is corruption, which `integrity`
+//! attributes to groups: their replicas stop and are rebuilt under new ids, while the other groups continue. If the
+//! corruption cannot be attributed, the WAL does not open.
 //!
 //! **Space.** Each segment starts with a checkpoint of every group's metadata (`group_index`), so the oldest segment is
 //! deleted as soon as it holds no live entries. An idle group would pin it forever, so compaction rewrites a short log

@@ -44,6 +44,12 @@ pub(super) enum WalMutant {
     UnattributedLossIgnored,
     /// No `Corrupt` record is written for a corrupt group.
     CorruptionNotRecorded,
+    /// Recovery accepts a log that ends before its recorded durable end.
+    DurableEndIgnored,
+    /// An idle or closing WAL does not sync its durable end.
+    DurableEndNotSynced,
+    /// EIO at the end of the log is treated as a torn tail.
+    BadSectorTreatedAsTorn,
 }
 
 #[cfg(test)]

@@ -11,6 +11,9 @@
 //! recovery sees only complete batches. The readable prefix of the torn batch is kept: it was neither acknowledged nor
 //! reported as failed.
 //!
+//! **A lost end.** A log that ends before its `durable_end`, or at a sector that gives EIO, is corrupt and not torn. No
+//! tally follows such a loss, so the WAL does not open. Other bad sectors are replayed as zeros.
+//!
 //! **Missing and extra files.** A segment gets its footer only after the next file is durable. So a blank last segment
 //! after one without a footer is harmless and is deleted, while a footer without a next segment means data
 //! loss. A segment missing in the middle counts as corruption. If the directory does not replay cleanly, but its newer
@@ -26,13 +29,20 @@ use super::{
     mutants::{self, WalMutant},
     record::{MAX_COUNTER, ParsedRecord, RecordKind, RecordMeta, SegmentFormat, SegmentHeader, WalRecord},
     scan::{ScanItem, SegmentScanner},
-    segment::{self, Segment},
+    segment::{
+        self, Segment,
+        durable_end::{self, WalPosition},
+    },
 };
-use crate::storage::disk::{Disk, DiskFile};
+use crate::storage::disk::{
+    Disk, DiskFile,
+    bad_sector::{self, SalvagedFile},
+};
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
     io,
+    ops::Range,
     path::{Path, PathBuf},
 };
 
@@ -78,6 +88,34 @@ pub(super) struct TailSegment {
     pub(super) offset: usize,
     pub(super) torn: bool,
     pub(super) len: usize,
+}
+
+impl TailSegment {
+    /// Fails if a bad sector may hide the end of the log. One in unused space is overwritten like a torn write.
+    fn check_bad_sectors(&mut self, bad_sectors: &[Range<usize>]) -> Result<(), WalError> {
+        let Some(bad) = bad_sectors.iter().find(|bad| bad.end > self.offset) else {
+            return Ok(());
+        };
+        if (self.torn || bad.start <= self.offset) && !mutants::is_enabled(WalMutant::BadSectorTreatedAsTorn) {
+            return Err(corruption_error(
+                &self.path,
+                bad.start,
+                "the end of the WAL is unreadable (EIO)",
+            ));
+        }
+        self.torn = true;
+        Ok(())
+    }
+}
+
+impl ReplayResult {
+    /// The position after the last readable record.
+    pub(super) fn end(&self) -> WalPosition {
+        WalPosition {
+            segment: self.tail.as_ref().map_or(self.next_seq, |tail| tail.header.seq),
+            offset: self.tail.as_ref().map_or(0, |tail| tail.offset as u64),
+        }
+    }
 }
 
 /// Replays `dir` into `visit` and prepares its tail for appending.
@@ -175,6 +213,43 @@ impl<F: DiskFile> RecoveredWal<F> {
 
 /// Replays `dir` into `visit` without modifying it.
 pub(super) fn read(disk: &impl Disk, dir: &Path, visit: &mut RecordVisitor<'_>) -> Result<ReplayResult, WalError> {
+    // Read before the segments, because a running node advances it.
+    let synced = durable_end::read(disk, dir).map_err(|source| WalError::Io {
+        what: format!("reading {}", dir.join(durable_end::FILE_NAME).display()),
+        source,
+    })?;
+    let replayed = read_segments(disk, dir, visit)?;
+    let end = replayed.end();
+    match synced {
+        Some(synced) if end < synced && !mutants::is_enabled(WalMutant::DurableEndIgnored) => {
+            let what = format!(
+                "[wal_end_lost] the WAL ends here, but was synced up to byte {} of segment {}",
+                synced.offset, synced.segment
+            );
+            Err(corruption_error(
+                &segment::path(dir, end.segment),
+                end.offset as usize,
+                what,
+            ))
+        }
+        _ => Ok(replayed),
+    }
+}
+
+/// Reads a segment, skipping its bad sectors.
+pub(super) fn load(disk: &impl Disk, path: &Path) -> Result<SalvagedFile, WalError> {
+    bad_sector::salvage(disk, path).map_err(|source| {
+        if bad_sector::is_bad_sector(&source) {
+            return corruption_error(path, 0, format!("the segment is unreadable (EIO): {source}"));
+        }
+        WalError::Io {
+            what: format!("reading {}", path.display()),
+            source,
+        }
+    })
+}
+
+fn read_segments(disk: &impl Disk, dir: &Path, visit: &mut RecordVisitor<'_>) -> Result<ReplayResult, WalError> {
     let segments = segment::list(disk, dir).map_err(|source| WalError::Io {
         what: format!("listing {}", dir.display()),
         source,
@@ -216,14 +291,8 @@ fn replay(
             has_tally: false,
         },
     };
-    let load = |path: &Path| {
-        disk.read(path).map_err(|source| WalError::Io {
-            what: format!("reading {}", path.display()),
-            source,
-        })
-    };
     let blank = match segments {
-        [.., _, (_, last)] => is_blank(&load(last)?).then(|| last.clone()),
+        [.., _, (_, last)] => is_blank(&load(disk, last)?.bytes).then(|| last.clone()),
         _ => None,
     };
     let tail = segments.len().saturating_sub(1 + usize::from(blank.is_some()));
@@ -233,7 +302,14 @@ fn replay(
             replay.integrity.note_loss(path, 0);
             replay.previous_format = None;
         }
-        let has_footer = replay.segment(*seq, path, load(path)?, i >= tail)?;
+        let SalvagedFile { bytes, bad_sectors } = load(disk, path)?;
+        if !bad_sectors.is_empty() {
+            tracing::error!(path = %path.display(), ?bad_sectors, "a WAL segment has unreadable sectors (EIO); check the disk");
+        }
+        let has_footer = replay.segment(*seq, path, bytes, i >= tail)?;
+        if let Some(tail) = &mut replay.out.tail {
+            tail.check_bad_sectors(&bad_sectors)?;
+        }
         if !has_footer && i == tail && blank.is_some() {
             replay.out.blank = blank;
             break;

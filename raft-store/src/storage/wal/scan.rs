@@ -11,9 +11,8 @@
 //!   … [b][b]      ? …     '?' belongs to b.    Corrupt if a valid record of b+1 or later follows, else torn.
 //! ```
 //!
-//! Bit rot in the last batch looks like a torn write, and so does a tail that the disk rolled back. The writer narrows
-//! this window by appending a tally record as a new last batch, after a second of idleness and at shutdown. Raft
-//! replication covers the remaining risk.
+//! Damage that reaches the end of the log looks like a torn write here. `recover` tells them apart, with the position
+//! in `segment::durable_end`.
 //!
 //! This module does no I/O. `integrity` works out which groups the corruption affects.
 

@@ -19,6 +19,8 @@
 //! (`disk_status`), so the node leads no shard. If the writer runs out of files meanwhile, it makes one last attempt,
 //! and an error there is fatal.
 
+pub(super) mod durable_end;
+
 use super::{
     WalOptions,
     disk_status::DiskStatus,

@@ -15,7 +15,10 @@ use super::{
     mutants::{self, WalMutant},
     record::{RecordKind, RecordMeta, SEGMENT_HEADER_LEN, SegmentFormat, WalRecord},
     recover::RecoveredWal,
-    segment::{Segment, SegmentAllocator},
+    segment::{
+        Segment, SegmentAllocator,
+        durable_end::{DurableEndWriter, WalPosition},
+    },
 };
 #[cfg(feature = "sim")]
 use crate::storage::disk::slow::SlowDisk;
@@ -37,6 +40,7 @@ pub(super) struct WalWriter<D: Disk> {
     options: WalOptions,
     disk_status: Arc<DiskStatus>,
     allocator: SegmentAllocator<D>,
+    durable_end: DurableEndWriter<D>,
     current: Segment<D::File>,
     /// The write offset in `current`.
     offset: u64,
@@ -75,6 +79,7 @@ impl<D: Disk> WalWriter<D> {
             let what = format!("{what} in {}", dir.display());
             move |source| WalError::Io { what, source }
         };
+        let durable_end = DurableEndWriter::open(disk.clone(), &dir).map_err(failed("opening durable-end"))?;
         let allocator = SegmentAllocator::start(disk, dir.clone(), options, disk_status.clone())
             .map_err(failed("starting the segment allocator"))?;
         let RecoveredWal {
@@ -98,6 +103,7 @@ impl<D: Disk> WalWriter<D> {
             options,
             disk_status,
             allocator,
+            durable_end,
             current,
             offset: at,
             batch: next_batch,
@@ -110,6 +116,7 @@ impl<D: Disk> WalWriter<D> {
         writer
             .write_startup_checkpoint(corrupt)
             .map_err(failed("writing a checkpoint"))?;
+        writer.durable_end.sync().map_err(failed("writing durable-end"))?;
         Ok(writer)
     }
 
@@ -269,11 +276,16 @@ impl<D: Disk> WalWriter<D> {
     }
 
     /// Writes a tally as a separate batch, so that corruption before it cannot be mistaken for a torn tail.
+    /// No client waits for it, so this is also when the durable end is synced.
     fn write_tally(&mut self) -> io::Result<()> {
         self.ensure_capacity(self.group_index.tally_size(self.current.header.format))?;
         // Build the tally after any rotation, because checkpoint records advance the counts.
         let tally = self.group_index.tally();
-        self.write_and_sync(&[&tally], false)
+        self.write_and_sync(&[&tally], false)?;
+        if mutants::is_enabled(WalMutant::DurableEndNotSynced) {
+            return Ok(());
+        }
+        self.durable_end.sync()
     }
 
     /// Writes and syncs `records` as one batch, then adds them to the group index.
@@ -345,6 +357,13 @@ impl<D: Disk> WalWriter<D> {
         if records.iter().any(|record| record.kind == RecordKind::Tally) {
             // A checkpoint's copies follow its tally, so they need another tally after them.
             self.bytes_since_tally = u64::from(copies);
+        }
+        // Losing a last batch without a group's records is harmless, so it must not stop the node.
+        if records.iter().any(|record| record.kind.belongs_to_group()) {
+            self.durable_end.advance(WalPosition {
+                segment: self.current.header.seq,
+                offset: self.offset,
+            })?;
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use crate::storage::{
     wal::{
         WalError, WalOptions,
         record::{self, ParsedRecord, RecordKind, SegmentHeader},
+        segment::durable_end::{self, WalPosition},
         writer::Batch,
     },
 };
@@ -83,9 +84,23 @@ pub(super) fn records(file: &[u8]) -> Vec<ParsedRecord> {
     out
 }
 
+/// Moves the durable end before the last batch of `segment`, where a crash during that batch leaves it.
+pub(super) fn unsync_last_batch(disk: &FaultyDisk, segment: &[u8]) {
+    let all = records(segment);
+    let last = all.last().unwrap().meta.batch;
+    let position = WalPosition {
+        segment: SegmentHeader::parse(segment).unwrap().seq,
+        offset: all.iter().find(|found| found.meta.batch == last).unwrap().offset as u64,
+    };
+    disk.overwrite(
+        &PathBuf::from(DIR).join(durable_end::FILE_NAME),
+        position.encode().to_vec(),
+    );
+}
+
 /// Counts the outcomes of opening corrupted WALs.
 #[derive(Default, Debug)]
-struct Outcomes {
+pub(super) struct Outcomes {
     refused: usize,
     /// The WAL opened and reported corrupt groups.
     corrupt: usize,
@@ -94,7 +109,7 @@ struct Outcomes {
 
 impl Outcomes {
     /// Opens `disk`, compares the intact groups with the acknowledged `state` and returns the corrupt ones.
-    fn check(&mut self, disk: &FaultyDisk, state: &ModelState, what: &str) -> BTreeSet<u32> {
+    pub(super) fn check(&mut self, disk: &FaultyDisk, state: &ModelState, what: &str) -> BTreeSet<u32> {
         match open(disk) {
             Err(WalError::Corrupt { .. }) => {
                 self.refused += 1;
@@ -152,6 +167,7 @@ fn torn_tail_is_truncated_at_every_byte() {
         let last = all.last().unwrap().meta.batch;
         let from = all.iter().find(|found| found.meta.batch == last).unwrap().offset;
         let to = all.last().unwrap().next_offset();
+        unsync_last_batch(&log.disk, &file);
         // A batch with only a tally changes no group's state.
         let changes_state = all
             .iter()
@@ -266,29 +282,21 @@ fn swapped_zeroed_and_duplicated_blocks_are_detected() {
         disk.overwrite(&path, file);
     };
     let mut outcomes = Outcomes::default();
-    // Skip the last block: a loss there looks like data that was never written.
-    let (tail, end) = (
-        files.len() - 1,
-        records(&files.last().unwrap().1).last().unwrap().next_offset(),
-    );
-    let last = (tail, (end - 1) / BLOCK * BLOCK);
     for &to in &places {
         for &from in &places {
             let disk = log.disk.after_process_crash();
             put(&disk, to, &block(from));
-            if to < last {
-                outcomes.check(&disk, &log.state, &format!("block {from:?} also at {to:?}"));
-            }
+            outcomes.check(
+                &disk.after_process_crash(),
+                &log.state,
+                &format!("block {from:?} also at {to:?}"),
+            );
             put(&disk, from, &block(to));
-            if to < last && from < last {
-                outcomes.check(&disk, &log.state, &format!("blocks {from:?} and {to:?} swapped"));
-            }
+            outcomes.check(&disk, &log.state, &format!("blocks {from:?} and {to:?} swapped"));
         }
         let disk = log.disk.after_process_crash();
         put(&disk, to, &[0; BLOCK]);
-        if to < last {
-            outcomes.check(&disk, &log.state, &format!("block {to:?} zeroed"));
-        }
+        outcomes.check(&disk, &log.state, &format!("block {to:?} zeroed"));
     }
     assert!(outcomes.corrupt > 0 && outcomes.refused > 0, "{outcomes:?}");
 }
@@ -297,22 +305,10 @@ fn swapped_zeroed_and_duplicated_blocks_are_detected() {
 fn stale_segment_is_detected_or_harmless() {
     let log = build_wal(37, 120, true);
     let now = log.disk.segments();
-    let tail = &now.last().unwrap().0;
     let mut outcomes = Outcomes::default();
     for (step, (_, files)) in log.history.iter().enumerate().step_by(3) {
         for (path, file) in files {
             let disk = log.disk.after_process_crash();
-            if path == tail {
-                // A rolled-back tail is undetectable, but the result must be a state that once existed.
-                disk.overwrite(path, file.clone());
-                let (_, found) = open(&disk).unwrap();
-                let was = log.history.iter().any(|(state, _)| *state == found);
-                assert!(
-                    was || found == log.state,
-                    "the tail of step {step} gave a state that never existed"
-                );
-                continue;
-            }
             disk.overwrite(path, file.clone());
             let corrupt = outcomes.check(&disk, &log.state, &format!("{} of step {step}", path.display()));
             if !now.iter().any(|(present, _)| present == path) {

@@ -1,7 +1,7 @@
 //! Data loss that random corruption rarely produces. Each test is a minimal WAL that only one recovery check catches.
 
 use super::{
-    corruption::records,
+    corruption::{records, unsync_last_batch},
     crash::{TINY, open, open_with},
     model::{ModelState, WalModel},
 };
@@ -164,6 +164,7 @@ pub(super) fn truncated_records_never_reappear() {
     );
     drop(writer);
     let disk = disk.after_process_crash();
+    unsync_last_batch(&disk, &disk.segments()[0].1);
     flip(&disk, |_, kind, payload| kind == RecordKind::Entry && payload[0] == 0);
     for len in (0..800).step_by(8) {
         let disk = disk.after_process_crash();
@@ -206,6 +207,7 @@ fn corruption_before_a_blank_segment_affects_one_group() {
         .iter()
         .find(|r| (r.group, r.kind) == (1, RecordKind::Entry))
         .unwrap();
+    unsync_last_batch(&disk, &file);
     file[lost.payload_start] ^= 1;
     disk.overwrite(&first, file);
     let (next, mut file) = segments.next().unwrap();

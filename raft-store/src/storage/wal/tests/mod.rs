@@ -1,5 +1,6 @@
 //! WAL tests on real files: recovery, segment rotation and deletion, failures, and golden bytes of the format.
 
+mod bad_sectors;
 mod corruption;
 mod crash;
 mod data_loss;

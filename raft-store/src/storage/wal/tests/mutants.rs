@@ -5,7 +5,7 @@
 //!
 //! Injected bugs are thread-local, so the WAL's background threads are not covered.
 
-use super::{crash, data_loss, record_is_valid_only_at_its_own_offset_and_segment};
+use super::{bad_sectors, crash, data_loss, record_is_valid_only_at_its_own_offset_and_segment};
 use crate::storage::wal::mutants::{WalMutant, enable};
 use std::{
     collections::BTreeSet,
@@ -63,4 +63,7 @@ mutant_tests! {
     catches_gaps_ignored: GapsIgnored, by data_loss::lost_vote_is_detected_by_sequence_gap;
     catches_unattributed_loss_ignored: UnattributedLossIgnored, by data_loss::corruption_after_the_last_tally_is_refused;
     catches_corruption_not_recorded: CorruptionNotRecorded, by data_loss::corrupt_flag_outlives_the_corrupt_segment;
+    catches_durable_end_ignored: DurableEndIgnored, by bad_sectors::any_bad_sector_is_detected_after_a_clean_stop_or_a_kill;
+    catches_durable_end_not_synced: DurableEndNotSynced, by bad_sectors::the_durable_end_of_an_idle_wal_survives_a_power_loss;
+    catches_bad_sector_treated_as_torn: BadSectorTreatedAsTorn, by bad_sectors::eio_at_the_end_is_never_a_torn_write;
 }
