@@ -100,7 +100,10 @@ impl IntegrityCheck {
                 let known = state.and_then(|state| state.metadata(RecordKind::ReplicaCreated));
                 if known.is_some_and(|known| known.index() != record.index()) {
                     *ranges = IndexRanges::default();
-                    self.corrupt.remove(&group);
+                    // A copy with a new id means that the original is lost, so the loss is the new replica's.
+                    if !found.meta.copy {
+                        self.corrupt.remove(&group);
+                    }
                 }
             }
             _ => {}

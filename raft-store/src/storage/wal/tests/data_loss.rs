@@ -147,6 +147,26 @@ pub(super) fn corrupt_flag_outlives_the_corrupt_segment() {
     assert_eq!(corrupt_groups(&found), [1]);
 }
 
+/// The next checkpoint's copy of the lost record must not pass for the creation of an empty replica.
+#[test]
+fn lost_replica_creation_is_not_hidden_by_its_checkpoint_copy() {
+    let disk = FaultyDisk::default();
+    let (mut writer, _) = open_with(&disk, NO_PERIODIC_TALLY).unwrap();
+    let batches = vec![
+        vec![record(1, RecordKind::ReplicaCreated, 1, 0)],
+        vec![record(1, RecordKind::ReplicaCreated, 2, 0)],
+        vec![record(1, RecordKind::Entry, 0, 10)],
+    ];
+    commit(&mut writer, batches, false);
+    drop(writer);
+    drop(open(&disk).unwrap());
+    flip(&disk, |_, kind, payload| {
+        kind == RecordKind::ReplicaCreated && payload[0] == 2
+    });
+    let (_, found) = open(&disk).unwrap();
+    assert_eq!(corrupt_groups(&found), [1]);
+}
+
 /// Valid records of a torn batch may follow the torn offset. For some length of the next write, the WAL would end
 /// exactly at one of them, so recovery must have erased it.
 #[test]
