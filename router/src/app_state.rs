@@ -481,11 +481,11 @@ impl AppState {
         erased::spawn(push::run(Arc::downgrade(&services.push), push_interval));
         if let Some(store) = self.item_media.store.clone() {
             erased::spawn(lost::run(Arc::downgrade(&self.item_media), store.clone()));
-            // Presign once to learn the bucket's origin, which the CSP must allow before a page uploads to it.
+            // The CSP must allow the bucket's origin before a page uploads to it.
             let egress = egress.clone();
             erased::spawn(async move {
                 egress.allowed(Effect::SharedStore).await;
-                store.presign("none", 0).await
+                store.learn_presign_origin().await
             });
             erased::spawn(worker::run(Arc::downgrade(&self.item_media)));
         }

@@ -1,7 +1,7 @@
 //! Opens object stores for backups, recordings and item media from a URL: an S3 bucket or a local directory.
 
 use super::guarded::Guarded;
-use super::s3::{Bucket, S3Settings};
+use super::s3::{Bucket, LengthSigner, S3Settings};
 use egress::Egress;
 use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
@@ -107,8 +107,13 @@ pub fn open_item_media(
         ..RetryConfig::default()
     };
     let s3 = Arc::new(s3.with_retry(retry).build()?);
+    let credentials = s3.credentials().clone();
     let s3 = Guarded::new(s3, egress);
-    Ok(media_store::MediaStore::new(s3.clone(), prefix, Some(s3), shared))
+    let signer = LengthSigner {
+        bucket: s3.clone(),
+        credentials,
+    };
+    Ok(media_store::MediaStore::new(s3, prefix, Some(Arc::new(signer)), shared))
 }
 
 /// A configured media store may be that of the site which this cluster is a copy of. One in `node.dir` cannot be.

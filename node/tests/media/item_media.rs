@@ -3,6 +3,7 @@
 
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, s3::S3, wait_for_warning};
 use client::Session;
+use object_store::{ObjectStoreExt as _, path::Path as ObjectPath};
 use reqwest::Response;
 use serde_json::{Value, json};
 use std::{
@@ -350,16 +351,10 @@ async fn a_client_uploads_to_s3_with_a_presigned_url() {
         (200, &"image/webp".parse().unwrap())
     );
     assert_eq!(gallery[0]["shown"]["sizes"], json!([320, 700]));
-    // An object larger than the declared length is rejected and its upload discarded.
+    // The URLs of older releases accept more than the declared length. Such an upload is discarded.
     let at = seller.create_upload(0, photo.len() - 1).await;
-    let presigned_url = seller.presigned_url(&at).await;
-    let put = http::client()
-        .put(&presigned_url)
-        .body(photo.clone())
-        .send()
-        .await
-        .unwrap();
-    assert_eq!(put.status().as_u16(), 200);
+    let chunk = ObjectPath::from(format!("{}/0000000000000000-0", at.replace("/api/v1", "items")));
+    s3.store().put(&chunk, photo.into()).await.unwrap();
     for result in [413, 404] {
         let request = http::client().head(seller.url(1, &at)).bearer_auth(&seller.who.token);
         assert_eq!(request.send().await.unwrap().status().as_u16(), result);
@@ -413,4 +408,34 @@ async fn media_urls_are_signed_and_expire_when_configured() {
             "{keep:?}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_presigned_url_obeys_the_declared_length_and_the_quota() {
+    let home = tempfile::tempdir().unwrap();
+    let s3 = S3::start(home.path());
+    let settings = format!("[items]\nstore = 's3://{}/items'\nquota_bytes = 1500", s3.bucket());
+    let cluster = Cluster::single_node_with(&settings, &s3.environment()).await;
+    let seller = seller_with_draft(&cluster).await;
+    let cancel = async |at: &str| {
+        let request = http::client().delete(seller.url(0, at)).bearer_auth(&seller.who.token);
+        assert_eq!(request.send().await.unwrap().status().as_u16(), 204);
+    };
+    // Without a URL, a cancelled upload is refunded, so the next one fits.
+    let at = seller.create_upload(0, 1_000).await;
+    cancel(&at).await;
+    let at = seller.create_upload(0, 1_000).await;
+    let url = seller.presigned_url(&at).await;
+    // MinIO closes a connection after some errors.
+    let unpooled = http::builder().pool_max_idle_per_host(0).build().unwrap();
+    for (bytes, status) in [(1_001, 403), (999, 403), (1_000, 200)] {
+        let response = unpooled.put(&url).body(vec![0_u8; bytes]).send().await.unwrap();
+        assert_eq!(response.status().as_u16(), status, "{bytes} bytes");
+    }
+    // The URL outlives the upload, and so does the charge.
+    cancel(&at).await;
+    let request = http::client().post(seller.url(0, "/api/v1/auctions/lot/media"));
+    let request = request.header("upload-length", "1000").bearer_auth(&seller.who.token);
+    let problem: Value = request.send().await.unwrap().json().await.unwrap();
+    assert_eq!(problem["code"], "upload_quota");
 }

@@ -2,8 +2,10 @@
 
 mod bucket;
 mod connector;
+mod presign;
 
 pub(crate) use bucket::Bucket;
+pub(crate) use presign::LengthSigner;
 
 use connector::S3Connector;
 use object_store::StaticCredentialProvider;

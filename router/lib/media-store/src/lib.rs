@@ -34,6 +34,7 @@ pub use decode::IMAGE_BYTES_MAX;
 pub use jpeg::ensure_jpeg;
 pub use photo::{shrink, thumbnail};
 pub use sandbox::streaming::{StreamingProcess, spawn_ffmpeg};
+pub use store::presign::{PresignedChunk, PutSigner};
 pub use store::{Backup, MediaStore, UploadMeta, content_type};
 
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,7 @@
 //! Object storage for uploads and their renditions, in a local directory or a bucket.
 
+pub(crate) mod presign;
+
 use crate::{MediaInfo, sandbox::check_free_space};
 use bytes::{Bytes, BytesMut};
 use futures_util::{
@@ -9,8 +11,8 @@ use futures_util::{
 };
 use object_store::{
     Attribute, Attributes, GetOptions, GetRange, ObjectStore, ObjectStoreExt, PutOptions, PutPayload, path::Path,
-    signer::Signer,
 };
+use presign::PutSigner;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::HashMap,
@@ -109,8 +111,8 @@ pub trait Backup: Send + Sync {
 pub struct MediaStore {
     objects: Arc<dyn ObjectStore>,
     prefix: Path,
-    signer: Option<Arc<dyn Signer>>,
-    /// Origin of the presigned URLs, known after the first is signed.
+    signer: Option<Arc<dyn PutSigner>>,
+    /// Origin of the presigned URLs, once it is known.
     presign_origin: Arc<OnceLock<String>>,
     shared: bool,
     space_check: Option<SpaceCheck>,
@@ -128,7 +130,7 @@ impl MediaStore {
     pub fn new(
         objects: Arc<dyn ObjectStore>,
         prefix: Path,
-        signer: Option<Arc<dyn Signer>>,
+        signer: Option<Arc<dyn PutSigner>>,
         shared: bool,
     ) -> MediaStore {
         MediaStore {
@@ -369,27 +371,6 @@ impl MediaStore {
             known.insert(upload.to_owned(), end);
         }
         Ok(end)
-    }
-
-    /// A presigned PUT URL for the chunk at `offset`, valid for an hour. `None` if the store has no signer.
-    ///
-    /// # Errors
-    /// Fails if the store does.
-    #[erased::boxed]
-    pub async fn presign(&self, upload: &str, offset: u64) -> Result<Option<String>> {
-        let Some(signer) = &self.signer else { return Ok(None) };
-        let path = self.new_chunk_path(upload, offset);
-        let url = signer
-            .signed_url("PUT".parse().unwrap_or_default(), &path, Duration::from_secs(3_600))
-            .await?;
-        self.presign_origin.get_or_init(|| url.origin().ascii_serialization());
-        Ok(Some(url.into()))
-    }
-
-    /// Origin of the presigned URLs, for the Content Security Policy. `None` until the first URL is signed.
-    #[must_use]
-    pub fn presign_origin(&self) -> Option<&str> {
-        self.presign_origin.get().map(String::as_str)
     }
 
     /// The upload's first bytes, as many as [`crate::sniff`] needs.

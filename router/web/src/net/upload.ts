@@ -59,14 +59,16 @@ let proxyLimit = PIECE;
 
 /** Sends the piece at `offset`, with at most `patchBytes` if it goes through a node: where the next one begins. */
 async function send(at: string, file: File, offset: number, patchBytes: number, signal: AbortSignal): Promise<number> {
-  const end = offset + PIECE;
-  if (direct && offset > 0 && end < file.size) {
+  // The bucket accepts only whole pieces, so the rest of a partial one goes through a node.
+  const start = offset - (offset % PIECE);
+  const end = start + PIECE;
+  if (direct && offset > 0 && offset === start && end < file.size) {
     direct = await put(at, offset, file.slice(offset, end), signal);
     if (direct) return end;
   }
   const limit = Math.min(patchBytes, proxyLimit);
   try {
-    const piece = file.slice(offset, offset + limit);
+    const piece = file.slice(offset, Math.min(end, offset + limit));
     return offsetOf(await ask(at, 'PATCH', { 'Content-Type': 'application/offset+octet-stream', 'Upload-Offset': String(offset) }, signal, piece));
   } catch (error) {
     // A node's own 413 has the code `too_large`, and refers to the whole file.

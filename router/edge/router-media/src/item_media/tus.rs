@@ -207,7 +207,7 @@ async fn own_upload(store: &MediaStore, upload: &str, user: &User) -> Result<Upl
     meta.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no such upload"))
 }
 
-/// Deletes an upload that exceeds its declared length, which a direct `PUT` to the bucket can cause.
+/// Deletes an upload that exceeds its declared length, which a URL from a node of an older release allows.
 async fn check_length(store: &MediaStore, upload: &str, meta: &UploadMeta, position: u64) -> Result<(), Problem> {
     if position > meta.bytes {
         store.delete_upload(upload).await.map_err(store_unavailable)?;
@@ -293,11 +293,12 @@ pub(crate) async fn append(
     Ok(tus_response(StatusCode::NO_CONTENT, &[(OFFSET, position)]))
 }
 
-/// Deletes an upload, and refunds it unless it has become part of its item.
+/// Deletes an upload, and refunds it unless it has become part of its item, or presigned URLs could store it again.
 async fn discard(state: &ItemMediaState, store: &MediaStore, upload: &str, meta: &UploadMeta) -> Result<(), Problem> {
     store.delete_upload(upload).await.map_err(store_unavailable)?;
     if commerce_core::upload_quota::is_enforced(&state.commerce)
         && matches!(is_registered(state, upload, meta).await, Ok(false))
+        && matches!(store.has_presigned_urls(upload).await, Ok(false))
         && let Some(owner) = Id::parse(&meta.owner)
     {
         quota::refund(state, &owner, upload).await;
@@ -416,8 +417,12 @@ pub(crate) struct ChunkRequest {
 /// A presigned upload URL.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PresignedUrl {
-    /// `PUT` the chunk here within an hour. `null` if the cluster has no bucket, in which case use `PATCH`.
+    /// `PUT` the chunk here within an hour. `null` if the cluster has no bucket, or if the offset is not a multiple of
+    /// 4 MiB. Use `PATCH` in that case.
     url: Option<String>,
+    /// The exact length of the chunk in bytes: 4 MiB, or the rest of the file. Present with a `url`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    length: Option<u64>,
 }
 
 /// Get a presigned URL to upload a chunk directly to the bucket. A `HEAD` request on the upload then confirms it.
@@ -435,6 +440,9 @@ pub(crate) async fn presign(
     if chunk.offset >= meta.bytes {
         return Err(Problem::reason(Reason::Invalid).with_detail("offset: beyond the upload's length"));
     }
-    let url = store.presign(&upload, chunk.offset).await.map_err(store_unavailable)?;
-    Ok(axum::Json(PresignedUrl { url }))
+    let presigned = store.presign(&upload, chunk.offset).await.map_err(store_unavailable)?;
+    Ok(axum::Json(PresignedUrl {
+        length: presigned.as_ref().map(|presigned| presigned.bytes),
+        url: presigned.map(|presigned| presigned.url),
+    }))
 }

@@ -79,3 +79,19 @@ it('does not retry a file that the node finds too large', async () => {
   await expect(uploadPhoto(0, refuse)).rejects.toMatchObject({ problem: { code: 'too_large' } });
   expect(refuse).toHaveBeenCalledOnce();
 });
+
+it('completes a partial chunk through the node, and then uses the bucket', async () => {
+  const requests: string[] = [];
+  let stored = 0;
+  vi.stubGlobal('fetch', async (_: string, { method, body }: { method: string; body: Blob }) => {
+    if (method === 'POST') return Response.json({ url: 'http://bucket.test' });
+    requests.push(`${method} ${body.size / MIB}`);
+    // Only a part of the first chunk arrives.
+    stored += stored === 0 ? MIB : body.size;
+    return new Response(null, { status: 204, headers: { 'Upload-Offset': String(stored) } });
+  });
+  const { upload } = await import('../upload');
+  const video = new File([new Uint8Array(9 * MIB)], 'video.mp4');
+  await upload('lamp', video, new AbortController().signal, () => undefined);
+  expect(requests).toEqual(['PATCH 4', 'PATCH 3', 'PUT 4', 'PATCH 1']);
+});
