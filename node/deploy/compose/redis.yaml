@@ -11,7 +11,7 @@ services:
   node3: *node
   redis:
     image: redis:7.2-alpine
-    command: [redis-server, --save, "", --maxmemory, 128mb]
+    command: [redis-server, --save, "", --maxmemory, 128mb, --maxmemory-policy, volatile-lru]
     restart: unless-stopped
     healthcheck:
       test: [CMD, redis-cli, ping]

@@ -2,6 +2,7 @@
 
 pub(crate) mod drain;
 pub(crate) mod item_media;
+pub(crate) mod item_store;
 pub(crate) mod orphaned_streams;
 pub(crate) mod recordings;
 pub(crate) mod sfu_nodes;

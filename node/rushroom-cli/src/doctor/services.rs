@@ -94,7 +94,7 @@ async fn judge(name: String, probe: LocalBoxFuture<'_, Result<()>>) -> Finding {
 
 async fn redis(url: &str) -> Result<()> {
     let redis = router::RedisState::open(url).map_err(anyhow::Error::msg)?;
-    redis.ping().await.map_or(Ok(()), |why| Err(anyhow::Error::msg(why)))
+    redis.probe().await.map_or(Ok(()), |why| Err(anyhow::Error::msg(why)))
 }
 
 async fn cql(url: &str) -> Result<()> {
@@ -131,7 +131,7 @@ async fn backup(config: &Config) -> Vec<Finding> {
     findings
 }
 
-/// Writes, reads and deletes an object.
+/// Writes, reads, lists and deletes an object.
 async fn store(url: &str) -> Result<()> {
     if let Some(dir) = url.strip_prefix("file://") {
         let probe = || {
@@ -143,11 +143,20 @@ async fn store(url: &str) -> Result<()> {
         return probe().with_context(|| format!("cannot write to {dir}"));
     }
     let (store, prefix) = location::open(url)?;
-    let path = prefix.join(format!("doctor-{:016x}", rand::random::<u64>()));
-    store.put(&path, PutPayload::from_static(PROBE)).await?;
+    let directory = prefix.join(format!(".doctor-{:016x}", rand::random::<u64>()));
+    let path = directory.clone().join("probe");
+    let written = store.put(&path, PutPayload::from_static(PROBE)).await;
+    written.context("cannot write (s3:PutObject)")?;
     let read = store.get(&path).await.map(drop);
-    store.delete(&path).await?;
-    Ok(read?)
+    let listed = store.list_with_delimiter(Some(&directory)).await;
+    store.delete(&path).await.context("cannot delete (s3:DeleteObject)")?;
+    read.context("cannot read (s3:GetObject)")?;
+    let listed = listed.context("cannot list (s3:ListBucket)")?;
+    ensure!(
+        !listed.objects.is_empty(),
+        "a listing does not show new objects at once"
+    );
+    Ok(())
 }
 
 async fn collector(url: &str) -> Result<()> {

@@ -37,10 +37,7 @@ pub async fn run(state: Weak<DependencyProbe>) {
 async fn probe(state: &DependencyProbe) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Some(store) = &state.store {
-        let result = time::timeout(PROBE_TIMEOUT, store.ping()).await;
-        if !matches!(result, Ok(Ok(()))) {
-            warnings.push("the item media store is unavailable: uploads and downloads fail".to_owned());
-        }
+        warnings.extend(probe_store(store).await.map(str::to_owned));
     }
     for entry in state.providers.iter() {
         let result = time::timeout(PROBE_TIMEOUT, entry.provider.probe()).await;
@@ -52,4 +49,15 @@ async fn probe(state: &DependencyProbe) -> Vec<String> {
         warnings.push(format!("{} is {problem}: new logins fail", entry.label));
     }
     warnings
+}
+
+/// Downloads look objects up, and uploads also list them, which is a separate permission.
+async fn probe_store(store: &media_store::MediaStore) -> Option<&'static str> {
+    if !matches!(time::timeout(PROBE_TIMEOUT, store.ping()).await, Ok(Ok(()))) {
+        return Some("the item media store is unavailable: uploads and downloads fail");
+    }
+    match time::timeout(PROBE_TIMEOUT, store.offset("none")).await {
+        Ok(Ok(_)) => None,
+        _ => Some("the item media store is unavailable for uploads: it cannot be listed; check s3:ListBucket"),
+    }
 }

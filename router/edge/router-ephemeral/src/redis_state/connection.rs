@@ -51,13 +51,14 @@ impl RedisConnection {
         self.current.lock().0.clone()
     }
 
+    pub(super) fn is_cluster(&self) -> bool {
+        matches!(self.current.lock().0, Backend::Cluster(_))
+    }
+
     /// Replaces the connection if this error shows that it leads to the wrong server.
     pub(super) fn on_error(&self, error: &RedisError) {
-        // Redis 6 wraps a script's error in a generic one.
-        let is_replica = error.kind() == ErrorKind::Server(ServerErrorKind::ReadOnly)
-            || error.detail().is_some_and(|detail| detail.contains("READONLY"));
         let is_moved = error.kind() == ErrorKind::Server(ServerErrorKind::Moved);
-        if is_moved || is_replica || error.is_timeout() {
+        if is_moved || is_from_replica(error) || error.is_timeout() {
             self.reconnect(is_moved);
         }
     }
@@ -79,6 +80,26 @@ impl RedisConnection {
         {
             *current = (backend, Instant::now());
         }
+    }
+}
+
+fn is_from_replica(error: &RedisError) -> bool {
+    // Redis 6 wraps a script's error in a generic one.
+    error.kind() == ErrorKind::Server(ServerErrorKind::ReadOnly)
+        || error.detail().is_some_and(|detail| detail.contains("READONLY"))
+}
+
+/// The error's message, with the remedy if it suggests the wrong kind of server.
+pub(super) fn describe(error: &RedisError) -> String {
+    let message = error.to_string();
+    if is_from_replica(error) {
+        "the server is a read-only replica; redis.url must name the primary".to_owned()
+    } else if message.contains("unknown command") {
+        // The server quotes the arguments, which can identify users, and `/readyz` is public.
+        let cause = message.split(", with args").next().unwrap_or_default();
+        format!("{cause}; redis.url must name the primary, not a Sentinel")
+    } else {
+        message
     }
 }
 

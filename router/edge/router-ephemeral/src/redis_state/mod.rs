@@ -150,11 +150,16 @@ impl RedisState {
         Some(format!("redis is unavailable ({why}): {effect}"))
     }
 
-    /// Sends `PING`, and returns the error if a configured Redis does not respond.
+    /// Returns the error if a configured Redis does not accept writes.
     #[erased::boxed]
-    pub async fn ping(&self) -> Option<String> {
+    pub async fn probe(&self) -> Option<String> {
         let inner = self.0.as_ref()?;
-        let _: Option<redis::Value> = inner.cmd("ping", &redis::cmd("PING")).await;
+        let was_cluster = inner.connection.is_cluster();
+        inner.check_writable().await;
+        // The response was a redirect, which revealed a cluster behind the one address.
+        if inner.connection.is_cluster() != was_cluster {
+            inner.check_writable().await;
+        }
         inner.last_error.lock().clone()
     }
 
@@ -245,13 +250,16 @@ impl RedisState {
 
     /// Fetches the revocations published after `since_ms`, and the time of the latest one.
     pub(crate) async fn fetch_revocations(&self, since_ms: u64) -> Option<(Vec<(Id, u64)>, u64)> {
+        let inner = self.0.as_ref()?;
+        // This poll is an idle edge's only request. A replica would serve it, and so look healthy.
+        inner.check_writable().await?;
         let mut request = redis::cmd("ZRANGEBYSCORE");
         request
             .arg(REVOCATIONS_KEY)
             .arg(format!("({since_ms}"))
             .arg("+inf")
             .arg("WITHSCORES");
-        let found: Vec<(String, f64)> = self.0.as_ref()?.cmd("denied", &request).await?;
+        let found: Vec<(String, f64)> = inner.cmd("denied", &request).await?;
         let published_ms = found.last().map_or(since_ms, |(_, published_ms)| *published_ms as u64);
         let user_id = |(member, _): &(String, f64)| {
             let (until_ms, user_id) = member.split_once(' ')?;
@@ -338,6 +346,13 @@ fn decode_message(stored: &str) -> Option<ChatMessage> {
 }
 
 impl Inner {
+    /// Sends a write that changes nothing. Replicas and Sentinels refuse it, although they respond to `PING`.
+    async fn check_writable(&self) -> Option<()> {
+        let mut request = redis::cmd("ZREMRANGEBYSCORE");
+        request.arg(REVOCATIONS_KEY).arg("-inf").arg("-inf");
+        self.cmd::<u64>("denied", &request).await.map(drop)
+    }
+
     async fn cmd<T: redis::FromRedisValue>(&self, what: &'static str, cmd: &Cmd) -> Option<T> {
         let mut connection = self.connection.backend();
         self.request(what, cmd.query_async(&mut connection)).await
@@ -360,7 +375,7 @@ impl Inner {
         let response = match time::timeout(RESPONSE_TIMEOUT, response).await {
             Ok(response) => response.map_err(|error| {
                 self.connection.on_error(&error);
-                error.to_string()
+                connection::describe(&error)
             }),
             Err(_) => {
                 self.connection.on_timeout();

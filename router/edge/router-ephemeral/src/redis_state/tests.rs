@@ -288,6 +288,86 @@ async fn a_fast_clock_does_not_hide_later_revocations() {
     }
 }
 
+/// Waits until a probe reports `problem`.
+async fn wait_for_problem(redis_state: &RedisState, problem: &str) {
+    let until = Instant::now() + timing::limit(Duration::from_secs(20));
+    while !redis_state.probe().await.is_some_and(|why| why.contains(problem)) {
+        assert!(Instant::now() < until, "{:?}", redis_state.warning());
+        time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_replica_fails_the_probe_and_polls_keep_the_warning() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let primary = Service::start("redis", dirs[0].path(), &[]);
+    let (_, port) = primary.variable("REDIS").rsplit_once(':').unwrap();
+    let args = format!("--replicaof 127.0.0.1 {port}");
+    let replica = Service::start("redis", dirs[1].path(), &[("REDIS_ARGS", &args)]);
+    let redis_state = RedisState::open(replica.variable("REDIS")).unwrap();
+    wait_for_problem(&redis_state, "read-only replica").await;
+    assert_eq!(redis_state.fetch_revocations(0).await, None);
+    assert!(redis_state.warning().is_some());
+
+    redis_state.replace_credentials(primary.variable("REDIS")).unwrap();
+    wait_for_write(&redis_state, "ann").await;
+    assert_eq!(redis_state.probe().await, None);
+}
+
+#[tokio::test]
+async fn a_sentinel_fails_the_probe() {
+    // A socket's path must be short.
+    let dir = tempfile::tempdir_in("/tmp").unwrap();
+    std::fs::write(
+        dir.path().join("sentinel.conf"),
+        "port 0\nunixsocket socket\nlogfile log\n",
+    )
+    .unwrap();
+    let mut command = tokio::process::Command::new("redis-server");
+    command.args(["sentinel.conf", "--sentinel"]).current_dir(dir.path());
+    let _sentinel = command.kill_on_drop(true).spawn().unwrap();
+    let redis_state = RedisState::open(&format!("redis+unix://{}/socket", dir.path().display())).unwrap();
+    wait_for_problem(&redis_state, "not a Sentinel").await;
+    let warning = redis_state.warning().unwrap();
+    assert!(!warning.contains(REVOCATIONS_KEY), "{warning}");
+}
+
+/// The figures are those of `docs/operations/integrations.md`.
+#[tokio::test]
+async fn a_room_stays_within_its_documented_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Service::start("redis", dir.path(), &[]);
+    let redis_state = RedisState::open(server.variable("REDIS")).unwrap();
+    wait_for_write(&redis_state, "ann").await;
+    let inner = redis_state.0.as_ref().unwrap();
+    for (room, count) in [("small", 100), ("large", 5_000)] {
+        let viewers: Vec<u64> = (0..count).collect();
+        redis_state
+            .sync_viewers(&id(room), (NodeId(1), 1), &[NodeId(1)], &viewers)
+            .await
+            .unwrap();
+    }
+    let message = |cseq| ChatMessage {
+        text: "x".repeat(100),
+        ..line(1, cseq)
+    };
+    let chat: ChatWrite = (id("large"), (0..300).map(message).collect());
+    inner.write(&chat).await;
+    for (key, bytes_max, days) in [
+        ("rushroom:{small}:came", 1_000, 30),
+        ("rushroom:{large}:came", 15_000, 30),
+        ("rushroom:{large}:lines", 100_000, 1),
+    ] {
+        let bytes: u64 = inner
+            .cmd("viewers", redis::cmd("MEMORY").arg("USAGE").arg(key))
+            .await
+            .unwrap();
+        assert!(bytes <= bytes_max, "{key}: {bytes} bytes");
+        let ttl_s: i64 = inner.cmd("viewers", redis::cmd("TTL").arg(key)).await.unwrap();
+        assert!((1..=days * 86_400).contains(&ttl_s), "{key}: {ttl_s} s");
+    }
+}
+
 /// A handle without a server, and the receiver of its write queue.
 fn without_server() -> (RedisState, mpsc::Receiver<ChatWrite>) {
     let (chat_writes, receiver) = mpsc::channel(QUEUE_CAPACITY);
