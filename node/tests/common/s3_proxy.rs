@@ -18,7 +18,7 @@ pub(crate) enum Refusal {
     PutWithoutChecksum,
     /// Stores that predate `x-amz-checksum-*`.
     PutWithChecksum,
-    /// Google Cloud Storage.
+    /// Stores without `DeleteObjects`.
     BulkDelete,
     /// A key without `s3:DeleteObject`.
     Delete,
