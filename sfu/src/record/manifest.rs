@@ -1,8 +1,8 @@
 //! The manifest stored with each recording: its files, with their times, digests and gaps.
 //!
-//! It is rewritten after every segment, so a crash leaves a valid recording that is not marked `complete`. The node
-//! finalizes such a recording when it restarts (`Manifest::close`). Playlists are generated from the manifest on
-//! request.
+//! The manifest or its journal is written after every segment, so a crash leaves a valid recording that is not marked
+//! `complete`. The node finalizes such a recording when it restarts (`Manifest::close`). Playlists are generated from
+//! the manifest on request.
 
 use crate::record::segment::{Mark, Segment, sha256};
 use serde::{Deserialize, Serialize};

@@ -9,6 +9,7 @@
 mod backlog;
 pub mod depacketizer;
 pub mod h264;
+pub mod journal;
 pub mod manifest;
 pub mod mp4;
 mod recorder;

@@ -1,7 +1,7 @@
-//! Writes a recording's segments to the store in order, and updates the manifest after each.
+//! Writes a recording's segments to the store in order, and updates the manifest or its journal after each.
 //!
 //! ```text
-//!   AUCTION/STREAM/init-0.mp4  000001.m4s  000002.m4s  …  manifest.json
+//!   AUCTION/STREAM/init-0.mp4  000001.m4s  000002.m4s  …  manifest.json  journal-000033.json  …
 //! ```
 //!
 //! A segment that fails all attempts is marked as missing, and the writer moves on. An initialization segment is
@@ -10,6 +10,7 @@
 
 use crate::metrics::{self, SegmentOutcome};
 use crate::record::backlog::Backlog;
+use crate::record::journal::JournalCursor;
 use crate::record::manifest::Manifest;
 use crate::record::segment::Segment;
 use async_trait::async_trait;
@@ -36,12 +37,18 @@ pub struct StoreError(pub String);
 pub trait RecordingStore: Send + Sync + std::fmt::Debug {
     /// Writes a complete file, replacing any existing one. `path` is separated by `/`.
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError>;
+
+    /// Whether all readers of this store follow a manifest's journal. Otherwise every segment rewrites the manifest.
+    fn supports_journal(&self) -> bool {
+        false
+    }
 }
 
 /// Stores one recording.
 pub(crate) struct Writer {
     store: Arc<dyn RecordingStore>,
     manifest: Manifest,
+    journal: JournalCursor,
     /// Initialization segments that are not stored yet.
     inits: Vec<(String, Bytes)>,
 }
@@ -51,6 +58,7 @@ impl Writer {
         Writer {
             store,
             manifest,
+            journal: JournalCursor::default(),
             inits: Vec::new(),
         }
     }
@@ -65,7 +73,7 @@ impl Writer {
         }
         self.store_inits().await;
         self.manifest.complete = true;
-        self.store_manifest().await;
+        self.store_index().await;
     }
 
     async fn add(&mut self, segment: Segment) {
@@ -86,7 +94,7 @@ impl Writer {
                 self.manifest.missed(&name);
             }
         }
-        self.store_manifest().await;
+        self.store_index().await;
     }
 
     async fn store_inits(&mut self) -> bool {
@@ -99,13 +107,22 @@ impl Writer {
         true
     }
 
-    async fn store_manifest(&self) {
-        match serde_json::to_vec(&self.manifest) {
-            Ok(bytes) => {
-                // A failure is harmless, as the next manifest supersedes this one.
-                let _ = self.put(MANIFEST, bytes.into()).await;
+    /// Writes the manifest or the last page of its journal.
+    async fn store_index(&mut self) {
+        let (name, json) = match self.journal.advance(&self.manifest) {
+            Some((name, page)) => (name, serde_json::to_vec(&page)),
+            None => (MANIFEST.to_owned(), serde_json::to_vec(&self.manifest)),
+        };
+        let is_stored = match json {
+            Ok(bytes) => self.put(&name, bytes.into()).await,
+            Err(error) => {
+                tracing::error!(%error, "cannot serialize a recording's manifest");
+                false
             }
-            Err(error) => tracing::error!(%error, "cannot serialize a recording's manifest"),
+        };
+        // A failed write may or may not have taken effect. The whole manifest supersedes it in both cases.
+        if !is_stored || !self.store.supports_journal() {
+            self.journal = JournalCursor::default();
         }
     }
 
@@ -134,6 +151,7 @@ impl Writer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::journal::{JournalPage, page_name};
     use crate::record::mp4::Tracks;
     use crate::record::segment::sha256;
     use parking_lot::Mutex;
@@ -144,6 +162,21 @@ mod tests {
     struct MemoryStore {
         files: Mutex<BTreeMap<String, Bytes>>,
         failures: Mutex<Vec<(&'static str, u32)>>,
+        uploaded_bytes: Mutex<usize>,
+        has_old_readers: bool,
+    }
+
+    impl MemoryStore {
+        /// What a reader would find after a crash now.
+        fn recover(&self) -> Manifest {
+            let files = self.files.lock();
+            let mut manifest: Manifest = serde_json::from_slice(&files["lamp/s/manifest.json"]).unwrap();
+            while let Some(bytes) = files.get(&format!("lamp/s/{}", page_name(manifest.segments.len()))) {
+                let page: JournalPage = serde_json::from_slice(bytes).unwrap();
+                page.append_to(&mut manifest);
+            }
+            manifest
+        }
     }
 
     #[async_trait]
@@ -155,8 +188,13 @@ mod tests {
                     return Err(StoreError("refused".into()));
                 }
             }
+            *self.uploaded_bytes.lock() += bytes.len();
             self.files.lock().insert(path.into(), bytes);
             Ok(())
+        }
+
+        fn supports_journal(&self) -> bool {
+            !self.has_old_readers
         }
     }
 
@@ -167,7 +205,7 @@ mod tests {
             start_us: u64::from(number) * 1_000,
             duration_us: 1_000,
             lossy: false,
-            init: (number == 1).then(|| vec![0]),
+            init: (number % 10 == 1).then(|| vec![0]),
             joined_init: None,
             tracks: Tracks::default(),
             sha256: sha256(&bytes),
@@ -209,5 +247,61 @@ mod tests {
         // A segment is useless without its initialization segment.
         check(&[("init-0", ATTEMPTS)], &[], &[1]).await;
         check(&[("manifest", ATTEMPTS)], &[], &[]).await;
+    }
+
+    #[tokio::test]
+    async fn index_uploads_grow_linearly_and_always_list_every_segment() {
+        let store = Arc::new(MemoryStore::default());
+        let mut writer = Writer::new(store.clone(), Manifest::new(1, "lamp", "s"));
+        for number in 1..=1_200 {
+            writer.add(segment(number, false)).await;
+            // The first pages, and a whole interval between two manifests that needs a second page.
+            if number <= 70 || number > 1_160 {
+                assert!(store.recover() == writer.manifest, "after segment {number}");
+            }
+            if number.is_multiple_of(300) {
+                let manifest_bytes = serde_json::to_vec(&writer.manifest).unwrap().len();
+                let copies = *store.uploaded_bytes.lock() / manifest_bytes;
+                assert!(copies <= 50, "{copies} copies of {number} segments");
+            }
+        }
+        let backlog = Arc::new(Backlog::new(1));
+        backlog.end();
+        writer.run(backlog).await;
+        let manifest: Manifest = serde_json::from_slice(&store.files.lock()["lamp/s/manifest.json"]).unwrap();
+        assert!(manifest.complete);
+        assert_eq!(manifest.segments.len(), 1_200);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_next_segment_repairs_a_failed_index_write() {
+        for file in ["journal", "manifest"] {
+            let store = Arc::new(MemoryStore::default());
+            let mut writer = Writer::new(store.clone(), Manifest::new(1, "lamp", "s"));
+            for number in 1..=100 {
+                writer.add(segment(number, false)).await;
+            }
+            store.failures.lock().push((file, ATTEMPTS));
+            let mut times_behind = 0;
+            for number in 101..=112 {
+                writer.add(segment(number, false)).await;
+                times_behind += usize::from(store.recover() != writer.manifest);
+            }
+            assert_eq!(times_behind, 1, "{file}");
+        }
+    }
+
+    #[tokio::test]
+    async fn old_readers_get_the_whole_manifest_after_each_segment() {
+        let store = Arc::new(MemoryStore {
+            has_old_readers: true,
+            ..MemoryStore::default()
+        });
+        let mut writer = Writer::new(store.clone(), Manifest::new(1, "lamp", "s"));
+        for number in 1..=50 {
+            writer.add(segment(number, false)).await;
+            assert_eq!(store.recover(), writer.manifest);
+        }
+        assert!(store.files.lock().keys().all(|path| !path.contains("journal")));
     }
 }

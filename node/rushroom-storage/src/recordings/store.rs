@@ -8,6 +8,7 @@ use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use media_store::Backup as _;
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectStore, ObjectStoreExt as _, PutPayload};
+use sfu::record::journal::{JournalPage, page_name};
 use sfu::record::manifest::{FORMAT, Manifest};
 use sfu::record::{MANIFEST, RecordingStore, StoreError};
 use std::io;
@@ -91,7 +92,7 @@ impl RecordingStorage {
         Ok(self.store.list_with_delimiter(within).await?.common_prefixes)
     }
 
-    /// Reads a recording's manifest. Returns `None` if it is missing, or if it is unreadable, which is logged.
+    /// Reads a recording's manifest with its journal. Returns `None` if it is missing, or unreadable, which is logged.
     #[erased::boxed]
     pub async fn manifest(&self, dir: &Path) -> object_store::Result<Option<Manifest>> {
         let got = match self.store.get(&dir.clone().join(MANIFEST)).await {
@@ -106,7 +107,7 @@ impl RecordingStorage {
         }
         let manifest = serde_json::from_slice::<Manifest>(&got.bytes().await?);
         Ok(match manifest {
-            Ok(manifest) if manifest.format == FORMAT => Some(manifest),
+            Ok(manifest) if manifest.format == FORMAT => Some(self.with_journal(dir, manifest).await?),
             Ok(manifest) => {
                 log_unreadable(&format!("unsupported format {}", manifest.format));
                 None
@@ -116,6 +117,31 @@ impl RecordingStorage {
                 None
             }
         })
+    }
+
+    /// Appends the journal of an open recording, up to its first missing or corrupt page.
+    async fn with_journal(&self, dir: &Path, mut manifest: Manifest) -> object_store::Result<Manifest> {
+        let mut journal_bytes = 0;
+        let mut has_more = !manifest.complete;
+        while has_more {
+            let path = dir.clone().join(page_name(manifest.segments.len()));
+            let got = match self.store.get(&path).await {
+                Err(object_store::Error::NotFound { .. }) => break,
+                got => got?,
+            };
+            journal_bytes += got.meta.size;
+            let page: Option<JournalPage> = match journal_bytes <= MANIFEST_MAX {
+                true => serde_json::from_slice(&got.bytes().await?).ok(),
+                false => None,
+            };
+            let Some(page) = page else {
+                tracing::warn!(%path, "a recording's journal is corrupt; skipping its later segments");
+                break;
+            };
+            has_more = page.is_full();
+            page.append_to(&mut manifest);
+        }
+        Ok(manifest)
     }
 
     /// An auction's recordings, oldest first.

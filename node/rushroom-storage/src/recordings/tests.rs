@@ -111,6 +111,30 @@ async fn a_sweep_finalizes_only_this_nodes_interrupted_recordings() {
 }
 
 #[tokio::test]
+async fn a_journal_is_read_and_a_sweep_merges_it_into_the_manifest() {
+    let head = manifest(1, "a", false, 50);
+    let entry = serde_json::from_slice::<Manifest>(&head).unwrap().segments.remove(0);
+    let page = |count: usize| {
+        let segments = vec![&entry; count];
+        json!({"inits": [], "segments": segments}).to_string()
+    };
+    for (last_page, segments) in [(page(2), 35), ("{".to_owned(), 33)] {
+        let TempStore { store, _dir } = temp_store(0);
+        store.put("lamp/a/manifest.json", head.clone()).await.unwrap();
+        store.put("lamp/a/journal-000001.json", page(32).into()).await.unwrap();
+        store.put("lamp/a/journal-000033.json", last_page.into()).await.unwrap();
+        assert_eq!(recordings(&store).await[0].segments.len(), segments);
+
+        assert_eq!(store.sweep(1, 100_000, None).await.unwrap().finalized, 1);
+        let stored = std::fs::read(_dir.path().join("lamp/a/manifest.json")).unwrap();
+        let stored: Manifest = serde_json::from_slice(&stored).unwrap();
+        assert!(stored.broken_off);
+        assert_eq!(stored.segments.len(), segments);
+        assert_eq!(recordings(&store).await, [stored]);
+    }
+}
+
+#[tokio::test]
 async fn a_sweep_deletes_expired_recordings_with_all_their_files() {
     let TempStore { store, _dir } = temp_store(0);
     for file in ["lamp/a/000001.m4s", "lamp/a/manifest.json", "lamp/without/000001.m4s"] {
