@@ -48,6 +48,12 @@ pub struct HlsOptions {
     pub aac: Option<Arc<dyn AacEncoder>>,
 }
 
+impl HlsOptions {
+    fn available_aac(&self) -> Option<Arc<dyn AacEncoder>> {
+        self.aac.clone().filter(|aac| aac.is_available())
+    }
+}
+
 impl Default for HlsOptions {
     fn default() -> HlsOptions {
         HlsOptions {

@@ -134,7 +134,7 @@ impl HlsOrigin {
         self.admit(generation, &window, term)?;
         let auction = &generation.auction;
         tracing::info!(auction, previous_owner, "HLS packaging started");
-        let mut producer = Producer::new(generation, window, self.options.aac.clone(), self.clock, now_us);
+        let mut producer = Producer::new(generation, window, self.options.available_aac(), self.clock, now_us);
         let outcome = tokio::select! {
             outcome = producer.run() => outcome,
             () = self.replicate(generation) => Ok("another node took over"),
@@ -154,7 +154,10 @@ impl HlsOrigin {
         let interval_ms = video
             .ok_or(HlsError::NotFound)?
             .read(|state| state.encoder.scheduled_interval_ms());
-        let audio = self.options.aac.as_ref().map_or(AudioCodec::Opus, |_| AudioCodec::Aac);
+        let audio = self
+            .options
+            .available_aac()
+            .map_or(AudioCodec::Opus, |_| AudioCodec::Aac);
         let window = Window::new(self.options.part_target, audio, unix_ms.saturating_sub(LEAD_IN_MS));
         Ok(window.for_players(interval_ms))
     }

@@ -1,10 +1,14 @@
 //! The HLS packager's AAC encoder: ffmpeg, in the sandbox that also transcodes item videos.
 
+use media_store::ToolError;
 use sfu::hls::{AacEncoder, AacPipes};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
+const PROBE_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Arguments that meet the requirements of [`AacEncoder`].
 const FFMPEG_ARGS: [&str; 5] = [
     "-v error -nostdin -filter_threads 1",
@@ -18,7 +22,9 @@ const FFMPEG_ARGS: [&str; 5] = [
 ];
 
 #[derive(Debug)]
-struct SandboxedFfmpeg;
+struct SandboxedFfmpeg {
+    is_available: AtomicBool,
+}
 
 impl AacEncoder for SandboxedFfmpeg {
     fn start(&self) -> io::Result<AacPipes> {
@@ -31,27 +37,64 @@ impl AacEncoder for SandboxedFfmpeg {
             exit: process.exit,
         })
     }
+
+    fn is_available(&self) -> bool {
+        self.is_available.load(Ordering::Relaxed)
+    }
 }
 
-/// Returns the encoder if ffmpeg runs in the sandbox. The check needs `scratch`, an existing writable directory.
+/// Returns the encoder, unless ffmpeg fails in the sandbox. After a timeout, the encoder is unavailable until a probe in
+/// the background succeeds. The probes need `scratch`, an existing writable directory.
 #[erased::boxed]
 pub async fn detect(scratch: &Path) -> Option<Arc<dyn AacEncoder>> {
-    encoder_after(Box::pin(media_store::check_ffmpeg(scratch)).await)
+    let scratch = scratch.to_owned();
+    let probe = move || {
+        let scratch = scratch.clone();
+        async move { media_store::check_ffmpeg(&scratch).await }
+    };
+    detect_with(probe).await
 }
 
-fn encoder_after(probe: Result<(), String>) -> Option<Arc<dyn AacEncoder>> {
-    if let Err(reason) = probe {
-        // Not a warning: a healthy node may have no sandbox, as in the Helm chart. `rushroom doctor` reports it.
-        tracing::info!(%reason, "HLS audio stays Opus, which Apple devices may not play");
+async fn detect_with<F>(mut probe: impl FnMut() -> F + Send + 'static) -> Option<Arc<dyn AacEncoder>>
+where
+    F: Future<Output = Result<(), ToolError>> + Send + 'static,
+{
+    let mut outcome = probe().await.inspect_err(log_failure);
+    if matches!(outcome, Err(ToolError::Failed(_))) {
         return None;
     }
-    Some(Arc::new(SandboxedFfmpeg))
+    let is_available = AtomicBool::new(outcome.is_ok());
+    let encoder = Arc::new(SandboxedFfmpeg { is_available });
+    let weak = Arc::downgrade(&encoder);
+    erased::spawn(async move {
+        while matches!(outcome, Err(ToolError::TimedOut)) {
+            tokio::time::sleep(PROBE_RETRY_DELAY).await;
+            let Some(encoder) = weak.upgrade() else { return };
+            outcome = probe().await.inspect_err(log_failure);
+            if outcome.is_ok() {
+                tracing::info!("ffmpeg runs in the sandbox; new HLS streams have AAC audio");
+                encoder.is_available.store(true, Ordering::Relaxed);
+            }
+        }
+    });
+    Some(encoder)
+}
+
+fn log_failure(error: &ToolError) {
+    match error {
+        ToolError::TimedOut => {
+            tracing::warn!("the ffmpeg probe timed out; HLS audio stays Opus until a retry succeeds")
+        }
+        // Not a warning: a healthy node may have no sandbox, as in the Helm chart. `rushroom doctor` reports it.
+        ToolError::Failed(reason) => tracing::info!(%reason, "HLS audio stays Opus, which Apple devices may not play"),
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{detect, encoder_after};
+    use super::{PROBE_RETRY_DELAY, ToolError, detect, detect_with};
     use sfu::hls::{AacConverter, AacFrame};
+    use std::future::ready;
     use std::path::Path;
     use std::process::Command;
     use std::time::{Duration, Instant};
@@ -95,14 +138,30 @@ mod tests {
         pcm.chunks(96_000).take(3).map(loudest).collect()
     }
 
-    #[test]
-    fn a_missing_sandbox_is_logged_but_is_no_warning() {
+    #[tokio::test]
+    async fn a_missing_sandbox_is_logged_but_is_no_warning() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let logs = tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish();
-        let encoder = tracing::subscriber::with_default(logs, || encoder_after(Err("no bwrap".into())));
+        let _logging = tracing::subscriber::set_default(logs);
+        let encoder = detect_with(|| ready(Err(ToolError::Failed("no bwrap".into())))).await;
         assert!(encoder.is_none());
         let logged = std::fs::read_to_string(file.path()).unwrap();
         assert!(logged.contains("INFO") && logged.contains("no bwrap"), "{logged}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_probe_that_times_out_warns_and_is_retried() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let logs = tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish();
+        let _logging = tracing::subscriber::set_default(logs);
+        let mut outcomes = [Err(ToolError::TimedOut), Err(ToolError::TimedOut), Ok(())].into_iter();
+        let encoder = detect_with(move || ready(outcomes.next().unwrap())).await.unwrap();
+        for is_available in [false, false, true] {
+            assert_eq!(encoder.is_available(), is_available);
+            tokio::time::sleep(PROBE_RETRY_DELAY + Duration::from_secs(1)).await;
+        }
+        let logged = std::fs::read_to_string(file.path()).unwrap();
+        assert_eq!(logged.matches("WARN").count(), 2, "{logged}");
     }
 
     #[tokio::test]

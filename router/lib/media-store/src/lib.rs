@@ -33,6 +33,7 @@ mod vips;
 pub use decode::IMAGE_BYTES_MAX;
 pub use jpeg::ensure_jpeg;
 pub use photo::{shrink, thumbnail};
+pub use sandbox::ToolError;
 pub use sandbox::streaming::{StreamingProcess, spawn_ffmpeg};
 pub use store::presign::{PresignedChunk, PutSigner};
 pub use store::{Backup, MediaStore, UploadMeta, content_type};
@@ -72,8 +73,8 @@ pub async fn check_tools(scratch: &std::path::Path) -> [(&'static str, Result<()
 /// # Errors
 /// The reason why ffmpeg does not run in the sandbox.
 #[erased::boxed]
-pub async fn check_ffmpeg(scratch: &std::path::Path) -> Result<(), String> {
-    sandbox::FFMPEG.ready(scratch).await
+pub async fn check_ffmpeg(scratch: &std::path::Path) -> Result<(), ToolError> {
+    sandbox::FFMPEG.probe(scratch).await
 }
 
 /// Why an upload could not be processed. Shown to the seller.

@@ -310,6 +310,17 @@ pub(crate) async fn read_output(file: &Path) -> Result<Bytes, ProcessError> {
         .map_err(ProcessError::transient)
 }
 
+/// Why a program did not run in the sandbox.
+#[derive(Debug, thiserror::Error)]
+pub enum ToolError {
+    /// The machine may only be busy, so another attempt can succeed.
+    #[error("cannot start the sandbox: timed out")]
+    TimedOut,
+    /// The sandbox or the program failed, for this reason.
+    #[error("{0}")]
+    Failed(String),
+}
+
 /// A program that the host provides.
 pub(crate) struct Tool {
     program: &'static str,
@@ -331,8 +342,13 @@ impl Tool {
         }
     }
 
-    /// Checks that the program runs in the sandbox, in a new directory under `scratch`. Success is cached.
+    /// Like [`Tool::probe`], with the error as a message.
     pub(crate) async fn ready(&self, scratch: &Path) -> Result<(), String> {
+        self.probe(scratch).await.map_err(|error| error.to_string())
+    }
+
+    /// Checks that the program runs in the sandbox, in a new directory under `scratch`. Success is cached.
+    pub(crate) async fn probe(&self, scratch: &Path) -> Result<(), ToolError> {
         if self.is_ready.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -345,16 +361,16 @@ impl Tool {
                 .await
         };
         let output = match time::timeout(limits.timeout, probe).await {
-            Ok(output) => output.map_err(|error| format!("cannot start the sandbox: {error}"))?,
-            Err(elapsed) => return Err(format!("cannot start the sandbox: {elapsed}")),
+            Ok(output) => output.map_err(|error| ToolError::Failed(format!("cannot start the sandbox: {error}")))?,
+            Err(_) => return Err(ToolError::TimedOut),
         };
         if !output.status.success() {
-            return Err(format!(
+            return Err(ToolError::Failed(format!(
                 "cannot run {} in the sandbox (it needs the Debian packages {} and bubblewrap): {}",
                 self.program,
                 self.debian_package,
                 String::from_utf8_lossy(&output.stderr).trim_end()
-            ));
+            )));
         }
         self.is_ready.store(true, Ordering::Relaxed);
         Ok(())

@@ -32,6 +32,11 @@ const INPUT_BURST_MAX: Duration = Duration::from_secs(30);
 pub trait AacEncoder: Send + Sync + std::fmt::Debug {
     /// Starts one process, without waiting for it to be ready.
     fn start(&self) -> io::Result<AacPipes>;
+
+    /// Whether the encoder is known to work. Timelines that begin before then keep Opus.
+    fn is_available(&self) -> bool {
+        true
+    }
 }
 
 /// A running encoder process.
