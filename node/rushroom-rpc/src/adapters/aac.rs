@@ -43,7 +43,7 @@ impl AacEncoder for SandboxedFfmpeg {
     }
 }
 
-/// Returns the encoder, unless ffmpeg fails in the sandbox. After a timeout, the encoder is unavailable until a probe in
+/// Returns the encoder, unless ffmpeg fails in the sandbox. After a timeout, it is unavailable until a probe in
 /// the background succeeds. The probes need `scratch`, an existing writable directory.
 #[erased::boxed]
 pub async fn detect(scratch: &Path) -> Option<Arc<dyn AacEncoder>> {
