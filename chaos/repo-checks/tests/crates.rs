@@ -31,7 +31,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("api", &[]),
     ("client", &["api"]),
     ("pem-file", &[]),
-    ("archive", &["egress", "erased", "pem-file", "metric-table"]),
+    ("archive", &["egress", "erased", "pem-file", "placement", "metric-table"]),
     ("media-store", &["erased"]),
     ("commerce-types", &["auction", "marketplace"]),
     ("order-model", &["auction", "commerce-types", "marketplace"]),

@@ -8,6 +8,7 @@
 //! During an archive outage only ids are buffered, and the archiver later catches up from the shards. Writes are
 //! idempotent, so a deposed leader and its successor can safely archive the same shard.
 
+mod epoch;
 mod pass;
 mod sellers;
 mod source;
@@ -16,19 +17,23 @@ mod tests;
 
 use admission::Controller;
 use archive::Archive;
+use epoch::ReplicaEpoch;
 use erased::JoinSetExt as _;
 use pass::{Pass, PassError};
 use placement::{NodeId, ShardId};
 use raft_store::Host;
 use source::ReplicaSource;
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 
 /// Retry delay after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Poll interval for changes in the set of local replicas.
+/// Poll interval for changes in the set of local replicas, and in their epochs.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval between checks for rows that a restore has discarded.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The archiver of one node.
 #[derive(Clone)]
@@ -55,6 +60,7 @@ impl Archiver {
         let mut tasks = JoinSet::new();
         tasks.spawn_boxed(self.archive.clone().probe_health());
         tasks.spawn_boxed(sellers::index_sellers(self.host.clone(), self.archive.clone()));
+        tasks.spawn_boxed(self.clone().sweep());
         let mut running: BTreeMap<ShardId, AbortHandle> = BTreeMap::new();
         let mut changes = self.host.leadership_changes();
         loop {
@@ -86,19 +92,68 @@ impl Archiver {
         assigned.map(|(shard, ..)| shard).collect()
     }
 
+    /// Deletes the rows that restores have discarded. Shard 1's leader does so for a shared archive. Never returns.
+    async fn sweep(self) {
+        let mut failure_logged = false;
+        loop {
+            tokio::time::sleep(SWEEP_INTERVAL).await;
+            if self.archive.is_shared() && !self.assigned_shards().contains(&ShardId(1)) {
+                continue;
+            }
+            let result = self.archive.sweep().await;
+            if !failure_logged && let Err(why) = &result {
+                tracing::warn!(%why, "cannot sweep the archive for discarded rows; retrying every minute");
+            }
+            failure_logged = result.is_err();
+        }
+    }
+
+    async fn epoch_changed(&self, shard: ShardId, epoch: ReplicaEpoch) {
+        while ReplicaEpoch::of(&self.host, shard) == Some(epoch) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn run_pass(
+        &self,
+        shard: ShardId,
+        epoch: ReplicaEpoch,
+        on_caught_up: impl FnOnce() + Send,
+    ) -> Result<Infallible, PassError> {
+        let Some(writer) = epoch.open_writer(&self.archive).await? else {
+            // An empty replica is waiting for its snapshot or its restore, which is no failure.
+            while self.host.pending_changes(shard, 0, 0, 0)?.auctions.is_empty() {
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            let is_outdated = ReplicaEpoch::of(&self.host, shard) == Some(epoch);
+            return Err(if is_outdated {
+                epoch.outdated_error()
+            } else {
+                PassError::Replaced
+            });
+        };
+        let source = ReplicaSource::new(shard, self.host.clone(), writer.clone());
+        Pass::new(shard.0, &source, &writer, self.admission.clone())
+            .run(on_caught_up)
+            .await
+    }
+
     /// Archives a shard until its local replica is gone, and retries after failures.
     async fn follow(&self, shard: ShardId) {
         let mut failure_logged = false;
         loop {
-            let source = ReplicaSource::new(shard, self.host.clone(), self.archive.clone());
+            let Some(epoch) = ReplicaEpoch::of(&self.host, shard) else {
+                return;
+            };
             let on_caught_up = || {
                 if std::mem::take(&mut failure_logged) {
                     tracing::info!(shard = shard.0, "archiving resumed");
                 }
             };
-            let Err(end) = Pass::new(shard.0, &source, &self.archive, self.admission.clone())
-                .run(on_caught_up)
-                .await;
+            let Err(end) = tokio::select! {
+                end = self.run_pass(shard, epoch, on_caught_up) => end,
+                () = self.epoch_changed(shard, epoch) => Err(PassError::Replaced),
+            };
             match end {
                 PassError::NotHere | PassError::Gone => return,
                 PassError::Replaced => {}

@@ -20,7 +20,13 @@ use std::{
 use testkit::timing;
 
 /// Polls `/api/v1/{path}` until it lists exactly the auctions `wanted`, and returns the page.
-async fn found(cluster: &Cluster, index: usize, path: &str, who: Option<&Session>, wanted: &[&str]) -> Value {
+pub(crate) async fn found(
+    cluster: &Cluster,
+    index: usize,
+    path: &str,
+    who: Option<&Session>,
+    wanted: &[&str],
+) -> Value {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let request = http::client().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));

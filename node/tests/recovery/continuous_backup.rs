@@ -1,7 +1,9 @@
 //! Continuous backup of real nodes to a directory, and `restore --all` from it into a new cluster.
 
+use crate::auctions::archive::found;
 use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, run_admin};
 use age::secrecy::ExposeSecret as _;
+use client::Session;
 use serde_json::Value;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -103,6 +105,42 @@ async fn assert_prices(api: &client::Api, lots: &[String], price: u64) {
     }
 }
 
+const BUY_NOW: u64 = 5_000;
+
+async fn start_buy_now_lot(api: &client::Api, seller: &Session, id: &str) {
+    let mut lot = auction(id, 3_600_000);
+    lot.title = id.into();
+    lot.buy_now = Some(BUY_NOW);
+    let seller = api.with_token(&seller.token);
+    seller.create(&lot).await.unwrap();
+    seller.start(id).await.unwrap();
+}
+
+/// Sells "vase" and a new lot, and waits until every node has archived both sales.
+async fn sell_two_lots(cluster: &Cluster, seller: &Session, buyers: &[Session]) {
+    let api = cluster.api(1);
+    start_buy_now_lot(&api, seller, "bowl").await;
+    for (id, buyer) in ["vase", "bowl"].into_iter().zip(buyers) {
+        assert!(api.with_token(&buyer.token).bid(id, BUY_NOW, "buy").await.unwrap().ok);
+        for index in 0..3 {
+            found(cluster, index, "me/history", Some(buyer), &[id]).await;
+        }
+    }
+}
+
+/// After the restore, "vase" is open again and "bowl" never existed.
+async fn assert_sales_are_rewound(cluster: &Cluster, buyers: &[Session]) {
+    for index in 0..3 {
+        found(cluster, index, "search?q=vase&state=live", None, &["vase"]).await;
+        found(cluster, index, "search?q=bowl", None, &[]).await;
+        found(cluster, index, "search?state=closed", None, &[]).await;
+        for buyer in buyers {
+            let history = found(cluster, index, "me/history", Some(buyer), &[]).await;
+            assert!(history["items"].is_array(), "{history}");
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one() {
     let dir = tempfile::tempdir().unwrap();
@@ -123,6 +161,7 @@ async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one(
         seller.create(&auction(id, 3_600_000)).await.unwrap();
         seller.start(id).await.unwrap();
     }
+    start_buy_now_lot(&api, &seller, "vase").await;
     wait_until_backed_up(&cluster.nodes[1], url).await;
     bid_on_all(0, 1_000).await;
     let earlier = rfc3339(quiet_moment().await);
@@ -155,11 +194,13 @@ async fn a_destroyed_cluster_is_restored_to_the_latest_moment_or_an_earlier_one(
         true
     );
     assert_prices(&api, &lots, 1_100).await;
+    sell_two_lots(&cluster, &seller, &bidders).await;
 
     wait_until_backed_up(node, url).await;
     let rewind = ["--at", &earlier, "--pause", "--force", "to undo the second bids"];
-    assert_eq!(admin_json(node, &[&restore[..], &rewind].concat())["paused"], 12);
+    assert_eq!(admin_json(node, &[&restore[..], &rewind].concat())["paused"], 13);
     assert_prices(&api, &lots, 1_000).await;
+    assert_sales_are_rewound(&cluster, &bidders).await;
     wait_until_backed_up(node, url).await;
     admin_json(node, &["backup", "verify", url, "--identity", key_file]);
     cluster.assert_no_panic();

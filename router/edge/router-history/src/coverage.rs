@@ -21,6 +21,11 @@ impl Coverage {
         if is_required { Self::EveryNode } else { Self::AnyNode }
     }
 
+    /// Whether a node's copy of a record counts. A former replica may hold a sale that a restore has discarded.
+    pub(super) fn trusts(self, map: &ClusterMap, node: NodeId, record_id: &str) -> bool {
+        !matches!(self, Coverage::EveryShard) || map.replica_on(map.shard_of(record_id), node).is_some()
+    }
+
     pub(super) fn is_met(self, map: &ClusterMap, responding: &BTreeSet<NodeId>) -> bool {
         let has_replica = |shard| map.replicas_of(shard).iter().any(|(node, _)| responding.contains(node));
         match self {
@@ -49,6 +54,10 @@ mod tests {
         };
         assert!(Coverage::EveryShard.is_met(&map, &[1, 4].map(NodeId).into()));
         assert!(!Coverage::EveryShard.is_met(&map, &[1, 2].map(NodeId).into()));
+        // "guest" is on shard 1.
+        assert!(Coverage::EveryShard.trusts(&map, NodeId(1), "guest"));
+        assert!(!Coverage::EveryShard.trusts(&map, NodeId(4), "guest"));
+        assert!(Coverage::EveryNode.trusts(&map, NodeId(4), "guest"));
         assert!(Coverage::AnyNode.is_met(&map, &[1, 2].map(NodeId).into()));
     }
 }

@@ -51,7 +51,8 @@ pub async fn page<T: DeserializeOwned>(
     Ok((items.collect(), next))
 }
 
-/// Reads up to `limit` records of a list after a position, newest first.
+/// Reads up to `limit` records of a list after a position, newest first. With [`Coverage::EveryShard`], a record that
+/// only a former replica has gets an empty body.
 #[erased::boxed]
 pub async fn read_records(
     state: &Arc<HistoryState>,
@@ -86,7 +87,17 @@ async fn merge_from_all_nodes(
         return Err(archive_unavailable());
     }
     let mut notes: BTreeMap<(Reverse<u64>, String), Record> = BTreeMap::new();
-    for note in responses.into_iter().flatten().flatten() {
+    let records = map
+        .nodes
+        .keys()
+        .zip(responses)
+        .flat_map(|(node, response)| response.into_iter().flatten().map(move |note| (*node, note)));
+    for (node, mut note) in records {
+        if !coverage.trusts(&map, node, &note.id) {
+            // It keeps its position, because a short page would end the list.
+            note.order = 0;
+            note.body.clear();
+        }
         let known = notes
             .entry((Reverse(note.at_ms), note.id.clone()))
             .or_insert_with(|| note.clone());

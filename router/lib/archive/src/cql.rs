@@ -12,8 +12,10 @@ mod invalidation;
 mod read_cache;
 mod rejection;
 pub(crate) mod schema;
+mod sweep;
 mod topology;
 
+use crate::epochs::EpochTable;
 use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, failed};
 use address::{CqlAddress, parse};
 use async_trait::async_trait;
@@ -165,7 +167,9 @@ impl Connection {
         }
         let session = builder.build().await.map_err(failed)?;
         topology::Topology::of(&session).check_datacenter(address.datacenter.as_deref())?;
-        schema::open(&session, &address.keyspace, address.replicas).await?;
+        // In its own task, so that a cancelled request does not leave the migration lock held.
+        let migration = tokio::spawn(schema::open(session, address.keyspace.clone(), address.replicas));
+        let session = migration.await.map_err(failed)??;
         let prepare = async |text: &str| {
             let mut statement = session.prepare(text).await.map_err(failed)?;
             // Every statement is idempotent, which lets the driver retry it.
@@ -507,6 +511,11 @@ impl Store for Cql {
         let text = rows.maybe_first_row::<(String,)>().map_err(failed)?;
         text.map(|(text,)| serde_json::from_str(&text).map_err(crate::rejected))
             .transpose()
+    }
+
+    async fn delete_obsolete(&self, epochs: Arc<EpochTable>) -> Result<(), ArchiveError> {
+        let conn = self.conn().await?;
+        sweep::delete_obsolete(&conn, &epochs).await
     }
 
     async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {

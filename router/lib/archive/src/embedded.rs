@@ -11,6 +11,9 @@
 //! If the file is corrupt or needs a full repair scan, the node starts without it, and the next operation tries to open
 //! it.
 
+mod sweep;
+
+use crate::epochs::{EPOCHS_LIST, EpochTable};
 use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, failed};
 use async_trait::async_trait;
 use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
@@ -323,6 +326,10 @@ fn put_records<'a>(txn: &WriteTransaction, records: impl Iterator<Item = &'a Rec
     let mut table = txn.open_table(RECORDS)?;
     for record in records {
         let place = (record.list.as_str(), !record.at_ms, record.id.as_str());
+        // An aborted archiver's write may still be running, and must not lower an epoch.
+        if record.list == EPOCHS_LIST && table.get(place)?.is_some_and(|stored| stored.value().0 > record.order) {
+            continue;
+        }
         table.insert(place, (record.order, record.body.as_str()))?;
     }
     Ok(())
@@ -341,6 +348,10 @@ impl Store for Embedded {
         let text = self.run(read).await?;
         text.map(|text| serde_json::from_str(&text).map_err(crate::rejected))
             .transpose()
+    }
+
+    async fn delete_obsolete(&self, epochs: Arc<EpochTable>) -> Result<(), ArchiveError> {
+        sweep::delete_obsolete(self, &epochs).await
     }
 
     async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {

@@ -13,20 +13,24 @@
 //!
 //! Writes are idempotent, because rows have natural keys such as `(auction, seq)`. In the shared archive, an auction's
 //! rows use its version as their write timestamp, so the newer state wins whatever order writers arrive in.
+//! After a restore, a shard's auctions get new keys (`epochs`), and readers skip the old ones (`rewind`).
 //!
 //! Change detection is in `node`. The JSON that is stored for an auction is rendered by the edge.
 
 mod cql;
 mod embedded;
+mod epochs;
 mod metrics;
 mod outbox;
 mod poison;
 mod projection;
 mod remote;
+mod rewind;
 mod sellers;
 mod terms;
 
 pub use self::metrics::{TABLE as METRICS, report_skipped};
+pub use epochs::ShardEpoch;
 pub use outbox::Outbox;
 pub use poison::write_isolating;
 pub use projection::{AuctionState, AuctionSummary, AuctionWrite, OrderRow, Phase, SearchFields, price_lists, project};
@@ -35,6 +39,7 @@ pub use sellers::{NAME_LIST_PREFIX, SellerIndex};
 pub use terms::{INDEX_VERSION, SearchText, Spelling, TextQuery, lowercase};
 
 use async_trait::async_trait;
+use epochs::{EpochTable, FIRST_EPOCH, is_projected, row_key};
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -92,8 +97,8 @@ impl ListEntry {
 /// A record in a time-ordered list: a chat message, an audit entry or an order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The list's name: `chat/AUCTION`, `kept/AUCTION`, `said/USER`, `orders`, `orders/USER`, `audit` or
-    /// `skipped/SHARD`.
+    /// The list's name: `chat/AUCTION`, `kept/AUCTION`, `said/USER`, `orders`, `orders/USER`, `audit`,
+    /// `skipped/SHARD`, `epochs` or `sweeps`.
     pub list: String,
     /// Time in Unix milliseconds.
     pub at_ms: u64,
@@ -113,7 +118,7 @@ pub type Cursor = (u64, String);
 pub struct Checkpoint {
     /// The [`INDEX_VERSION`] that the auctions were indexed with. 0 in release 0.1.0.
     pub index_version: u8,
-    /// The shard's feed epoch, which is below 2^48. In a new epoch, archiving starts over.
+    /// The shard's feed epoch, which is below 2^47. In a new epoch, archiving starts over.
     pub epoch: u64,
     /// Number of settled auctions archived.
     pub settled: u64,
@@ -143,10 +148,12 @@ impl Checkpoint {
     }
 }
 
-/// The operations of an archive backend. [`Archive`] documents them.
+/// The operations of an archive backend. [`Archive`] documents them. A backend sees row keys in place of auction ids.
 #[async_trait]
 trait Store: Send + Sync + 'static {
     async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError>;
+    /// Deletes the auctions and orders of earlier epochs. Not atomic.
+    async fn delete_obsolete(&self, epochs: Arc<EpochTable>) -> Result<(), ArchiveError>;
     /// Not atomic: after an error, some of the writes may have been applied.
     async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError>;
     async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError>;
@@ -164,6 +171,9 @@ pub struct Archive {
     store: Arc<dyn Store>,
     shared: bool,
     sellers: Arc<SellerIndex>,
+    cached_epochs: Arc<Mutex<rewind::CachedEpochs>>,
+    /// Set by [`Archive::writer`].
+    writer_epoch: Option<u64>,
     /// The last failure and its time, until the archive is known to be healthy again.
     last_failure: Arc<Mutex<Option<(ArchiveError, Instant)>>>,
     /// Counts the times that the backend was reopened and may have lost unsynced writes.
@@ -220,6 +230,8 @@ impl Archive {
             store,
             shared,
             sellers: Arc::default(),
+            cached_epochs: Arc::default(),
+            writer_epoch: None,
             last_failure: Arc::default(),
             reopen_count,
         }
@@ -291,15 +303,32 @@ impl Archive {
     /// Fails if the archive is unavailable.
     #[erased::boxed]
     pub async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
-        self.track_read(self.store.summary(auction).await)
+        let key = match self.writer_epoch {
+            Some(epoch) => row_key(auction, epoch),
+            None => self.epochs().await?.current_key(auction),
+        };
+        let summary = self.track_read(self.store.summary(&key).await)?;
+        Ok(summary.map(|summary| AuctionSummary {
+            auction: auction.to_owned(),
+            ..summary
+        }))
     }
 
-    /// Applies writes produced by [`project()`].
+    /// Applies writes produced by [`project()`], in the epoch of an [`Archive::writer`] and otherwise in the first.
     ///
     /// # Errors
     /// On failure, the caller must repeat all of them.
     #[erased::boxed]
     pub async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {
+        let epoch = self.writer_epoch.unwrap_or(FIRST_EPOCH);
+        let keyed = |mut write: AuctionWrite| {
+            write.summary.auction = row_key(&write.summary.auction, epoch);
+            for record in &mut write.records {
+                record.id = row_key(&record.id, epoch);
+            }
+            write
+        };
+        let writes: Vec<AuctionWrite> = writes.into_iter().map(keyed).collect();
         self.track(self.store.put(writes).await)
     }
 
@@ -318,7 +347,9 @@ impl Archive {
         if let Some(query) = list.strip_prefix(NAME_LIST_PREFIX) {
             return Ok(self.sellers.find(query, limit));
         }
-        self.track_read(self.store.list(list, after, limit).await)
+        let store = &self.store;
+        let read = move |after, limit| async move { store.list(list, after, limit).await };
+        self.read_current(after, limit, read).await
     }
 
     /// Like [`Archive::list`], for several lists concurrently.
@@ -344,7 +375,9 @@ impl Archive {
         if auctions.is_empty() {
             return Ok(Vec::new());
         }
-        self.track_read(self.store.bodies(auctions).await)
+        let epochs = self.epochs().await?;
+        let keys = auctions.iter().map(|auction| epochs.current_key(auction)).collect();
+        self.track_read(self.store.bodies(keys).await)
     }
 
     /// Reads an auction's events after sequence number `after`, oldest first, as stored. They are complete only
@@ -354,7 +387,8 @@ impl Archive {
     /// Fails if the archive is unavailable.
     #[erased::boxed]
     pub async fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, ArchiveError> {
-        self.track_read(self.store.events(auction, after, limit).await)
+        let key = self.epochs().await?.current_key(auction);
+        self.track_read(self.store.events(&key, after, limit).await)
     }
 
     /// Stores records. A caller that must not wait uses an [`Outbox`] instead.
@@ -372,7 +406,12 @@ impl Archive {
     /// Fails if the archive is unavailable.
     #[erased::boxed]
     pub async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
-        self.track_read(self.store.records(list, after, limit).await)
+        if !is_projected(list) {
+            return self.track_read(self.store.records(list, after, limit).await);
+        }
+        let store = &self.store;
+        let read = move |after, limit| async move { store.records(list, after, limit).await };
+        self.read_current(after, limit, read).await
     }
 
     /// Reads a shard's checkpoint.
@@ -381,7 +420,8 @@ impl Archive {
     /// Fails if the archive is unavailable.
     #[erased::boxed]
     pub async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
-        self.track(self.store.checkpoint(shard).await)
+        let stored = self.track(self.store.checkpoint(shard).await)?;
+        Ok(self.decode_checkpoint(stored))
     }
 
     /// Advances a shard's checkpoint, which also makes all earlier writes durable.
@@ -390,6 +430,7 @@ impl Archive {
     /// Fails if the archive is unavailable.
     #[erased::boxed]
     pub async fn set_checkpoint(&self, shard: u32, checkpoint: Checkpoint) -> Result<(), ArchiveError> {
+        let checkpoint = self.encode_checkpoint(checkpoint);
         self.track(self.store.set_checkpoint(shard, checkpoint).await)
     }
 }

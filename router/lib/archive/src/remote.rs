@@ -1,8 +1,10 @@
 //! The archive of a node that stores nothing. It sends its records to another node, and its own reads find nothing, so
 //! the edge reads from the shard nodes as it does for shards that it does not replicate.
 
+use crate::epochs::EpochTable;
 use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, rejected};
 use async_trait::async_trait;
+use std::sync::Arc;
 
 /// The destination of the records of [`Archive::remote`](crate::Archive::remote).
 #[async_trait]
@@ -17,6 +19,10 @@ pub(crate) struct Remote<S>(pub(crate) S);
 impl<S: RecordSink> Store for Remote<S> {
     async fn summary(&self, _: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         Ok(None)
+    }
+
+    async fn delete_obsolete(&self, _: Arc<EpochTable>) -> Result<(), ArchiveError> {
+        Ok(())
     }
 
     async fn put(&self, _: Vec<AuctionWrite>) -> Result<(), ArchiveError> {

@@ -1,5 +1,6 @@
--- Migration steps of the shared archive, applied by cql/schema.rs. Add new steps at the end and make them idempotent.
--- Never edit a released step.
+-- Migration steps of the shared archive, applied by cql/schema.rs. Add new steps at the end. Never edit a released one.
+-- A step is `CREATE TABLE IF NOT EXISTS` or `ALTER TABLE table ADD column type`, which both databases accept.
+-- The auction ids of a restored shard end in `!EPOCH` (epochs.rs).
 -- Times are Unix milliseconds. An auction's rows use its version as their write timestamp, so the newer state wins.
 -- `age` is 9007199254740992 - at_ms, so ascending order is newest first.
 

@@ -8,6 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+mod rewind;
 #[path = "../../../../.ci/services/service.rs"]
 mod service;
 
@@ -229,6 +230,8 @@ async fn cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead() {
     check_bucket_pruning(node, &open("whole")).await;
     check_invalidation(node, &open("whole"), &open("whole")).await;
     check_read_ahead(node, &open("whole")).await;
+    create_tables(node, &open("restored")).await;
+    rewind::check(|| open("restored")).await;
     check_poison(node, &open("poison")).await;
     let pid = cassandra.pids()["node2"];
     let killed = std::process::Command::new("kill")

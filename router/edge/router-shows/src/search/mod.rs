@@ -10,7 +10,7 @@ use quick_cache::sync::Cache;
 use router_auth::rate_limits::RateLimits;
 use router_core::{options::Options, ports::Chats, routing::ShardRouter};
 use router_live::auctions::lists::AuctionLists;
-use std::sync::Arc;
+use std::{sync::Arc, time::Instant};
 
 /// State of the search endpoints.
 pub struct SearchState {
@@ -27,6 +27,6 @@ pub struct SearchState {
     pub active_cache: ActiveCache,
     /// Admits one long scan at a time.
     pub scan_permits: tokio::sync::Semaphore,
-    /// Cached JSON of closed auctions that only other nodes store.
-    pub closed_bodies: Cache<String, String>,
+    /// Cached JSON of closed auctions that only other nodes store, and when it was read.
+    pub closed_bodies: Cache<String, (Instant, String)>,
 }

@@ -16,7 +16,11 @@ use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::{Duration, Instant},
 };
+
+/// How long another node's closed auction is cached. Only a restore can change it.
+const BODY_TTL: Duration = Duration::from_secs(60);
 
 /// A batch of list rows, newest first.
 pub struct RowBatch {
@@ -193,7 +197,10 @@ impl<'s> ListReader<'s> {
             return Ok(known);
         }
         let body = |(auction, known): (String, Option<String>)| async move {
-            match known {
+            // A node's archive misses the restores of shards that it no longer replicates.
+            let shard = self.state.routes.map().shard_of(&auction);
+            let is_local = self.sources.get(&shard) == Some(&self.me());
+            match known.filter(|_| is_local) {
                 Some(body) => Some(body),
                 None => self.fetch_body(&auction).await,
             }
@@ -203,9 +210,10 @@ impl<'s> ListReader<'s> {
 
     async fn fetch_body(&self, auction: &str) -> Option<String> {
         let bodies = &self.state.closed_bodies;
-        let known = bodies.get(auction);
-        if known.is_some() {
-            return known;
+        if let Some((read_at, body)) = bodies.get(auction)
+            && read_at.elapsed() < BODY_TTL
+        {
+            return Some(body);
         }
         let id = Id::parse(auction)?;
         let (routes, shards) = (&self.state.routes, &self.state.routes.auctions);
@@ -214,8 +222,7 @@ impl<'s> ListReader<'s> {
         let view = routes.nearest(shard, read).await.ok()?;
         let is_closed = matches!(view.phase, Phase::Closed(_)) && !view.is_private();
         let body = is_closed.then(|| records::auction(&view, shard.0))?;
-        // Closed auctions are immutable and safe to cache.
-        bodies.insert(auction.to_owned(), body.clone());
+        bodies.insert(auction.to_owned(), (Instant::now(), body.clone()));
         Some(body)
     }
 }

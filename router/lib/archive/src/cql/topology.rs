@@ -1,12 +1,14 @@
-//! Checks the archive URL's `datacenter` and `replicas` against the database's nodes.
+//! Checks the archive URL's `datacenter` and `replicas` against the database's nodes and racks.
 
 use crate::{ArchiveError, failed};
 use scylla::client::session::Session;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct Topology {
     /// Number of nodes in each datacenter, including those that are down.
     nodes: BTreeMap<String, u32>,
+    /// The racks of each datacenter.
+    racks: BTreeMap<String, BTreeSet<String>>,
     is_scylla: bool,
 }
 
@@ -18,9 +20,20 @@ impl Topology {
         for datacenter in all.iter().filter_map(|node| node.datacenter.clone()) {
             *nodes.entry(datacenter).or_insert(0) += 1;
         }
+        let mut racks: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (datacenter, rack) in all
+            .iter()
+            .filter_map(|node| node.datacenter.clone().zip(node.rack.clone()))
+        {
+            racks.entry(datacenter).or_default().insert(rack);
+        }
         // Only ScyllaDB reports per-core shards.
         let is_scylla = all.iter().any(|node| node.sharder().is_some());
-        Topology { nodes, is_scylla }
+        Topology {
+            nodes,
+            racks,
+            is_scylla,
+        }
     }
 
     pub(super) fn check_datacenter(&self, preferred: Option<&str>) -> Result<(), ArchiveError> {
@@ -38,6 +51,22 @@ impl Topology {
                 Ok(())
             }
             _ => Ok(()),
+        }
+    }
+
+    /// Adds the remedy to a failed `CREATE KEYSPACE` if the keyspace would not be RF-rack-valid. ScyllaDB requires that
+    /// only under some settings, so the database decides.
+    pub(super) fn explain_racks(&self, replicas: u32, error: ArchiveError) -> ArchiveError {
+        let mismatch = self.racks.iter().find(|(_, racks)| racks.len() != replicas as usize);
+        match (error, mismatch) {
+            (ArchiveError::Unavailable(reason), Some((datacenter, racks))) if self.is_scylla && replicas > 1 => {
+                let count = racks.len();
+                failed(format!(
+                    "{reason} (with rf_rack_valid_keyspaces, {replicas} replicas need {replicas} racks, and {datacenter} \
+                     has {count}: change the racks, or set replicas={count} in archive.url)"
+                ))
+            }
+            (error, _) => error,
         }
     }
 
@@ -70,7 +99,29 @@ mod tests {
             .enumerate()
             .map(|(n, size)| (format!("dc{n}"), *size))
             .collect();
-        Topology { nodes, is_scylla }
+        Topology {
+            nodes,
+            racks: BTreeMap::new(),
+            is_scylla,
+        }
+    }
+
+    #[test]
+    fn a_refused_keyspace_names_the_missing_racks() {
+        for (racks, is_scylla, replicas, is_explained) in [
+            (2, true, 3, true),
+            (3, true, 3, false),
+            (2, true, 1, false),
+            (2, false, 3, false),
+        ] {
+            let mut database = topology(&[3], is_scylla);
+            database
+                .racks
+                .insert("dc0".into(), (0..racks).map(|n| format!("rack{n}")).collect());
+            let error = database.explain_racks(replicas, failed("refused")).to_string();
+            assert!(error.contains("refused"), "{error}");
+            assert_eq!(error.contains("3 racks, and dc0 has 2"), is_explained, "{error}");
+        }
     }
 
     #[test]
