@@ -134,7 +134,7 @@ impl NodeAdmin {
             let updated = tokio::time::timeout(CAPTURE_TIMEOUT, peer.update_captures(request)).await;
             updated.unwrap_or_else(|_| Err("it did not respond".into()))
         };
-        let live = map.nodes.keys().copied().filter(|node| self.peers.is_alive(*node));
+        let live = map.nodes.keys().copied().filter(|node| self.is_alive(*node));
         let live: Vec<NodeId> = live.collect();
         let results = join_all(live.iter().copied().map(update)).await;
         let mut results = live.iter().zip(results);

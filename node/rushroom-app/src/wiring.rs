@@ -236,6 +236,7 @@ impl Parts<'_> {
 
     fn server_options(&self, consensus: Handle) -> ServerOptions {
         ServerOptions {
+            node: self.shards.me,
             tls: self.tls.clone(),
             consensus,
             admission: self.admission.clone(),

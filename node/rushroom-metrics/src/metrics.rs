@@ -36,6 +36,8 @@ metric_table::declare! {
     TLS_ROTATED: Counter = "rushroom_node_tls_rotated_total", "Successful certificate reloads";
     UNAUTHORIZED: Counter = "rushroom_node_unauthorized_calls_total" or "rushroom_node_not_allowed_total",
         "gRPC calls rejected because the caller is not authorized";
+    MISDIRECTED: Counter = "rushroom_node_misdirected_calls_total",
+        "gRPC calls refused because they were meant for another node that had this address";
     UPTIME: Gauge = "rushroom_node_uptime_seconds", "Time since the process started";
     READY: Gauge = "rushroom_node_ready", "1 while /readyz reports ready";
     LIMIT: Gauge = "rushroom_node_limit", "Capacity limits in effect, by the name of their key in [limits]";
@@ -276,6 +278,11 @@ pub fn tls_rotated() {
 /// Counts a call that failed authorization.
 pub fn unauthorized_call() {
     metrics::counter!(UNAUTHORIZED).increment(1);
+}
+
+/// Counts a gRPC call that was meant for another node.
+pub fn misdirected_call() {
+    metrics::counter!(MISDIRECTED).increment(1);
 }
 
 /// Exports the state of continuous backup. While it is off there is no age, which would read as a fresh backup.

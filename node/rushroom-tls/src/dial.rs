@@ -7,6 +7,7 @@
 //! SETTINGS frame unprompted, so the connector waits for the first bytes. Otherwise a rejection would surface only as a
 //! broken connection on every call.
 
+use super::addressee::addressed_to;
 use super::error;
 use super::lifetime::ConnectionDeadline;
 use super::{Identity, Tls, TlsError, identity};
@@ -25,8 +26,9 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::{Service as _, service_fn};
 
-/// Creates a lazily connected channel, with TLS if `tls` is given. `node` is the id that the server must prove.
+/// Creates a lazily connected channel, with TLS if `tls` is given. `node` is the id that the server must have.
 pub fn channel(tls: Option<&Tls>, node: Option<u64>, endpoint: &Endpoint) -> Channel {
+    let endpoint = addressed_to(node, endpoint);
     match tls {
         None => endpoint.connect_lazy(),
         Some(tls) => endpoint.connect_with_connector_lazy(Connector::new(tls.clone(), node)),
@@ -44,6 +46,7 @@ pub fn member_channel(
     tcp_timeout: Option<Duration>,
     is_member: Box<dyn Fn() -> bool + Send>,
 ) -> Channel {
+    let endpoint = addressed_to(Some(node), endpoint);
     let check = move || match is_member() {
         true => Ok(()),
         false => Err(io::Error::other(format!("node {node} has left the cluster"))),

@@ -9,7 +9,7 @@
 //!
 //! A certificate's SAN identifies its holder (`identity`), such as node 3 or the operator alice. That identity
 //! overrides any claim in a request. A client verifies the name of the node that it intends to reach, so a reassigned
-//! address cannot connect it to the wrong node.
+//! address cannot connect it to the wrong node. Each call also names that node, with or without TLS (`addressee`).
 //!
 //! **Rotation.** Replaced files apply from the next handshake. An open connection keeps its certificates until they
 //! expire (`lifetime`). New files are used only if they are valid together. A mismatched key (the files are written one
@@ -25,6 +25,7 @@
 #![allow(missing_docs, reason = "items are public only for the other crates of the node")]
 
 mod accept;
+mod addressee;
 mod authz;
 mod certificates;
 mod dial;
@@ -42,6 +43,7 @@ mod renewal;
 mod tests;
 
 pub use accept::{Caller, Conn, Incoming};
+pub use addressee::intended_node;
 pub use authz::AuthzLayer;
 pub use certificates::Certificates;
 pub use dial::{channel, connect, connect_over, member_channel};

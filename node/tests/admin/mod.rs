@@ -5,4 +5,5 @@ pub(crate) mod cli;
 pub(crate) mod five_nodes;
 pub(crate) mod http;
 pub(crate) mod one_port;
+pub(crate) mod reused_address;
 pub(crate) mod tokens;

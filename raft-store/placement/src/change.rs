@@ -159,6 +159,8 @@ pub enum ChangeRejection {
     Decommissioned(NodeId),
     /// The node id is in use.
     NodeIdInUse(NodeId),
+    /// The gRPC address belongs to this other member.
+    AddressInUse(NodeId),
     /// The map holds the maximum number of these objects.
     TooMany(&'static str),
     /// Fewer nodes would accept shards than the replication factor requires.
@@ -257,6 +259,7 @@ impl ChangeRejection {
             ChangeRejection::UnknownShard(_) => "unknown_shard",
             ChangeRejection::Decommissioned(_) => "gone",
             ChangeRejection::NodeIdInUse(_) => "taken",
+            ChangeRejection::AddressInUse(_) => "address_taken",
             ChangeRejection::TooMany(_) => "too_many",
             ChangeRejection::TooFewNodes { .. } => "too_few",
             ChangeRejection::LastActiveNode(_) => "last",
@@ -301,6 +304,14 @@ impl ChangeRejection {
     }
 }
 
+fn write_address_in_use(f: &mut fmt::Formatter<'_>, NodeId(id): NodeId) -> fmt::Result {
+    write!(
+        f,
+        "the gRPC address belongs to node {id}: use another address, or replace that node by starting an empty one \
+         with node.id = {id} or by first running `rushroom admin node decommission {id}`"
+    )
+}
+
 impl fmt::Display for ChangeRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -310,6 +321,7 @@ impl fmt::Display for ChangeRejection {
                 write!(f, "node {} is decommissioned; its id is never used again", node.0)
             }
             ChangeRejection::NodeIdInUse(node) => write!(f, "node id {} is in use: choose another node.id", node.0),
+            ChangeRejection::AddressInUse(member) => write_address_in_use(f, *member),
             ChangeRejection::TooMany(objects) => write!(f, "too many {objects}"),
             ChangeRejection::TooFewNodes { left, wanted } => {
                 write!(

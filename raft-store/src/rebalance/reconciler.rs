@@ -83,7 +83,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// What the reconciler measures across polls while it leads.
 #[derive(Default)]
 struct Timers {
-    /// When each node last responded.
+    /// When each node last responded while the failure detector did not consider it lost.
     last_response: BTreeMap<NodeId, Instant>,
     quiet_waits: QuietWaits,
     last_poll: Option<Instant>,
@@ -140,7 +140,7 @@ async fn reconcile(
     blockers: &watch::Sender<MoveBlockers>,
 ) -> bool {
     let reports = client.poll_all(map.nodes.keys().copied()).await;
-    let (mut facts, members) = facts(reports, &mut timers.last_response);
+    let (mut facts, members) = facts(reports, |node| client.peers.is_lost(node), &mut timers.last_response);
     facts.quiet_waits.clone_from(&timers.quiet_waits);
     let decision = reconcile_once(map, &facts, limits);
     let last_poll = timers.last_poll.replace(Instant::now());
@@ -210,6 +210,7 @@ async fn confirm_map_is_current(meta: &Group, map: &ClusterMap) -> bool {
 
 fn facts(
     reports: BTreeMap<NodeId, Option<NodeReport>>,
+    is_lost: impl Fn(NodeId) -> bool,
     last_response: &mut BTreeMap<NodeId, Instant>,
 ) -> (ObservedCluster, BTreeMap<ShardId, Option<LogId>>) {
     let now = Instant::now();
@@ -222,7 +223,9 @@ fn facts(
     for (node, report) in reports {
         let last = last_response.entry(node).or_insert(now);
         if let Some(report) = report {
-            *last = now;
+            if !is_lost(node) {
+                *last = now;
+            }
             facts.applied_versions.insert(node, report.map_version);
             facts.open_replicas.insert(node, report.replicas);
             for (shard, led) in report.led {

@@ -163,12 +163,7 @@ impl NodeAdmin {
         ClusterOverview {
             may_be_stale,
             node: self.shards.me,
-            alive: map
-                .nodes
-                .keys()
-                .copied()
-                .filter(|node| self.peers.is_alive(*node))
-                .collect(),
+            alive: map.nodes.keys().copied().filter(|node| self.is_alive(*node)).collect(),
             warnings,
             roster: Roster::clone(&self.roster.borrow()),
             map: (*map).clone(),
@@ -176,6 +171,11 @@ impl NodeAdmin {
             blocked,
             backup: self.backup_health(),
         }
+    }
+
+    /// Whether a shard node is up, according to Raft's failure detector.
+    pub(crate) fn is_alive(&self, node: NodeId) -> bool {
+        node == self.shards.me || self.host.is_peer_alive(node)
     }
 
     /// Allows for two round trips to the farthest node, so that a lost packet can be retransmitted.
@@ -288,8 +288,7 @@ impl NodeAdmin {
             return Ok((leader, leader));
         }
         let mut others = map.replicas_of(shard).iter().map(|replica| replica.0);
-        let successor =
-            others.find(|node| *node != leader && self.peers.is_alive(*node) && to.is_none_or(|to| to == *node));
+        let successor = others.find(|node| *node != leader && self.is_alive(*node) && to.is_none_or(|to| to == *node));
         match (successor, to) {
             (Some(successor), _) => Ok((leader, successor)),
             (None, Some(to)) => Err(ChangeRejection::Unreachable(to)),
@@ -416,7 +415,7 @@ impl Admin for NodeAdmin {
             zone: node.zone.clone(),
             region: node.region.clone(),
             http: node.http.clone(),
-            alive: self.peers.is_alive(node.id),
+            alive: self.is_alive(node.id),
             weight: node.weight,
         };
         let nodes = map.nodes.values().map(summary).collect();

@@ -155,7 +155,7 @@ impl PeerPool {
     }
 
     /// Whether a shard node has recently sent a heartbeat, or a stateless node is in the roster. This node is always
-    /// alive.
+    /// alive. This is for routing calls: status and placement follow Raft's failure detector.
     pub fn is_alive(&self, node: NodeId) -> bool {
         if !self.is_in_map(node) {
             return node == self.me || self.is_in_roster(node);

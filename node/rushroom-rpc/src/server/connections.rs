@@ -3,15 +3,20 @@
 //! Raft shares the port with everything else, but has its own connections. A connection starts on the consensus
 //! runtime, and moves to the general one at its first call that is not Raft's. So an append never waits for a thread
 //! that serves clients, and peers need not announce what a connection is for.
+//!
+//! A call that is meant for another node is refused, and its connection is closed so that the caller resolves that
+//! node's address again.
 
 use super::calls;
 use admission::Controller;
-use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture};
+use futures_util::future::{BoxFuture, Either};
+use futures_util::{FutureExt as _, StreamExt as _};
 use hyper::{body::Incoming as RequestBody, server::conn::http2, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use rushroom_tls::{AuthzLayer, Conn, Incoming, Tls};
+use placement::NodeId;
+use rushroom_tls::{AuthzLayer, Conn, Incoming, Tls, intended_node};
 use std::convert::Infallible;
-use std::future::poll_fn;
+use std::future::{poll_fn, ready};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +24,8 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http;
 use tonic::service::{Routes, RoutesBuilder};
@@ -33,6 +39,7 @@ const CONSENSUS_SERVICES: [&str; 2] = ["/rushroom.raft.v1.Raft/", "/rushroom.clu
 
 /// What the server needs besides its services.
 pub struct ServerOptions {
+    pub node: NodeId,
     pub tls: Option<Tls>,
     /// The runtime of the node's replicas.
     pub consensus: Handle,
@@ -41,6 +48,7 @@ pub struct ServerOptions {
 
 #[derive(Clone)]
 struct Server {
+    node: NodeId,
     routes: Routes,
     admission: Controller,
     general: Handle,
@@ -52,6 +60,7 @@ struct Server {
 pub fn serve(routes: RoutesBuilder, listener: TcpListener, options: ServerOptions) -> io::Result<oneshot::Sender<()>> {
     let (is_running, running) = watch::channel(());
     let server = Server {
+        node: options.node,
         routes: routes.routes().prepare(),
         admission: options.admission,
         general: Handle::current(),
@@ -70,6 +79,14 @@ pub fn serve(routes: RoutesBuilder, listener: TcpListener, options: ServerOption
         drop(is_running);
     });
     Ok(stop)
+}
+
+/// Refuses a call that names another node than `me`. To the caller, the intended node is unavailable.
+fn refuse_misdirected(me: NodeId, headers: &http::HeaderMap) -> Option<http::Response<Body>> {
+    let intended = intended_node(headers).filter(|node| *node != me.0)?;
+    rushroom_metrics::misdirected_call();
+    let why = format!("[wrong_node] node {} has the address of node {intended}", me.0);
+    Some(Status::unavailable(why).into_http())
 }
 
 /// Spawns one connection's calls.
@@ -116,7 +133,13 @@ impl Server {
             is_general: is_general.clone(),
         };
         let caller = conn.connect_info();
+        let misdirected = Arc::new(Notify::new());
+        let must_close = misdirected.clone();
         let service = service_fn(move |mut request: http::Request<RequestBody>| {
+            if let Some(refusal) = refuse_misdirected(self.node, request.headers()) {
+                misdirected.notify_one();
+                return Either::Left(ready(Ok::<_, Infallible>(refusal)));
+            }
             if !CONSENSUS_SERVICES
                 .iter()
                 .any(|name| request.uri().path().starts_with(name))
@@ -128,7 +151,7 @@ impl Server {
             let handle = |request| -> BoxFuture<'static, http::Response<Body>> {
                 Box::pin(routes.oneshot(request).map(|Ok(response)| response))
             };
-            calls::serve(admission, request.map(Body::new), handle).map(Ok::<_, Infallible>)
+            Either::Right(calls::serve(admission, request.map(Body::new), handle).map(Ok::<_, Infallible>))
         });
         let connection = http2::Builder::new(executor)
             .timer(TokioTimer::new())
@@ -145,6 +168,10 @@ impl Server {
         let ended = tokio::select! {
             biased;
             ended = &mut connection => ended,
+            () = must_close.notified() => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
             _ = self.running.changed() => {
                 connection.as_mut().graceful_shutdown();
                 connection.await

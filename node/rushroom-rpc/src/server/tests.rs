@@ -76,6 +76,7 @@ impl Node {
             .add_service(Probe::<true>(ran.clone()))
             .add_service(Probe::<false>(ran));
         let options = ServerOptions {
+            node: placement::NodeId(4),
             tls: None,
             consensus: consensus.handle().clone(),
             admission: admission.clone(),
@@ -184,6 +185,33 @@ fn a_call_carries_its_requests_deadline_and_is_refused_only_before_a_write() {
     drop(held);
     assert_eq!(call_within(long, false).0.code(), Code::Aborted);
     assert_eq!(node.handled.try_iter().count(), 3, "an expired or refused call ran");
+}
+
+#[test]
+fn a_call_for_another_node_reaches_no_service() {
+    let node = Node::start();
+    let endpoint = Channel::from_shared(format!("http://{}", node.address)).unwrap();
+    let channels_to = |id: u64| {
+        [
+            rushroom_tls::channel(None, Some(id), &endpoint),
+            rushroom_tls::member_channel(None, id, &endpoint, None, Box::new(|| true)),
+        ]
+    };
+    node.client.block_on(async {
+        for service in [RAFT, SHARDS] {
+            for channel in channels_to(3) {
+                let status = call(&channel, service).await;
+                assert_eq!(status.code(), Code::Unavailable);
+                assert_eq!(status.message(), "[wrong_node] node 4 has the address of node 3");
+            }
+            assert_eq!(node.handled.try_iter().count(), 0);
+            // An older release names no node.
+            for channel in channels_to(4).into_iter().chain([endpoint.connect_lazy()]) {
+                assert_eq!(call(&channel, service).await.code(), Code::Aborted);
+            }
+            assert_eq!(node.handled.try_iter().count(), 3);
+        }
+    });
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //! A shard changes one replica at a time. Planning ignores node liveness and auctions: `reconciler` decides when each
 //! step is safe.
 
+mod address;
 mod mode;
 mod recovery;
 mod regions;
@@ -272,6 +273,7 @@ fn join(next: &mut ClusterMap, node: &Node) -> Result<Scope, ChangeRejection> {
     } else if next.nodes.len() >= NODES_MAX {
         return Err(ChangeRejection::TooMany("nodes"));
     }
+    address::check_available(next, node)?;
     next.nodes.insert(node.id, node.clone());
     next.rebalance.node_states.remove(&node.id);
     let replica = next.allocate_replica_id();
@@ -300,6 +302,7 @@ fn rejoin(next: &mut ClusterMap, node: &Node, replaces: ReplicaId) -> Result<Sco
 
 fn update_address(next: &mut ClusterMap, node: &Node) -> Result<Scope, ChangeRejection> {
     existing_node_state(next, node.id)?;
+    address::check_available(next, node)?;
     if let Some(known) = next.nodes.get_mut(&node.id) {
         let Node { grpc, http, trunk, .. } = node.clone();
         (known.grpc, known.http, known.trunk) = (grpc, http, trunk);
