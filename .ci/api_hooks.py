@@ -456,6 +456,7 @@ FIRST = {
     "GET /api/v1/statement.xlsx": ("query", {}),
     "GET /api/v1/admin/statement": ("query", {}),
     "PUT /api/v1/me/wallet/address": ("body", ADDRESS),
+    "POST /api/v1/admin/stop-waiting": ("body", {"nodes": []}),
     "POST /api/v1/admin/changes": ("body", {"change": {"kind": "weight", "node": 1, "weight": 2}, "dry_run": True}),
 }
 

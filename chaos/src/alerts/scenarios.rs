@@ -24,6 +24,10 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(40);
 const MEDIA_JOB_TIMEOUT: Duration = Duration::from_secs(120);
 /// More concurrent non-WebSocket connections than an edge accepts.
 const CONNECTIONS: usize = 4_400;
+const ROLLBACK_ALERTS: &[(&str, &str)] = &[
+    ("RushroomReplicaRolledBack", "rushroom_raft_rollbacks_total"),
+    ("RushroomLogDiverged", "rushroom_raft_diverged_replicas_total"),
+];
 
 /// The scenarios in running order, each with its name and its name in release 0.1.0. `--only` accepts both.
 #[rustfmt::skip]
@@ -35,6 +39,7 @@ const SCENARIOS: &[(&str, &str)] = &[
     ("clamped-timestamps", "forged"), ("expiring-certificate", "papers"), ("stuck-move", "stuck"),
     ("payments", "payments"), ("backup", "backup"), ("stale-media-backup", "stale-media-backup"),
     ("on-hold", "on-hold"), ("large-shard", "large-shard"), ("failing-email", "failing-email"),
+    ("rolled-back-disk", "rolled-back-disk"),
     ("dropped-webhooks", "dropped-webhooks"), ("overload", "overload"), ("rolling-upgrade", "roll"),
 ];
 
@@ -64,6 +69,7 @@ pub(super) async fn run_all(
             "partition" => partition(test, proxy).await,
             "no-targets" => no_targets(test).await,
             "diverged" => diverged(test).await,
+            "rolled-back-disk" => forge(test, ROLLBACK_ALERTS, 1).await,
             "leader-churn" => leader_churn(test).await,
             "replica-lag" => replica_lag(test).await,
             "wal-corruption" => wal_corruption(test).await,
@@ -167,8 +173,14 @@ async fn quorum_loss(test: &mut AlertTest) -> Result<()> {
     test.cluster.kill(3)?;
     test.expect_firing("SIGKILL of two nodes under bids", &alerts).await?;
     test.start_timer();
-    restart(test, 2).await?;
+    test.cluster.spawn(2)?;
+    let waiting = ["RushroomReplicasWaiting"];
+    test.expect_firing("a restart while another node is down", &waiting)
+        .await?;
+    test.start_timer();
     restart(test, 3).await?;
+    test.cluster.ready(2, NODE_TIMEOUT).await?;
+    test.expect_resolved(&waiting).await?;
     test.expect_resolved(&alerts).await
 }
 

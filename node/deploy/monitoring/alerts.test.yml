@@ -185,6 +185,66 @@ tests:
       - alertname: RushroomShardLeaderless
         eval_time: 15s
         exp_alerts: []
+  - name: RushroomReplicasWaiting
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_node_waiting_replicas{instance="n1"}', values: '9x20'}
+      - {series: 'rushroom_node_waiting_replicas{instance="n2"}', values: '9 0x20'}
+    alert_rule_test:
+      - alertname: RushroomReplicasWaiting
+        eval_time: 1m15s
+        exp_alerts:
+          - exp_labels: {severity: "page", instance: "n1"}
+            exp_annotations:
+              summary: "n1 has restarted, and its replicas do not vote until a missing node responds"
+              runbook: docs/operations/runbooks.md#rushroomreplicaswaiting
+      - alertname: RushroomReplicasWaiting
+        eval_time: 45s
+        exp_alerts: []
+  - name: RushroomReplicaRolledBack
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_raft_rollbacks_total{instance="n1"}', values: '0 0 1x280'}
+      # This node counted before its first scrape.
+      - {series: 'rushroom_raft_rollbacks_total{instance="n2"}', values: '1x280'}
+      - {series: 'rushroom_node_uptime_seconds{instance="n2"}', values: '5+15x280'}
+    alert_rule_test:
+      - alertname: RushroomReplicaRolledBack
+        eval_time: 1m15s
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1"}
+            exp_annotations:
+              summary: "n1 started without log entries that it had acknowledged"
+              runbook: docs/operations/runbooks.md#rushroomreplicarolledback
+          - exp_labels: {severity: "ticket", instance: "n2"}
+            exp_annotations:
+              summary: "n2 started without log entries that it had acknowledged"
+              runbook: docs/operations/runbooks.md#rushroomreplicarolledback
+      - alertname: RushroomReplicaRolledBack
+        eval_time: 62m
+        exp_alerts: []
+  - name: RushroomLogDiverged
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_raft_diverged_replicas_total{instance="n1"}', values: '0 0 1x280'}
+      # This node counted before its first scrape.
+      - {series: 'rushroom_raft_diverged_replicas_total{instance="n2"}', values: '1x280'}
+      - {series: 'rushroom_node_uptime_seconds{instance="n2"}', values: '5+15x280'}
+    alert_rule_test:
+      - alertname: RushroomLogDiverged
+        eval_time: 1m15s
+        exp_alerts:
+          - exp_labels: {severity: "page", instance: "n1"}
+            exp_annotations:
+              summary: "A replica refused the leader on n1, whose log contradicts a committed entry"
+              runbook: docs/operations/runbooks.md#rushroomlogdiverged
+          - exp_labels: {severity: "page", instance: "n2"}
+            exp_annotations:
+              summary: "A replica refused the leader on n2, whose log contradicts a committed entry"
+              runbook: docs/operations/runbooks.md#rushroomlogdiverged
+      - alertname: RushroomLogDiverged
+        eval_time: 62m
+        exp_alerts: []
   - name: RushroomLeadersChange
     interval: 15s
     input_series:

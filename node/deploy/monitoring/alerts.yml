@@ -87,6 +87,25 @@ groups:
         annotations:
           summary: "Shard {{ $labels.shard }} has no leader: its bids are waiting and its clock is stopped"
           runbook: docs/operations/runbooks.md#rushroomshardleaderless
+      - alert: RushroomReplicasWaiting
+        expr: rushroom_node_waiting_replicas > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted, and its replicas do not vote until a missing node responds"
+          runbook: docs/operations/runbooks.md#rushroomreplicaswaiting
+      - alert: RushroomReplicaRolledBack
+        expr: sum by (instance) (increase(rushroom_raft_rollbacks_total[1h])) > 0 or (sum by (instance) (rushroom_raft_rollbacks_total) > 0 and on (instance) rushroom_node_uptime_seconds < 3600)
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} started without log entries that it had acknowledged"
+          runbook: docs/operations/runbooks.md#rushroomreplicarolledback
+      - alert: RushroomLogDiverged
+        expr: sum by (instance) (increase(rushroom_raft_diverged_replicas_total[1h])) > 0 or (sum by (instance) (rushroom_raft_diverged_replicas_total) > 0 and on (instance) rushroom_node_uptime_seconds < 3600)
+        labels: {severity: page}
+        annotations:
+          summary: "A replica refused the leader on {{ $labels.instance }}, whose log contradicts a committed entry"
+          runbook: docs/operations/runbooks.md#rushroomlogdiverged
       - alert: RushroomLeadersChange
         expr: sum by (shard) (increase(rushroom_shard_leader_epochs_total{after!="start"}[10m])) > 5
         labels: {severity: ticket}

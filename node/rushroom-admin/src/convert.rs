@@ -110,6 +110,7 @@ pub fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, String)> {
         | MapChange::Rejoin { .. }
         | MapChange::LeadershipTransferred { .. }
         | MapChange::Backup
+        | MapChange::StopWaiting { .. }
         | MapChange::BeginRecovery { .. }
         | MapChange::FinishRecovery(_) => {
             return None;

@@ -10,7 +10,8 @@ use archive::{Archive, ArchiveError, Record};
 use async_trait::async_trait;
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::{self as pb, admin_call_request::Call, forwarding_server::Forwarding};
-use router::ports::{Admin, AdminChange, AdminTransfer, admin_api::RejectedRequest};
+use router::ports::admin_api::{RejectedRequest, StopWaitingRequest};
+use router::ports::{Admin, AdminChange, AdminTransfer};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -31,7 +32,7 @@ impl ForwardingService {
             Call::Overview(_) => admin.overview().await.map(|body| json!(body)),
             Call::Versions(_) => admin.versions().await.map(|body| json!(body)),
             Call::Explain(shard) => admin.explain(ShardId(shard)).await.map(|body| json!(body)),
-            Call::Change(_) | Call::Transfer(_) if !self.allows_changes => {
+            Call::Change(_) | Call::Transfer(_) | Call::StopWaiting(_) if !self.allows_changes => {
                 let me = self.admin.shards.me.0;
                 let why =
                     format!("shard node {me} accepts no changes over HTTP; set admin.http on the shard nodes too");
@@ -52,6 +53,10 @@ impl ForwardingService {
                     max_cluster_version: request.max_cluster_version,
                 };
                 admin.change(change).await.map(|body| json!(body))
+            }
+            Call::StopWaiting(pb::StopWaitingRequest { nodes, who, force }) => {
+                let request = StopWaitingRequest { nodes, force };
+                admin.stop_waiting(who, request).await.map(|body| json!(body))
             }
             Call::Transfer(request) => {
                 let options = AdminTransfer {

@@ -169,6 +169,24 @@ impl Admin for AdminService {
         Ok(Response::new(apply_change(&self.0, request).await))
     }
 
+    async fn stop_waiting(
+        &self,
+        request: Request<pb::StopWaitingRequest>,
+    ) -> Result<Response<pb::StopWaitingReply>, Status> {
+        let caller = caller(&request);
+        let mut request = request.into_inner();
+        request.who = audit_name(caller.as_ref(), &request.who);
+        Ok(Response::new(self.0.stop_waiting_everywhere(&request).await))
+    }
+
+    /// The calling shard node has authenticated the operator.
+    async fn local_stop_waiting(
+        &self,
+        request: Request<pb::StopWaitingRequest>,
+    ) -> Result<Response<pb::StopWaitingReply>, Status> {
+        Ok(Response::new(self.0.stop_waiting_locally(request.get_ref()).await))
+    }
+
     async fn versions(&self, _: Request<pb::VersionsRequest>) -> Result<Response<pb::VersionsReply>, Status> {
         Ok(Response::new(self.0.versions().await))
     }

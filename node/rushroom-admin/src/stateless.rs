@@ -57,7 +57,7 @@ impl Forwarder {
 
     /// Reads are retried on the other shard nodes. A change is not, because it may have been committed.
     async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T, Rejection> {
-        let is_change = matches!(call, Call::Change(_) | Call::Transfer(_));
+        let is_change = matches!(call, Call::Change(_) | Call::Transfer(_) | Call::StopWaiting(_));
         for mut client in self.clients() {
             let call = Some(call.clone());
             match client.admin_call(with_timeout(pb::AdminCallRequest { call })).await {
@@ -186,6 +186,16 @@ impl Admin for StatelessAdmin {
             for_ms: None,
         };
         self.forwarder.call(Call::Transfer(request)).await.map(NodeId)
+    }
+
+    async fn stop_waiting(
+        &self,
+        who: String,
+        request: api::StopWaitingRequest,
+    ) -> Result<api::StopWaitingResult, Rejection> {
+        let api::StopWaitingRequest { nodes, force } = request;
+        let request = pb::StopWaitingRequest { nodes, who, force };
+        self.forwarder.call(Call::StopWaiting(request)).await
     }
 
     async fn versions(&self) -> Result<api::ClusterVersions, Rejection> {

@@ -38,6 +38,7 @@ use rushroom_tasks::media_backup::MediaBackup;
 use rushroom_tasks::run_state;
 use rushroom_tasks::settings_monitor::SettingsMonitor;
 use rushroom_tasks::stream_sync::StreamSync;
+use rushroom_tasks::voter_waits::VoterWaitMonitor;
 use rushroom_tasks::{edge_distance, join, load_report, local_clocks, recording_retention, relay_peers, stream_reaper};
 use rushroom_tls as tls;
 use rushroom_tls::{Certificates, Tls};
@@ -185,7 +186,10 @@ impl Parts<'_> {
             host: host.clone(),
             interval_ms: config.backup_interval_ms,
         };
+        let voter_waits = VoterWaitMonitor::new(config, host.clone());
+        tasks.spawn_boxed(voter_waits.clone().run());
         let admin = Arc::new(NodeAdmin {
+            voter_waits,
             backup: backup.clone(),
             hub: hub.clone(),
             demo: config.demo_enabled,

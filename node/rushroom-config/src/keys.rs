@@ -158,6 +158,7 @@ keys! {
     cluster_shards: u32 = "cluster.shards", host().shards, "", "Number of auction shards. Fixed at bootstrap. Tested up to 256.";
     cluster_initial_members: InitialMembers = "cluster.initial_members" or "cluster.founders", "", "", "Nodes that bootstrap the cluster. The list must be identical on all of them. Empty: this node alone.";
     cluster_join: String = "cluster.join", "", "", "Comma-separated gRPC HOST:PORT addresses of shard nodes of the cluster to join. One must respond. Empty: this node is an initial member.";
+    cluster_stop_waiting_after_ms: u64 = "cluster.stop_waiting_after_ms", 0, "ms", "Time after which restarted replicas stop waiting for a minority of voters that is down, as with `admin node stop-waiting`. That loses acknowledged writes if this node's disk was rolled back. 0 means never.";
     cluster_dead_after_ms: u64 = "cluster.dead_after_ms", host().moves.dead_after_ms, "ms", "Time without heartbeats after which a node is declared dead and its replicas are replaced.";
     cluster_quiet_wait_ms: u64 = "cluster.quiet_wait_ms", host().moves.quiet_wait_ms, "ms", "Longest total time for which imminent closes delay the planned moves of a shard. Repairs never wait.";
     cluster_secret: String = "cluster.secret" [Sensitive], "", "", "Seed of the token signing keys: 64 hex digits, identical on all nodes. Empty: generated once in node.dir (single node only). Reloaded from its file without a restart, together with cluster.secrets_old.";

@@ -59,6 +59,11 @@ const RULES: &[Rule] = &[
         message: "must be at least 1",
     },
     Rule {
+        keys: &["cluster.stop_waiting_after_ms"],
+        is_valid: |c| !(1..1_000).contains(&c.cluster_stop_waiting_after_ms),
+        message: "must be 0 (never) or at least 1000",
+    },
+    Rule {
         keys: &["cluster.shards"],
         is_valid: |c| (1..=MAX_SHARDS).contains(&c.cluster_shards),
         message: "must be between 1 and 4096",

@@ -38,6 +38,8 @@ metric_table::declare! {
         "gRPC calls rejected because the caller is not authorized";
     MISDIRECTED: Counter = "rushroom_node_misdirected_calls_total",
         "gRPC calls refused because they were meant for another node that had this address";
+    WAITING_REPLICAS: Gauge = "rushroom_node_waiting_replicas",
+        "Replicas that have restarted, and do not vote until their missing voters respond";
     UPTIME: Gauge = "rushroom_node_uptime_seconds", "Time since the process started";
     READY: Gauge = "rushroom_node_ready", "1 while /readyz reports ready";
     LIMIT: Gauge = "rushroom_node_limit", "Capacity limits in effect, by the name of their key in [limits]";
@@ -283,6 +285,11 @@ pub fn unauthorized_call() {
 /// Counts a gRPC call that was meant for another node.
 pub fn misdirected_call() {
     metrics::counter!(MISDIRECTED).increment(1);
+}
+
+/// Sets the number of local replicas that wait for missing voters.
+pub fn waiting_replicas(count: usize) {
+    metrics::gauge!(WAITING_REPLICAS).set(count as f64);
 }
 
 /// Exports the state of continuous backup. While it is off there is no age, which would read as a fresh backup.

@@ -16,3 +16,4 @@ pub mod run_state;
 pub mod settings_monitor;
 pub mod stream_reaper;
 pub mod stream_sync;
+pub mod voter_waits;

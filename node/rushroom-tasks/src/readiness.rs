@@ -94,6 +94,7 @@ impl Readiness {
         };
         list.extend(super::run_state::notices(&run_state, "URL"));
         let host = self.membership.host();
+        state.reasons.extend(host.and_then(super::voter_waits::notice));
         if state.reasons.is_empty() && !self.settings.has_compared() {
             state
                 .reasons

@@ -7,6 +7,8 @@
 //! | `Admin` reads, `Cluster.Status`, `Activity` | yes | yes | yes | yes |
 //! | `Admin.Change` | own join or address only (`admin::grpc`) | | yes | |
 //! | `Admin.Image` (a whole shard, with hidden maximum bids), `Admin.Refound`, `Admin.Transfer` | | | yes | |
+//! | `Admin.StopWaiting` | | | yes | |
+//! | `Admin.LocalStopWaiting` | yes | | | |
 //! | `Admin.BeginBackup`, `Admin.UpdateCaptures` | `UpdateCaptures` only | | yes | |
 //! | `MediaFiles` | | | yes | |
 //! | `ApiTokens` | | | yes | `List` only |
@@ -73,6 +75,8 @@ const TABLE: &[(&str, AllowedRoles)] = &[
     ("/rushroom.cluster.v1.Admin/Image", OPERATORS),
     ("/rushroom.cluster.v1.Admin/Refound", OPERATORS),
     ("/rushroom.cluster.v1.Admin/Transfer", OPERATORS),
+    ("/rushroom.cluster.v1.Admin/StopWaiting", OPERATORS),
+    ("/rushroom.cluster.v1.Admin/LocalStopWaiting", SHARD_NODES),
 ];
 
 /// Checks that `identity` may call `path`. The error is the message for the client.
@@ -214,6 +218,8 @@ mod tests {
             ("/rushroom.cluster.v1.Admin/Overview", true, true, true),
             ("/rushroom.cluster.v1.Admin/Change", true, true, false),
             ("/rushroom.cluster.v1.Admin/Transfer", false, true, false),
+            ("/rushroom.cluster.v1.Admin/StopWaiting", false, true, false),
+            ("/rushroom.cluster.v1.Admin/LocalStopWaiting", true, false, false),
             ("/rushroom.cluster.v1.Admin/BeginBackup", false, true, false),
             ("/rushroom.cluster.v1.Admin/UpdateCaptures", true, true, false),
             ("/rushroom.cluster.v1.Admin/Image", false, true, false),

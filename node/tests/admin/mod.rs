@@ -6,4 +6,5 @@ pub(crate) mod five_nodes;
 pub(crate) mod http;
 pub(crate) mod one_port;
 pub(crate) mod reused_address;
+pub(crate) mod stop_waiting;
 pub(crate) mod tokens;

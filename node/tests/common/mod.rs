@@ -221,6 +221,11 @@ impl Cluster {
         std::fs::write(path, text.replacen(part, by, 1)).unwrap();
     }
 
+    /// From its next start, the node votes without a peer that stays down, as if an operator had ended its wait.
+    pub(crate) fn stop_waiting_soon(&self, index: usize) {
+        self.edit_config(index, "[cluster]", "[cluster]\nstop_waiting_after_ms = 3000");
+    }
+
     /// Assigns new ports to a stopped node, as if it had moved to another machine.
     pub(crate) fn relocate(&mut self, index: usize) {
         let ports = self.ports.take().unwrap();

@@ -323,6 +323,17 @@ async fn a_node_restarts_on_a_full_disk() {
     std::fs::write(&full, "").unwrap();
     cluster.spawn(2);
     wait_for_readyz(&cluster.nodes[2], 503, "its reserve in use").await;
+    // Its replicas need both peers until they have leaders again.
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let response = http::get(format!("{}/readyz", cluster.nodes[2].http)).await.unwrap();
+        let body = response.text().await.unwrap();
+        if !body.contains("has no leader") {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{body}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     // The bid commits only if the node with the full disk acknowledges it.
     cluster.kill(&[1]);
     let bidder = api_as(&cluster, 0, &bidders[0]).pinned(0);

@@ -76,6 +76,13 @@ pub enum MapChange {
     Restart(NodeId),
     /// Records a backup in the audit log. The placement is unchanged.
     Backup,
+    /// Records in the audit log that a node's replicas stopped waiting for missing voters. The placement is unchanged.
+    StopWaiting {
+        /// The node whose replicas waited.
+        node: NodeId,
+        /// The node that they waited for.
+        missing: NodeId,
+    },
     /// Raises the cluster version. This cannot be undone.
     Upgrade(u32),
     /// Fences a shard on every node so that it can be recovered on one. The old replicas keep their data.
@@ -133,6 +140,9 @@ impl fmt::Display for MapChange {
             }
             MapChange::Restart(node) => write!(f, "node {} is restarted", node.0),
             MapChange::Backup => f.write_str("shards are copied into a backup"),
+            MapChange::StopWaiting { node, missing } => {
+                write!(f, "node {} stopped waiting for node {}", node.0, missing.0)
+            }
             MapChange::Upgrade(to) => write!(f, "cluster version {to}"),
             MapChange::BeginRecovery { shard, node, from } => {
                 let from = from.as_str();

@@ -2,6 +2,7 @@
 
 mod changes;
 mod leaders;
+mod stop_waiting;
 
 pub(crate) use changes::apply_change;
 
@@ -28,6 +29,7 @@ use rushroom_rpc::grpc::PeerPool;
 use rushroom_rpc::roster::RosterHub;
 use rushroom_storage::wall_clock::wall_ms;
 use rushroom_tasks::settings_monitor::SettingsMonitor;
+use rushroom_tasks::voter_waits::{self, VoterWaitMonitor};
 use sfu::Media;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -70,6 +72,8 @@ pub struct NodeAdmin {
     pub peers: Arc<PeerPool>,
     /// Configuration problems of this node and its peers.
     pub settings: Arc<SettingsMonitor>,
+    /// Ends the local replicas' wait for missing voters.
+    pub voter_waits: Arc<VoterWaitMonitor>,
     /// The cluster's recent traffic.
     pub activity: Arc<ActivityMonitor>,
 }
@@ -158,6 +162,7 @@ impl NodeAdmin {
             .filter_map(|s| Some((s, self.leader_from(&reports, s)?)))
             .collect();
         let mut warnings = rushroom_tasks::run_state::notices(&map.run_state, &map.run_state.source_url);
+        warnings.extend(voter_waits::notice(&self.host).map(|text| format!("node {}: {text}", self.shards.me.0)));
         warnings.extend(self.settings.cluster_warnings(&map));
         warnings.extend(placement::region_warnings(&map, placement::PlacementRules::default()));
         ClusterOverview {
@@ -492,6 +497,20 @@ impl Admin for NodeAdmin {
         done.map_err(|error| rejection::from_change_error(&error))
     }
 
+    async fn stop_waiting(
+        &self,
+        who: String,
+        request: api::StopWaitingRequest,
+    ) -> Result<api::StopWaitingResult, Rejection> {
+        let api::StopWaitingRequest { nodes, force } = request;
+        let request = proto::cluster::v1::StopWaitingRequest { nodes, who, force };
+        let reply = self.stop_waiting_everywhere(&request).await;
+        match &reply.refused {
+            Some(refused) => Err(rejection::decode(refused)),
+            None => Ok(responses::stop_waiting(reply, request.force.is_some())),
+        }
+    }
+
     async fn versions(&self) -> Result<api::ClusterVersions, Rejection> {
         Ok(responses::versions(&NodeAdmin::versions(self).await))
     }
@@ -547,10 +566,12 @@ impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
         self.local_status().await
     }
     fn settings(&self) -> Option<SettingsReport> {
+        let mut report = self.settings.report();
+        report.warnings.extend(voter_waits::notice(&self.host));
         Some(SettingsReport {
             backup_error: self.backup.health().error,
             backup_history: self.host.joined_backup_history().unwrap_or(0),
-            ..self.settings.report()
+            ..report
         })
     }
     fn stop(&self) -> Result<(), PortError> {

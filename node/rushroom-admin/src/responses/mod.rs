@@ -136,3 +136,18 @@ pub(super) fn lost(lost: &raft_store::LostAuctions) -> api::LostAuctions {
         unnamed: lost.unnamed,
     }
 }
+
+/// The result of a request to stop waiting that was not rejected.
+pub fn stop_waiting(reply: pb::StopWaitingReply, is_forced: bool) -> api::StopWaitingResult {
+    let replicas = reply.replicas.into_iter().map(|replica| api::WaitingReplica {
+        shard: replica.shard,
+        node: replica.node,
+        missing: replica.missing,
+        waited_ms: replica.waited_ms,
+    });
+    api::StopWaitingResult {
+        replicas: replicas.collect(),
+        unreachable: reply.unreachable,
+        done: is_forced,
+    }
+}

@@ -236,6 +236,19 @@ impl NodeClient {
         Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
     }
 
+    pub(crate) async fn stop_waiting(
+        &self,
+        request: pb::StopWaitingRequest,
+    ) -> Result<pb::StopWaitingReply, RequestError> {
+        let reply = self.admin().stop_waiting(request).await;
+        reply
+            .map(tonic::Response::into_inner)
+            .map_err(|status| match status.code() {
+                tonic::Code::Unimplemented => self.too_old("`admin node stop-waiting`"),
+                _ => self.error_from_status(&status),
+            })
+    }
+
     /// Fetches the cluster version and each node's build.
     pub(crate) async fn versions(&self) -> Result<pb::VersionsReply, RequestError> {
         let reply = self.admin().versions(pb::VersionsRequest {}).await;

@@ -18,6 +18,7 @@ mod relay;
 mod restore;
 mod rolling_restart;
 mod run;
+mod stop_waiting;
 mod tables;
 mod timestamps;
 mod tls_args;

@@ -6,7 +6,7 @@ use super::args::{
 };
 use super::client::{NodeClient, RequestError};
 use super::output::{self, print_json, print_rejection_json, progress_bar, refusal_line};
-use super::{backup, check, payments, regions, restore, rolling_restart, tables, token, webhooks};
+use super::{backup, check, payments, regions, restore, rolling_restart, stop_waiting, tables, token, webhooks};
 use crate::{print_stderr, print_stdout};
 use anyhow::Result;
 use placement::{Constraint, MapChange, NodeId, Override, PlacementRules, ShardId, explain};
@@ -80,7 +80,10 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
     }
     let client = NodeClient::connect(&args.node, &args.tls_args).await?;
     // Recovery must also work through a node whose replica of shard 0 is not open.
-    if !matches!(args.command, AdminCommand::UnsafeRecover(_)) {
+    if !matches!(
+        args.command,
+        AdminCommand::UnsafeRecover(_) | AdminCommand::Node(NodeCommand::StopWaiting { .. })
+    ) {
         require_map(&client, &args.node).await?;
     }
     let session = AdminSession { args, client };
@@ -184,6 +187,9 @@ impl AdminSession<'_> {
     async fn node(&self, command: &NodeCommand) -> Result<ExitCode> {
         match command {
             NodeCommand::List => self.show(tables::nodes).await,
+            NodeCommand::StopWaiting { ids, force } => {
+                stop_waiting::run(&self.client, ids, force.as_deref(), self.args).await
+            }
             NodeCommand::Join { node, flags } => {
                 let node = rushroom_config::parse_member(node).map_err(anyhow::Error::msg)?;
                 self.change(MapChange::Join(node), flags).await

@@ -178,7 +178,7 @@ fn apply_change(
             next.rebalance.paused = *change == MapChange::PauseRebalance;
             Scope::Nothing
         }
-        MapChange::LeadershipTransferred { .. } | MapChange::Backup => Scope::Nothing,
+        MapChange::LeadershipTransferred { .. } | MapChange::Backup | MapChange::StopWaiting { .. } => Scope::Nothing,
         MapChange::Restart(node) => {
             existing_node_state(next, *node).map_err(unforceable)?;
             Scope::Nothing

@@ -8,7 +8,7 @@ use super::admin::{
     AdminAccess, ApiTokenInfo, ApiTokenList, ChangePlan, ClusterActivity, ClusterOverview, ClusterStatus,
     ClusterVersions, ConsistencyPage, CreatedApiToken, FailedWebhookPage, LeaderTransfer, LeaderTransferResult,
     MapChangeRequest, NewApiToken, PlacementExplanation, RecoveryResult, RejectedRequest, Rejection, ShardRecovery,
-    WebhookReplay, WebhookReplayPage,
+    StopWaitingRequest, StopWaitingResult, WebhookReplay, WebhookReplayPage,
 };
 use super::{Api, ApiError, Call, escape, parse_body, to_value, with_query};
 use reqwest::Method;
@@ -87,6 +87,14 @@ impl Api {
     ) -> Result<LeaderTransferResult, AdminError> {
         let path = format!("/api/v1/admin/shards/{shard}/leader");
         self.post_once(&path, to_value(request)?).await
+    }
+
+    /// Lists the restarted replicas that wait for missing nodes and, if forced, lets them vote without those nodes.
+    ///
+    /// # Errors
+    /// See [`AdminError`].
+    pub async fn stop_waiting(&self, request: &StopWaitingRequest) -> Result<StopWaitingResult, AdminError> {
+        self.post_once("/api/v1/admin/stop-waiting", to_value(request)?).await
     }
 
     /// Downloads a shard's backup. Only its leader serves it, so use [`Api::pinned`]. A `not_leader` rejection names

@@ -7,7 +7,8 @@
 use super::AdminState;
 use api::admin::{
     ChangePlan, ClusterOverview, ClusterVersions, JoiningNode, LeaderTransfer, LeaderTransferResult,
-    MapChange as RequestedChange, MapChangeRequest, PlacementExplanation, RejectedRequest, Rejection, SurvivalGoal,
+    MapChange as RequestedChange, MapChangeRequest, PlacementExplanation, RejectedRequest, Rejection,
+    StopWaitingRequest, StopWaitingResult, SurvivalGoal,
 };
 use auction::{Reason, Rights};
 use axum::{
@@ -267,6 +268,23 @@ pub(crate) async fn transfer(
             };
             axum::Json(result).into_response()
         }
+        Err(rejection) => conflict(rejection),
+    })
+}
+
+/// List the restarted replicas that wait for missing nodes and, with `force`, let them vote without those nodes.
+///
+/// That loses acknowledged writes if a waiting node's disk was rolled back. Returns 409 with the reason if rejected.
+#[utoipa::path(post, path = "/api/v1/admin/stop-waiting", tag = "admin", request_body = StopWaitingRequest,
+    responses((status = 200, body = StopWaitingResult), Problems<403>, (status = 409, body = RejectedRequest)))]
+pub(crate) async fn stop_waiting(
+    State(state): State<Arc<AdminState>>,
+    Caller(user): Caller,
+    Json(request): Json<StopWaitingRequest>,
+) -> Result<Response, Problem> {
+    let who = authorize(&state, user.as_ref(), Access::Write)?;
+    Ok(match state.admin.stop_waiting(who, request).await {
+        Ok(result) => axum::Json(result).into_response(),
         Err(rejection) => conflict(rejection),
     })
 }

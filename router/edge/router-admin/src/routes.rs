@@ -38,6 +38,7 @@ fn cluster_routes() -> Routes {
         routes!(handlers::events),
         routes!(handlers::explain),
         routes!(handlers::transfer),
+        routes!(handlers::stop_waiting),
         routes!(handlers::change),
         routes!(handlers::versions),
         routes!(consistency::check_consistency),

@@ -185,6 +185,7 @@ pub(super) fn accepted_scopes(method: &Method, route: &str) -> &'static [&'stati
         )
         | ("GET", "admin/media-jobs" | "admin/work" | "admin/webhooks/failed") => &[CLUSTER_READ, CLUSTER_WRITE],
         ("POST", "admin/changes" | "admin/shards/{id}/leader" | "admin/nodes/{id}/stop" | "admin/webhooks/replay")
+        | ("POST", "admin/stop-waiting")
         | ("POST", "admin/media-jobs/{id}/{media}/retry" | "admin/work/{id}/{good}/retry") => &[CLUSTER_WRITE],
         ("GET", "admin/shards/{id}/backup" | "admin/shards/{id}/image") => &[BACKUPS_CREATE],
         ("POST", "admin/shards/{id}/restore" | "admin/shards/{id}/unsafe-recover") => &[BACKUPS_RESTORE],

@@ -160,6 +160,18 @@ pub(crate) enum NodeCommand {
         #[command(flatten)]
         flags: ChangeArgs,
     },
+    /// Let restarted replicas vote without hearing from nodes that are down. Without --force, list those that wait.
+    ///
+    /// This loses acknowledged writes if a waiting node's disk was rolled back. If you can, start the missing nodes
+    /// instead.
+    StopWaiting {
+        /// The ids of the missing nodes.
+        #[arg(value_name = "ID")]
+        ids: Vec<u64>,
+        /// End the wait. The reason is recorded in the audit log.
+        #[arg(long, value_name = "REASON")]
+        force: Option<String>,
+    },
     /// Set a node's weight, which determines its share of the replicas.
     Weight {
         /// The node id.

@@ -3,7 +3,7 @@
 use super::PortError;
 use api::admin::{
     BackupMetadata, ChangePlan, ClusterActivity, ClusterOverview, ClusterStatus, ClusterVersions, PlacementExplanation,
-    RecoveryProgress, RecoveryResult, RejectedRecovery, Rejection,
+    RecoveryProgress, RecoveryResult, RejectedRecovery, Rejection, StopWaitingRequest, StopWaitingResult,
 };
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
@@ -98,6 +98,8 @@ pub trait Admin: Send + Sync + 'static {
     async fn change(&self, request: AdminChange) -> Result<ChangePlan, Rejection>;
     /// Transfers a shard's leadership, and returns the new leader.
     async fn transfer(&self, shard: ShardId, to: Option<NodeId>, request: AdminTransfer) -> Result<NodeId, Rejection>;
+    /// Lists the restarted replicas that wait for missing voters and, if forced, ends their wait.
+    async fn stop_waiting(&self, who: String, request: StopWaitingRequest) -> Result<StopWaitingResult, Rejection>;
     /// The build versions of all nodes.
     async fn versions(&self) -> Result<ClusterVersions, Rejection>;
     /// Backs up a shard that this node leads. A dry run returns only the metadata.

@@ -3,7 +3,8 @@
 use super::{Fake, map::NODES};
 use api::admin::{
     BackupMetadata, ChangePlan, ClusterActivity, ClusterOverview, ClusterStatus, ClusterVersions, PlacementExplanation,
-    RecoveryOutcome, RecoveryPlan, RecoveryProgress, RecoveryResult, Rejection, ShardStatus,
+    RecoveryOutcome, RecoveryPlan, RecoveryProgress, RecoveryResult, Rejection, ShardStatus, StopWaitingRequest,
+    StopWaitingResult,
 };
 use async_trait::async_trait;
 use futures_util::{
@@ -100,6 +101,13 @@ impl Admin for Fake {
                 ..Rejection::new("closes_soon", "an auction is about to close")
             }),
         }
+    }
+
+    async fn stop_waiting(&self, _: String, request: StopWaitingRequest) -> Result<StopWaitingResult, Rejection> {
+        Ok(StopWaitingResult {
+            done: request.force.is_some(),
+            ..StopWaitingResult::default()
+        })
     }
 
     async fn backup(&self, shard: ShardId, who: &str, dry_run: bool) -> Result<ShardBackup, Rejection> {

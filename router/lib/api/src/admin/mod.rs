@@ -13,6 +13,7 @@ mod requests;
 pub mod scopes;
 mod status;
 mod tokens;
+mod voter_waits;
 mod webhooks;
 
 pub use activity::{ActivitySample, ClusterActivity, NodeActivity, ShardActivity, StreamActivity, StreamRelay};
@@ -35,4 +36,5 @@ pub use status::{
     ClockStatus, ClusterStatus, ClusterVersions, EpochBacklog, NodeSummary, NodeVersion, ShardStatus, StreamStatus,
 };
 pub use tokens::{AdminAccess, ApiTokenInfo, ApiTokenList, CreatedApiToken, NewApiToken};
+pub use voter_waits::{StopWaitingRequest, StopWaitingResult, WaitingReplica};
 pub use webhooks::{FailedWebhook, FailedWebhookPage, WebhookReplay, WebhookReplayPage};

@@ -426,6 +426,7 @@ export const cluster = {
   'cluster.text.weight': 'The weight of node {id} was set to {weight}',
   'cluster.text.decommissioned': 'Node {id} was decommissioned',
   'cluster.text.lost': 'Node {id} was declared lost',
+  'cluster.text.stoppedWaiting': 'Node {id} stopped waiting for node {missing}',
   'cluster.text.restarted': 'Node {id} was cleared to restart',
   'cluster.text.killed': 'Node {id} was killed',
   'cluster.text.pinned': 'Shard {shard} was pinned to node {id}',

@@ -414,6 +414,7 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.text.weight': '노드 {id} 가중치 변경: {weight}',
   'cluster.text.decommissioned': '노드 {id} 영구 제거',
   'cluster.text.lost': '노드 {id} 유실 처리',
+  'cluster.text.stoppedWaiting': '노드 {id}: 노드 {missing} 대기 중단',
   'cluster.text.restarted': '노드 {id} 재시작 승인',
   'cluster.text.killed': '노드 {id} 강제 종료',
   'cluster.text.pinned': '샤드 {shard}, 노드 {id}에 고정',

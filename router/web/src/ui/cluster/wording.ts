@@ -14,6 +14,7 @@ const PHRASES: [RegExp, Key][] = [
   [/^node (?<id>\d+) has weight (?<weight>\d+)$/, 'cluster.text.weight'],
   [/^node (?<id>\d+) is decommissioned$/, 'cluster.text.decommissioned'],
   [/^node (?<id>\d+) is lost$/, 'cluster.text.lost'],
+  [/^node (?<id>\d+) stopped waiting for node (?<missing>\d+)$/, 'cluster.text.stoppedWaiting'],
   [/^node (?<id>\d+) is restarted$/, 'cluster.text.restarted'],
   [/^stop node (?<id>\d+)$/, 'cluster.text.killed'],
   [/^shard (?<shard>\d+): pin (?<id>\d+) for /, 'cluster.text.pinned'],
