@@ -232,8 +232,6 @@ async fn corrupt_nodes_keep_their_files_while_no_quorum_has_the_data() {
     let bidding = Bidding::start(&api).await;
     cluster.kill(&[0, 1, 2]);
     cluster.nodes[1..].iter().for_each(corrupt_wal);
-    // A node with an unusable WAL does not respond to its peers until a quorum has readmitted it.
-    (0..2).for_each(|index| cluster.stop_waiting_soon(index));
     (0..3).for_each(|index| cluster.spawn(index));
     for node in &cluster.nodes[1..] {
         wait_until("it says why it waits", || {
@@ -380,8 +378,6 @@ async fn the_only_initial_member_keeps_its_own_data_until_it_is_told_to_join() {
     wait_for_readyz(&cluster.nodes[0], 200, "").await;
     let alone = cluster.api(0).pinned(0);
     let own = Bidding::start(&alone).await;
-    // Node 1 now belongs to another cluster.
-    (1..3).for_each(|index| cluster.stop_waiting_soon(index));
     (1..3).for_each(|index| cluster.spawn(index));
     wait_for_readyz(&cluster.nodes[0], 503, "another cluster treats it as a member").await;
     // A bid has one attempt here, and either node may lead its shard.

@@ -42,7 +42,7 @@ let direct = true;
 
 /** Whether the piece is in the bucket. */
 async function put(at: string, offset: number, piece: Blob, signal: AbortSignal): Promise<boolean> {
-  const door = await ask(`${at}/presign`, 'POST', { 'Content-Type': 'application/json' }, signal, new Blob([JSON.stringify({ offset })]));
+  const door = await ask(`${at}/presign?exact_length=true`, 'POST', { 'Content-Type': 'application/json' }, signal, new Blob([JSON.stringify({ offset })]));
   const { url } = (await door.json()) as { url: string | null };
   if (url === null) return false;
   try {

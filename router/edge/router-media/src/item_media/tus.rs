@@ -30,7 +30,7 @@ use media_store::{IMAGE_BYTES_MAX, MediaKind, MediaStore, SNIFF_BYTES, UploadMet
 use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
     http::{
-        AuctionPath, Json,
+        AuctionPath, Json, Query,
         problem::{EdgeCode, Problem, Problems},
     },
     ports::Freshness,
@@ -414,11 +414,19 @@ pub(crate) struct ChunkRequest {
     offset: u64,
 }
 
+/// What the client can do with a URL.
+#[derive(Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct PresignQuery {
+    /// The client sends exactly the response's `length`. Any other client gets no URL, which could not limit its chunk.
+    exact_length: Option<bool>,
+}
+
 /// A presigned upload URL.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PresignedUrl {
-    /// `PUT` the chunk here within an hour. `null` if the cluster has no bucket, or if the offset is not a multiple of
-    /// 4 MiB. Use `PATCH` in that case.
+    /// `PUT` the chunk here within an hour. `null` if the cluster has no bucket, if the offset is not a multiple of
+    /// 4 MiB, or without `exact_length`. Use `PATCH` in that case.
     url: Option<String>,
     /// The exact length of the chunk in bytes: 4 MiB, or the rest of the file. Present with a `url`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -427,18 +435,22 @@ pub(crate) struct PresignedUrl {
 
 /// Get a presigned URL to upload a chunk directly to the bucket. A `HEAD` request on the upload then confirms it.
 #[utoipa::path(post, path = "/api/v1/uploads/{upload}/presign", tag = "uploads",
-    params(("upload" = String, Path)), request_body = ChunkRequest,
+    params(("upload" = String, Path), PresignQuery), request_body = ChunkRequest,
     responses((status = 200, body = PresignedUrl), Problems<401, 404, 422>))]
 pub(crate) async fn presign(
     State(state): State<Arc<ItemMediaState>>,
     Path(upload): Path<String>,
     AuthUser(user): AuthUser,
+    Query(query): Query<PresignQuery>,
     Json(chunk): Json<ChunkRequest>,
 ) -> Result<axum::Json<PresignedUrl>, Problem> {
     let store = store(&state)?;
     let meta = own_upload(store, &upload, &user).await?;
     if chunk.offset >= meta.bytes {
         return Err(Problem::reason(Reason::Invalid).with_detail("offset: beyond the upload's length"));
+    }
+    if query.exact_length != Some(true) {
+        return Ok(axum::Json(PresignedUrl { url: None, length: None }));
     }
     let presigned = store.presign(&upload, chunk.offset).await.map_err(store_unavailable)?;
     Ok(axum::Json(PresignedUrl {
