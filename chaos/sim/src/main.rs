@@ -139,6 +139,8 @@ enum Scenario {
     SparseTicks,
     /// Pre-bids and the start of their lot are each in flight during an outage.
     PreBids,
+    /// A node forgets bids or is impersonated while another lags. Nine consecutive seeds cover all cases.
+    Amnesia,
 }
 
 impl Scenario {
@@ -215,7 +217,9 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
         faults::mutants::enable(mutant)?;
     }
     let (scenario, topology, seconds) = (options.scenario, options.topology(seed), options.seconds);
-    if let Some(scenario @ (Scenario::IdlePowerLoss | Scenario::HotAuction | Scenario::BidCost)) = scenario {
+    if let Some(scenario @ (Scenario::IdlePowerLoss | Scenario::HotAuction | Scenario::BidCost | Scenario::Amnesia)) =
+        scenario
+    {
         anyhow::ensure!(
             topology.is_none(),
             "the scenario {} runs only on a LAN",
@@ -242,6 +246,7 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
             }
             Some(Scenario::SparseTicks) => scenarios::sparse_ticks::run(seed, topology),
             Some(Scenario::PreBids) => scenarios::pre_bids::run(seed, topology),
+            Some(Scenario::Amnesia) => scenarios::amnesia::run(seed),
             None => run::run(&run_options),
         })?;
     let outcome = outcome

@@ -10,6 +10,7 @@ use crate::{
         clocks::{self, SkewChecker},
         invariants::{self, Invariants},
         recorder::Recorder,
+        replicas::ReplicaComparison,
     },
     faults::nemesis::Nemesis,
     workload::{
@@ -311,6 +312,7 @@ impl Simulation {
             "S1: waiting for all replica moves to finish",
             Simulation::moves_finished,
         )?;
+        self.compare_replicas()?;
         self.run_until(
             CONVERGENCE_DEADLINE_MS,
             "S1: waiting for the replicas to converge",
@@ -320,6 +322,14 @@ impl Simulation {
         self.run_for(2_000)?;
         *self.workload.stage.lock() = WorkloadStage::Finished;
         self.check_skew_detection()
+    }
+
+    fn compare_replicas(&mut self) -> Result<(), String> {
+        let mut comparison = ReplicaComparison::new(&self.cluster);
+        while !comparison.sample(&self.cluster)? {
+            self.tick()?;
+        }
+        Ok(())
     }
 
     /// Advances the simulation by `ms`.

@@ -9,6 +9,8 @@
 pub(crate) mod cold;
 pub(crate) mod compression;
 pub(crate) mod disk;
+#[cfg(feature = "sim")]
+mod disk_image;
 pub(crate) mod env;
 pub(crate) mod log_store;
 pub(crate) mod scratch;

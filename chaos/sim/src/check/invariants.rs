@@ -8,7 +8,7 @@
 //! | C12, C14 | reported only, because simulations set no limit | G9, G7 (see below) |
 //! | C13 | the run had enough activity | |
 //! | S1 | after the last fault, all commands complete and all auctions close in bounded time | liveness |
-//! | S2 | all replicas end with the same state digest | G2 |
+//! | S2 | all replicas end with the same state digest (`replicas`) | G2, G27 |
 //! | S3 | no two nodes hold the same leader epoch of a shard | G2, G5 |
 //! | S4 | no command that arrived before the close is rejected as closed | G3 |
 //! | S5 | no process panics, and none exits unless its disk has failed | |
@@ -19,6 +19,8 @@
 //! | S10 | skew detection flags the faulty clock and no other (`clocks`) | G5 |
 //! | S11 | every created auction stays readable on every replica (`late_retries`) | G1 |
 //! | S12 | a replica with a corrupt cold record is replaced without a restart | liveness |
+//!
+//! The scenario `amnesia` adds S13-S15, for G27 and G28.
 //!
 //! Isolation from a hot auction (G7) and closes within 100 ms (G4) need a saturated but healthy shard, so `hot_auction`
 //! checks them. Here a close is late only if a viewer provably receives it after more than 250 ms plus `eps_ms` (350)

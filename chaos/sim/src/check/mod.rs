@@ -4,3 +4,4 @@ pub(crate) mod clocks;
 pub(crate) mod convert;
 pub(crate) mod invariants;
 pub(crate) mod recorder;
+pub(crate) mod replicas;

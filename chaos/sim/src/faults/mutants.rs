@@ -1,6 +1,6 @@
 //! Mutation testing of the simulator: injects a known bug into every node, and requires some seed to detect it.
 
-use crate::{Scenario, SimOptions, jobs, replay_command, run_in_child, world::node};
+use crate::{Scenario, SimOptions, jobs, replay_command, run_in_child, scenarios::amnesia, world::node};
 use judge::check::Status;
 use raft_store::testing::Mutant;
 use std::{
@@ -39,6 +39,8 @@ enum MutantSetting {
     HotAuction,
     /// Three distant regions.
     Distance,
+    /// A node forgets or is impersonated while another lags.
+    Amnesia,
 }
 
 impl MutantSetting {
@@ -48,6 +50,7 @@ impl MutantSetting {
             MutantSetting::IdlePowerLoss => Some(Scenario::IdlePowerLoss),
             MutantSetting::HotAuction => Some(Scenario::HotAuction),
             MutantSetting::Distance => Some(Scenario::Distance),
+            MutantSetting::Amnesia => Some(Scenario::Amnesia),
         }
     }
 }
@@ -107,6 +110,30 @@ const MUTANTS: &[MutantCase] = &[
         max_seeds: 20,
         harmless: false,
         setting: MutantSetting::Random,
+    },
+    MutantCase {
+        name: "restarted-replica-votes",
+        description: "a restarted replica votes without asking the other voters",
+        enable: raft!(RestartedReplicaVotes),
+        max_seeds: amnesia::CASE_COUNT,
+        harmless: false,
+        setting: MutantSetting::Amnesia,
+    },
+    MutantCase {
+        name: "commit-overwritten",
+        description: "a replica lets its leader overwrite committed entries",
+        enable: raft!(CommittedEntryOverwritten),
+        max_seeds: amnesia::CASE_COUNT,
+        harmless: false,
+        setting: MutantSetting::Amnesia,
+    },
+    MutantCase {
+        name: "clone-accepted",
+        description: "peers accept a second process with a running node's id",
+        enable: raft!(CloneAccepted),
+        max_seeds: amnesia::CASE_COUNT,
+        harmless: false,
+        setting: MutantSetting::Amnesia,
     },
     MutantCase {
         name: "damage-not-repaired",

@@ -14,6 +14,7 @@ use crate::{
 };
 use client::SeededRng;
 use judge::history::{FaultEvent, Record};
+use raft_store::storage::SimulatedDisk;
 use std::time::Duration;
 
 /// A fault. `at`, `from` and `to` are indexes into the cluster's machines. The `Debug` output is recorded in the
@@ -87,6 +88,10 @@ enum Fault {
     DiskLoss {
         at: usize,
     },
+    /// The machine restarts from an earlier image of its disk.
+    DiskRollback {
+        at: usize,
+    },
 }
 
 impl Fault {
@@ -109,6 +114,7 @@ impl Fault {
             Fault::FsyncError { .. } => "fsync-error",
             Fault::BitRot { .. } => "bit-rot",
             Fault::DiskLoss { .. } => "disk-loss",
+            Fault::DiskRollback { .. } => "disk-rollback",
         }
     }
 
@@ -132,6 +138,7 @@ impl Fault {
             | Fault::Freeze { at }
             | Fault::Starve { at, .. }
             | Fault::DiskLoss { at }
+            | Fault::DiskRollback { at }
             | Fault::FsyncError { at } => at == machine,
             Fault::Blackout => true,
             _ => false,
@@ -150,8 +157,8 @@ struct ActiveFault {
     until_ms: u64,
 }
 
-/// The worst case of a lost disk: one initial member falls behind, a second loses its disk, and the third, which holds the
-/// only remaining copy of the newest writes, stays down until after the second has restarted.
+/// The worst case of a lost or rolled-back disk: one initial member falls behind, a second forgets what it has written
+/// since, and the third, which holds the only remaining copy, stays down until after the second has restarted.
 #[derive(Clone, Copy)]
 enum DiskLossPlan {
     /// Partition a member at this time, or as soon after it as no other fault is active.
@@ -171,6 +178,10 @@ pub(crate) struct Nemesis {
     rot_at_ms: Option<u64>,
     /// At most once in a run, and never in a run with rot: a shard tolerates the loss of only one replica.
     disk_loss: Option<DiskLossPlan>,
+    /// Whether that disk is rolled back instead of emptied.
+    rolls_back: bool,
+    /// The image that it returns to.
+    image: Option<SimulatedDisk>,
     /// The deposed leader, and when to kill it.
     deposed: Option<(usize, u64)>,
     injected: u64,
@@ -188,11 +199,14 @@ const ROT_AFTER_MS: [u64; 2] = [5_000, 11_000];
 const ROT_RETRY_MS: u64 = 300;
 /// The share of the runs without rot in which a disk is lost.
 const DISK_LOSS_PERCENT: u64 = 50;
+/// The share of the remaining runs in which a disk is rolled back.
+const ROLLBACK_PERCENT: u64 = 70;
 
 impl Nemesis {
     pub(crate) fn new(mut rng: SeededRng, recorder: Recorder, edges: Vec<String>, first_ms: u64) -> Nemesis {
         let has_rot = rng.chance(ROT_PERCENT);
         let loses_disk = !has_rot && rng.fork(1).chance(DISK_LOSS_PERCENT);
+        let rolls_back = !has_rot && !loses_disk && rng.fork(2).chance(ROLLBACK_PERCENT);
         Nemesis {
             rng,
             recorder,
@@ -200,7 +214,9 @@ impl Nemesis {
             next_ms: first_ms,
             active: Vec::new(),
             rot_at_ms: has_rot.then_some(first_ms),
-            disk_loss: loses_disk.then_some(DiskLossPlan::Isolate { from_ms: first_ms }),
+            disk_loss: (loses_disk || rolls_back).then_some(DiskLossPlan::Isolate { from_ms: first_ms }),
+            rolls_back,
+            image: None,
             deposed: None,
             injected: 0,
             count: std::collections::BTreeMap::new(),
@@ -268,6 +284,8 @@ impl Nemesis {
                 if self.is_idle() {
                     let (lagging, length) = (self.rng.below(members as u64) as usize, self.rng.between(500, 2_000));
                     self.start_for(cluster, Fault::Partition { at: lagging }, length);
+                    let disk = &cluster.machines[(lagging + 1) % members].spec.disk;
+                    self.image = self.rolls_back.then(|| disk.image());
                     let at_ms = now + length;
                     self.disk_loss = Some(DiskLossPlan::Crash { at_ms, lagging });
                 }
@@ -275,10 +293,15 @@ impl Nemesis {
             }
             Some(DiskLossPlan::Crash { at_ms, lagging }) => {
                 if at_ms <= now {
-                    let [wiped, survivor] = [1, 2].map(|step| (lagging + step) % members);
+                    let [victim, survivor] = [1, 2].map(|step| (lagging + step) % members);
                     let (at, power, length) = (survivor, false, self.rng.between(1_500, 3_500));
                     self.start_for(cluster, Fault::Kill { at, power }, length);
-                    self.start(cluster, Fault::DiskLoss { at: wiped });
+                    let fault = if self.rolls_back {
+                        Fault::DiskRollback { at: victim }
+                    } else {
+                        Fault::DiskLoss { at: victim }
+                    };
+                    self.start(cluster, fault);
                     self.disk_loss = None;
                 }
                 true
@@ -393,7 +416,7 @@ impl Nemesis {
     fn pick_duration_ms(&mut self, fault: Fault) -> u64 {
         match fault {
             Fault::ClockRate { .. } | Fault::WallStep { .. } => self.rng.between(1_000, 6_000),
-            Fault::Blackout | Fault::DiskLoss { .. } => self.rng.between(200, 900),
+            Fault::Blackout | Fault::DiskLoss { .. } | Fault::DiskRollback { .. } => self.rng.between(200, 900),
             Fault::Depose { .. } => self.rng.between(300, 800),
             Fault::FsyncError { .. } => self.rng.between(1_000, 2_500),
             Fault::BitRot { .. } => self.rng.between(500, 6_000),
@@ -418,7 +441,7 @@ impl Nemesis {
             Fault::Isolate { at } => for_each_link(cluster, at, &self.edges, |net, a, b| net.partition(a, b)),
             Fault::HoldMessages { at } => for_each_link(cluster, at, &[], |net, a, b| net.hold(a, b)),
             Fault::OneWay { from, to } => {
-                let (from, to) = (cluster.machines[from].spec.node, cluster.machines[to].spec.node);
+                let (from, to) = (cluster.machines[from].spec.machine, cluster.machines[to].spec.machine);
                 cluster.net.partition_oneway(host_name(from), host_name(to));
             }
             Fault::Latency { at, ms } => for_each_link(cluster, at, &self.edges, |_, a, b| {
@@ -431,9 +454,10 @@ impl Nemesis {
                 cluster.machines[at].spec.disk.set_sync_latency(lag / 4, lag);
             }
             Fault::FsyncError { at } => cluster.machines[at].spec.disk.fail_next_sync(),
-            Fault::DiskLoss { at } => {
+            Fault::DiskLoss { at } | Fault::DiskRollback { at } => {
                 cluster.kill(at, true);
-                cluster.machines[at].spec.disk = raft_store::storage::SimulatedDisk::new(self.rng.next_u64());
+                let image = self.image.take();
+                cluster.machines[at].spec.disk = image.unwrap_or_else(|| SimulatedDisk::new(self.rng.next_u64()));
             }
             // `inject_rot` has already corrupted the disk.
             Fault::BitRot { .. } => {}
@@ -444,7 +468,7 @@ impl Nemesis {
         let boot_error = |error: std::io::Error| format!("a machine failed to boot: {error}");
         match fault {
             Fault::Kill { at, power } => cluster.restart(at, power).map_err(boot_error)?,
-            Fault::DiskLoss { at } => cluster.restart(at, true).map_err(boot_error)?,
+            Fault::DiskLoss { at } | Fault::DiskRollback { at } => cluster.restart(at, true).map_err(boot_error)?,
             Fault::Blackout => {
                 for at in 0..cluster.booted {
                     cluster.restart(at, true).map_err(boot_error)?;
@@ -465,7 +489,7 @@ impl Nemesis {
             }
             Fault::HoldMessages { at } => for_each_link(cluster, at, &[], |net, a, b| net.release(a, b)),
             Fault::OneWay { from, to } => {
-                let [a, b] = [from, to].map(|at| cluster.machines[at].spec.node);
+                let [a, b] = [from, to].map(|at| cluster.machines[at].spec.machine);
                 cluster.net.repair_oneway(host_name(a), host_name(b));
                 cluster.machines[from].spec.nic.reset();
             }
@@ -532,8 +556,8 @@ pub(crate) fn for_each_link(
     edges: &[String],
     act: impl Fn(&turmoil::Sim<'static>, String, String),
 ) {
-    let me = host_name(cluster.machines[at].spec.node);
-    let others = cluster.machines.iter().map(|machine| host_name(machine.spec.node));
+    let me = host_name(cluster.machines[at].spec.machine);
+    let others = cluster.machines.iter().map(|machine| host_name(machine.spec.machine));
     for other in others.filter(|other| *other != me).chain(edges.iter().cloned()) {
         act(&cluster.net, me.clone(), other);
     }

@@ -8,6 +8,7 @@
 //! budget after an improvement.
 
 use crate::{
+    check::replicas,
     run,
     workload::clients::{self, MIN_INC, START_PRICE},
     world::{
@@ -58,10 +59,11 @@ pub(crate) fn run(seed: u64) -> run::RunOutcome {
     let (messages, observations) = (MessageStore::default(), Arc::new(Observations::default()));
     let specs = (1..=NODES).map(|node| NodeSpec::new(node, NODES, SHARDS, &rng, &messages, &observations));
     let mut cluster = Cluster::new(seed, specs);
-    let (text, violations) = match measure(&mut cluster, &rng) {
+    let (text, mut violations) = match measure(&mut cluster, &rng) {
         Ok((bidding, ticking)) => check_budgets(&bidding, &ticking),
         Err(reason) => (String::new(), vec![reason]),
     };
+    violations.extend(replicas::compare(&mut cluster).err());
     run::RunOutcome {
         bids: CLIENTS * BIDS_PER_CLIENT,
         ..run::RunOutcome::of_scenario(cluster.now_ms, Sha256::new_with_prefix(&text), text, &violations)

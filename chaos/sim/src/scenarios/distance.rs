@@ -21,6 +21,7 @@ use super::{
     script::{Findings, NODES, Outage, SHARD, Script},
 };
 use crate::{
+    check::replicas,
     run::RunOutcome,
     world::{
         cluster::LATENCY_MAX_MS,
@@ -86,7 +87,7 @@ impl Distance {
         self.script.stop_bidding()?;
         self.script.catch_up()?;
         self.check_no_bid_lost(&auction);
-        Ok(())
+        replicas::compare(&mut self.script.cluster)
     }
 
     /// R1: an estimate lies between the link's round trip and that plus its jitter and the hops inside both machines.

@@ -23,6 +23,7 @@
 use super::idle_power_loss::ROUND_TRIP_MS;
 use crate::{
     check::convert,
+    check::replicas,
     run,
     workload::clients::{self, MIN_INC, START_PRICE},
     world::{
@@ -187,7 +188,7 @@ impl HotAuction {
             scenario.stats.close_delays.lock().len() as u64 == NEIGHBOURS + 1
         })?;
         self.check_limits();
-        Ok(())
+        replicas::compare(&mut self.cluster)
     }
 
     /// The index of the shard's leader, once all nodes agree that it is the preferred one.

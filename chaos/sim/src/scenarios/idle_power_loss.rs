@@ -18,6 +18,7 @@
 //! - D4: all shards quiesce again.
 
 use crate::{
+    check::replicas,
     faults::nemesis,
     run,
     workload::clients,
@@ -201,7 +202,8 @@ impl IdlePowerLoss {
             "D4: waiting for all shards to quiesce again",
             all_quiesced,
         )
-        .map_err(|reason| format!("{reason}: awake {:?}", awake(&self.cluster)))
+        .map_err(|reason| format!("{reason}: awake {:?}", awake(&self.cluster)))?;
+        replicas::compare(&mut self.cluster)
     }
 
     fn plan_request(&mut self, victim: usize, led: &BTreeMap<ShardId, u64>, within: u64) -> ClientRequest {

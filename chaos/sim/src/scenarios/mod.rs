@@ -1,5 +1,6 @@
 //! Scripted scenarios, which replace the random workload and faults.
 
+pub(crate) mod amnesia;
 pub(crate) mod bid_cost;
 pub(crate) mod distance;
 pub(crate) mod hot_auction;

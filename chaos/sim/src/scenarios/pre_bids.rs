@@ -8,6 +8,7 @@
 
 use super::script::{Findings, NODES, Outage, SHARD, Script, parse_id};
 use crate::{
+    check::replicas,
     run::RunOutcome,
     workload::clients::{self, MIN_INC, START_PRICE},
     world::distance::Topology,
@@ -86,7 +87,8 @@ fn sell(script: &mut Script, findings: &mut Findings) -> Result<(), String> {
     // The sort is stable, so the earlier of two equal maximums stays ahead.
     placed.sort_by_key(|(_, maximum)| std::cmp::Reverse(*maximum));
     let (winner, price) = (placed[0].0.as_str(), placed[0].1.min(placed[1].1 + MIN_INC));
-    (0..NODES).try_for_each(|at| check_replica(script, at, &lot, (winner, price)))
+    (0..NODES).try_for_each(|at| check_replica(script, at, &lot, (winner, price)))?;
+    replicas::compare(&mut script.cluster)
 }
 
 /// Causes an outage while the latest command is in flight, and runs until the cluster has recovered and decided it.

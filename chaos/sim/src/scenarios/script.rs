@@ -1,5 +1,5 @@
-//! What the scenarios `distance`, `sparse_ticks` and `pre_bids` share: a three-node cluster, its clients, and outages
-//! that are measured against G5.
+//! What the scenarios `amnesia`, `distance`, `sparse_ticks` and `pre_bids` share: a three-node cluster, its clients,
+//! and outages that are measured against G5.
 //!
 //! The clients stand beside the leader, so a command's latency is the shard's own. Like an edge, they resend a command
 //! with the same id to each new leader until it has a verdict.
@@ -234,8 +234,7 @@ impl Script {
 
     /// Queries one machine's `Host`. Returns `None` if the machine is down.
     pub(super) fn query<T>(&self, at: usize, query: impl Fn(&Host) -> T) -> Option<T> {
-        let only = |node, host: &Host| (node == at as u64 + 1).then(|| query(host));
-        self.cluster.query_hosts(only).swap_remove(at).flatten()
+        self.cluster.query_host(at, query)
     }
 
     fn reading_at(&self, at: usize) -> Option<ClockReading> {

@@ -11,7 +11,7 @@
 //! nodes, which loses the time since the last tick.
 
 use super::script::{Findings, NODES, Outage, SHARD, Script};
-use crate::{run::RunOutcome, world::distance::Topology};
+use crate::{check::replicas, run::RunOutcome, world::distance::Topology};
 use placement::ShardId;
 use raft_store::{
     Host,
@@ -73,6 +73,7 @@ fn measure(seed: u64, topology: Option<Topology>, findings: &mut Findings) -> Re
         let wait_ms = script.rng.between(1_000, 2_000);
         script.run_for(wait_ms)?;
     }
+    replicas::compare(&mut script.cluster)?;
     Ok(script.cluster.now_ms)
 }
 

@@ -56,6 +56,9 @@ pub(crate) struct Machine {
     missed_ms: u64,
     /// Heap allocations of the machine's processes.
     pub(crate) allocations: u64,
+    /// Whether `tick_without_exits` tolerates an exit, and stores its reason in `exited`.
+    pub(crate) may_exit: bool,
+    pub(crate) exited: Option<String>,
 }
 
 impl Machine {
@@ -72,6 +75,8 @@ impl Machine {
             stutter: None,
             missed_ms: 0,
             allocations: 0,
+            may_exit: false,
+            exited: None,
         }
     }
 
@@ -79,17 +84,17 @@ impl Machine {
     fn set_shim_clocks(&self, now_ms: u64) {
         let wall = EPOCH_NS + (now_ms as i64 + self.wall_error_ms) * MS;
         // Give each machine a different monotonic origin.
-        let boot = (self.spec.node as i64 + 1) * 1_000_000;
+        let boot = (self.spec.machine as i64 + 1) * 1_000_000;
         libc_shim::set_time((boot + self.mono_ms) * MS, wall);
     }
 
-    /// Starts the process. Its runtime's RNG is seeded from the run's seed, the node id and the boot count.
+    /// Starts the process. Its runtime's RNG is seeded from the run's seed, the machine and the boot count.
     pub(crate) fn boot(&mut self, seed: u64, now_ms: u64) -> std::io::Result<()> {
         self.boots += 1;
         self.set_shim_clocks(now_ms);
         let mut bytes = [0; 32];
         for (k, part) in bytes.chunks_mut(8).enumerate() {
-            let salt = [self.spec.node, self.boots, k as u64]
+            let salt = [self.spec.machine, self.boots, k as u64]
                 .iter()
                 .fold(seed, |h, n| (h ^ n).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29));
             part.copy_from_slice(&salt.to_le_bytes());
@@ -178,7 +183,7 @@ impl Cluster {
     /// Creates the cluster with no process running.
     pub(crate) fn new(seed: u64, specs: impl IntoIterator<Item = NodeSpec>) -> Cluster {
         libc_shim::set_time(MS, EPOCH_NS);
-        let mut net = turmoil::Builder::new()
+        let net = turmoil::Builder::new()
             .rng_seed(seed)
             .tick_duration(Duration::from_millis(1))
             .min_message_latency(Duration::from_millis(1))
@@ -187,24 +192,29 @@ impl Cluster {
             .tcp_capacity(1 << 20)
             .udp_capacity(1 << 20)
             .build();
-        let machines: Vec<Machine> = specs.into_iter().map(Machine::new).collect();
-        for machine in &machines {
-            let nic: Arc<Nic> = machine.spec.nic.clone();
-            net.host(node::host_name(machine.spec.node), move || nic::run(nic.clone()));
-        }
-        Cluster {
+        let mut cluster = Cluster {
             net,
-            machines,
+            machines: Vec::new(),
             booted: 0,
             distant_links: BTreeMap::new(),
             seed,
             now_ms: 0,
-        }
+        };
+        specs.into_iter().for_each(|spec| cluster.add_machine(spec));
+        cluster
+    }
+
+    /// Connects a machine to the network, with no process running.
+    pub(crate) fn add_machine(&mut self, spec: NodeSpec) {
+        let nic: Arc<Nic> = spec.nic.clone();
+        self.net
+            .host(node::host_name(spec.machine), move || nic::run(nic.clone()));
+        self.machines.push(Machine::new(spec));
     }
 
     /// Spreads the machines and the edges' hosts over the regions. Call it before the first boot.
     pub(crate) fn spread(&mut self, topology: &Topology, edges: &[String], rng: &SeededRng) {
-        let nodes: Vec<String> = self.machines.iter().map(|m| node::host_name(m.spec.node)).collect();
+        let nodes: Vec<String> = self.machines.iter().map(|m| node::host_name(m.spec.machine)).collect();
         for (at, name) in nodes.iter().enumerate() {
             for (other_at, other) in nodes.iter().enumerate().chain(edges.iter().enumerate()) {
                 let Some(link) = topology.link(at, other_at) else {
@@ -241,7 +251,7 @@ impl Cluster {
         self.machines[at].kill(power, now);
         if power {
             self.set_true_time();
-            self.net.crash(node::host_name(self.machines[at].spec.node));
+            self.net.crash(node::host_name(self.machines[at].spec.machine));
         }
     }
 
@@ -249,7 +259,7 @@ impl Cluster {
     pub(crate) fn restart(&mut self, at: usize, power: bool) -> std::io::Result<()> {
         if power {
             self.set_true_time();
-            self.net.bounce(node::host_name(self.machines[at].spec.node));
+            self.net.bounce(node::host_name(self.machines[at].spec.machine));
         }
         self.boot(at)
     }
@@ -267,10 +277,14 @@ impl Cluster {
         Ok(ended)
     }
 
-    /// Like `tick`, but any process exit or panic is an error.
+    /// Like `tick`, but a panic or an unexpected exit is an error.
     pub(crate) fn tick_without_exits(&mut self) -> Result<(), String> {
-        if let Some((at, reason)) = self.tick()?.first() {
-            return Err(format!("S5: node {} exited unexpectedly: {reason}", at + 1));
+        for (at, reason) in self.tick()? {
+            if !self.machines[at].may_exit {
+                return Err(format!("S5: node {} exited unexpectedly: {reason}", at + 1));
+            }
+            self.kill(at, false);
+            self.machines[at].exited = Some(reason);
         }
         crate::first_panic().map_or(Ok(()), |panic| Err(format!("S5: panic: {panic}")))
     }
@@ -298,17 +312,22 @@ impl Cluster {
     /// Calls `query` on each node's `Host`, and gives `None` for nodes that are down. The call runs inside the
     /// node's runtime, because the host would otherwise read the wrong clock.
     pub(crate) fn query_hosts<T>(&self, mut query: impl FnMut(u64, &Host) -> T) -> Vec<Option<T>> {
-        let results = self.machines.iter().map(|machine| {
-            let host = machine.spec.host.lock().clone()?;
-            let (runtime, _) = machine.process.as_ref()?;
-            machine.set_shim_clocks(self.now_ms);
-            let inside = runtime.enter();
-            let result = query(machine.spec.node, &host);
-            drop(inside);
-            Some(result)
-        });
+        let results = (0..self.machines.len()).map(|at| self.query_host(at, |host| query(host.node().0, host)));
         let results = results.collect();
         self.set_true_time();
         results
+    }
+
+    /// Like `query_hosts`, for one machine.
+    pub(crate) fn query_host<T>(&self, at: usize, query: impl FnOnce(&Host) -> T) -> Option<T> {
+        let machine = &self.machines[at];
+        let host = machine.spec.host.lock().clone()?;
+        let (runtime, _) = machine.process.as_ref()?;
+        machine.set_shim_clocks(self.now_ms);
+        let inside = runtime.enter();
+        let result = query(&host);
+        drop(inside);
+        self.set_true_time();
+        Some(result)
     }
 }

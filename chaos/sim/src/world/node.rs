@@ -18,8 +18,8 @@ use futures_util::StreamExt;
 use parking_lot::Mutex;
 use placement::{MapChange, Node, NodeId, ReplicaId, ShardId, reconciler};
 use raft_store::{
-    Host, IoEnv, Options, RaftOptions, ReadConsistency, ReadError, clock::ClockOptions, proposer::fair_queue,
-    rebalance::reconciler::PollIntervals, storage::wal,
+    ChangeError, Host, IoEnv, OpenError, Options, RaftOptions, ReadConsistency, ReadError, clock::ClockOptions,
+    proposer::fair_queue, rebalance::reconciler::PollIntervals, storage::wal,
 };
 use std::{
     collections::BTreeMap,
@@ -35,6 +35,12 @@ use tokio_util::sync::CancellationToken;
 
 /// Interval of keep-alives on each feed.
 const FEED_KEEP_ALIVE: Duration = Duration::from_millis(300);
+
+pub(crate) const DATA_DIR: &str = "/node";
+/// The exit reason of a process that finds its data corrupt.
+pub(crate) const CORRUPT: &str = "refused to open corrupt data";
+/// The exit reason of a process that finds the marker of a diverged replica.
+pub(crate) const DIVERGED_AT_OPEN: &str = "refused to open diverged data";
 
 static LAN_TIMEOUTS: AtomicBool = AtomicBool::new(false);
 static LAN_LEAD: AtomicBool = AtomicBool::new(false);
@@ -85,6 +91,8 @@ impl Default for Retention {
 #[derive(Clone)]
 pub(crate) struct NodeSpec {
     pub(crate) node: u64,
+    /// The number in the machine's host name. It is the node id, unless the node runs at another address.
+    pub(crate) machine: u64,
     /// Number of initial members. Their ids are `1..=initial_members`.
     pub(crate) initial_members: u64,
     /// The meta replica id assigned when the node joined. `None` for an initial member.
@@ -115,6 +123,7 @@ impl NodeSpec {
     ) -> NodeSpec {
         NodeSpec {
             node,
+            machine: node,
             initial_members,
             joined: None,
             proposer: fair_queue::QueueOptions::default(),
@@ -141,6 +150,8 @@ pub(crate) async fn run(spec: NodeSpec) -> String {
     let world = IoEnv::simulated(&spec.disk);
     let host = match Host::open_in(host_options(&spec), world).await {
         Ok(host) => host,
+        Err(OpenError::Corrupt(cause)) => return format!("{CORRUPT}: {cause}"),
+        Err(OpenError::Diverged(cause)) => return format!("{DIVERGED_AT_OPEN}: {cause}"),
         Err(error) => return format!("failed to open the host: {error}"),
     };
     let (accepted, datagrams) = spec.nic.listen();
@@ -187,7 +198,8 @@ fn host_options(spec: &NodeSpec) -> Options {
     let initial_members = if spec.joined.is_some() { 0 } else { spec.initial_members };
     Options {
         node: NodeId(spec.node),
-        dir: "/node".into(),
+        address: Some(map_entry(spec.machine).grpc),
+        dir: DATA_DIR.into(),
         shards: spec.shards,
         initial_members: (1..=initial_members).map(map_entry).collect(),
         joined_replica: spec.joined,
@@ -260,7 +272,7 @@ async fn serve_edges(
                     spec.nic.send(spec.messages.put(Message::FeedEnded(feed)), from);
                     return;
                 }
-                Request::ChangeMap(change) => Response::Done(change_map(&host, *change).await),
+                Request::ChangeMap(change) => Response::Done(change_map(&host, *change).await.is_ok()),
                 Request::TransferLeader(shard, to) => Response::Done(transfer_leader(&host, shard, to).await),
                 Request::Unfollow(feed) => {
                     if let Some(cancel) = feeds.lock().remove(&feed) {
@@ -275,8 +287,8 @@ async fn serve_edges(
     }
 }
 
-/// Handles a change to the cluster map on a node. Returns whether it was committed.
-async fn change_map(host: &Host, change: MapChange) -> bool {
+/// Handles a change to the cluster map on a node.
+pub(crate) async fn change_map(host: &Host, change: MapChange) -> Result<(), ChangeError> {
     let request = raft_store::ChangeRequest {
         change,
         requester: "operator".into(),
@@ -285,7 +297,7 @@ async fn change_map(host: &Host, change: MapChange) -> bool {
         dry_run: false,
         max_cluster_version: raft_store::state::cluster_version::MAX_CLUSTER_VERSION,
     };
-    host.apply_change(request).await.is_ok()
+    host.apply_change(request).await.map(drop)
 }
 
 /// Transfers a shard's leadership to `to`, from the leader that this host knows.
