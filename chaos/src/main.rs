@@ -34,7 +34,7 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run checkers C1-C32 on the history of one run. Exit status: 0 pass, 1 fail, 2 unknown.
+    /// Run checkers C1-C33 on the history of one run. Exit status: 0 pass, 1 fail, 2 unknown.
     Check {
         /// `rushroom-history/1` files, read as one history.
         #[arg(required = true)]

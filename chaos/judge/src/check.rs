@@ -1,7 +1,7 @@
 //! Checks the guarantees against a recorded history. Each property has a file, and all read one `HistoryIndex`.
 //!
 //! ```text
-//!   FILE… --> History --> HistoryIndex --> c01 … c32 --> Report --> exit 0 pass | 1 fail | 2 unknown
+//!   FILE… --> History --> HistoryIndex --> c01 … c33 --> Report --> exit 0 pass | 1 fail | 2 unknown
 //! ```
 //!
 //! A checker reports each violation with the history lines that show it. *Unknown* means that the history is
@@ -95,7 +95,7 @@ pub struct Finding {
 /// The result of one checker.
 #[derive(Debug)]
 pub struct CheckResult {
-    /// `C1` to `C32`.
+    /// `C1` to `C33`.
     pub id: &'static str,
     /// The property's name in reports.
     pub name: &'static str,

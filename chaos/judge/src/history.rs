@@ -28,7 +28,7 @@ pub use payments::{
     ProviderTransfer,
 };
 pub use readiness::{Isolation, ReadinessProbe};
-pub use recovery::{NodeRepair, RestoredBranch};
+pub use recovery::{Impostor, NodeRepair, RestoredBranch};
 pub use regions::{ClockFrame, LastBid, QuietPeriod, RegionLink, RegionLoss, RegionSetup, SlowFsync};
 
 use serde::{Deserialize, Serialize};
@@ -194,6 +194,16 @@ pub struct Completion {
     /// Reason for a rejection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
+}
+
+impl Completion {
+    /// The `code` of a `fail` whose connection was refused. It had no effect, and is not a response.
+    pub const UNSENT: &'static str = "unsent";
+
+    /// Whether the request never reached a node.
+    pub fn is_unsent(&self) -> bool {
+        self.code.as_deref() == Some(Completion::UNSENT)
+    }
 }
 
 /// An event, snapshot or chat message that a viewer received.
@@ -520,6 +530,9 @@ pub enum Record {
     /// See [`NodeRepair`].
     #[serde(rename = "repair")]
     NodeRepair(NodeRepair),
+    /// See [`Impostor`].
+    #[serde(rename = "impostor")]
+    Impostor(Impostor),
     /// See [`ReadinessProbe`].
     #[serde(rename = "ready")]
     ReadinessProbe(ReadinessProbe),

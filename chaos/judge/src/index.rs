@@ -5,11 +5,11 @@
 
 use crate::history::{
     AcknowledgedWrite, Backlog, CardAudit, CardLedger, CardOrder, CardPlan, CardSale, ClockFrame, ClockStall,
-    CommandResult, Completion, CrowdRequest, Destruction, End, ExternalEffects, FaultEvent, History, Invocation,
-    Isolation, LastBid, Located, Location, Log, Meta, Nanos, NodeRepair, OrderAction, OrderState, OrderWebhook,
-    OverloadPeriod, ParcelState, ProviderCharge, ProviderFaults, ProxyBid, QuietClose, QuietPeriod, ReadinessProbe,
-    Record, RegionLoss, RestoredBackup, RestoredBranch, RestoredCluster, RestoredCopy, Role, Sale, SellerBooks,
-    ShowState, Subscription, VideoFrame, ViewerEvent,
+    CommandResult, Completion, CrowdRequest, Destruction, End, ExternalEffects, FaultEvent, History, Impostor,
+    Invocation, Isolation, LastBid, Located, Location, Log, Meta, Nanos, NodeRepair, OrderAction, OrderState,
+    OrderWebhook, OverloadPeriod, ParcelState, ProviderCharge, ProviderFaults, ProxyBid, QuietClose, QuietPeriod,
+    ReadinessProbe, Record, RegionLoss, RestoredBackup, RestoredBranch, RestoredCluster, RestoredCopy, Role, Sale,
+    SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
 };
 use std::collections::{BTreeMap, HashMap};
 
@@ -31,6 +31,11 @@ impl<'h> Op<'h> {
     /// The completion, if it is `fail`.
     pub(crate) fn fail(&self) -> Option<&'h Completion> {
         self.ret.map(|(ret, _)| ret).filter(|ret| ret.st == "fail")
+    }
+
+    /// Whether the request never reached a node.
+    pub(crate) fn is_unsent(&self) -> bool {
+        self.fail().is_some_and(Completion::is_unsent)
     }
 
     /// Whether the operation may or may not have taken effect.
@@ -106,6 +111,7 @@ pub(crate) struct DisasterRecords<'h> {
     pub(crate) effects: Option<&'h ExternalEffects>,
     pub(crate) copies: Vec<(&'h RestoredCopy, Location)>,
     pub(crate) branches: Vec<(&'h RestoredBranch, Location)>,
+    pub(crate) impostors: Vec<(&'h Impostor, Location)>,
     pub(crate) repairs: Vec<(&'h NodeRepair, Location)>,
 }
 
@@ -253,6 +259,7 @@ impl<'h> HistoryIndex<'h> {
             Record::ExternalEffects(effects) => self.disaster.effects = Some(effects),
             Record::RestoredCopy(copy) => self.disaster.copies.push((copy, at.location)),
             Record::RestoredBranch(branch) => self.disaster.branches.push((branch, at.location)),
+            Record::Impostor(impostor) => self.disaster.impostors.push((impostor, at.location)),
             Record::NodeRepair(repair) => self.disaster.repairs.push((repair, at.location)),
             Record::ReadinessProbe(probe) => self.probes.push((probe, at.location)),
             Record::Isolation(isolation) => self.isolations.push((isolation, at.location)),

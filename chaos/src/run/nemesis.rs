@@ -9,6 +9,7 @@ mod disk;
 mod effect;
 mod environment;
 mod histories;
+mod lagging;
 mod leadership;
 mod network;
 mod operations;
@@ -126,19 +127,30 @@ impl Nemesis<'_> {
         result.map(drop).with_context(|| format!("{name} on {targets:?}"))
     }
 
+    fn faulty_node(&self, step: &Step, id: u64) -> repair::FaultyNode<'_> {
+        repair::FaultyNode {
+            testbed: self.testbed,
+            recorder: self.recorder,
+            auctions: self.auctions,
+            fault: step.kind.as_str(),
+            id,
+        }
+    }
+
+    fn with_lag<'a>(&'a self, step: &'a Step) -> lagging::LaggingFault<'a> {
+        lagging::LaggingFault {
+            testbed: self.testbed,
+            recorder: self.recorder,
+            auctions: self.auctions,
+            step,
+        }
+    }
+
     async fn apply(&self, id: u64, step: &Step, targets: &[u64]) -> Result<Effect> {
         use FaultKind as Kind;
         let (testbed, upgrade_to) = (self.testbed, self.plan.upgrade_to);
         let first = || targets.first().copied().context("the step has no target");
-        let faulty = || {
-            first().map(|id| repair::FaultyNode {
-                testbed,
-                recorder: self.recorder,
-                auctions: self.auctions,
-                fault: step.kind.as_str(),
-                id,
-            })
-        };
+        let faulty = || first().map(|id| self.faulty_node(step, id));
         match step.kind {
             Kind::Kill | Kind::KillLeader | Kind::KillFollower | Kind::KillAll | Kind::KillEdge | Kind::DrainEdge => {
                 process::kill(testbed, step, targets).await
@@ -164,6 +176,11 @@ impl Nemesis<'_> {
             Kind::RollBackSite | Kind::CloneNode | Kind::StepAllClocks | Kind::LoseBackupObjects => {
                 Box::pin(histories::run(testbed, self.recorder, id, step)).await
             }
+            Kind::RollBackWithLag
+            | Kind::BadSectorWithLag
+            | Kind::EioWithLag
+            | Kind::CloneWithLag
+            | Kind::ReuseAddressWithLag => Box::pin(self.with_lag(step).run()).await,
             Kind::FillDisk => disk::fill(testbed, step, first()?).await,
             Kind::PowerLoss => disk::lose_power(testbed, step, targets).await,
             Kind::ClockStep => environment::step_clock(testbed, step, first()?).await,

@@ -13,7 +13,7 @@ use timeline::Timeline;
 const STYLE: &str = include_str!("report/style.css");
 
 /// The checkers of each guarantee in `docs/guarantees.md`.
-const GUARANTEES: [(&str, &[&str]); 24] = [
+const GUARANTEES: [(&str, &[&str]); 26] = [
     ("G1 Durability", &["C3", "C15"]),
     ("G2 Linearizability", &["C2", "C4", "C6", "C7", "C8", "C16"]),
     ("G3 Arrival time decides", &[]),
@@ -38,6 +38,8 @@ const GUARANTEES: [(&str, &[&str]); 24] = [
     ("G24 Every order ends", &["C21"]),
     ("G25 A copy never acts on the world", &["C28"]),
     ("G26 A restore returns one history", &["C29", "C30", "C31"]),
+    ("G27 Replicas never disagree", &["C2"]),
+    ("G28 A majority of disks loses nothing", &["C3", "C33"]),
 ];
 
 /// What the harness knows about a run beyond its history.

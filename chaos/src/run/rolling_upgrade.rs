@@ -301,7 +301,7 @@ pub(super) fn failed_bids(history: &History) -> BidCounts {
             Record::Completion(ret) => {
                 let no_verdict = matches!(ret.code.as_deref(), Some("timeout" | "unavailable" | "busy"));
                 if let Some(bid) = keys.get(&ret.op).and_then(|key| bids.get_mut(key)) {
-                    bid.1 |= ret.st != "unk" && !no_verdict;
+                    bid.1 |= ret.st != "unk" && !ret.is_unsent() && !no_verdict;
                 }
             }
             _ => {}

@@ -23,7 +23,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::Ipv4Addr,
     path::{Path, PathBuf},
-    process::ExitStatus,
+    process::{Command, ExitStatus},
     time::{Duration, Instant},
 };
 use tokio::sync::watch;
@@ -105,7 +105,33 @@ impl Testbed {
     }
 
     fn launch(&self, node: &NodeSpec, ports: Ports, cluster: &str) -> Result<()> {
-        let (Options { dir, binary, .. }, id) = (&self.options, node.id);
+        let process = self.create_node(node, self.address(node.id), ports, &self.options.dir, cluster)?;
+        self.environment.prepare_node(node, &process.home)?;
+        self.nodes.borrow_mut().insert(node.id, process);
+        self.spawn(node.id)
+    }
+
+    /// Configures a process for the machine of node `machine`, which joins through `seed`. The caller owns it.
+    pub(crate) fn create_guest(
+        &self,
+        node: &NodeSpec,
+        machine: u64,
+        grpc_port: Option<u16>,
+        seed: u64,
+    ) -> Result<Node> {
+        let dir = self.home(machine).join("guest");
+        if dir.exists() {
+            std::fs::remove_dir_all(&dir)?;
+        }
+        let mut ports = Ports::random(1, PORT_RANGE)?[0];
+        ports.grpc = grpc_port.unwrap_or(ports.grpc);
+        let join = local_cluster::join_line(&[self.grpc(seed)?.as_str()]);
+        self.create_node(node, self.address(machine), ports, &dir, &join)
+    }
+
+    fn create_node(&self, node: &NodeSpec, ip: Ipv4Addr, ports: Ports, dir: &Path, cluster: &str) -> Result<Node> {
+        let binary = &self.options.binary;
+        let id = node.id;
         let mut extra = "[auth]\nguest_sellers = true\n\n[demo]\nenabled = true\n".to_owned();
         if self.options.tls {
             if !node.has(Role::Shard) {
@@ -120,13 +146,10 @@ impl Testbed {
             ports,
             secret: &self.options.secret,
             cluster,
-            media: &format!("ip = '{}'", self.address(id)),
+            media: &format!("ip = '{ip}'"),
             extra: &extra,
         };
-        let process = Node::create_on(self.address(id), dir, &config, &node.role_names())?;
-        self.environment.prepare_node(node, &process.home)?;
-        self.nodes.borrow_mut().insert(id, process);
-        self.spawn(id)
+        Node::create_on(ip, dir, &config, &node.role_names())
     }
 
     fn binary(&self, id: u64) -> PathBuf {
@@ -198,8 +221,19 @@ impl Testbed {
 
     /// Starts a stopped node.
     pub(crate) fn spawn(&self, id: u64) -> Result<()> {
-        let mut command = self.environment.node_command(id, &self.home(id), &self.binary(id));
+        self.spawn_with(id, &[])
+    }
+
+    /// Like [`Testbed::spawn`], with further environment variables.
+    pub(crate) fn spawn_with(&self, id: u64, variables: &[(&str, PathBuf)]) -> Result<()> {
+        let mut command = self.node_command(id);
+        command.envs(variables.iter().cloned());
         self.with(id, |node| node.spawn(&mut command))
+    }
+
+    /// The command that runs a node's binary on its machine.
+    pub(crate) fn node_command(&self, id: u64) -> Command {
+        self.environment.node_command(id, &self.home(id), &self.binary(id))
     }
 
     /// Starts a stopped node and waits until it is ready.

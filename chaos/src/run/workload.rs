@@ -3,6 +3,7 @@
 //! Each client is sequential, and records every operation just before sending it and just after parsing the response.
 //! After an unknown outcome it continues under a new process id, and a bidder retries with the same idempotency key.
 //! A `busy` refusal is a definite failure, after which a bidder waits and also retries.
+//! A refused connection is one too, after which a bidder tries the next node.
 //! In a plan with regions, each bidder keeps one WebSocket to the edge of its region.
 
 mod seller;
@@ -27,6 +28,8 @@ const MAX_ATTEMPTS: u32 = 4;
 const BUSY: &str = "busy";
 /// Minimum and maximum pause after a `busy` refusal.
 const BUSY_PAUSE_MS: [u64; 2] = [200, 1_000];
+/// The same before trying the next node, as in the client library. Without it, an outage would fill the history.
+const FAILOVER_PAUSE_MS: [u64; 2] = [20, 150];
 
 /// The tasks of all clients.
 pub(crate) struct Workload(JoinSet<()>);
@@ -79,6 +82,7 @@ pub(crate) async fn start(
 enum Attempt {
     Decided,
     Busy,
+    Unsent,
     Unknown,
 }
 
@@ -138,15 +142,17 @@ impl Client {
             };
             let idem = self.rng.id("i-");
             for _ in 0..MAX_ATTEMPTS {
-                match self.attempt(&a, amt, &idem, socket.as_ref()).await {
+                let [min, max] = match self.attempt(&a, amt, &idem, socket.as_ref()).await {
                     Attempt::Decided => break,
-                    Attempt::Busy => {
-                        let [min, max] = BUSY_PAUSE_MS;
-                        tokio::time::sleep(Duration::from_millis(self.rng.between(min, max))).await;
+                    Attempt::Busy => BUSY_PAUSE_MS,
+                    Attempt::Unsent => FAILOVER_PAUSE_MS,
+                    Attempt::Unknown => {
+                        // The operation may still take effect, so its process id must not be reused.
+                        self.p = self.recorder.new_process();
+                        FAILOVER_PAUSE_MS
                     }
-                    // The operation may still take effect, so its process id must not be reused.
-                    Attempt::Unknown => self.p = self.recorder.new_process(),
-                }
+                };
+                tokio::time::sleep(Duration::from_millis(self.rng.between(min, max))).await;
                 self.n += 1;
                 if self.stop.is_cancelled() {
                     break;
@@ -179,15 +185,20 @@ impl Client {
             None => match self.api.pinned(at).bid(a, amt, idem).await {
                 Ok(verdict) => Some(verdict_completion(&verdict)),
                 Err(ApiError::Refused(problem)) => Some(rejection(problem.code)),
+                Err(error) if is_unsent(&error) => Some(rejection(Completion::UNSENT.into())),
                 Err(error) => is_busy(&error).then(|| rejection(BUSY.into())),
             },
         };
         match outcome {
             Some(ret) => {
                 self.auctions.observe_response(a, &ret);
-                let is_busy = ret.code.as_deref() == Some(BUSY);
+                let attempt = match ret.code.as_deref() {
+                    Some(BUSY) => Attempt::Busy,
+                    Some(Completion::UNSENT) => Attempt::Unsent,
+                    _ => Attempt::Decided,
+                };
                 self.recorder.complete(pending, Completion { node, ..ret });
-                if is_busy { Attempt::Busy } else { Attempt::Decided }
+                attempt
             }
             None => {
                 self.recorder.complete(
@@ -228,6 +239,10 @@ impl Client {
                             ..read_completion(&auction)
                         },
                     );
+                }
+                Err(error) if is_unsent(&error) => {
+                    let ret = rejection(Completion::UNSENT.into());
+                    self.recorder.complete(pending, Completion { node, ..ret });
                 }
                 Err(error) if is_busy(&error) => {
                     let ret = rejection(BUSY.into());
@@ -329,6 +344,12 @@ fn is_busy(error: &ApiError) -> bool {
     matches!(error, ApiError::Unknown(why) if why.split(' ').next() == Some(BUSY))
 }
 
+/// Whether the connection for a pinned client's single attempt was refused. The client reports a transport error by its
+/// `Debug` output.
+fn is_unsent(error: &ApiError) -> bool {
+    matches!(error, ApiError::Unknown(why) if why.starts_with("reqwest::Error") && why.contains("ConnectionRefused"))
+}
+
 fn rejection(code: String) -> Completion {
     Completion {
         st: "fail".into(),
@@ -357,6 +378,24 @@ mod tests {
     use axum::{Json, Router, extract::Path, http::StatusCode, routing::get};
     use client::ApiOptions;
     use serde_json::json;
+
+    #[tokio::test]
+    async fn a_refused_connection_is_unsent_but_a_broken_one_is_not() {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let options = ApiOptions {
+            nodes: vec![format!("http://{}", socket.local_addr().unwrap())],
+            ..ApiOptions::default()
+        };
+        let api = Api::new(options).unwrap().pinned(0);
+        let error = api.auction("lot").await.unwrap_err();
+        assert!(is_unsent(&error), "{error}");
+
+        let listener = socket.listen(1).unwrap();
+        let hang_up = async { listener.accept().await.unwrap().0.readable().await.unwrap() };
+        let (response, ()) = tokio::join!(api.auction("lot"), hang_up);
+        assert!(!is_unsent(&response.unwrap_err()));
+    }
 
     #[tokio::test]
     async fn only_a_busy_refusal_is_a_definite_failure() {

@@ -67,7 +67,7 @@ struct Attempt<'b, 'h> {
 
 impl<'b, 'h> Attempt<'b, 'h> {
     fn of(op: &'b Op<'h>) -> Option<Attempt<'b, 'h>> {
-        let (ret, _) = op.ret.filter(|(ret, _)| ret.st != "unk")?;
+        let (ret, _) = op.ret.filter(|(ret, _)| ret.st != "unk" && !ret.is_unsent())?;
         let attempt = Attempt { op, ret };
         (!matches!(attempt.code(), "auth" | "rate" | "busy" | "dup_body" | "not_found")).then_some(attempt)
     }

@@ -13,7 +13,7 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     let ops = index.ops.len();
     let is_accepted = |op: &&Op<'_>| op.inv.f == "bid" && op.ok().is_some();
     let accepted = index.ops.iter().filter(is_accepted).count();
-    let unknown = index.ops.iter().filter(|op| op.unknown()).count();
+    let unknown = unknown_percent(index);
     let overlap = index
         .ops
         .iter()
@@ -21,7 +21,7 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         .count();
     out.judged = ops as u64;
     out.figure("ok_bids", accepted as f64);
-    out.figure("unknown_percent", percent(unknown, ops));
+    out.figure("unknown_percent", unknown);
     out.figure("under_fault_percent", percent(overlap, ops));
     let mut require = |enough: bool, what: &str| {
         if !enough {
@@ -29,10 +29,7 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         }
     };
     require(accepted > 0, "no bid was accepted");
-    require(
-        percent(unknown, ops) <= 20.0,
-        "over 20 % of the operations have an unknown outcome",
-    );
+    require(unknown <= 20.0, "over 20 % of the operations have an unknown outcome");
     let is_quiet = index.meta().regions.is_some() && index.nemesis.is_empty(); // C23 judges such a run's coverage.
     require(overlap > 0 || is_quiet, "no operation ran under a fault");
     for fault in &index.meta().required_faults {
@@ -76,6 +73,12 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         "no canary: a build with an injected bug must have failed this run",
     );
     out
+}
+
+/// Among the operations that were sent. Refused connections are quick and many, so they would dilute the share.
+fn unknown_percent(index: &HistoryIndex<'_>) -> f64 {
+    let unknown = index.ops.iter().filter(|op| op.unknown()).count();
+    percent(unknown, index.ops.iter().filter(|op| !op.is_unsent()).count())
 }
 
 fn took_effect(index: &HistoryIndex<'_>, fault: &str) -> bool {
@@ -123,7 +126,7 @@ fn response_rate(index: &HistoryIndex<'_>) -> f64 {
     let responses = index
         .ops
         .iter()
-        .filter(|op| !op.unknown() && op.ret.is_some_and(|(ret, _)| ret.t <= until))
+        .filter(|op| !op.unknown() && !op.is_unsent() && op.ret.is_some_and(|(ret, _)| ret.t <= until))
         .count();
     responses as f64 / (super::ms(until - from) / 1e3).max(0.001)
 }
@@ -132,6 +135,27 @@ fn response_rate(index: &HistoryIndex<'_>) -> f64 {
 mod tests {
     use super::*;
     use crate::history::{FaultEvent, History, Meta, Record};
+
+    #[test]
+    fn unsent_requests_neither_count_as_unknown_nor_dilute_their_share() {
+        for (unknown, is_reported) in [(2, false), (3, true)] {
+            let mut records: Vec<Record> = Vec::new();
+            for op in 0..100 {
+                let st = if op < unknown { "unk" } else { "fail" };
+                let code = if op < 10 { "low" } else { "unsent" };
+                let pair = serde_json::json!([
+                    {"k": "inv", "t": 1, "p": op, "op": op, "f": "bid", "a": "x"},
+                    {"k": "ret", "t": 2, "p": op, "op": op, "st": st, "code": code},
+                ]);
+                records.extend(serde_json::from_value::<Vec<Record>>(pair).unwrap());
+            }
+            let findings = check(&HistoryIndex::of(&History::of(&records))).findings;
+            assert_eq!(
+                findings.iter().any(|f| f.message.contains("unknown outcome")),
+                is_reported
+            );
+        }
+    }
 
     #[test]
     fn a_required_fault_must_take_effect() {

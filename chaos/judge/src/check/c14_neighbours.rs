@@ -64,7 +64,7 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         let (Some(hot), Some((ret, _))) = (recent.hot_neighbour(&op.inv.a), op.ret) else {
             continue;
         };
-        if ret.st == "unk" || disturbed(index, op.inv.t - WINDOW, ret.t, auction.shard) {
+        if ret.st == "unk" || ret.is_unsent() || disturbed(index, op.inv.t - WINDOW, ret.t, auction.shard) {
             continue;
         }
         out.judged += 1;

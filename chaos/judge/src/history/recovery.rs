@@ -69,3 +69,17 @@ impl NodeRepair {
         exited.or(unready).into_iter().chain(behind).collect()
     }
 }
+
+/// What became of a process that started with a member's id or address.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Impostor {
+    /// The kind of fault.
+    pub f: String,
+    /// The member.
+    pub node: u64,
+    /// Whether the process failed with the error code of that conflict.
+    pub is_refused: bool,
+    /// Whether the members or their addresses changed.
+    pub has_changed_map: bool,
+}

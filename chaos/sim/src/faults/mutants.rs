@@ -1,6 +1,6 @@
 //! Mutation testing of the simulator: injects a known bug into every node, and requires some seed to detect it.
 
-use crate::{Scenario, SimOptions, jobs, replay_command, run_in_child, scenarios::amnesia, world::node};
+use crate::{Scenario, SimOptions, jobs, replay_command, run_in_child, world::node};
 use judge::check::Status;
 use raft_store::testing::Mutant;
 use std::{
@@ -115,7 +115,7 @@ const MUTANTS: &[MutantCase] = &[
         name: "restarted-replica-votes",
         description: "a restarted replica votes without asking the other voters",
         enable: raft!(RestartedReplicaVotes),
-        max_seeds: amnesia::CASE_COUNT,
+        max_seeds: 9,
         harmless: false,
         setting: MutantSetting::Amnesia,
     },
@@ -123,7 +123,7 @@ const MUTANTS: &[MutantCase] = &[
         name: "commit-overwritten",
         description: "a replica lets its leader overwrite committed entries",
         enable: raft!(CommittedEntryOverwritten),
-        max_seeds: amnesia::CASE_COUNT,
+        max_seeds: 9,
         harmless: false,
         setting: MutantSetting::Amnesia,
     },
@@ -131,7 +131,7 @@ const MUTANTS: &[MutantCase] = &[
         name: "clone-accepted",
         description: "peers accept a second process with a running node's id",
         enable: raft!(CloneAccepted),
-        max_seeds: amnesia::CASE_COUNT,
+        max_seeds: 9,
         harmless: false,
         setting: MutantSetting::Amnesia,
     },

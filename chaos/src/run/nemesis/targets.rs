@@ -49,6 +49,11 @@ impl Nemesis<'_> {
             Kind::KillLeader | Kind::PauseLeader | Kind::Rebalance => Target::Leader,
             Kind::KillFollower => Target::Follower,
             Kind::KillAll | Kind::PowerLoss | Kind::RollingRestart | Kind::Roll | Kind::Upgrade => Target::All,
+            Kind::RollBackWithLag
+            | Kind::BadSectorWithLag
+            | Kind::EioWithLag
+            | Kind::CloneWithLag
+            | Kind::ReuseAddressWithLag => Target::All,
             Kind::KillOrigin => Target::Node(self.origin()?),
             Kind::KillRelay => Target::Node(self.relay().await?),
             Kind::KillEdge | Kind::DrainEdge => {

@@ -98,6 +98,16 @@ fault_kinds! {
     CorruptCold = "corrupt-cold",
     /// Restart the target from an earlier snapshot of its disk.
     RollBackDisk = "roll-back-disk",
+    /// While node 3 lags, roll node 2's disk back. Node 1 dies, and returns last.
+    RollBackWithLag = "roll-back-with-lag",
+    /// Likewise, but stop node 2 cleanly and zero the end of its WAL.
+    BadSectorWithLag = "bad-sector-with-lag",
+    /// Likewise, but the end of its WAL gives EIO.
+    EioWithLag = "eio-with-lag",
+    /// Likewise, but start a copy of node 2 beside it.
+    CloneWithLag = "clone-with-lag",
+    /// Likewise, but let a new node join at node 3's address.
+    ReuseAddressWithLag = "reuse-address-with-lag",
     /// Restart the target without free space.
     RestartOnFullDisk = "restart-on-full-disk",
     /// Use up the free space on the target's disk.

@@ -185,6 +185,7 @@ impl Environment {
                 storage::check_available()?;
                 self.has_disks = true;
             }
+            FaultKind::EioWithLag => require("cc", "gcc")?,
             ClockStep => self.faketime = Some(find_faketime()?),
             StepAllClocks => drop(find_faketime()?),
             _ => {}

@@ -67,7 +67,7 @@ fn longest_gap(index: &HistoryIndex<'_>, out: &mut CheckResult) -> (Nanos, Vec<L
         let list = points.entry((&op.inv.a, only_bids)).or_default();
         list.push((op.inv.t, true, false, op.inv_at));
         if let Some((ret, location)) = op.ret {
-            let is_definite = ret.st != "unk" && ret.code.as_deref() != Some("busy");
+            let is_definite = ret.st != "unk" && !ret.is_unsent() && ret.code.as_deref() != Some("busy");
             list.push((ret.t, false, is_definite, location));
         }
     }
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn a_busy_refusal_does_not_end_a_gap() {
-        for (code, expected) in [("busy", 9), ("low", 4)] {
+        for (code, expected) in [("busy", 9), ("unsent", 9), ("low", 4)] {
             let records = json!([
                 {"k": "inv", "t": 1, "p": 1, "op": 1, "f": "read", "a": "x"},
                 {"k": "ret", "t": 5, "p": 1, "op": 1, "st": "fail", "code": code},

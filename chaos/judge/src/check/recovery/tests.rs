@@ -11,6 +11,7 @@ const FORKED: usize = 1;
 const STEPPED: usize = 2;
 const DAMAGED: usize = 3;
 const REPAIRED: usize = 4;
+const CLONED: usize = 5;
 
 fn check_with(record: usize, field: &str, value: Value) -> Report {
     let branch = |id: u64, f: &str, history: &str, origin: Option<&str>, lot: &str| {
@@ -25,6 +26,7 @@ fn check_with(record: usize, field: &str, value: Value) -> Report {
         branch(2, "step-all-clocks", "c", None, "later"),
         branch(3, "lose-backup-objects", "d", None, "later"),
         {"k": "repair", "f": "corrupt-cold", "node": 2},
+        {"k": "impostor", "f": "clone-with-lag", "node": 2, "is_refused": true},
     ]);
     records[record][field] = value;
     let history = History::of(&serde_json::from_value::<Vec<_>>(records).unwrap());
@@ -51,6 +53,8 @@ fn each_recovery_mutant_fails_exactly_its_checkers() {
         ("corruption stops the node", REPAIRED, "has_exited", json!(true), &["C32"]),
         ("a replica stays closed", REPAIRED, "unready", json!("shard 1 is offline"), &["C32"]),
         ("a follower is not refilled", REPAIRED, "behind", json!(["lot"]), &["C32"]),
+        ("a clone keeps running", CLONED, "is_refused", json!(false), &["C33"]),
+        ("a clone rewrites the node's address", CLONED, "has_changed_map", json!(true), &["C33"]),
     ] {
         assert_eq!(check_with(record, field, value).failed(), expected, "{what}");
     }

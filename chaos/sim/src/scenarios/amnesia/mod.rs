@@ -33,7 +33,7 @@ use trio::{SPARE, Trio};
 type Case = fn(&mut Trio) -> Result<(), String>;
 
 /// The cases that expose a mutant come first.
-const CASES: [(&str, Case); CASE_COUNT as usize] = [
+const CASES: [(&str, Case); 9] = [
     ("a rolled-back disk", roll_back),
     ("the override after a rollback", override_after_rollback),
     ("a clone of a running node", clone_running_node),
@@ -48,7 +48,6 @@ const CASES: [(&str, Case); CASE_COUNT as usize] = [
     }),
     ("a new node at a dead node's address", reuse_address),
 ];
-pub(crate) const CASE_COUNT: u64 = 9;
 
 const NEW_NODE: u64 = 9;
 /// Time for the WAL's task to write its closing records.
@@ -57,7 +56,7 @@ const WAL_CLOSE_MS: u64 = 50;
 /// Runs the scenario for one seed. Call it once per process, on a new thread, after `libc_shim::enable`.
 pub(crate) fn run(seed: u64) -> RunOutcome {
     raft_store::testing::start_simulation();
-    let (name, case) = CASES[(seed.saturating_sub(1) % CASE_COUNT) as usize];
+    let (name, case) = CASES[seed.saturating_sub(1) as usize % CASES.len()];
     let mut trio = match Trio::start(seed) {
         Ok(trio) => trio,
         Err(reason) => return RunOutcome::of_scenario(0, Sha256::new(), String::new(), &[reason]),
