@@ -52,6 +52,15 @@ pub enum Payload {
     Records(record::RecordCommit),
     /// Record commits and account commands. They are applied in order, and each can fail alone.
     Batch(Vec<Payload>),
+    /// Records that the shard has lost writes in a rollback of the cluster's disks.
+    Rollback {
+        /// The shard's number.
+        shard: u32,
+        /// The new feed epoch. The entry has no effect on a shard that has reached it.
+        epoch: u64,
+        /// The shard has lost nothing from before this Unix time.
+        since_ms: u64,
+    },
 }
 
 impl Payload {
@@ -106,7 +115,7 @@ pub enum MetaCommand {
 /// The result of applying a log entry, returned to its proposer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ApplyResponse {
-    /// No result: the entry was blank, a membership change or a rules change.
+    /// No result: the entry was blank, a membership change, a rules change or a rollback.
     Empty,
     /// The result of a batch of auction commands.
     Entry(Arc<ApplyResult>),
@@ -208,6 +217,7 @@ impl fmt::Display for EncodedPayload {
                 )
             }
             Payload::Meta(_) => f.write_str("meta"),
+            Payload::Rollback { epoch, .. } => write!(f, "rollback {epoch}"),
             Payload::Rules(version) => write!(f, "rules {version}"),
             Payload::Account(command) => write!(f, "account {}", command.account),
             Payload::Moderation(command) => write!(f, "moderation {}", command.auction),

@@ -37,6 +37,7 @@ pub(super) fn host_options(
             config.initial_members()
         },
         joined_replica: joined,
+        starts_unverified: !config.backup_url.is_empty(),
         initial_mode: match config.backup_url.as_str() {
             "" => placement::ClusterMode::Live,
             _ => placement::ClusterMode::Checking,

@@ -3,12 +3,17 @@
 use anyhow::Result;
 use placement::{ClusterMap, ClusterMode, MapChange, ModeChange, RunState};
 use raft_store::{ChangeRequest, Host};
-use rushroom_storage::backup::BackupLocation;
+use rushroom_storage::backup::{BackupLocation, ClusterId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Every node is unverified for a moment after its start, so only a longer wait is logged.
+const UNVERIFIED_LOG_DELAY: Duration = Duration::from_secs(10);
+const UNVERIFIED_NOTICE: &str = "[backup_unchecked] jobs, payments and messages wait until backup.url shows that the \
+    disks were not rolled back. If the store stays unreachable and you are sure that they were not, run \
+    `rushroom admin cluster resume --force REASON`";
 
 /// Ends the mode `Checking`. Every shard node with `backup.url` tries, and the first one decides. While the store cannot
 /// be read the cluster stays closed, because the store may hold a site.
@@ -46,6 +51,25 @@ async fn decide(host: &Host, location: &BackupLocation) -> Result<()> {
     Ok(host.apply_change(request).await.map(drop)?)
 }
 
+/// Releases this node's jobs once it has ruled out a rollback.
+pub(crate) async fn check_for_rollback(host: Host) {
+    let mut check = std::pin::pin!(host.rule_out_rollback());
+    if tokio::time::timeout(UNVERIFIED_LOG_DELAY, &mut check).await.is_err() {
+        tracing::warn!("{UNVERIFIED_NOTICE}");
+        check.await;
+        tracing::info!("jobs no longer wait for the comparison with backup.url");
+    }
+}
+
+fn rollback_notice(history: ClusterId) -> String {
+    format!(
+        "[rolled_back] backup history {history} has writes that this cluster lacks, as after a disk rollback or on a \
+         clone. To get them back, run `rushroom admin restore --all --from URL --history {history} --force REASON` \
+         with your backup.url, and then resume. To go on without them, only resume: a lot that was sold in that \
+         history can then be sold again. If this is a clone, stop it"
+    )
+}
+
 /// What an operator must know about a state, with the commands that end it. `url` stands for the backup location.
 pub fn notices(state: &RunState, url: &str) -> Vec<String> {
     let mode = match state.mode {
@@ -70,7 +94,10 @@ pub fn notices(state: &RunState, url: &str) -> Vec<String> {
         ),
     };
     let paused = "jobs, payments, messages and scheduled starts are paused until `rushroom admin cluster resume`";
+    let is_unverified = state.is_unverified && state.mode == ClusterMode::Live;
     mode.into_iter()
+        .chain(is_unverified.then(|| UNVERIFIED_NOTICE.to_owned()))
+        .chain(state.newer_history.map(ClusterId).map(rollback_notice))
         .chain(state.is_paused.then(|| paused.to_owned()))
         .collect()
 }
@@ -85,9 +112,9 @@ pub async fn report(mut maps: watch::Receiver<Arc<ClusterMap>>) {
             return;
         };
         let modes = ClusterMode::ALL.map(|mode| (mode.as_str(), mode == state.mode));
-        rushroom_metrics::run_state(&modes, state.is_paused);
-        // Every new cluster is checking for a moment.
-        if state.mode != ClusterMode::Checking {
+        rushroom_metrics::run_state(&modes, state.is_paused || state.is_unverified);
+        // Every new cluster is checking for a moment, and every starting node is unverified.
+        if state.mode != ClusterMode::Checking && !state.is_unverified {
             for notice in notices(&state, &state.source_url) {
                 tracing::warn!("{notice}");
             }

@@ -10,7 +10,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-const WEBHOOK_SECRET: &str = "whsec_Y29weS1vZi1hLXJ1bm5pbmctY2x1c3Rlci0wMTIzNDU=";
+pub(super) const WEBHOOK_SECRET: &str = "whsec_Y29weS1vZi1hLXJ1bm5pbmctY2x1c3Rlci0wMTIzNDU=";
 
 /// Stands for an outside service. Connections wait in its backlog, so none goes unnoticed.
 struct Tripwire(TcpListener, String);
@@ -28,7 +28,7 @@ impl Tripwire {
     }
 }
 
-async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
+pub(super) async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition().await {
         assert!(Instant::now() < deadline, "timed out waiting for {what}");
@@ -65,7 +65,7 @@ fn assert_refused(node: &Node, args: &[&str], code: &str) {
     assert!(status == 1 && stderr.contains(code), "{args:?}: {stderr}");
 }
 
-fn buy_now(id: &str) -> NewAuction {
+pub(super) fn buy_now(id: &str) -> NewAuction {
     NewAuction {
         buy_now: Some(2_000),
         ..auction(id, 3_600_000)

@@ -1,6 +1,6 @@
 //! Continuous backup of real nodes through a disk rollback, a clock step and restarts.
 
-use crate::common::{Cluster, Node, TIMEOUT, admin_json, auction, create_users, run_admin};
+use crate::common::{Cluster, Node, TIMEOUT, admin_json, auction, create_users, run_admin, wait_for_warning};
 use client::{Session, wire::NewAuction};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -13,7 +13,7 @@ fn now_ms() -> u64 {
 }
 
 /// The URL and the nodes' config.
-fn backup_in(dir: &Path) -> (String, String) {
+pub(super) fn backup_in(dir: &Path) -> (String, String) {
     let url = format!("file://{}/backup", dir.display());
     let config = format!("[backup]\nurl = '{url}'\ninterval_ms = 200");
     (url, config)
@@ -21,7 +21,7 @@ fn backup_in(dir: &Path) -> (String, String) {
 
 /// Waits until the status is healthy, with a window that ends just after the present on a clock that is this far ahead.
 /// Returns the history.
-async fn wait_until_backed_up(node: &Node, ahead_ms: u64) -> String {
+pub(super) async fn wait_until_backed_up(node: &Node, ahead_ms: u64) -> String {
     let (wanted_ms, deadline) = (now_ms() + ahead_ms + 200, Instant::now() + TIMEOUT);
     loop {
         let backup = admin_json(node, &["status"])["backup"].take();
@@ -121,6 +121,8 @@ async fn after_a_disk_rollback_a_restore_returns_exactly_the_chosen_history() {
     std::fs::remove_dir_all(&disk).unwrap();
     std::fs::rename(&snapshot, &disk).unwrap();
     cluster.start_all().await;
+    wait_for_warning(&cluster.nodes[0], "[rolled_back]", true).await;
+    admin_json(&cluster.nodes[0], &["cluster", "resume"]);
     traders.sell(&cluster, "later", 6).await;
     let node = &cluster.nodes[0];
     let new = wait_until_backed_up(node, 0).await;
@@ -215,6 +217,10 @@ async fn three_nodes_keep_one_history_through_restarts() {
         cluster.start_all().await;
         traders.sell(&cluster, prefix, 2).await;
         assert_eq!(wait_until_backed_up(&cluster.nodes[0], 0).await, history, "{prefix}");
+        for node in &cluster.nodes {
+            wait_for_warning(node, "[backup_unchecked]", false).await;
+            assert_eq!(admin_json(node, &["status"])["run_state"]["paused"], false, "{prefix}");
+        }
     }
     cluster.kill(&[0, 1, 2]);
     let histories = verified_histories(&cluster.nodes[0], url);

@@ -10,5 +10,6 @@ pub(crate) mod lost_disk;
 pub(crate) mod media_backup;
 pub(crate) mod restart;
 pub(crate) mod revocations;
+pub(crate) mod site_rollback;
 pub(crate) mod unsafe_recovery;
 pub(crate) mod wal_cli;

@@ -4,7 +4,7 @@ use super::{DecodeError, ProtoCodec, required};
 use crate::types::MetaCommand;
 use placement::{
     ClusterMap, ClusterMode, LeaderRegions, Node, NodeId, Placement, RebalanceState, RegionLayout, RegionPolicy,
-    ReplicaId, RunState, ShardId, Survival,
+    ReplicaId, RunState, ShardId, SiteRollback, Survival,
 };
 use proto::log::v1::{self as pb, meta_command::Command as Pb};
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,6 +118,8 @@ impl ProtoCodec for RunState {
             paused: self.is_paused,
             owns_stores: self.owns_stores,
             source_url: self.source_url.clone(),
+            newer_history: self.newer_history,
+            unverified: self.is_unverified,
         }
     }
 
@@ -135,6 +137,8 @@ impl ProtoCodec for RunState {
             is_paused: proto.paused,
             owns_stores: proto.owns_stores,
             source_url: proto.source_url,
+            newer_history: proto.newer_history,
+            is_unverified: proto.unverified,
         })
     }
 }
@@ -166,6 +170,9 @@ impl ProtoCodec for ClusterMap {
             region_policy: self.region_policy.as_ref().map(ProtoCodec::to_proto),
             market_shards: encode_markets(&self.market_shards),
             run_state: (self.run_state != RunState::default()).then(|| self.run_state.to_proto()),
+            rollback: self
+                .rollback
+                .map(|SiteRollback { epoch, cutoff_ms }| pb::SiteRollback { epoch, cutoff_ms }),
         }
     }
 
@@ -198,6 +205,9 @@ impl ProtoCodec for ClusterMap {
             region_policy: proto.region_policy.map(RegionPolicy::from_proto).transpose()?,
             market_shards: decode_markets(proto.market_shards),
             run_state: RunState::from_proto(proto.run_state.unwrap_or_default())?,
+            rollback: proto
+                .rollback
+                .map(|pb::SiteRollback { epoch, cutoff_ms }| SiteRollback { epoch, cutoff_ms }),
         })
     }
 }

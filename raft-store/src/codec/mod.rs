@@ -189,6 +189,11 @@ impl ProtoCodec for Payload {
             Payload::Order(command) => pb::payload::Kind::Order(command.to_proto()),
             Payload::ItemMedia(command) => pb::payload::Kind::ItemMedia(command.to_proto()),
             Payload::Records(commit) => pb::payload::Kind::Records(commit.to_proto()),
+            Payload::Rollback { shard, epoch, since_ms } => pb::payload::Kind::Rollback(pb::ShardRollback {
+                shard: *shard,
+                epoch: *epoch,
+                since_ms: *since_ms,
+            }),
             Payload::Batch(parts) => pb::payload::Kind::Batch(pb::PayloadBatch {
                 parts: parts.iter().map(Payload::to_proto).collect(),
             }),
@@ -219,6 +224,9 @@ impl ProtoCodec for Payload {
             pb::payload::Kind::Order(command) => Payload::Order(ProtoCodec::from_proto(command)?),
             pb::payload::Kind::ItemMedia(command) => Payload::ItemMedia(ProtoCodec::from_proto(command)?),
             pb::payload::Kind::Records(commit) => Payload::Records(ProtoCodec::from_proto(commit)?),
+            pb::payload::Kind::Rollback(pb::ShardRollback { shard, epoch, since_ms }) => {
+                Payload::Rollback { shard, epoch, since_ms }
+            }
             pb::payload::Kind::Batch(batch) => {
                 let parts: Vec<Payload> = decode_all(batch.parts)?;
                 if !parts.iter().all(Payload::is_batchable) {

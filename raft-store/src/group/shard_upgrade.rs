@@ -1,14 +1,14 @@
-//! The task that brings each shard up to the cluster version, by logging its auction rules and its outbox marker.
+//! The task that brings each shard up to the cluster map, by logging its rules, its outbox marker and a rollback.
 
 use super::Group;
 use crate::{
     state::{cluster_version::rules_of, replicated_log::ReplicatedLog},
-    types::Payload,
+    types::{LogPayload, Payload},
 };
 use auction::Action;
 use futures_util::future::join_all;
 use marketplace::outbox::{self, OUTBOX_VERSION};
-use placement::{ClusterMap, ShardId};
+use placement::{ClusterMap, ShardId, SiteRollback};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
@@ -23,8 +23,8 @@ pub(crate) async fn run(
 ) {
     loop {
         leader_changes.borrow_and_update();
-        let version = maps.borrow_and_update().cluster_version();
-        let upgrades = groups().into_iter().map(|group| upgrade(group, version));
+        let map = maps.borrow_and_update().clone();
+        let upgrades = groups().into_iter().map(|group| upgrade(group, &map));
         let done = join_all(upgrades).await.into_iter().all(|done| done);
         tokio::select! {
             changed = maps.changed() => if changed.is_err() { return },
@@ -35,12 +35,15 @@ pub(crate) async fn run(
 }
 
 /// Logs what the shard lacks, if this node leads it. Returns `false` if that failed or its outcome is unknown.
-pub(crate) async fn upgrade(group: Arc<Group>, version: u32) -> bool {
+pub(crate) async fn upgrade(group: Arc<Group>, map: &ClusterMap) -> bool {
     let known = group.current_leadership();
     if group.shard == ShardId::META || !known.leading {
         return true;
     }
-    let missing = missing_entries(&group, version);
+    let version = map.cluster_version();
+    let mut missing = missing_entries(&group, version);
+    let is_upgrade = !missing.is_empty();
+    missing.extend(map.rollback.and_then(|rollback| rollback_entry(&group, rollback)));
     if missing.is_empty() {
         return true;
     }
@@ -48,7 +51,7 @@ pub(crate) async fn upgrade(group: Arc<Group>, version: u32) -> bool {
         .into_iter()
         .map(|payload| group.write_with_timeout(known.term, payload));
     let done = join_all(writes).await.iter().all(Result::is_ok);
-    if done {
+    if done && is_upgrade {
         tracing::info!(
             shard = group.shard.0,
             version,
@@ -63,6 +66,30 @@ pub(crate) fn needs_newer_rules(group: &Group, action: &Action) -> bool {
     let needed = action.min_rules_version();
     // A bid needs only the first version, and so takes no lock.
     needed > 1 && needed > group.state().read().shard.rules()
+}
+
+/// The leader decides `since_ms`, because replicas differ in the entries and auctions that they have in memory.
+fn rollback_entry(group: &Group, rollback: SiteRollback) -> Option<Payload> {
+    let state = group.state().read();
+    if !rollback.is_due(state.feed_epoch) {
+        return None;
+    }
+    let started_ms = outbox::latest_start_ms(&state.shard, rollback.cutoff_ms);
+    let applied = state.applied;
+    drop(state);
+    let entries = group.log.range(0..=applied, usize::MAX);
+    let logged_ms = entries.iter().filter_map(|entry| match &entry.payload {
+        LogPayload::Normal(encoded) => Some(encoded.timestamp() / 1_000),
+        LogPayload::Blank | LogPayload::Membership(_) => None,
+    });
+    let since_ms = logged_ms
+        .filter(|ms| *ms < rollback.cutoff_ms)
+        .fold(started_ms, u64::max);
+    Some(Payload::Rollback {
+        shard: group.shard.0,
+        epoch: rollback.epoch,
+        since_ms,
+    })
 }
 
 fn missing_entries(group: &Group, version: u32) -> Vec<Payload> {

@@ -142,6 +142,9 @@ impl Host {
             match self.store_map(hint.take(), planned.base, next).await {
                 Ok(()) => {
                     log_audit_entry(&audit_entry);
+                    if request.change == MapChange::Mode(placement::ModeChange::Resume) && request.force.is_some() {
+                        self.waive_rollback_check();
+                    }
                     let stored = maps.wait_for(|map| map.rebalance.version > planned.base);
                     let _ = tokio::time::timeout(deadline.saturating_duration_since(Instant::now()), stored).await;
                     return Ok(planned);

@@ -384,8 +384,14 @@ impl Host {
     #[must_use]
     pub fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs {
         let (mut all, locals) = (DueJobs::default(), self.inner.replicas());
+        let rollback = self.inner.map.borrow().rollback;
         for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
-            let due = local.group.replica.state.read().records.due_jobs(now_ms, limit);
+            let state = local.group.replica.state.read();
+            // A shard that had no leader during the pause may still lack its restore record.
+            if rollback.is_some_and(|rollback| rollback.is_due(state.feed_epoch)) {
+                continue;
+            }
+            let due = state.records.due_jobs(now_ms, limit);
             all.jobs.extend(due.jobs);
             all.next_due_ms = all.next_due_ms.into_iter().chain(due.next_due_ms).min();
         }

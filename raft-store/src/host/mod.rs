@@ -65,7 +65,7 @@ use std::{
     fs::File,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -104,6 +104,8 @@ struct HostInner {
     tasks: Mutex<JoinSet<()>>,
     /// Tasks that hold a reference to the replica of shard 0.
     meta_tasks: Mutex<JoinSet<()>>,
+    /// Whether an operator has released the jobs without waiting for the comparison with the backup.
+    is_rollback_check_waived: AtomicBool,
     /// Serializes restores and unsafe recoveries on this node.
     recovery_lock: tokio::sync::Mutex<()>,
     /// File lock that keeps other processes out of the data directory.
@@ -290,7 +292,7 @@ impl Host {
         // Just after a bootstrap or an upgrade, a command can overtake the task that raises the shard's rules.
         if let Some(local) = &local
             && shard_upgrade::needs_newer_rules(&local.group, &command.command().action)
-            && !Box::pin(shard_upgrade::upgrade(local.group.clone(), map.cluster_version())).await
+            && !Box::pin(shard_upgrade::upgrade(local.group.clone(), &map)).await
         {
             return Reply::NotExecuted;
         }

@@ -113,6 +113,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     let liveness = NodeLiveness::new(options.node, &context, registry.clone());
     let inner = Arc::new(HostInner {
         rounds: Arc::new(Rounds::new(options.max_linger)),
+        map: watch::channel(super::backup::empty_map(options.starts_unverified)).0,
         options,
         context,
         admission: Mutex::new(AdmissionState::new(admission)),
@@ -124,7 +125,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         health,
         repairs: Arc::default(),
         confirmations: Arc::new(Confirmations::new(is_new_directory)),
-        map: watch::channel(Arc::new(ClusterMap::default())).0,
+        is_rollback_check_waived: false.into(),
         reconciled_version: AtomicU64::new(u64::MAX),
         move_blockers: watch::channel(BTreeMap::new()).0,
         tasks: Mutex::new(JoinSet::new()),
@@ -551,7 +552,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
                 .set_addresses(map.nodes.values().map(|node| (node.id, node.grpc.clone())));
             // Publish the map first: opening a replica can be slow, and bids for other shards already use the new map.
             if inner.map.borrow().epoch > 0 {
-                inner.map.send_replace(map.clone());
+                inner.publish_map(map.clone());
             }
             if let Err(reason) = reconcile_replicas(&inner, &map).await {
                 tracing::error!(%reason, "failed to open a replica that is assigned to this node");
@@ -561,7 +562,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
                     .send_if_modified(|current| current.replace(reason.to_string()).is_none());
             }
             inner.reconciled_version.store(map.rebalance.version, Ordering::Release);
-            inner.map.send_replace(map);
+            inner.publish_map(map);
         }
         let changed = tokio::select! {
             changed = maps.changed() => changed,

@@ -31,6 +31,8 @@ pub struct Options {
     pub initial_cluster_version: u32,
     /// The cluster's mode at bootstrap. Any but the default needs cluster version 7.
     pub initial_mode: placement::ClusterMode,
+    /// Whether the node's map holds jobs and payments until `Host::rule_out_rollback` has returned.
+    pub starts_unverified: bool,
     /// The write-ahead log.
     pub wal: wal::WalOptions,
     /// Thresholds for detecting a stalled WAL disk.
@@ -74,6 +76,7 @@ impl Default for Options {
             // A new cluster has no old data, and an initial member with an older build stops itself.
             initial_cluster_version: MAX_CLUSTER_VERSION,
             initial_mode: placement::ClusterMode::Live,
+            starts_unverified: false,
             wal: wal::WalOptions::default(),
             disk_stall: DiskStallOptions::default(),
             raft: RaftOptions::default(),

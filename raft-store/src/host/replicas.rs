@@ -236,7 +236,9 @@ impl MoveHandler for HostHandle {
             if !leadership.leading {
                 return Err(StoreMapError::NotLeader(leadership.leader));
             }
-            let map = Box::new(map);
+            let mut map = Box::new(map);
+            // The flag describes the node that planned the change.
+            map.run_state.is_unverified = false;
             let command = Payload::Meta(MetaCommand::UpdateMap { expected, map });
             match group.write_with_timeout(leadership.term, command).await {
                 Ok(ApplyResponse::Meta { stored: true, .. }) => Ok(()),
@@ -310,6 +312,7 @@ impl HostInner {
         let closed = closed.collect();
         drop(closed_log);
         let mut report = NodeReport {
+            is_rollback_check_waived: self.is_rollback_check_waived.load(Ordering::Acquire),
             closed,
             backup: self.context.backup_progress.all(),
             map_version: version,

@@ -50,6 +50,7 @@ pub(crate) struct NodeReport {
     /// Closed replicas and their last term and index. They serve no RPCs, but may have the newest entries.
     pub(crate) closed: BTreeMap<ShardId, (ReplicaId, (u64, u64))>,
     pub(crate) backup: BackupPositions,
+    pub(crate) is_rollback_check_waived: bool,
 }
 
 /// Why a map wasn't stored.
@@ -275,6 +276,7 @@ fn report_to(report: &NodeReport) -> pb::ObserveReply {
     let positions = report.backup.shards.iter();
     pb::ObserveReply {
         backup_store: report.backup.store,
+        rollback_check_waived: report.is_rollback_check_waived,
         backup_session: report.backup.session,
         backup_positions: positions.map(|(shard, position)| position.to_proto(*shard)).collect(),
         version: report.map_version,
@@ -319,6 +321,7 @@ fn report_from(node: NodeId, proto: pb::ObserveReply) -> Result<NodeReport, Deco
             session: proto.backup_session,
             shards: proto.backup_positions.iter().map(BackupPosition::from_proto).collect(),
         },
+        is_rollback_check_waived: proto.rollback_check_waived,
         map_version: proto.version,
         replicas: proto
             .open

@@ -110,7 +110,7 @@ pub struct EventFeed {
 }
 
 impl EventFeed {
-    /// Creates a feed. `epoch` changes only when the shard is restored or unsafely recovered.
+    /// Creates a feed. `epoch` changes only when the shard is restored, unsafely recovered or rolled back.
     #[must_use]
     pub fn new(epoch: u64) -> Self {
         Self {

@@ -46,7 +46,7 @@ pub struct ReplicatedState {
     pub map: Option<Arc<ClusterMap>>,
     /// Index of the newest log entry in this state.
     pub applied: u64,
-    /// The feed epoch, which changes only at a restore or unsafe recovery.
+    /// The feed epoch, which changes only at a restore, an unsafe recovery or a rollback of the site.
     pub feed_epoch: u64,
     /// History gaps, oldest first.
     pub history_gaps: Vec<HistoryGap>,
@@ -130,6 +130,14 @@ impl ReplicatedState {
             Payload::Meta(command) => self.apply_meta(command),
             Payload::Rules(version) => {
                 self.shard.raise_rules(*version);
+                ApplyResponse::Empty
+            }
+            Payload::Rollback { shard, epoch, since_ms } => {
+                if self.feed_epoch < *epoch {
+                    self.record_history_gap(RecoverySource::Survivor, *epoch);
+                    outbox::after_recovery(&mut self.records, *shard);
+                    outbox::record_rewind(&mut self.records, *shard, *epoch, *since_ms);
+                }
                 ApplyResponse::Empty
             }
             Payload::Account(command) => {

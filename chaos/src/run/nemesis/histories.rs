@@ -87,7 +87,14 @@ impl Trial<'_> {
         let abandoned = extend(&shared, &source, "abandoned", 0).await?;
         copy_disks("image", "data").await?;
         let is_rolled_back = !site::is_sold(&source, "abandoned-0").await?;
-        let current = extend(&shared, &source, "current", 0).await?;
+        let paused = extend(&shared, &source, "paused", 0).await?;
+        let status = site::status(&source).await?;
+        ensure!(
+            status["run_state"]["paused"] == true,
+            "the rolled-back site has not paused"
+        );
+        source.admin(&["cluster", "resume"]).await?;
+        let current = extend(&paused, &source, "current", 0).await?;
         site::stop(&source)?;
         self.restore_each("restored", vec![abandoned, current]).await?;
         Ok(Effect::new(

@@ -83,7 +83,7 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
             _ => "continuous backup: off until this cluster is the live site\n".into(),
         },
     );
-    if map.run_state != placement::RunState::default() {
+    if map.run_state.mode != placement::ClusterMode::Live || map.run_state.is_paused {
         let paused = if map.run_state.is_paused { ", paused" } else { "" };
         out.insert_str(0, &format!("mode: {}{paused}\n", map.run_state.mode.as_str()));
     }

@@ -46,6 +46,7 @@ pub(super) struct SessionView {
 pub(super) struct BackupContext {
     pub(super) host: Host,
     pub(super) settings: BackupSettings,
+    pub(super) started_ms: u64,
     pub(super) view: Mutex<SessionView>,
     pub(super) status: watch::Sender<BackupStatus>,
 }
@@ -62,6 +63,7 @@ impl BackupContext {
         let view = Mutex::default();
         (
             BackupContext {
+                started_ms: host.timestamp_us() / 1_000,
                 host,
                 settings,
                 view,

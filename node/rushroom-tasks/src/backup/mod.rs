@@ -50,6 +50,7 @@ pub fn start(
         min_free_bytes: config.log_low_water_bytes.saturating_mul(2),
     };
     let (backup, status) = BackupContext::new(host.clone(), settings);
+    tasks.spawn_boxed(crate::run_state::check_for_rollback(host.clone()));
     let egress = egress::Egress::following(host.map());
     tasks.spawn_boxed(async move {
         let start = || location.rerun_when_moved(|| run(&backup, &location, &recipients));

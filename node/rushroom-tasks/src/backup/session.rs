@@ -12,7 +12,11 @@ use raft_store::{BackupSession, SessionState};
 use rushroom_storage::backup::continuous::{ContinuousStore, Origin, OriginReason};
 use rushroom_storage::backup::{BackupStore, ClusterId};
 use std::collections::BTreeMap;
+use std::time::Duration;
 use tokio::time::sleep;
+
+/// The longest delay between two attempts to join a session, while jobs wait for it.
+const UNVERIFIED_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) async fn run_forever(backup: &BackupContext, location: &BackupStore) {
     backup.reset();
@@ -22,8 +26,12 @@ pub(super) async fn run_forever(backup: &BackupContext, location: &BackupStore) 
             SessionState::Ended(session) => resume(backup, location, session).await,
             SessionState::Pending => check_cluster_version(backup),
         };
+        let mut delay = backup.settings.schedule.interval / 4;
+        if result.is_ok() && backup.host.is_unverified() {
+            delay = delay.min(UNVERIFIED_RETRY_DELAY);
+        }
         backup.report(Work::Log, result);
-        sleep(backup.settings.schedule.interval / 4).await;
+        sleep(delay).await;
     }
 }
 
@@ -88,6 +96,14 @@ async fn resume(backup: &BackupContext, location: &BackupStore, ended: BackupSes
     Ok(())
 }
 
+/// A time before the rolled-back cluster's first write. The end of the stored log is one, unless the cluster is a clone
+/// whose source still runs. The start of this process is one, unless the cluster has restarted since the rollback.
+fn rollback_cutoff_ms(backup: &BackupContext, origin: Origin) -> u64 {
+    let positions = backup.host.backup_positions().into_values();
+    let stored_ms = positions.map(|position| position.resolved_ms).filter(|ms| *ms > 0);
+    stored_ms.fold(origin.parent_end_ms.min(backup.started_ms), u64::min)
+}
+
 /// Returns once this node or another has moved the cluster to a new history.
 async fn begin_history(backup: &BackupContext, location: &BackupStore, origin: Origin) {
     let host = &backup.host;
@@ -96,6 +112,7 @@ async fn begin_history(backup: &BackupContext, location: &BackupStore, origin: O
         id: host.new_backup_id(),
     };
     let (store, mut is_stored) = (location.continuous(ClusterId(next.cluster)), false);
+    let cutoff_ms = rollback_cutoff_ms(backup, origin);
     tracing::warn!("continuous backup starts a new history: {origin}. See `admin backup list`");
     loop {
         let current = host.backup_session();
@@ -107,7 +124,9 @@ async fn begin_history(backup: &BackupContext, location: &BackupStore, origin: O
             is_stored = stored.is_ok();
             backup.report(Work::Log, stored.map_err(Into::into));
         }
-        if is_stored {
+        if is_stored && origin.reason == OriginReason::Diverged {
+            host.begin_history_after_rollback(current, next, cutoff_ms).await;
+        } else if is_stored {
             host.begin_backup_session(current, next, BTreeMap::new()).await;
         }
         sleep(backup.settings.schedule.interval / 4).await;

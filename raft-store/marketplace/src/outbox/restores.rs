@@ -18,13 +18,25 @@ pub const SHARD_RESTORED: &str = "shard.restored";
 /// A state does not say when it was captured. The latest start of one of its auctions is a lower bound for that time.
 /// `cold_start_ms` is the latest start of those that are paged out, or 0.
 pub fn record_restore(records: &mut RecordTable, auctions: &Shard, cold_start_ms: u64, shard: u32, epoch: u64) {
-    let Some(partition) = shard_partition(shard) else {
-        return;
-    };
+    let since_ms = latest_start_ms(auctions, u64::MAX).max(cold_start_ms);
+    record_rewind(records, shard, epoch, since_ms);
+}
+
+/// The latest start before `cutoff_ms` of an auction that is in memory, or 0.
+#[must_use]
+pub fn latest_start_ms(auctions: &Shard, cutoff_ms: u64) -> u64 {
     let starts = auctions
         .views()
         .filter_map(|view| auctions.events(&view.id, 0, 1)?.first()?.at_ms);
-    let since_ms = starts.fold(cold_start_ms, u64::max).min(epoch);
+    starts.filter(|at_ms| *at_ms < cutoff_ms).max().unwrap_or(0)
+}
+
+/// Writes the record and the job of a shard that has lost nothing from before `since_ms`.
+pub fn record_rewind(records: &mut RecordTable, shard: u32, epoch: u64, since_ms: u64) {
+    let Some(partition) = shard_partition(shard) else {
+        return;
+    };
+    let since_ms = since_ms.min(epoch);
     let value = format!(r#"{{"epoch":{epoch},"since_ms":{since_ms}}}"#);
     let restore = RecordWrite {
         kind: RESTORE_KIND.into(),

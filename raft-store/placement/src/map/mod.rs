@@ -8,7 +8,7 @@ pub(crate) mod run_state;
 use crate::{NodeId, ReplicaId, ShardId, rank::shard_of};
 use rebalance_state::{NodeState, RebalanceState};
 use region_policy::RegionPolicy;
-use run_state::RunState;
+use run_state::{RunState, SiteRollback};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A node's entry in the cluster map.
@@ -62,6 +62,8 @@ pub struct ClusterMap {
     pub market_shards: BTreeMap<String, BTreeSet<ShardId>>,
     /// Whether the cluster may act on the outside world.
     pub run_state: RunState,
+    /// The latest rollback that the backup has revealed.
+    pub rollback: Option<SiteRollback>,
 }
 
 impl ClusterMap {

@@ -65,12 +65,42 @@ impl ClusterMode {
 pub struct RunState {
     /// The mode.
     pub mode: ClusterMode,
-    /// Whether jobs and scheduled starts wait for an operator, after `restore --pause`.
+    /// Whether jobs and scheduled starts wait for an operator, after `restore --pause` or a rollback.
     pub is_paused: bool,
     /// In a drill: the operator has declared that the media stores, the archive and Redis are not the source's.
     pub owns_stores: bool,
     /// The backup location of the site that the cluster waits for, or is a copy of. Empty if it is live.
     pub source_url: String,
+    /// If a rollback caused the pause: the backup history that has the lost writes.
+    pub newer_history: Option<u64>,
+    /// Whether jobs wait because the node has yet to rule out a rollback. Each shard node sets this in the map that it
+    /// publishes. It is never stored, because a stored answer would be rolled back with the disk.
+    pub is_unverified: bool,
+}
+
+impl RunState {
+    /// Whether all jobs but housekeeping must wait.
+    #[must_use]
+    pub fn holds_jobs(&self) -> bool {
+        self.is_paused || self.is_unverified || !self.mode.admits_users()
+    }
+}
+
+/// A rollback of the cluster's disks, which each shard records like a restore.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SiteRollback {
+    /// When it was found, in Unix milliseconds. It becomes each shard's feed epoch.
+    pub epoch: u64,
+    /// Whatever the shards hold from before this Unix time precedes the lost writes.
+    pub cutoff_ms: u64,
+}
+
+impl SiteRollback {
+    /// Whether a shard with this feed epoch has yet to record the rollback.
+    #[must_use]
+    pub fn is_due(self, feed_epoch: u64) -> bool {
+        feed_epoch < self.epoch
+    }
 }
 
 /// A change of the [`RunState`].

@@ -16,9 +16,9 @@ impl ModeChange {
         let state = &map.run_state;
         let to = |mode, source_url: &str, owns_stores| RunState {
             mode,
-            is_paused: state.is_paused,
             owns_stores,
             source_url: source_url.to_owned(),
+            ..*state
         };
         let next = match (self, state.mode) {
             (ModeChange::Checked(Some(url)), Checking) => to(Waiting, url, false),
@@ -37,6 +37,7 @@ impl ModeChange {
             ) => to(Drill, source_url, *owns_stores),
             (ModeChange::Pause | ModeChange::Resume, _) => RunState {
                 is_paused: *self == ModeChange::Pause,
+                newer_history: state.newer_history.filter(|_| *self == ModeChange::Pause),
                 ..state.clone()
             },
             (_, mode) => return Err(ChangeRejection::WrongMode(mode)),

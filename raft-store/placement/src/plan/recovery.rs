@@ -63,6 +63,10 @@ pub(super) fn finish(next: &mut ClusterMap, shard: ShardId) -> Result<Scope, Cha
         .ok_or(ChangeRejection::NotRecovering(shard))?;
     let replicas = vec![(fence.node, fence.replica)];
     next.placement.insert(shard, Placement { replicas });
+    if fence.source == RecoverySource::Backup && next.rebalance.fenced.is_empty() {
+        // The operator has chosen a history. The pause stays.
+        next.run_state.newer_history = None;
+    }
     Ok(Scope::One(shard))
 }
 

@@ -2,13 +2,16 @@
 //!
 //! This module takes a shard's current state. `as_of` takes all shards at one moment. For continuous backup,
 //! `shipping` reads the logs, `continuity` compares them with the store, and `session` identifies the writers.
+//! `rollback` holds the jobs of a node until that comparison has been made.
 
 mod as_of;
 mod continuity;
+mod rollback;
 mod session;
 mod shipping;
 
 pub use as_of::{ArmError, CAPTURE_LEASE};
+pub(super) use rollback::empty_map;
 pub use session::{BackupSession, SessionState};
 pub use shipping::{LogBatch, ShardLog};
 

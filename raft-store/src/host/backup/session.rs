@@ -134,7 +134,18 @@ impl Host {
         next: BackupSession,
         stored: BTreeMap<ShardId, BackupPosition>,
     ) {
-        let mut map = ClusterMap::clone(&self.map().borrow());
+        let map = ClusterMap::clone(&self.map().borrow());
+        self.store_backup_session(map, previous, next, stored).await;
+    }
+
+    /// `map` is the current one, with any changes that must be atomic with the new session.
+    pub(super) async fn store_backup_session(
+        &self,
+        mut map: ClusterMap,
+        previous: BackupSession,
+        next: BackupSession,
+        stored: BTreeMap<ShardId, BackupPosition>,
+    ) {
         let leader = self
             .group(ShardId::META)
             .and_then(|meta| meta.current_leadership().leader);

@@ -98,6 +98,10 @@ impl Host {
                 batch.has_data |= state.shard.count().0 > 0 || state.accounts.iter().next().is_some();
                 (state.feed_epoch, state.applied)
             };
+            // The history that follows a rollback begins in the new epoch.
+            if map.rollback.is_some_and(|rollback| rollback.is_due(epoch)) {
+                continue;
+            }
             let stored = progress.position(group.shard, epoch);
             let entries = group.log.range(stored.end_index..=applied, max_bytes / led.len());
             let mut position = position_after(stored, &entries, applied);

@@ -272,6 +272,10 @@ impl StateMachine {
                 }
             }
             (ApplyResponse::Order(Ok(_)), Payload::Order(command)) => self.replica.feed.mark_changed(&command.auction),
+            (_, Payload::Rollback { .. }) => {
+                self.replica.feed.reset(state.feed_epoch);
+                self.replica.watchers.close();
+            }
             (ApplyResponse::Meta { stored: true, .. }, _) => {
                 self.replica.map.send_replace(state.map.clone());
             }

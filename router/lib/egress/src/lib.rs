@@ -29,7 +29,7 @@ pub enum Effect {
 impl Effect {
     fn is_allowed_in(self, state: &RunState) -> bool {
         match state.mode {
-            ClusterMode::Live => !(state.is_paused && matches!(self, Effect::PaymentWrite | Effect::Message)),
+            ClusterMode::Live => !(state.holds_jobs() && matches!(self, Effect::PaymentWrite | Effect::Message)),
             ClusterMode::Checking | ClusterMode::Waiting => false,
             // The source has stopped, and the restore copies the media.
             ClusterMode::Restoring => self == Effect::SharedStore,
@@ -50,7 +50,7 @@ pub enum Withheld {
     /// The cluster is a drill.
     #[error("withheld, because this cluster is a restore drill")]
     Drill,
-    /// The cluster was restored with `--pause`.
+    /// The cluster was restored with `--pause`, or rolled back.
     #[error("withheld until `rushroom admin cluster resume`")]
     Paused,
 }
@@ -62,7 +62,8 @@ fn decide(map: &ClusterMap, effect: Effect) -> Result<(), Withheld> {
         ClusterMode::Checking => Err(Withheld::Undecided),
         ClusterMode::Waiting | ClusterMode::Restoring => Err(Withheld::AwaitingRestore),
         ClusterMode::Drill => Err(Withheld::Drill),
-        ClusterMode::Live => Err(Withheld::Paused),
+        ClusterMode::Live if map.run_state.is_paused => Err(Withheld::Paused),
+        ClusterMode::Live => Err(Withheld::Undecided),
     }
 }
 
@@ -153,7 +154,7 @@ mod tests {
             mode,
             is_paused,
             owns_stores,
-            source_url: String::new(),
+            ..RunState::default()
         };
         Arc::new(ClusterMap {
             shards: 1,
@@ -164,10 +165,13 @@ mod tests {
 
     #[test]
     fn only_the_live_site_acts_on_the_world() {
+        let mut unverified = map(ClusterMode::Live, false, false);
+        Arc::make_mut(&mut unverified).run_state.is_unverified = true;
         for (map, expected) in [
             (Arc::default(), &[][..]),
             (map(ClusterMode::Live, false, false), &ALL),
             (map(ClusterMode::Live, true, false), &[PaymentRead, SharedStore, Backup]),
+            (unverified, &[PaymentRead, SharedStore, Backup]),
             (map(ClusterMode::Checking, false, false), &[]),
             (map(ClusterMode::Waiting, false, false), &[]),
             (map(ClusterMode::Restoring, false, false), &[SharedStore]),

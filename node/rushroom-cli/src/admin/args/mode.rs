@@ -8,8 +8,13 @@ pub(crate) enum ModeCommand {
     StartFresh,
     /// Make a restore drill the live site. It then charges cards, sends webhooks and takes backups.
     Promote(PromoteArgs),
-    /// Release the jobs and scheduled starts that `restore --pause` holds. Paused auctions stay paused.
-    Resume,
+    /// Release the jobs and scheduled starts that `restore --pause` or a rollback holds. Paused auctions stay paused.
+    Resume {
+        /// Also stop waiting for an unreachable backup store to show that the disks were not rolled back. The reason is
+        /// recorded in the audit log.
+        #[arg(long, value_name = "REASON", value_parser = NonEmptyStringValueParser::new())]
+        force: Option<String>,
+    },
 }
 
 #[derive(Args, Debug)]

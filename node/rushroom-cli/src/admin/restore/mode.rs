@@ -181,7 +181,7 @@ pub(crate) async fn run(client: &NodeClient, command: &ModeCommand, args: &Admin
     let before = client.overview().await?.map;
     let (wanted, reason) = match command {
         ModeCommand::StartFresh => (ModeChange::StartFresh, None),
-        ModeCommand::Resume => (ModeChange::Resume, None),
+        ModeCommand::Resume { force } => (ModeChange::Resume, force.clone()),
         ModeCommand::Promote(request) => {
             check_promotion(request, &before).await?;
             let reasons = request.force.iter().chain(&request.allow_running_source).cloned();

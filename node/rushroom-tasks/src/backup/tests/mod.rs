@@ -1,6 +1,7 @@
 //! The backup task on real single-node clusters whose disks are copied and rolled back.
 
 mod bucket;
+mod rollback;
 
 use super::context::{BackupContext, BackupSettings};
 use super::schedule::Schedule;
@@ -72,6 +73,7 @@ impl Site {
             shards: 1,
             initial_cluster_version: self.cluster_version,
             initial_members: vec![member],
+            starts_unverified: true,
             ..Options::default()
         };
         (options.wal.segment_bytes, options.wal.preallocate) = (1 << 20, false);

@@ -46,6 +46,7 @@ impl Restore {
 
 impl Context {
     /// The latest restore of a partition's shard. A deposed leader has it too, because a restore replaces all replicas.
+    /// After a rollback of the site, a leader runs no job until it has the record.
     #[erased::boxed]
     pub async fn last_restore(&self, partition: &Id) -> Result<Option<Restore>> {
         Ok(self.stored_restore(partition).await?.map(|(_, stored)| stored.value))

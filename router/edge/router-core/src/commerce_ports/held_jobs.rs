@@ -30,7 +30,7 @@ const OUTBOUND: &[&str] = &[
 ];
 
 pub(super) fn is_held(state: &RunState, queue: &str) -> bool {
-    if state.is_paused || !state.mode.admits_users() {
+    if state.holds_jobs() {
         return !HOUSEKEEPING.contains(&queue);
     }
     state.mode == ClusterMode::Drill && (OUTBOUND.contains(&queue) || queue.starts_with("webhook-"))

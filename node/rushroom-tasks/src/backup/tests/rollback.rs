@@ -1,0 +1,89 @@
+//! What a node does with its jobs, its map and its shard when the backup shows a rollback, or shows none.
+
+use super::{SHARD, Site, create_auction, wait_until};
+use auction::Id;
+use futures_util::StreamExt as _;
+use marketplace::outbox::RESTORE_KIND;
+use placement::RunState;
+use raft_store::Host;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+fn site_at(cluster_version: u32) -> Site {
+    Site {
+        cluster_version,
+        ..Site::new()
+    }
+}
+
+/// The run state at the moment when the node stops holding its jobs for the check.
+async fn verified_state(host: &Host) -> RunState {
+    assert!(host.is_unverified());
+    timeout(TIMEOUT, host.rule_out_rollback()).await.unwrap();
+    host.map().borrow().run_state.clone()
+}
+
+/// Leaves a disk `snapshot` that has auction `a`, and lacks `b`. Returns the history that has both.
+async fn lose_a_write(site: &Site) -> u64 {
+    let node = site.start("disk").await;
+    node.write("a").await;
+    site.copy_disk("disk", "snapshot");
+    node.write("b").await;
+    let history = node.host.backup_session().cluster;
+    node.stop().await;
+    history
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restart_releases_the_jobs_and_records_nothing() {
+    let site = site_at(8);
+    for name in ["a", "b"] {
+        let node = site.start("disk").await;
+        assert_eq!(verified_state(&node.host).await, RunState::default());
+        node.write(name).await;
+        assert!(node.host.led_records(RESTORE_KIND).is_empty());
+        node.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_pauses_before_the_jobs_are_released_and_is_recorded_once() {
+    let site = site_at(8);
+    let paused = RunState {
+        is_paused: true,
+        newer_history: Some(lose_a_write(&site).await),
+        ..RunState::default()
+    };
+    let host = site.open("snapshot").await;
+    host.enable_log_backup(0);
+    create_auction(&host, "c").await;
+    let feed = host.subscribe(SHARD, &Id::parse("a").unwrap(), None).await.unwrap();
+    let (state, node) = tokio::join!(verified_state(&host), site.back_up(host.clone()));
+    assert_eq!(state, paused);
+    timeout(TIMEOUT, feed.count()).await.expect("the old epoch's feed ends");
+    let rollback = host.map().borrow().rollback.unwrap();
+    assert_eq!(host.backup(SHARD).await.unwrap().0.epoch, rollback.epoch);
+    drop(host);
+    node.stop().await;
+
+    let node = site.start("snapshot").await;
+    assert_eq!(verified_state(&node.host).await, paused);
+    wait_until("one record", async || node.host.led_records(RESTORE_KIND).len() == 1).await;
+    assert_eq!(node.host.map().borrow().rollback, Some(rollback));
+    node.stop().await;
+    assert_eq!(site.restore_all().await, ["a b", "a c"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_may_have_older_nodes_neither_waits_nor_records() {
+    let site = site_at(7);
+    lose_a_write(&site).await;
+    let host = site.open("snapshot").await;
+    host.enable_log_backup(0);
+    assert_eq!(verified_state(&host).await, RunState::default());
+    let node = site.back_up(host).await;
+    assert_eq!(node.host.map().borrow().rollback, None);
+    node.stop().await;
+}
