@@ -18,7 +18,7 @@ use auction::{
 };
 use axum::{
     body::Body,
-    extract::{Path, Request, State},
+    extract::{Path, Query, Request, State, rejection::QueryRejection},
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
     middleware::Next,
     response::{IntoResponse, Response},
@@ -30,7 +30,7 @@ use media_store::{IMAGE_BYTES_MAX, MediaKind, MediaStore, SNIFF_BYTES, UploadMet
 use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
     http::{
-        AuctionPath, Json, Query,
+        AuctionPath, Json,
         problem::{EdgeCode, Problem, Problems},
     },
     ports::Freshness,
@@ -441,7 +441,7 @@ pub(crate) async fn presign(
     State(state): State<Arc<ItemMediaState>>,
     Path(upload): Path<String>,
     AuthUser(user): AuthUser,
-    Query(query): Query<PresignQuery>,
+    query: Result<Query<PresignQuery>, QueryRejection>,
     Json(chunk): Json<ChunkRequest>,
 ) -> Result<axum::Json<PresignedUrl>, Problem> {
     let store = store(&state)?;
@@ -449,6 +449,7 @@ pub(crate) async fn presign(
     if chunk.offset >= meta.bytes {
         return Err(Problem::reason(Reason::Invalid).with_detail("offset: beyond the upload's length"));
     }
+    let query = query.map_err(|_| Problem::reason(Reason::Invalid).with_detail("exact_length: must be true or false"))?;
     if query.exact_length != Some(true) {
         return Ok(axum::Json(PresignedUrl { url: None, length: None }));
     }
