@@ -31,7 +31,7 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The error code of every version mismatch.
 const VERSION_ERROR: &str = "[version_newer]";
 /// The cluster version of the `next` feature, which changes the rules.
-pub(super) const NEXT_RULES_VERSION: u32 = 8;
+pub(super) const NEXT_RULES_VERSION: u32 = 9;
 
 fn next_binary() -> Result<PathBuf> {
     let path = std::env::var_os("RUSHROOM_NEXT_BIN")

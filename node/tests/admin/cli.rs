@@ -139,12 +139,12 @@ const REFUSED: &[(&str, i32, &str)] = &[
     (
         "cluster upgrade --to 2",
         1,
-        "refused [not_newer]: the cluster is at version 7",
+        "refused [not_newer]: the cluster is at version 8",
     ),
     (
         "cluster upgrade --to 9",
         1,
-        "refused [version_newer]: node 1: its build supports up to cluster version 7, not 9",
+        "refused [version_newer]: node 1: its build supports up to cluster version 8, not 9",
     ),
     (
         "shard transfer-leader 1 --to 9",
@@ -203,10 +203,10 @@ async fn invalid_commands_are_refused_with_a_reason() {
     assert_eq!(unreachable_node.status.code(), Some(3));
     assert_eq!(json(&cluster, "status")["version"], 0, "something was stored");
     let versions = json(&cluster, "cluster version");
-    assert_eq!(versions["cluster_version"], 7);
+    assert_eq!(versions["cluster_version"], 8);
     let nodes = versions["nodes"].as_array().unwrap();
     assert!(
-        nodes.len() == 3 && nodes.iter().all(|n| n["knows_up_to"] == 7),
+        nodes.len() == 3 && nodes.iter().all(|n| n["knows_up_to"] == 8),
         "{versions:#}"
     );
 }

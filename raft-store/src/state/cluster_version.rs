@@ -50,8 +50,8 @@ pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
 /// The log entry format of a cluster version.
 fn format_of(version: u32) -> u32 {
     match version {
-        0..8 => 1,
-        8.. => MAX_ENTRY_FORMAT,
+        0..9 => 1,
+        9.. => MAX_ENTRY_FORMAT,
     }
 }
 
@@ -61,8 +61,8 @@ pub(crate) fn rules_of(version: u32) -> u32 {
         0..2 => 1,
         2..4 => 2,
         4..7 => auction::rules::RULES_V3,
-        7 => auction::rules::RULES_V4,
-        8.. => auction::RULES_VERSION,
+        7..9 => auction::rules::RULES_V4,
+        9.. => auction::RULES_VERSION,
     }
 }
 
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn each_cluster_version_has_fixed_rules_and_a_fixed_entry_format() {
-        for (version, rules) in [(4, 3), (5, 3), (6, 3), (7, 4)] {
+        for (version, rules) in [(4, 3), (5, 3), (6, 3), (7, 4), (8, 4)] {
             assert!(version <= MAX_CLUSTER_VERSION);
             assert_eq!((rules_of(version), format_of(version)), (rules, 1));
         }
