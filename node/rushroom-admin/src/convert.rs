@@ -107,6 +107,8 @@ pub fn encode_change(change: &MapChange, owner: &str) -> Option<(Pb, String)> {
             change: Some(encode_mode_change(change)?),
         }),
         MapChange::MarkLost(_)
+        | MapChange::FinishDecommission { .. }
+        | MapChange::Abandon(_)
         | MapChange::Rejoin { .. }
         | MapChange::LeadershipTransferred { .. }
         | MapChange::Backup
@@ -186,6 +188,26 @@ fn decode_mode_change(proto: PbMode) -> ModeChange {
     }
 }
 
+pub(crate) fn encode_record(record: archive::Record) -> pb::ArchiveRecord {
+    pb::ArchiveRecord {
+        list: record.list,
+        at_ms: record.at_ms,
+        id: record.id,
+        order: record.order,
+        body: record.body,
+    }
+}
+
+pub(crate) fn decode_record(record: pb::ArchiveRecord) -> archive::Record {
+    archive::Record {
+        list: record.list,
+        at_ms: record.at_ms,
+        id: record.id,
+        order: record.order,
+        body: record.body,
+    }
+}
+
 pub(crate) fn encode_plan(plan: &Plan) -> pb::ChangeReply {
     let moves = plan.moves.iter().map(|m| pb::PlannedMove {
         shard: m.shard.0,
@@ -205,5 +227,6 @@ pub(crate) fn encode_plan(plan: &Plan) -> pb::ChangeReply {
         moves: moves.collect(),
         leaders: leaders.collect(),
         warnings: plan.warnings.clone(),
+        handover: None,
     }
 }

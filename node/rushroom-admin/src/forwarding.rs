@@ -4,9 +4,9 @@
 //! `admin.http` enabled itself, because the edge could then sign a token and call its HTTP API anyway.
 
 use super::NodeAdmin;
-use super::convert::decode_change;
+use super::convert::{decode_change, decode_record};
 use super::rejection::{Rejection, RejectionCode};
-use archive::{Archive, ArchiveError, Record};
+use archive::{Archive, ArchiveError};
 use async_trait::async_trait;
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::{self as pb, admin_call_request::Call, forwarding_server::Forwarding};
@@ -86,13 +86,7 @@ impl Forwarding for ForwardingService {
     }
 
     async fn put_records(&self, request: Request<pb::PutRecordsRequest>) -> Result<Response<pb::Empty>, Status> {
-        let records = request.into_inner().records.into_iter().map(|record| Record {
-            list: record.list,
-            at_ms: record.at_ms,
-            id: record.id,
-            order: record.order,
-            body: record.body,
-        });
+        let records = request.into_inner().records.into_iter().map(decode_record);
         match self.archive.put_records(records.collect()).await {
             Ok(()) => Ok(Response::new(pb::Empty {})),
             Err(ArchiveError::Rejected(why)) => Err(Status::invalid_argument(why)),

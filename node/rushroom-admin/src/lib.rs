@@ -18,6 +18,7 @@ mod consistency;
 pub mod convert;
 mod forwarding;
 mod grpc;
+pub mod handover;
 mod media_files;
 mod node_admin;
 mod payments;

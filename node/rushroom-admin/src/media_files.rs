@@ -19,14 +19,14 @@ impl MediaFilesService {
     }
 }
 
-fn check_key(key: &str) -> Result<(), Status> {
+pub(crate) fn check_key(key: &str) -> Result<(), Status> {
     match is_valid_key(key) {
         true => Ok(()),
         false => Err(Status::invalid_argument("the key must have the form AUCTION/ID/NAME")),
     }
 }
 
-fn unavailable(error: anyhow::Error) -> Status {
+pub(crate) fn unavailable(error: anyhow::Error) -> Status {
     Status::unavailable(format!("{error:#}"))
 }
 

@@ -4,7 +4,7 @@
 //! the shard nodes through `super::tunnel`.
 
 use super::ActivityMonitor;
-use super::convert::encode_change;
+use super::convert::{encode_change, encode_record};
 use super::node_admin::{stop_in_demo, stream_statuses};
 use super::rejection::{Rejection, RejectionCode};
 use archive::{ArchiveError, Record, RecordSink};
@@ -73,16 +73,9 @@ impl Forwarder {
     }
 
     async fn put_batch(&self, records: &[Record]) -> Result<(), ArchiveError> {
-        let encode = |record: &Record| pb::ArchiveRecord {
-            list: record.list.clone(),
-            at_ms: record.at_ms,
-            id: record.id.clone(),
-            order: record.order,
-            body: record.body.clone(),
-        };
         let mut why = String::from("no shard node responds");
         for mut client in self.clients() {
-            let records = records.iter().map(encode).collect();
+            let records = records.iter().cloned().map(encode_record).collect();
             let sent = client.put_records(with_timeout(pb::PutRecordsRequest { records }));
             match sent.await {
                 Ok(_) => return Ok(()),

@@ -9,12 +9,14 @@ use proto::cluster::v1::certificates_server::CertificatesServer;
 use proto::cluster::v1::cluster_server::ClusterServer;
 use proto::cluster::v1::consistency_server::ConsistencyServer;
 use proto::cluster::v1::forwarding_server::ForwardingServer;
+use proto::cluster::v1::handover_server::HandoverServer;
 use proto::cluster::v1::media_files_server::MediaFilesServer;
 use proto::cluster::v1::payments_server::PaymentsServer;
 use proto::cluster::v1::roster_server::RosterServer;
 use proto::cluster::v1::tunnel_server::TunnelServer;
 use proto::cluster::v1::webhooks_server::WebhooksServer;
 use router::Edge;
+use rushroom_admin::handover::HandoverService;
 use rushroom_admin::{
     ActivityMonitor, ActivityService, AdminService, ConsistencyService, ForwardingService, MEDIA_MESSAGE_BYTES_MAX,
     MediaFilesService, NodeAdmin, PaymentsService, TokenService, TunnelService, WebhooksService,
@@ -47,7 +49,9 @@ pub(super) fn add_shard_services(routes: &mut RoutesBuilder, config: &Config, se
         archive: chats.archive.clone(),
     };
     server::add_shard_services(routes, &admin.host, chats, grpc_limits(config));
+    let handover = HandoverServer::new(HandoverService::new(admin.stores.clone(), admin.map.clone()));
     routes
+        .add_service(handover.max_decoding_message_size(MEDIA_MESSAGE_BYTES_MAX))
         .add_service(RosterServer::new(RosterService(hub)))
         .add_service(ForwardingServer::new(forwarding))
         .add_service(AdminServer::new(AdminService(admin)));

@@ -18,6 +18,7 @@ use raft_store::{Connector, Host};
 use router::chat::{ChatLimits, ChatRegistry};
 use router::ports::Admin;
 use router::{Edge, Ports, WebApp};
+use rushroom_admin::handover::{HandoverTask, LocalStores};
 use rushroom_admin::{ActivityMonitor, Forwarder, NodeAdmin, StatelessAdmin};
 use rushroom_config::Config;
 use rushroom_observability::backup::BackupMonitor;
@@ -118,7 +119,7 @@ pub(super) async fn build(
     };
     let mut routes = RoutesBuilder::default();
     let (admin, status, backup) = match &membership {
-        Membership::Shard(host, hub) => parts.start_shard_role(host, hub, &mut routes, &mut tasks),
+        Membership::Shard(host, hub) => parts.start_shard_role(host, hub, &media_backup, &mut routes, &mut tasks),
         Membership::Stateless(attachment) => parts.start_stateless(attachment, &mut tasks),
     };
     let peer_media = parts.peer_media(&recordings);
@@ -160,6 +161,7 @@ impl Parts<'_> {
         &self,
         host: &Host,
         hub: &Arc<RosterHub>,
+        files: &MediaBackup,
         routes: &mut RoutesBuilder,
         tasks: &mut JoinSet<()>,
     ) -> AdminPorts {
@@ -202,6 +204,7 @@ impl Parts<'_> {
             peers: shards.peers.clone(),
             settings: self.settings.clone(),
             activity: self.activity.clone(),
+            stores: self.start_handover(host, hub, files, tasks),
         });
         let services = PeerServices {
             hub: hub.clone(),
@@ -210,6 +213,32 @@ impl Parts<'_> {
         };
         grpc_server::add_shard_services(routes, config, services);
         (admin.clone(), admin, Some(backup))
+    }
+
+    /// Starts the task that acts when this node is decommissioned, and returns the stores that it would hand over.
+    fn start_handover(
+        &self,
+        host: &Host,
+        hub: &Arc<RosterHub>,
+        files: &MediaBackup,
+        tasks: &mut JoinSet<()>,
+    ) -> LocalStores {
+        let stores = LocalStores {
+            files: files.clone(),
+            archive: self.services.archive.clone(),
+        };
+        let task = HandoverTask {
+            host: host.clone(),
+            shards: self.shards.clone(),
+            roster: hub.roster(),
+            stores: stores.clone(),
+            outbox: self.services.outbox.clone(),
+            uploads: self.services.item_media.clone(),
+            media: self.media.clone(),
+            settings: self.settings.clone(),
+        };
+        tasks.spawn_boxed(task.run());
+        stores
     }
 
     fn start_stateless(&self, attachment: &Arc<Attachment>, tasks: &mut JoinSet<()>) -> AdminPorts {

@@ -2,7 +2,7 @@
 //!
 //! | service | shard nodes | stateless nodes | operators | auditors |
 //! |---|---|---|---|---|
-//! | raft, moves, `Roster.Follow` | yes | | | |
+//! | raft, moves, handover, `Roster.Follow` | yes | | | |
 //! | shards, chats, commerce, peer media, relay, forwarding, `Roster.Attach` | yes | yes | | |
 //! | `Admin` reads, `Cluster.Status`, `Activity` | yes | yes | yes | yes |
 //! | `Admin.Change` | own join or address only (`admin::grpc`) | | yes | |
@@ -45,6 +45,7 @@ const READ: AllowedRoles = NODES | OPERATORS | AUDITORS;
 const TABLE: &[(&str, AllowedRoles)] = &[
     ("/rushroom.raft.v1.Raft/", SHARD_NODES),
     ("/rushroom.cluster.v1.Moves/", SHARD_NODES),
+    ("/rushroom.cluster.v1.Handover/", SHARD_NODES),
     ("/rushroom.cluster.v1.Roster/Follow", SHARD_NODES),
     ("/rushroom.cluster.v1.Roster/Attach", NODES),
     ("/rushroom.cluster.v1.Forwarding/", NODES),

@@ -112,7 +112,8 @@ async fn a_node_joins_drains_and_is_decommissioned() {
             "node 4 has weight 0",
             "node 4 has weight 1",
             "node 4 drains",
-            "node 4 is decommissioned"
+            "node 4 is decommissioned",
+            "node 4 has handed its data over"
         ]
     );
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod busy_shard;
 pub(crate) mod cli;
+pub(crate) mod decommission;
 pub(crate) mod five_nodes;
 pub(crate) mod http;
 pub(crate) mod one_port;

@@ -30,12 +30,21 @@ pub enum MapChange {
     Address(Node),
     /// Moves leadership off a node, and its replicas if other nodes can take them.
     Drain(NodeId),
-    /// Reactivates a draining or lost node.
+    /// Reactivates a draining, decommissioning or lost node.
     Resume(NodeId),
     /// Sets a node's weight.
     Weight(NodeId, u32),
-    /// Removes a node permanently.
+    /// Starts to remove a node. It can be repeated, and undone until `FinishDecommission`.
     Decommission(NodeId),
+    /// Removes a node permanently. Sent by the node, for the map version at which it began to copy its local data.
+    FinishDecommission {
+        /// The node that leaves.
+        node: NodeId,
+        /// The node that has received its local data.
+        successor: NodeId,
+    },
+    /// Removes a node permanently and at once, without its local data.
+    Abandon(NodeId),
     /// Marks a node that was unreachable for too long as lost, so that its replicas are replaced.
     MarkLost(NodeId),
     /// Adds a placement override for one shard.
@@ -60,6 +69,7 @@ pub enum MapChange {
     /// Recomputes the target placement of every shard.
     Rebalance,
     /// Drops the target of one shard (or of all), and rolls back moves in progress where that is still possible.
+    /// Cancelling all also reactivates the decommissioning nodes.
     Cancel(Option<ShardId>),
     /// Pauses rebalancing.
     PauseRebalance,
@@ -109,7 +119,8 @@ impl fmt::Display for MapChange {
             MapChange::Drain(node) => write!(f, "node {} drains", node.0),
             MapChange::Resume(node) => write!(f, "node {} takes shards again", node.0),
             MapChange::Weight(node, weight) => write!(f, "node {} has weight {weight}", node.0),
-            MapChange::Decommission(node) => write!(f, "node {} is decommissioned", node.0),
+            MapChange::FinishDecommission { node, .. } => write!(f, "node {} has handed its data over", node.0),
+            MapChange::Decommission(node) | MapChange::Abandon(node) => write!(f, "node {} is decommissioned", node.0),
             MapChange::MarkLost(node) => write!(f, "node {} is lost", node.0),
             MapChange::Override(o) => write!(
                 f,

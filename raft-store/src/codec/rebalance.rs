@@ -25,6 +25,7 @@ fn node_state_to_proto(state: NodeState) -> pb::NodeState {
     match state {
         NodeState::Active => pb::NodeState::Active,
         NodeState::Draining => pb::NodeState::Draining,
+        NodeState::Decommissioning => pb::NodeState::Decommissioning,
         NodeState::Lost => pb::NodeState::Lost,
         NodeState::Decommissioned => pb::NodeState::Decommissioned,
     }
@@ -34,6 +35,7 @@ fn node_state_from_proto(number: i32) -> Result<NodeState, DecodeError> {
     Ok(match pb::NodeState::try_from(number) {
         Ok(pb::NodeState::Active) => NodeState::Active,
         Ok(pb::NodeState::Draining) => NodeState::Draining,
+        Ok(pb::NodeState::Decommissioning) => NodeState::Decommissioning,
         Ok(pb::NodeState::Lost) => NodeState::Lost,
         Ok(pb::NodeState::Decommissioned) => NodeState::Decommissioned,
         Err(_) => return Err(DecodeError::Invalid("state")),
@@ -193,7 +195,12 @@ impl ProtoCodec for RebalanceState {
             shard: shard.0,
             nodes: nodes.iter().map(|node| node.0).collect(),
         });
+        let successors = self.successors.iter().map(|(node, successor)| pb::Successor {
+            node: node.0,
+            successor: successor.0,
+        });
         pb::RebalanceState {
+            successors: successors.collect(),
             version: self.version,
             node_states: node_states.collect(),
             meta_learners: self
@@ -246,7 +253,11 @@ impl ProtoCodec for RebalanceState {
             })
         });
         check_version("the cluster", proto.cluster_version, MAX_CLUSTER_VERSION)?;
+        let successors = proto.successors.iter();
         Ok(RebalanceState {
+            successors: successors
+                .map(|one| (NodeId(one.node), NodeId(one.successor)))
+                .collect(),
             version: proto.version,
             node_states: node_states.collect::<Result<_, DecodeError>>()?,
             meta_learners: proto.meta_learners.into_iter().map(replica_from_proto).collect(),

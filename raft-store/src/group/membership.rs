@@ -123,6 +123,10 @@ impl Group {
                 (ChangeMembers::AddNodes(nodes), true)
             }
             GroupOp::Promote(replica) => (ChangeMembers::AddVoterIds([replica.0].into()), true),
+            GroupOp::Swap { demote, promote } => {
+                let kept = current.1.iter().copied().filter(|voter| *voter != demote.0);
+                (ChangeMembers::ReplaceAllVoters(kept.chain([promote.0]).collect()), true)
+            }
             GroupOp::Remove {
                 replica,
                 keep_as_learner,

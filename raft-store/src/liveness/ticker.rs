@@ -466,6 +466,11 @@ impl Ticker {
         if !tracked.local.group.current_leadership().leading || !liveness.can_lead(preferred) {
             return;
         }
+        // The reconciler takes the leadership from a replica that is moving away.
+        let leaving = map.rebalance.moves.get(&shard).and_then(|current| current.from);
+        if leaving.is_some_and(|(node, _)| node == preferred) {
+            return;
+        }
         // An operator's drain does not wait for the preferred node to recover.
         if map.node_state(liveness.me) == NodeState::Active && liveness.compare_delays(preferred, delay::is_worse) {
             return;

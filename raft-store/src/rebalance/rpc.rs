@@ -356,6 +356,10 @@ fn op_to_proto(shard: ShardId, op: GroupOp, expected_membership: Option<LogId>) 
             node: node.0,
         }),
         GroupOp::Promote(replica) => PbOp::Promote(replica.0),
+        GroupOp::Swap { demote, promote } => PbOp::Swap(pb::SwapVoters {
+            demote: demote.0,
+            promote: promote.0,
+        }),
         GroupOp::Remove {
             replica,
             keep_as_learner,
@@ -379,6 +383,10 @@ fn op_from_proto(proto: pb::GroupOpRequest) -> Result<(ShardId, GroupOp, Option<
     let op = match proto.op.ok_or(DecodeError::Missing("op"))? {
         PbOp::AddLearner(add) => GroupOp::AddLearner(ReplicaId(add.replica), NodeId(add.node)),
         PbOp::Promote(replica) => GroupOp::Promote(ReplicaId(replica)),
+        PbOp::Swap(swap) => GroupOp::Swap {
+            demote: ReplicaId(swap.demote),
+            promote: ReplicaId(swap.promote),
+        },
         PbOp::Remove(remove) => GroupOp::Remove {
             replica: ReplicaId(remove.replica),
             keep_as_learner: remove.keep,

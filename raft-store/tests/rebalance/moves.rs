@@ -140,6 +140,17 @@ async fn auction_per_shard(cluster: &TestCluster) -> Vec<(ShardId, AuctionId)> {
     auctions
 }
 
+/// A bare host has no task that hands local data over, so this reports the handover in its place.
+async fn decommission(cluster: &TestCluster, node: NodeId) {
+    cluster.change_map(MapChange::Decommission(node)).await;
+    let has_no_replicas = |c: &TestCluster| c.running[&1].host.map().borrow().is_handing_over(node);
+    cluster.wait_until("the node has no replicas", has_no_replicas).await;
+    let successor = NodeId(1);
+    cluster
+        .change_map(MapChange::FinishDecommission { node, successor })
+        .await;
+}
+
 /// Under load, a fourth node joins and receives replicas, is drained, and is decommissioned.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_joins_drains_and_leaves_under_load() {
@@ -163,7 +174,7 @@ async fn node_joins_drains_and_leaves_under_load() {
     );
     bidders.end(&cluster).await;
 
-    cluster.change_map(MapChange::Decommission(NodeId(4))).await;
+    decommission(&cluster, NodeId(4)).await;
     cluster
         .wait_until("the node has left every map", |c| {
             let map = c.map();
@@ -188,7 +199,7 @@ async fn initial_member_is_decommissioned_under_load() {
     cluster.join(4).await;
     wait_for_rebalance(&cluster).await;
     let bidders = Bidders::on(&cluster, &auctions);
-    cluster.change_map(MapChange::Decommission(NodeId(3))).await;
+    decommission(&cluster, NodeId(3)).await;
     cluster
         .wait_until("the node has no replicas and has left every map", |c| {
             let map = c.map();

@@ -30,7 +30,15 @@ struct Status {
     #[serde(default)]
     may_be_old: bool,
     moves: Vec<serde_json::Value>,
+    nodes: Vec<NodeStatus>,
     shards: Vec<ShardStatus>,
+}
+
+#[derive(Deserialize)]
+struct NodeStatus {
+    id: u64,
+    #[serde(default)]
+    decommissioning: bool,
 }
 
 #[derive(Deserialize)]
@@ -166,6 +174,9 @@ impl Testbed {
         ensure!(!status.may_be_old, "the leader of the meta shard does not respond");
         if let Some(first) = status.moves.first() {
             anyhow::bail!("a replica is moving: {first}");
+        }
+        if let Some(leaving) = status.nodes.iter().find(|node| node.decommissioning) {
+            anyhow::bail!("node {} has not handed its data over", leaving.id);
         }
         let mut views = BTreeMap::new();
         for id in self.member_ids() {

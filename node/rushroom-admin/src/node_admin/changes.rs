@@ -3,7 +3,7 @@
 use super::NodeAdmin;
 use crate::convert::{decode_change, encode_plan};
 use crate::rejection::{self, Rejection, RejectionCode};
-use placement::{MapChange, Plan};
+use placement::MapChange;
 use proto::cluster::v1 as pb;
 use raft_store::ChangeRequest;
 use rushroom_metrics as metrics;
@@ -12,7 +12,7 @@ use rushroom_metrics as metrics;
 pub(crate) async fn apply_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> pb::ChangeReply {
     let (dry_run, forced) = (request.dry_run, request.force.is_some());
     let reply = match submit_change(admin, request).await {
-        Ok(plan) => encode_plan(&plan),
+        Ok(reply) => reply,
         Err(why) => pb::ChangeReply {
             refused: Some(rejection::encode(why)),
             ..pb::ChangeReply::default()
@@ -27,7 +27,7 @@ pub(crate) async fn apply_change(admin: &NodeAdmin, request: pb::ChangeRequest) 
     reply
 }
 
-async fn submit_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> Result<Plan, Rejection> {
+async fn submit_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> Result<pb::ChangeReply, Rejection> {
     let Some(change) = request.change else {
         return Err(RejectionCode::Invalid.because("the request names no change"));
     };
@@ -50,6 +50,10 @@ async fn submit_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> Result<
         dry_run: request.dry_run,
         max_cluster_version: request.max_cluster_version,
     };
+    if let MapChange::Decommission(node) = change_request.change {
+        return Box::pin(admin.decommission(node, change_request)).await;
+    }
     let applied = host.apply_change(change_request).await;
-    applied.map_err(|error| rejection::from_change_error(&error))
+    let plan = applied.map_err(|error| rejection::from_change_error(&error))?;
+    Ok(encode_plan(&plan))
 }

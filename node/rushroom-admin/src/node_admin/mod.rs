@@ -1,6 +1,7 @@
 //! The admin backend for HTTP and gRPC: cluster overview, node status, leadership transfer and the demo's node kill.
 
 mod changes;
+mod decommission;
 mod leaders;
 mod stop_waiting;
 
@@ -9,6 +10,7 @@ pub(crate) use changes::apply_change;
 use self::leaders::ReplicaReports;
 use super::ActivityMonitor;
 use super::convert::{ClusterOverview, decode_overview, encode_change};
+use super::handover::LocalStores;
 use super::rejection::{self, Rejection, RejectionCode};
 use super::responses;
 use async_trait::async_trait;
@@ -76,6 +78,8 @@ pub struct NodeAdmin {
     pub voter_waits: Arc<VoterWaitMonitor>,
     /// The cluster's recent traffic.
     pub activity: Arc<ActivityMonitor>,
+    /// This node's item media, recordings and archive.
+    pub stores: LocalStores,
 }
 
 /// Simulates a crash: sends SIGKILL to this process, without flushing or notifying peers.

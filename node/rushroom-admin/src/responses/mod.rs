@@ -32,6 +32,13 @@ pub fn change(reply: &pb::ChangeReply, dry_run: bool) -> api::ChangePlan {
         moves: moves.collect(),
         leaders: leaders.collect(),
         warnings: reply.warnings.clone(),
+        handover: reply.handover.as_ref().map(|data| api::PlannedHandover {
+            item_media: data.item_media,
+            recordings: data.recordings,
+            file_bytes: data.file_bytes,
+            chat_records: data.chat_records,
+            incomplete: data.incomplete.clone(),
+        }),
     }
 }
 

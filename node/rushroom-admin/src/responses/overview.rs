@@ -80,6 +80,8 @@ fn map_node(overview: &ClusterOverview, node: &placement::Node) -> api::MapNode 
         http: node.http.clone(),
         grpc: node.grpc.clone(),
         state: node_state(map.node_state(node.id)),
+        decommissioning: map.node_state(node.id) == NodeState::Decommissioning,
+        successor: map.rebalance.successors.get(&node.id).map(|successor| successor.0),
         alive: overview.alive.contains(&node.id),
         replicas: replicas.count() as u64,
         leads: leads.count() as u64,
@@ -93,7 +95,8 @@ fn map_node(overview: &ClusterOverview, node: &placement::Node) -> api::MapNode 
 pub(super) fn node_state(state: NodeState) -> api::NodeState {
     match state {
         NodeState::Active => api::NodeState::Active,
-        NodeState::Draining => api::NodeState::Draining,
+        // Released clients fail to decode any further value.
+        NodeState::Draining | NodeState::Decommissioning => api::NodeState::Draining,
         NodeState::Lost => api::NodeState::Lost,
         NodeState::Decommissioned => api::NodeState::Decommissioned,
     }

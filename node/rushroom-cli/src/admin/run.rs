@@ -382,14 +382,16 @@ impl AdminSession<'_> {
             tables::change(&reply, flags.dry_run)
         })?;
         if flags.wait && !flags.dry_run {
-            return self.wait(flags, matches!(change, MapChange::Regions(_))).await;
+            return self.wait(flags, &change, reply.base).await;
         }
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Waits until no moves remain and only active nodes lead shards, with `for_home_leaders` from their home regions.
-    /// Prints progress to stderr.
-    async fn wait(&self, flags: &ChangeArgs, for_home_leaders: bool) -> Result<ExitCode> {
+    /// Waits until no moves remain and only active nodes lead shards, after a new region policy from their home
+    /// regions. A decommissioning node must also have left. `base` is the map version before the change. Prints progress
+    /// to stderr.
+    async fn wait(&self, flags: &ChangeArgs, change: &MapChange, base: u64) -> Result<ExitCode> {
+        let for_home_leaders = matches!(change, MapChange::Regions(_));
         let deadline = Instant::now() + Duration::from_secs(flags.timeout);
         let (mut peak, mut last_line) = (0, String::new());
         loop {
@@ -399,12 +401,18 @@ impl AdminSession<'_> {
                 .leaders
                 .values()
                 .any(|node| o.map.node_state(*node) != placement::NodeState::Active);
-            if left == 0 && !leads && (!for_home_leaders || regions::leaders_are_home(&o)) {
+            let handover = match change {
+                MapChange::Decommission(node) => pending_handover(&o, *node, base)?,
+                _ => None,
+            };
+            if left == 0 && !leads && handover.is_none() && (!for_home_leaders || regions::leaders_are_home(&o)) {
                 print_stderr("done: no replica moves or leadership transfers remain");
                 return Ok(ExitCode::SUCCESS);
             }
             peak = peak.max(left);
-            let line = progress_line(&o, peak, left);
+            let line = handover
+                .filter(|_| left == 0)
+                .unwrap_or_else(|| progress_line(&o, peak, left));
             if line != last_line {
                 print_stderr(&line);
                 last_line = line;
@@ -416,6 +424,23 @@ impl AdminSession<'_> {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// The progress line of a node that is not decommissioned yet. Fails if the change at map version `base` was undone.
+fn pending_handover(o: &ClusterOverview, node: NodeId, base: u64) -> Result<Option<String>> {
+    let state = o.map.node_state(node);
+    if state == placement::NodeState::Decommissioned {
+        return Ok(None);
+    }
+    anyhow::ensure!(
+        state == placement::NodeState::Decommissioning || o.map.rebalance.version <= base,
+        "the decommissioning of node {} was undone: it is {}",
+        node.0,
+        state.as_str()
+    );
+    let prefix = format!("node {}: decommissioning", node.0);
+    let reported = o.warnings.iter().find(|warning| warning.starts_with(&prefix)).cloned();
+    Ok(Some(reported.unwrap_or(prefix)))
 }
 
 /// One progress line: a bar and the moves in progress.

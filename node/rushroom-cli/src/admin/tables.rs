@@ -367,6 +367,9 @@ pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> String {
     if !reply.leaders.is_empty() {
         let _ = writeln!(out, "{} shards get a new preferred leader", reply.leaders.len());
     }
+    if let Some(data) = &reply.handover {
+        let _ = writeln!(out, "to hand over: {}", rushroom_admin::handover::describe(data));
+    }
     let next = reply.base + 1;
     let _ = match (dry_run, rows.len()) {
         (true, n) => writeln!(

@@ -214,7 +214,8 @@ impl Recordings for RecordingAdapter {
             }
         }
         // A stream's id starts with the node that ingested and recorded it.
-        let (node, _) = split_owner(stream).ok_or(PortError::NotFound)?;
+        let (recorder, _) = split_owner(stream).ok_or(PortError::NotFound)?;
+        let node = self.peers.data_holder(recorder);
         if !self.peers.recording_nodes().contains(&node) {
             return Err(PortError::NotFound);
         }

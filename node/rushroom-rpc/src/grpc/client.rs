@@ -107,6 +107,11 @@ impl PeerClient {
         self.channel.clone()
     }
 
+    /// The second connection, on which large messages do not delay bids.
+    pub fn bulk_channel(&self) -> Channel {
+        self.hls_channel.clone()
+    }
+
     fn shards(&self) -> ShardsClient<Clocked<Channel>> {
         ShardsClient::new(self.clocked.clone()).max_decoding_message_size(self.limits.message_max)
     }

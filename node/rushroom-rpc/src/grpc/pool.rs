@@ -146,10 +146,18 @@ impl PeerPool {
         self.directory.roster.borrow().get(node).is_some()
     }
 
-    /// The other nodes that may store recordings: all shard nodes, whatever their roles are now, and all SFUs.
+    /// See [`ClusterMap::data_holder`].
+    pub(crate) fn data_holder(&self, node: NodeId) -> NodeId {
+        self.directory.map.borrow().data_holder(node)
+    }
+
+    /// The other nodes that may store recordings: all SFUs, and all shard nodes that have not handed theirs over,
+    /// whatever their roles are now.
     pub(crate) fn recording_nodes(&self) -> Vec<NodeId> {
+        let map = self.directory.map.borrow().clone();
         let roster = self.directory.roster.borrow();
         let members = roster.members.values().filter(|member| member.id != self.me);
+        let members = members.filter(|member| map.data_holder(member.id) == member.id);
         let holders = members.filter(|member| member.roles.shard || member.roles.sfu);
         holders.map(|member| member.id).collect()
     }

@@ -17,6 +17,7 @@
 //! `transfer` copies a whole store in either direction, on a node or in the CLI. `mirror` follows a running node's writes.
 
 mod copies;
+mod inherit;
 mod live;
 mod mirror;
 mod plan;
@@ -27,6 +28,7 @@ mod transfer;
 mod tree;
 
 pub use copies::CopyStore;
+pub use inherit::is_index_file;
 pub use live::{FileStore, LiveStore};
 pub use mirror::{ClusterView, Mirror, MirrorStatus};
 pub use plan::RestorePoint;

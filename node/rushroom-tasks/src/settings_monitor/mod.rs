@@ -3,6 +3,7 @@
 //! Each node polls the shard nodes for a `SettingsReport`. A peer that is down, or runs a release that sends none, is left out.
 
 mod fingerprints;
+mod removal;
 mod shared;
 
 use fingerprints::{fingerprint, mismatch};
@@ -46,6 +47,7 @@ pub struct SettingsMonitor {
     secrets_changed: Notify,
     latest: Mutex<Poll>,
     has_compared: AtomicBool,
+    handover_status: Mutex<Option<String>>,
 }
 
 impl SettingsMonitor {
@@ -63,6 +65,7 @@ impl SettingsMonitor {
             secrets_changed: Notify::new(),
             latest: Mutex::default(),
             has_compared: AtomicBool::new(false),
+            handover_status: Mutex::default(),
         })
     }
 
@@ -70,6 +73,11 @@ impl SettingsMonitor {
     pub fn set_secrets(&self, secrets: &[Secret]) {
         *self.fingerprints.lock() = secrets.iter().map(fingerprint).collect();
         self.secrets_changed.notify_one();
+    }
+
+    /// What the handover of this node's data is doing or waiting for.
+    pub fn set_handover_status(&self, status: Option<String>) {
+        *self.handover_status.lock() = status;
     }
 
     /// Whether the peers were polled after the shards first had leaders, which shows that peers are reachable.
@@ -144,6 +152,9 @@ impl SettingsMonitor {
         if is_decommissioned(&map, self.me()) || reports.any(|report| report.decommissioned.contains(&self.me().0)) {
             let reason = "this node is decommissioned; stop it once `admin status` shows that it has no replicas";
             state.reasons.push(reason.into());
+        } else if map.node_state(self.me()) == NodeState::Decommissioning {
+            let reason = "this node is decommissioning; keep it running until it has handed its data over";
+            state.reasons.push(reason.into());
         }
         if let Some(mismatch) = &latest.mismatch {
             let list = if mismatch.is_minority {
@@ -165,6 +176,12 @@ impl SettingsMonitor {
             .collect();
         warnings.extend(ignored_settings(&self.config, &map));
         warnings.extend(missing_peers(&self.config, &map));
+        warnings.extend(removal::stale_join(&self.config.cluster_join, self.me(), &map));
+        warnings.extend(removal::progress(
+            &map,
+            self.me(),
+            self.handover_status.lock().as_deref(),
+        ));
         warnings.extend(self.latest.lock().mismatch.as_ref().map(ToString::to_string));
         warnings.extend(shared::differences(&self.shared_settings, &self.latest.lock().reports));
         let decommissioned = map.nodes.keys().filter(|node| is_decommissioned(&map, **node));
@@ -194,6 +211,10 @@ impl SettingsMonitor {
             let id = node.id.0;
             match reports.get(&node.id) {
                 Some(report) => warnings.extend(report.warnings.iter().map(|text| format!("node {id}: {text}"))),
+                None if map.node_state(node.id) == NodeState::Decommissioning => warnings.push(format!(
+                    "node {id}: decommissioning: it is unreachable; start it, or give up its local data with `admin node \
+                     decommission {id} --force REASON`"
+                )),
                 None if is_wildcard(&node.grpc) => warnings.push(format!(
                     "node {id}: other machines cannot reach it at {}; set its grpc.advertise and restart it",
                     node.grpc

@@ -101,10 +101,30 @@ impl ClusterMap {
             .filter_map(move |&shard| Some((shard, self.replica_on(shard, node)?)))
     }
 
-    /// A node's state: active, draining, lost or decommissioned.
+    /// A node's membership state.
     #[must_use]
     pub fn node_state(&self, node: NodeId) -> NodeState {
         self.rebalance.node_states.get(&node).copied().unwrap_or_default()
+    }
+
+    /// The node that stores the item media, recordings and chat logs that `node` wrote to its own disk.
+    #[must_use]
+    pub fn data_holder(&self, node: NodeId) -> NodeId {
+        self.rebalance.successors.get(&node).copied().unwrap_or(node)
+    }
+
+    /// The nodes whose local data `holder` stores, which include itself unless it has handed its data over.
+    pub fn nodes_held_by(&self, holder: NodeId) -> impl Iterator<Item = NodeId> + '_ {
+        let nodes = self.nodes.keys().copied();
+        nodes.filter(move |node| self.data_holder(*node) == holder)
+    }
+
+    /// Whether only the handover of its local data remains of a node's decommissioning.
+    #[must_use]
+    pub fn is_handing_over(&self, node: NodeId) -> bool {
+        self.node_state(node) == NodeState::Decommissioning
+            && self.shards_on(node).next().is_none()
+            && self.rebalance.moves_of(node) == 0
     }
 
     /// The cluster version, whose features every node is known to support.
@@ -118,7 +138,7 @@ impl ClusterMap {
     pub fn effective_weight(&self, node: NodeId) -> u32 {
         match self.node_state(node) {
             NodeState::Active => self.nodes.get(&node).map_or(0, |known| known.weight),
-            NodeState::Draining | NodeState::Lost | NodeState::Decommissioned => 0,
+            NodeState::Draining | NodeState::Decommissioning | NodeState::Lost | NodeState::Decommissioned => 0,
         }
     }
 

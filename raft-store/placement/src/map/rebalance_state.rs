@@ -30,6 +30,8 @@ pub enum NodeState {
     Active,
     /// Gives up leadership, and its replicas if other nodes can take them. `resume` reactivates it.
     Draining,
+    /// Gives up all its replicas, and then hands its local data over. `resume` reactivates it.
+    Decommissioning,
     /// Was unreachable for too long, so its replicas are replaced. `resume` reactivates it without them.
     Lost,
     /// Permanently removed. Its id is never reused.
@@ -43,6 +45,7 @@ impl NodeState {
         match self {
             NodeState::Active => "active",
             NodeState::Draining => "draining",
+            NodeState::Decommissioning => "decommissioning",
             NodeState::Lost => "lost",
             NodeState::Decommissioned => "decommissioned",
         }
@@ -213,6 +216,8 @@ pub struct RebalanceState {
     pub cluster_version: u32,
     /// Shards that are fenced for recovery.
     pub fenced: BTreeMap<ShardId, RecoveryFence>,
+    /// For each decommissioned node that handed its local data over, the node that received it last.
+    pub successors: BTreeMap<NodeId, NodeId>,
 }
 
 impl RebalanceState {

@@ -15,6 +15,9 @@ mod address;
 mod mode;
 mod recovery;
 mod regions;
+mod removal;
+
+pub use removal::HANDOVER_VERSION;
 
 use crate::{
     ChangeRejection, ClusterMap, Constraint, MapChange, MoveStep, Node, NodeId, NodeState, Override, PlacementRules,
@@ -155,11 +158,9 @@ fn apply_change(
             check_enough_nodes_remain(next, rules, Scope::All)?
         }
         MapChange::Drain(node) => set_node_state(next, *node, NodeState::Draining).map_err(unforceable)?,
-        MapChange::Decommission(node) => {
-            set_node_state(next, *node, NodeState::Decommissioned).map_err(unforceable)?;
-            regions::check_removal(map, next, rules)?;
-            check_enough_nodes_remain(next, rules, Scope::All)?
-        }
+        MapChange::Decommission(node) => removal::begin(map, next, *node, rules)?,
+        MapChange::FinishDecommission { node, successor } => removal::finish(next, *node, *successor)?,
+        MapChange::Abandon(node) => removal::enter(map, next, *node, NodeState::Decommissioned, rules)?,
         MapChange::MarkLost(node) => {
             set_node_state(next, *node, NodeState::Lost).map_err(unforceable)?;
             check_enough_nodes_remain(next, rules, Scope::All)?
@@ -275,7 +276,9 @@ fn join(next: &mut ClusterMap, node: &Node) -> Result<Scope, ChangeRejection> {
     }
     address::check_available(next, node)?;
     next.nodes.insert(node.id, node.clone());
-    next.rebalance.node_states.remove(&node.id);
+    if next.node_state(node.id) != NodeState::Decommissioning {
+        next.rebalance.node_states.remove(&node.id);
+    }
     let replica = next.allocate_replica_id();
     next.rebalance.meta_learners.insert(node.id, replica);
     Ok(Scope::All)
@@ -436,7 +439,7 @@ fn move_replica(
 
 fn cancel(next: &mut ClusterMap, shard: Option<ShardId>) -> Result<Scope, ChangeRejection> {
     let selected = |other: &ShardId| shard.is_none_or(|shard| shard == *other);
-    let mut any = false;
+    let mut any = shard.is_none() && removal::undo_all(next);
     next.rebalance.target.retain(|other, _| {
         any |= selected(other);
         !selected(other)

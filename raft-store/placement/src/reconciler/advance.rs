@@ -84,6 +84,19 @@ impl ReconcilePass<'_> {
                     keep_as_learner: false,
                 }
             }
+            Some((node, replica)) if self.swaps_voters(group) && group.is_voter(replica) => {
+                if node == group.leader {
+                    let interim = self.interim_leader(shard, node);
+                    self.transfer_leadership(shard, current, interim);
+                    return;
+                }
+                new_voters.remove(&replica);
+                new_voters.insert(to.1);
+                GroupOp::Swap {
+                    demote: replica,
+                    promote: to.1,
+                }
+            }
             _ => {
                 new_voters.insert(to.1);
                 GroupOp::Promote(to.1)

@@ -25,6 +25,7 @@ mod begin;
 mod home;
 mod quiet;
 mod rejoin;
+mod swap;
 #[cfg(test)]
 mod tests;
 
@@ -151,6 +152,13 @@ pub enum GroupOp {
     AddLearner(ReplicaId, NodeId),
     /// Promotes a learner to a voter.
     Promote(ReplicaId),
+    /// Promotes a learner and demotes a voter in one joint configuration.
+    Swap {
+        /// The voter that becomes a learner.
+        demote: ReplicaId,
+        /// The learner that becomes a voter.
+        promote: ReplicaId,
+    },
     /// Transfers leadership, to the given node if it can lead.
     TransferLeadership(Option<NodeId>),
     /// Removes a replica, or demotes it to a learner.
@@ -171,6 +179,7 @@ impl GroupOp {
         match self {
             GroupOp::AddLearner(..) => "add learner",
             GroupOp::Promote(_) => "promote",
+            GroupOp::Swap { .. } => "swap",
             GroupOp::TransferLeadership(_) => "hand over",
             GroupOp::Remove { .. } => "remove",
             GroupOp::LeaveJoint => "settle",
@@ -332,6 +341,9 @@ impl ReconcilePass<'_> {
                     self.request(*shard, GroupOp::AddLearner(*replica, *node));
                     continue;
                 }
+            }
+            if self.undo_late_swap(stored, *shard, group, &placed) {
+                continue;
             }
             // A stray voter comes from a promotion that took effect after its move was rolled back.
             let voters = group.voters.iter().flatten();

@@ -266,7 +266,7 @@ prop_compose! {
 prop_compose! {
     fn rebalance_states()(
         (version, move_ids, paused) in any::<(u64, u64, bool)>(),
-        approval_statuses in prop::collection::btree_map(any::<u64>(), 0usize..4, 0..4),
+        approval_statuses in prop::collection::btree_map(any::<u64>(), 0usize..5, 0..4),
         watchers in prop::collection::btree_map(any::<u64>(), any::<u64>(), 0..4),
         goal in prop::collection::btree_map(any::<u32>(), prop::collection::vec(any::<u64>(), 0..4), 0..4),
         moves in prop::collection::btree_map(any::<u32>(), moves(), 0..4),
@@ -275,7 +275,7 @@ prop_compose! {
         audit_log in prop::collection::vec((any::<u64>(), ".{0,8}", ".{0,8}", prop::option::of(".{0,8}")), 0..4),
         (reason, forced) in (".{0,8}", prop::option::of(".{0,8}")),
     ) -> RebalanceState {
-        let all = [NodeState::Active, NodeState::Draining, NodeState::Lost, NodeState::Decommissioned];
+        let all = [NodeState::Active, NodeState::Draining, NodeState::Decommissioning, NodeState::Lost, NodeState::Decommissioned];
         let constraint = |kind: usize, node| [Constraint::Pin(node), Constraint::Exclude(node), Constraint::PreferLeader(node)][kind];
         let over = |(shard, kind, node, owner, until_ms)| {
             Override { shard: ShardId(shard), constraint: constraint(kind, NodeId(node)), owner, until_ms }
@@ -284,6 +284,7 @@ prop_compose! {
         RebalanceState {
             version, last_move_id: move_ids, paused, reason, forced,
             node_states: approval_statuses.into_iter().map(|(node, i)| (NodeId(node), all[i])).collect(),
+            successors: watchers.iter().map(|(node, other)| (NodeId(*node), NodeId(*other))).collect(),
             meta_learners: watchers.into_iter().map(|(node, replica)| (NodeId(node), ReplicaId(replica))).collect(),
             target: goal.into_iter().map(nodes).collect(),
             moves: moves.into_iter().map(|(shard, one)| (ShardId(shard), one)).collect(),

@@ -1,6 +1,6 @@
 //! Which nodes must respond before a merge of their archives is returned.
 
-use placement::{ClusterMap, NodeId, ShardId};
+use placement::{ClusterMap, NodeId, NodeState, ShardId};
 use std::collections::BTreeSet;
 
 /// How complete a list from per-node archives must be.
@@ -32,7 +32,10 @@ impl Coverage {
             _ if responding.is_empty() => false,
             Coverage::AnyNode => true,
             Coverage::EveryShard => (1..=map.shards).map(ShardId).all(has_replica),
-            Coverage::EveryNode => map.nodes.keys().all(|node| responding.contains(node)),
+            Coverage::EveryNode => map
+                .nodes
+                .keys()
+                .all(|node| responding.contains(node) || map.node_state(*node) == NodeState::Decommissioned),
         }
     }
 }

@@ -301,6 +301,44 @@ impl Inner {
         })
     }
 
+    fn local_records(&self, after: Option<&Record>, limit: usize) -> Result<Vec<Record>, redb::Error> {
+        let records = self.db()?.begin_read()?.open_table(RECORDS)?;
+        let start = after.map_or(("", 0, ""), |last| (last.list.as_str(), !last.at_ms, last.id.as_str()));
+        let mut found = Vec::new();
+        for row in records.range(start..)? {
+            if found.len() == limit {
+                break;
+            }
+            let (key, value) = row?;
+            let (list, at, id) = key.value();
+            if (list, at, id) != start && crate::node_local::is_node_local(list) {
+                let (order, body) = value.value();
+                found.push(Record {
+                    list: list.to_owned(),
+                    at_ms: !at,
+                    id: id.to_owned(),
+                    order,
+                    body: body.to_owned(),
+                });
+            }
+        }
+        Ok(found)
+    }
+
+    fn merge_records(&self, records: &[Record]) -> Result<(), redb::Error> {
+        self.write_durably(|txn| {
+            let mut table = txn.open_table(RECORDS)?;
+            for record in records {
+                let place = (record.list.as_str(), !record.at_ms, record.id.as_str());
+                let stored_order = table.get(place)?.map(|stored| stored.value().0);
+                if stored_order < Some(record.order) {
+                    table.insert(place, (record.order, record.body.as_str()))?;
+                }
+            }
+            Ok(())
+        })
+    }
+
     fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, redb::Error> {
         let events = self.db()?.begin_read()?.open_table(EVENTS)?;
         let (mut found, mut last) = (Vec::new(), after);
@@ -380,6 +418,14 @@ impl Store for Embedded {
     async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
         let list = list.to_owned();
         self.run(move |inner| inner.records(&list, after.as_ref(), limit)).await
+    }
+
+    async fn local_records(&self, after: Option<Record>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
+        self.run(move |inner| inner.local_records(after.as_ref(), limit)).await
+    }
+
+    async fn merge_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
+        self.run(move |inner| inner.merge_records(&records)).await
     }
 
     async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {

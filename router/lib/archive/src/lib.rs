@@ -21,6 +21,7 @@ mod cql;
 mod embedded;
 mod epochs;
 mod metrics;
+mod node_local;
 mod outbox;
 mod poison;
 mod projection;
@@ -163,6 +164,14 @@ trait Store: Send + Sync + 'static {
     async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError>;
     async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError>;
     async fn set_checkpoint(&self, shard: u32, checkpoint: Checkpoint) -> Result<(), ArchiveError>;
+    /// Only the embedded backend keeps records on the node.
+    async fn local_records(&self, _after: Option<Record>, _limit: usize) -> Result<Vec<Record>, ArchiveError> {
+        Ok(Vec::new())
+    }
+    /// The default suits a backend whose writes compare versions.
+    async fn merge_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
+        self.put_records(records).await
+    }
 }
 
 /// A handle to an archive. Cheap to clone.

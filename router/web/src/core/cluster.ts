@@ -6,7 +6,7 @@ type Schemas = components['schemas'];
 // Some types leave out fields, because the console builds them from `GET /cluster` while the admin API is disabled.
 export type Load = Schemas['NodeLoad'];
 export type RosterEntry = Omit<Schemas['RosterEntry'], 'publishers'>;
-export type MapNode = Pick<Schemas['MapNode'], keyof Schemas['NodeSummary'] | 'standing'>;
+export type MapNode = Pick<Schemas['MapNode'], keyof Schemas['NodeSummary'] | 'standing' | 'decommissioning'>;
 export type Shard = Omit<Schemas['ShardPlacement'], 'replica_ids'>;
 export type Survival = Schemas['SurvivalGoal'];
 export type RegionPolicy = Schemas['RegionPolicy'];
@@ -67,6 +67,7 @@ function statusOf(node: MapNode, shards: Shard[]): NodeStatus {
   if (node.standing === 'decommissioned') return held.length > 0 ? 'leaving' : 'removed';
   if (node.standing === 'lost') return 'lost';
   if (!node.alive) return 'down';
+  if (node.decommissioning) return 'leaving';
   if (node.standing === 'draining')
     return held.some((shard) => shard.leader === node.id || shard.goal?.includes(node.id) === false)
       ? 'draining'

@@ -181,7 +181,7 @@ pub(crate) enum NodeCommand {
         #[command(flatten)]
         flags: ChangeArgs,
     },
-    /// Remove a node permanently. Its id cannot be reused.
+    /// Move a node's replicas and local data away, and remove it permanently. `resume` undoes this until it finishes.
     Decommission {
         /// The node id.
         id: u64,

@@ -7,8 +7,10 @@
 //! `RUSHROOM_SEEDS=<n>` runs more seeds. Replay one with `RUSHROOM_SEED=<n> cargo test -p placement reconciler`.
 
 mod busy;
+mod planned_changes;
 mod regions;
 mod rejoin;
+mod survival;
 mod tables;
 
 use super::*;
@@ -305,6 +307,12 @@ impl SimCluster {
             GroupOp::Promote(replica) => {
                 assert!(observed.learners.remove(&replica), "{replica:?} is no learner");
                 then.insert(replica);
+            }
+            GroupOp::Swap { demote, promote } => {
+                assert!(observed.learners.remove(&promote) && then.remove(&demote), "{op:?}");
+                observed.learners.insert(demote);
+                observed.lag.insert(demote, 0);
+                then.insert(promote);
             }
             GroupOp::Remove {
                 replica,

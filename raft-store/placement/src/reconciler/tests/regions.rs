@@ -4,7 +4,7 @@ use super::*;
 use crate::place::regions::tests::{cluster, lead_from};
 use crate::{Survival, region_warnings};
 
-fn apply(cluster: &mut SimCluster, change: &MapChange) {
+pub(super) fn apply(cluster: &mut SimCluster, change: &MapChange) {
     let planned = plan(&cluster.map, change, PlacementRules::default(), cluster.now_ms, None);
     cluster.map = planned.unwrap().map;
 }

@@ -111,8 +111,9 @@ pub(super) fn bodies(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia]
         .iter()
         .filter(|media| media.status == JobStatus::Ready || own && media.status != JobStatus::Deleted)
         .map(|media| {
-            // Without a shared store, only the node that processed it has the files.
-            let is_remote_holder = |node: &&placement::Node| !shared && node.id != me && node.id.0 == media.node;
+            // Without a shared store, only the node that processed it has the files, or that node's successor.
+            let holder = map.data_holder(NodeId(media.node));
+            let is_remote_holder = |node: &&placement::Node| !shared && node.id != me && node.id == holder;
             let node = map.nodes.values().find(is_remote_holder);
             let host = match node {
                 Some(node) => node.http.as_str(),

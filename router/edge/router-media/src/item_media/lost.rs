@@ -46,7 +46,7 @@ enum Holder {
     /// This node's, which may be the shared one.
     ThisNode,
     OtherNode,
-    /// The store of a node that has left the cluster. Any node with a copy, such as from a restore, takes over.
+    /// The store of a node that left without a successor. Any node with a copy, such as from a restore, takes over.
     Departed,
 }
 
@@ -66,7 +66,7 @@ fn correction(media: &ItemMedia, holder: Holder, has_files: bool, me: NodeId) ->
 
 async fn check(state: &ItemMediaState, store: &MediaStore, auction: &AuctionId, media: &ItemMedia) {
     let (map, me) = (state.routes.map(), state.routes.me());
-    let holder = match NodeId(media.node) {
+    let holder = match map.data_holder(NodeId(media.node)) {
         node if store.is_shared() || node == me => Holder::ThisNode,
         node if has_left(&map, node) => Holder::Departed,
         _ => Holder::OtherNode,

@@ -15,7 +15,12 @@ use commerce_core::context::Context;
 use placement::{ClusterMap, NodeId, NodeState};
 use router_audit::AuditLog;
 use router_auth::{rate_limits::RateLimits, signer::Signer};
-use router_core::{options::Options, ports::MediaJobs, routing::ShardRouter};
+use router_core::{
+    http::problem::{EdgeCode, Problem},
+    options::Options,
+    ports::MediaJobs,
+    routing::ShardRouter,
+};
 use router_live::room::Rooms;
 use std::sync::Arc;
 
@@ -34,6 +39,20 @@ pub struct ItemMediaState {
     pub jobs: Arc<dyn MediaJobs>,
     /// `None` disables uploads and downloads on this node.
     pub store: Option<media_store::MediaStore>,
+}
+
+impl ItemMediaState {
+    /// Refuses new media once this node has begun to copy its own store to its successor.
+    fn check_accepts_uploads(&self) -> Result<(), Problem> {
+        let map = self.routes.map();
+        let me = self.routes.me();
+        let is_leaving = map.is_handing_over(me) || map.node_state(me) == NodeState::Decommissioned;
+        if is_leaving && self.store.as_ref().is_some_and(|store| !store.is_shared()) {
+            let detail = "this node is leaving the cluster; upload the file to another one";
+            return Err(Problem::edge(EdgeCode::Unavailable).with_detail(detail));
+        }
+        Ok(())
+    }
 }
 
 /// Whether a node will never serve files again.

@@ -146,6 +146,7 @@ pub async fn create(
 ) -> Result<Response, Problem> {
     state.limits.check_command(&user)?;
     let store = store(&state)?;
+    state.check_accepts_uploads()?;
     let bytes = number(&headers, &LENGTH)?;
     let view = read_visible(&state.routes, &auction, Freshness::AtLeast(0), Some(&user)).await?;
     if view.definition.seller != user.id {
@@ -355,6 +356,8 @@ async fn complete(
         MediaKind::Image => marketplace::item_media::MediaKind::Image,
         MediaKind::Video => marketplace::item_media::MediaKind::Video,
     };
+    // An upload that will be refused must not discard pre-bids.
+    state.check_accepts_uploads()?;
     pre_bids::discard(state, &auction, &user.id).await?;
     let action = MediaAction::Add {
         id: id.clone(),

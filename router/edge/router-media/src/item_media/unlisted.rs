@@ -36,8 +36,9 @@ async fn read_at_leader(state: &ItemMediaState, auction: &AuctionId) -> Option<M
 pub(super) async fn is_unlisted(state: &ItemMediaState, store: &MediaStore, auction: &AuctionId, id: &Id) -> bool {
     // Without a shared store, a deletion is certain to reach only the manifest of the node that holds the media.
     let is_held_here = |gallery: &[ItemMedia]| {
-        let holder = find(gallery, id).map(|media| NodeId(media.node));
-        holder.is_some_and(|node| store.is_shared() || node == state.routes.me() || has_left(&state.routes.map(), node))
+        let map = state.routes.map();
+        let holder = find(gallery, id).map(|media| map.data_holder(NodeId(media.node)));
+        holder.is_some_and(|node| store.is_shared() || node == state.routes.me() || has_left(&map, node))
     };
     let lookup = async {
         let load = worker::read_gallery(state, auction);

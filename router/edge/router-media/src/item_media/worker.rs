@@ -55,7 +55,7 @@ static TRANSCODE_PERMITS: Semaphore = Semaphore::const_new(1);
 /// Location of the gallery manifest among an auction's files. It outlives the shard's own copy.
 const MANIFEST: (&str, &str) = ("gallery", "list.json");
 
-/// An entry of the gallery manifest. This is a stored format.
+/// An entry of the gallery manifest. This is a stored format, of which a handover reads `id` and `node`.
 #[derive(Serialize, Deserialize)]
 struct ManifestEntry {
     id: String,
@@ -72,6 +72,9 @@ pub(crate) async fn command(
     actor: Actor,
     action: MediaAction,
 ) -> Result<MediaResult, Problem> {
+    if matches!(action, MediaAction::Add { .. }) {
+        state.check_accepts_uploads()?;
+    }
     let (shard, port) = (state.routes.shard_of(auction), &state.jobs);
     let request = MediaCommand {
         auction: auction.clone(),
@@ -323,7 +326,8 @@ async fn purge_copies(state: &ItemMediaState, store: &MediaStore, jobs: Vec<Medi
         };
         current.insert(media.id.clone(), since);
         let is_leader = state.routes.clocks.leader(state.routes.shard_of(&auction)) == Some(me);
-        let is_ours = media.node == me.0 || is_leader && has_left(&map, NodeId(media.node));
+        let holder = map.data_holder(NodeId(media.node));
+        let is_ours = holder == me || is_leader && has_left(&map, holder);
         if is_ours && since.elapsed() >= 2 * POLL_INTERVAL {
             purge(state, store, &auction, media.id).await;
         }
@@ -340,11 +344,15 @@ async fn unclaimed_jobs(state: &ItemMediaState, store: &MediaStore) -> Vec<Media
     if store.is_shared() || (1..=map.shards).map(ShardId).all(is_here) {
         return jobs;
     }
-    let (filter, port) = (JobFilter::ClaimableOn(me.0), &state.jobs);
-    let others = map.nodes.keys().filter(|node| **node != me);
-    let response = join_all(others.map(|node| port.jobs(*node, &filter, JOBS_PER_NODE_MAX))).await;
-    let response = response.into_iter().flatten().flatten();
-    jobs.extend(response.filter(|job| !is_here(map.shard_of(job.auction.as_str()))));
+    let port = &state.jobs;
+    let owners: Vec<NodeId> = map.nodes_held_by(me).collect();
+    for owner in owners {
+        let filter = JobFilter::ClaimableOn(owner.0);
+        let others = map.nodes.keys().filter(|node| **node != me);
+        let response = join_all(others.map(|node| port.jobs(*node, &filter, JOBS_PER_NODE_MAX))).await;
+        let response = response.into_iter().flatten().flatten();
+        jobs.extend(response.filter(|job| !is_here(map.shard_of(job.auction.as_str()))));
+    }
     jobs
 }
 

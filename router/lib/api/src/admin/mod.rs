@@ -24,7 +24,8 @@ pub use overview::{
     ShardPlacement, SurvivalGoal,
 };
 pub use placement::{
-    ChangePlan, LeaderTransferResult, PlacementCandidate, PlacementExplanation, PlannedLeader, PlannedMove,
+    ChangePlan, LeaderTransferResult, PlacementCandidate, PlacementExplanation, PlannedHandover, PlannedLeader,
+    PlannedMove,
 };
 pub use recovery::{
     BackupMetadata, BackupSummary, LostAuctions, RecoveryOutcome, RecoveryPlan, RecoveryProgress, RecoveryResult,

@@ -80,6 +80,12 @@ pub struct MapNode {
     /// Its membership state.
     #[serde(rename = "standing")]
     pub state: NodeState,
+    /// Whether it is being decommissioned. Until that finishes, its `standing` is `draining` and it can be resumed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub decommissioning: bool,
+    /// For a decommissioned node, the node that has its item media, recordings and chat logs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub successor: Option<u64>,
     /// Whether the responding node's failure detector considers it alive.
     pub alive: bool,
     /// The number of replicas that it holds.

@@ -18,6 +18,26 @@ pub struct ChangePlan {
     pub leaders: Vec<PlannedLeader>,
     /// Risks that do not prevent the change.
     pub warnings: Vec<String>,
+    /// What a decommissioning node copies to another node before it leaves.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub handover: Option<PlannedHandover>,
+}
+
+/// The data that only a decommissioning node has.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct PlannedHandover {
+    /// The number of photos and videos.
+    pub item_media: u64,
+    /// The number of recordings.
+    pub recordings: u64,
+    /// The size of the photos, videos and recordings.
+    pub file_bytes: u64,
+    /// The number of archived chat messages, senders' copies of them, moderation actions and audit entries.
+    pub chat_records: u64,
+    /// Why the counts are only lower bounds. Absent if they are exact.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub incomplete: Option<String>,
 }
 
 /// A replica move in a plan.

@@ -87,6 +87,11 @@ it('tells nodes that still have shards to give up from those that are done', () 
   expect(nodesOf(cluster(nodes)).map(({ status }) => status)).toEqual(['draining', 'leaving', 'drained', 'removed']);
 });
 
+it('shows a node without replicas as leaving until it has handed its data over', () => {
+  const nodes = [node(5, { standing: 'draining', decommissioning: true })];
+  expect(nodesOf(cluster(nodes)).map(({ status }) => status)).toEqual(['leaving']);
+});
+
 it('counts a shard as pending until a drained node has given up its leadership', () => {
   expect(pendingShards(cluster([node(1, { standing: 'draining' })]))).toEqual([shard]);
   expect(pendingShards(cluster([node(1), node(2, { standing: 'draining' })]))).toEqual([]);

@@ -231,12 +231,12 @@ export const cluster = {
     'No shard moves until you resume. This also stops the replacement of a failed node’s replicas.',
   'cluster.effect.resume_rebalance': 'Pending moves and repairs start again.',
   'cluster.effect.cancel':
-    'Drops pending moves, and rolls back running ones where that is still possible. Finished moves stay, and so does a node’s drained or decommissioned state.',
+    'Drops pending moves, and rolls back running ones where that is still possible. Finished moves stay, and a drained node stays drained. Canceling all moves also makes a leaving node active again.',
   'cluster.effect.drain':
     'The node stops leading shards, and its replicas move to any node that can take them. It keeps serving viewers.',
   'cluster.effect.resume': 'The node gets its share of replicas and leaders back.',
   'cluster.effect.decommission':
-    'All of the node’s replicas move away. This cannot be undone, and its id can never be used again.',
+    'The node’s replicas, photos, videos, recordings and chat logs move to other nodes. You can resume it until that has finished. After that, its id can never be used again.',
   'cluster.effect.move':
     'The new replica catches up before the old one is removed. It then stays pinned to its node for a week.',
   'cluster.effect.transfer':
@@ -259,6 +259,9 @@ export const cluster = {
   'cluster.plan.again': 'Check again',
   'cluster.plan.changed': 'The cluster has changed, and so has the plan. Review it again.',
   'cluster.plan.balanced': 'The cluster is already balanced. Nothing needs to move.',
+  'cluster.plan.handover': 'To hand over: photos and videos ({media}), recordings ({recordings}), chat ({chat}).',
+  'cluster.plan.handoverAtLeast':
+    'To hand over, at least: photos and videos ({media}), recordings ({recordings}), chat ({chat}).',
   'cluster.plan.nothing': 'No shard needs to move.',
   'cluster.plan.impact': 'Replicas, before and after',
   'cluster.plan.change': 'Change',
@@ -424,6 +427,8 @@ export const cluster = {
   'cluster.text.drained': 'Node {id} started draining',
   'cluster.text.resumed': 'Node {id} was put back in service',
   'cluster.text.weight': 'The weight of node {id} was set to {weight}',
+  'cluster.text.decommissioning': 'Node {id} is leaving',
+  'cluster.text.handedOver': 'Node {id} handed its data over',
   'cluster.text.decommissioned': 'Node {id} was decommissioned',
   'cluster.text.lost': 'Node {id} was declared lost',
   'cluster.text.stoppedWaiting': 'Node {id} stopped waiting for node {missing}',

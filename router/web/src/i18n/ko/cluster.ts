@@ -227,11 +227,12 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.effect.pause': '재개할 때까지 샤드를 옮기지 않아요. 장애가 난 노드의 복제본 복구도 멈춰요.',
   'cluster.effect.resume_rebalance': '대기 중인 이동과 복구를 다시 시작해요.',
   'cluster.effect.cancel':
-    '대기 중인 이동은 취소하고, 진행 중인 이동은 가능하면 되돌려요. 이미 끝난 이동과 노드의 비움·제거 상태는 그대로예요.',
+    '대기 중인 이동은 취소하고, 진행 중인 이동은 가능하면 되돌려요. 이미 끝난 이동과 노드의 비움 상태는 그대로예요. 모든 이동을 취소하면 제거 중인 노드도 다시 활성화돼요.',
   'cluster.effect.drain':
     '이 노드의 리더 역할을 넘기고, 받을 노드가 있는 복제본은 옮겨요. 시청자 접속은 그대로 유지돼요.',
   'cluster.effect.resume': '이 노드가 다시 복제본과 리더를 맡아요.',
-  'cluster.effect.decommission': '이 노드의 복제본을 모두 옮겨요. 되돌릴 수 없고, 같은 노드 ID도 다시 쓸 수 없어요.',
+  'cluster.effect.decommission':
+    '이 노드의 복제본, 사진, 동영상, 녹화, 채팅 기록을 다른 노드로 옮겨요. 끝나기 전에는 되돌릴 수 있어요. 끝난 뒤에는 같은 노드 ID를 다시 쓸 수 없어요.',
   'cluster.effect.move':
     '새 복제본이 데이터를 따라잡은 뒤 기존 복제본을 지워요. 그 뒤 일주일 동안 해당 노드에 고정돼요.',
   'cluster.effect.transfer':
@@ -252,6 +253,8 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.plan.again': '다시 확인',
   'cluster.plan.changed': '클러스터 상태가 바뀌어 계획도 달라졌어요. 다시 검토해 주세요.',
   'cluster.plan.balanced': '이미 고르게 배치되어 있어 옮길 샤드가 없어요.',
+  'cluster.plan.handover': '옮길 데이터: 사진·동영상 {media}개, 녹화 {recordings}개, 채팅 {chat}건',
+  'cluster.plan.handoverAtLeast': '옮길 데이터(최소): 사진·동영상 {media}개, 녹화 {recordings}개, 채팅 {chat}건',
   'cluster.plan.nothing': '옮길 샤드가 없어요.',
   'cluster.plan.impact': '복제본 수 (전 → 후)',
   'cluster.plan.change': '증감',
@@ -412,6 +415,8 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.text.drained': '노드 {id} 비우기 시작',
   'cluster.text.resumed': '노드 {id} 복귀',
   'cluster.text.weight': '노드 {id} 가중치 변경: {weight}',
+  'cluster.text.decommissioning': '노드 {id} 제거 중',
+  'cluster.text.handedOver': '노드 {id} 데이터 이전 완료',
   'cluster.text.decommissioned': '노드 {id} 영구 제거',
   'cluster.text.lost': '노드 {id} 유실 처리',
   'cluster.text.stoppedWaiting': '노드 {id}: 노드 {missing} 대기 중단',

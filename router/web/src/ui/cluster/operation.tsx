@@ -114,6 +114,15 @@ function PlanStep({ plan, isPaused, ...props }: StepProps & { plan: Plan; isPaus
           ))}
         </ul>
       )}
+      {plan.handover && (
+        <p class="banner">
+          {t(plan.handover.incomplete ? 'cluster.plan.handoverAtLeast' : 'cluster.plan.handover', {
+            media: plan.handover.item_media,
+            recordings: plan.handover.recordings,
+            chat: plan.handover.chat_records,
+          })}
+        </p>
+      )}
       {isMoving && isEmpty && (
         <p class="banner">{t(operation.kind === 'rebalance' ? 'cluster.plan.balanced' : 'cluster.plan.nothing')}</p>
       )}

@@ -13,6 +13,8 @@ const PHRASES: [RegExp, Key][] = [
   [/^node (?<id>\d+) takes shards again$/, 'cluster.text.resumed'],
   [/^node (?<id>\d+) has weight (?<weight>\d+)$/, 'cluster.text.weight'],
   [/^node (?<id>\d+) is decommissioned$/, 'cluster.text.decommissioned'],
+  [/^node (?<id>\d+) is decommissioning$/, 'cluster.text.decommissioning'],
+  [/^node (?<id>\d+) has handed its data over$/, 'cluster.text.handedOver'],
   [/^node (?<id>\d+) is lost$/, 'cluster.text.lost'],
   [/^node (?<id>\d+) stopped waiting for node (?<missing>\d+)$/, 'cluster.text.stoppedWaiting'],
   [/^node (?<id>\d+) is restarted$/, 'cluster.text.restarted'],
