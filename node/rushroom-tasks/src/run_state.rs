@@ -66,7 +66,8 @@ fn rollback_notice(history: ClusterId) -> String {
         "[rolled_back] backup history {history} has writes that this cluster lacks, as after a disk rollback or on a \
          clone. To get them back, run `rushroom admin restore --all --from URL --history {history} --force REASON` \
          with your backup.url, and then resume. To go on without them, only resume: a lot that was sold in that \
-         history can then be sold again. If this is a clone, stop it"
+         history can then be sold and charged again, and you must refund its first buyer, whose charge \
+         `rushroom admin payments reconcile` lists. If this is a clone, stop it"
     )
 }
 

@@ -28,7 +28,7 @@ mod types;
 
 pub use admin::{ChangeError, ChangeRequest, NodeVersion};
 pub use archive_source::PendingChanges;
-pub use backup::{ArmError, BackupSession, CAPTURE_LEASE, LogBatch, SessionState, ShardLog};
+pub use backup::{ArmError, BackupSession, CAPTURE_LEASE, Continuity, LogBatch, SessionState, ShardLog};
 pub use confirmation::{VoterWait, report_data_loss};
 pub use contact::CONTACT_LEASE;
 pub use options::Options;
@@ -106,6 +106,7 @@ struct HostInner {
     meta_tasks: Mutex<JoinSet<()>>,
     /// Whether an operator has released the jobs without waiting for the comparison with the backup.
     is_rollback_check_waived: AtomicBool,
+    log_ends: Mutex<BTreeMap<ShardId, backup::LogEnd>>,
     /// Serializes restores and unsafe recoveries on this node.
     recovery_lock: tokio::sync::Mutex<()>,
     /// File lock that keeps other processes out of the data directory.

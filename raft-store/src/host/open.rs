@@ -126,6 +126,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         repairs: Arc::default(),
         confirmations: Arc::new(Confirmations::new(is_new_directory)),
         is_rollback_check_waived: false.into(),
+        log_ends: Mutex::default(),
         reconciled_version: AtomicU64::new(u64::MAX),
         move_blockers: watch::channel(BTreeMap::new()).0,
         tasks: Mutex::new(JoinSet::new()),

@@ -8,7 +8,8 @@ use super::schedule::has_clock_gone_back;
 use super::shipper::LogShipper;
 use super::snapshots::SnapshotKeeper;
 use anyhow::{Result, ensure};
-use raft_store::{BackupSession, SessionState};
+use placement::ShardId;
+use raft_store::{BackupPosition, BackupSession, Continuity, Host, SessionState};
 use rushroom_storage::backup::continuous::{ContinuousStore, Origin, OriginReason};
 use rushroom_storage::backup::{BackupStore, ClusterId};
 use std::collections::BTreeMap;
@@ -65,6 +66,7 @@ async fn write(backup: &BackupContext, location: &BackupStore, session: BackupSe
     };
     backup.reset();
     if let Some(origin) = departure {
+        let origin = check_origin(&backup.host, origin, &backup.host.backup_positions()).await;
         begin_history(backup, location, origin).await;
     }
     Ok(())
@@ -74,7 +76,9 @@ async fn write(backup: &BackupContext, location: &BackupStore, session: BackupSe
 async fn resume(backup: &BackupContext, location: &BackupStore, ended: BackupSession) -> Result<()> {
     let (host, store) = (&backup.host, open(location, ended).await?);
     let head = store.head(backup.shard_count()).await?;
-    let reason = if head.has_foreign_segments || host.has_diverged_from(&head.positions).await {
+    let reason = if head.has_foreign_segments
+        || host.compare_with_backup(ended.id, &head.positions).await == Continuity::Diverged
+    {
         OriginReason::Diverged
     } else if has_clock_gone_back(head.end_ms, backup.now_ms()) {
         OriginReason::Clock
@@ -92,8 +96,26 @@ async fn resume(backup: &BackupContext, location: &BackupStore, ended: BackupSes
         parent_end_ms: head.end_ms,
         reason,
     };
+    let origin = check_origin(host, origin, &head.positions).await;
     begin_history(backup, location, origin).await;
     Ok(())
+}
+
+/// A new history hides a rollback. So before leaving one for another reason, this waits until each local replica has
+/// been compared with what is `stored`, and changes the reason if one has diverged.
+pub(super) async fn check_origin(
+    host: &Host,
+    mut origin: Origin,
+    stored: &BTreeMap<ShardId, BackupPosition>,
+) -> Origin {
+    while origin.reason != OriginReason::Diverged && host.backup_session().cluster == origin.parent.0 {
+        match host.compare_with_backup(origin.parent_session, stored).await {
+            Continuity::Continues => break,
+            Continuity::Diverged => origin.reason = OriginReason::Diverged,
+            Continuity::Unknown => {}
+        }
+    }
+    origin
 }
 
 /// A time before the rolled-back cluster's first write. The end of the stored log is one, unless the cluster is a clone

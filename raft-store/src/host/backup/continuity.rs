@@ -19,8 +19,9 @@ const COMMIT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How many entries are searched for one that is neither blank nor a membership change.
 const LOOKBACK_ENTRIES: u64 = 32;
 
+/// How a log relates to the one in the backup store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Continuity {
+pub enum Continuity {
     /// Nothing in the log contradicts the store.
     Continues,
     /// The store is ahead of this replica, which may only be lagging.
@@ -64,6 +65,13 @@ pub(super) fn payload_bytes(entry: &LogEntry) -> Bytes {
         LogPayload::Normal(encoded) => encoded.bytes().clone(),
         LogPayload::Blank | LogPayload::Membership(_) => Bytes::new(),
     }
+}
+
+/// Whether no polled replica is ahead of this one.
+pub(super) fn has_longest_log(group: &Group, reports: &[NodeReport]) -> bool {
+    let tail = group.log.last_term_and_index();
+    let mut tails = reports.iter().filter_map(|report| report.tails.get(&group.shard));
+    tails.all(|theirs| *theirs <= tail)
 }
 
 /// An applied index that covers every entry committed before the peers were polled, by any leader.

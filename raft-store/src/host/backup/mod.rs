@@ -1,16 +1,19 @@
 //! Takes backups of the shards that this node leads. `recovery::backup` describes and verifies the format.
 //!
 //! This module takes a shard's current state. `as_of` takes all shards at one moment. For continuous backup,
-//! `shipping` reads the logs, `continuity` compares them with the store, and `session` identifies the writers.
-//! `rollback` holds the jobs of a node until that comparison has been made.
+//! `shipping` reads the logs, `session` identifies the writers, and `continuity` compares a log with the store.
+//! `comparison` does so for a whole node, and `rollback` holds its jobs until then.
 
 mod as_of;
+mod comparison;
 mod continuity;
 mod rollback;
 mod session;
 mod shipping;
 
 pub use as_of::{ArmError, CAPTURE_LEASE};
+pub(super) use comparison::LogEnd;
+pub use continuity::Continuity;
 pub(super) use rollback::empty_map;
 pub use session::{BackupSession, SessionState};
 pub use shipping::{LogBatch, ShardLog};

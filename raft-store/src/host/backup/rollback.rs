@@ -64,7 +64,12 @@ impl Host {
             match self.confirmed_map(&reports).await {
                 Some(_) if reports.iter().any(|report| report.is_rollback_check_waived) => self.waive_rollback_check(),
                 Some(map) if self.agrees_with_backup(&map, &reports) => self.inner.mark_verified(),
-                _ => sleep((started_at.elapsed() / 10).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)).await,
+                map => {
+                    if map.is_some() {
+                        self.record_log_ends().await;
+                    }
+                    sleep((started_at.elapsed() / 10).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)).await;
+                }
             }
         }
     }

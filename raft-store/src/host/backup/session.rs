@@ -3,9 +3,8 @@
 //! A disk can be copied or rolled back, so a node never writes in a session just because its cluster map names it. It
 //! joins only if a running node is still in that session. Otherwise the leader of shard 0 begins a new one.
 
-use super::continuity::{Continuity, compare, confirm_last_index};
+use super::continuity::confirm_last_index;
 use crate::{group::BackupPosition, host::Host, rebalance::rpc::NodeReport};
-use futures_util::future::join_all;
 use marketplace::outbox::OUTBOX_VERSION;
 use placement::{ClusterMap, ShardId};
 use std::{collections::BTreeMap, time::Duration};
@@ -14,9 +13,6 @@ use std::{collections::BTreeMap, time::Duration};
 const SESSIONS_VERSION: u32 = 7;
 /// How long a node waits to apply a map that it has stored.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often, and at what interval, replicas that are still catching up are compared with the store.
-const COMPARE_ATTEMPTS: u32 = 8;
-const COMPARE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Where a cluster writes its continuous backup, and under which name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -161,30 +157,5 @@ impl Host {
             let applied = maps.wait_for(|map| map.rebalance.version > expected);
             let _ = tokio::time::timeout(APPLY_TIMEOUT, applied).await;
         }
-    }
-
-    /// Whether a local replica shows that the cluster's log is behind the `stored` one, or differs from it.
-    /// [`Host::collect_log`] checks the remaining shards on their leaders.
-    #[erased::boxed]
-    pub async fn has_diverged_from(&self, stored: &BTreeMap<ShardId, BackupPosition>) -> bool {
-        for _ in 0..COMPARE_ATTEMPTS {
-            let reports: Vec<NodeReport> = self.poll_live_nodes().await.into_iter().flatten().collect();
-            let mut locals = self.inner.replicas();
-            locals.retain(|local| stored.contains_key(&local.group.shard));
-            let confirmed = join_all(locals.iter().map(|local| confirm_last_index(&local.group, &reports))).await;
-            let mut is_decided = true;
-            for (local, confirmed) in locals.iter().zip(confirmed) {
-                match compare(&local.group, stored[&local.group.shard], confirmed.is_some()) {
-                    Continuity::Diverged => return true,
-                    Continuity::Unknown => is_decided = false,
-                    Continuity::Continues => {}
-                }
-            }
-            if is_decided {
-                break;
-            }
-            tokio::time::sleep(COMPARE_INTERVAL).await;
-        }
-        false
     }
 }

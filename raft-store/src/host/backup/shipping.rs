@@ -9,7 +9,7 @@
 //!
 //! The poll is one status request per node instead of a heartbeat per group, so idle shards stay quiesced.
 
-use super::continuity::{Continuity, compare, confirm_last_index, last_hash, payload_bytes};
+use super::continuity::{Continuity, compare, confirm_last_index, has_longest_log, last_hash, payload_bytes};
 use crate::{group::BackupPosition, host::Host, rebalance::rpc::NodeReport, types::LogEntry};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -85,7 +85,8 @@ impl Host {
             let group = &local.group;
             let stored = known.get(&group.shard);
             // A position from this very poll may be newer than the log tails that confirmed the leader.
-            let is_current = confirmed.is_some() && stored == known_before.get(&group.shard);
+            let is_current =
+                confirmed.is_some() && stored == known_before.get(&group.shard) && has_longest_log(group, &reports);
             let continuity = compare(group, stored.copied().unwrap_or_default(), is_current);
             if continuity == Continuity::Diverged {
                 batch.diverged = Some(group.shard);

@@ -195,6 +195,12 @@ pub(crate) async fn run(client: &NodeClient, command: &ModeCommand, args: &Admin
     if before.run_state.mode == ClusterMode::Drill && wanted == ModeChange::Promote && !before.run_state.owns_stores {
         print_stderr("next: if items.store or media.record_to is set, copy what it lacks with `admin restore --media`");
     }
+    if let Some(history) = before.run_state.newer_history.map(ClusterId) {
+        print_stderr(&format!(
+            "warning: the cluster goes on without the writes of backup history {history}. If another buyer wins a lot \
+             that was paid for there, they are charged too, and you must refund the first"
+        ));
+    }
     let after = client.overview().await?.map;
     if wanted != ModeChange::StartFresh && after.run_state == placement::RunState::default() {
         print_stderr("next: to see the charges made after the restored moment, run `admin payments reconcile`");

@@ -1,11 +1,14 @@
 //! What a node does with its jobs, its map and its shard when the backup shows a rollback, or shows none.
 
 use super::{SHARD, Site, create_auction, wait_until};
+use crate::backup::session::check_origin;
 use auction::Id;
 use futures_util::StreamExt as _;
 use marketplace::outbox::RESTORE_KIND;
 use placement::RunState;
-use raft_store::Host;
+use raft_store::{Continuity, Host};
+use rushroom_storage::backup::ClusterId;
+use rushroom_storage::backup::continuous::{Origin, OriginReason};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -86,4 +89,44 @@ async fn a_cluster_that_may_have_older_nodes_neither_waits_nor_records() {
     let node = site.back_up(host).await;
     assert_eq!(node.host.map().borrow().rollback, None);
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn neither_a_log_that_overtakes_the_store_nor_a_clock_step_hides_a_rollback() {
+    let site = site_at(8);
+    let node = site.start("disk").await;
+    node.write("a").await;
+    assert!(!node.host.record_log_ends().await, "the session has a writer");
+    site.copy_disk("disk", "snapshot");
+    for number in 0..20 {
+        create_auction(&node.host, &format!("lost-{number}")).await;
+    }
+    node.wait_until_backed_up().await;
+    let session = node.host.backup_session();
+    let mut stored = node.host.backup_positions();
+    node.stop().await;
+    // There is no hash to compare, as after compaction.
+    stored.get_mut(&SHARD).unwrap().last_hash = 0;
+    let clock_step = Origin {
+        parent: ClusterId(session.cluster),
+        parent_session: session.id,
+        parent_end_ms: 0,
+        reason: OriginReason::Clock,
+    };
+
+    for (disk, continuity, reason) in [
+        ("disk", Continuity::Continues, OriginReason::Clock),
+        ("snapshot", Continuity::Diverged, OriginReason::Diverged),
+    ] {
+        let host = site.open(disk).await;
+        create_auction(&host, "first").await;
+        wait_until("the session", async || host.backup_session() == session).await;
+        wait_until("the ends of the logs", async || host.record_log_ends().await).await;
+        for number in 0..stored[&SHARD].end_index {
+            create_auction(&host, &format!("new-{number}")).await;
+        }
+        assert_eq!(host.compare_with_backup(session.id, &stored).await, continuity);
+        assert_eq!(check_origin(&host, clock_step, &stored).await.reason, reason);
+        host.shutdown().await;
+    }
 }
