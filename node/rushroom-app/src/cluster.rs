@@ -31,15 +31,18 @@ pub(super) async fn open_membership(
 ) -> Result<(Membership, Connector)> {
     let departed = DepartedNodes::default();
     let membership = if config.node_roles.shard {
-        let open = |joined, replacement_meta_replica| {
+        let joined_file = config.node_dir.join("raft/joined");
+        let has_joined_before = joined_file.exists();
+        let open = |joined, replacement_meta_replica, has_joined_before| {
             let mut options = host_options(config, joined, departed.dial(tls.cloned(), None));
             options.replacement_meta_replica = replacement_meta_replica;
+            options.has_joined_before = has_joined_before;
             Host::open_on(consensus, options)
         };
         let replacement = stale_map::rejoin(config, tls).await?;
-        let mut host = match raft_store::storage::state_file_damage(&config.node_dir.join("raft/joined")) {
+        let mut host = match raft_store::storage::state_file_damage(&joined_file) {
             Some(damage) => Err(OpenError::Corrupt(damage)),
-            None => open(join::ensure_joined(config, tls).await?, replacement).await,
+            None => open(join::ensure_joined(config, tls).await?, replacement, has_joined_before).await,
         };
         if host.is_ok() && replacement.is_some() {
             fs::remove_file(stale_map::marker(config)).context("finishing the reset of the cluster map")?;
@@ -47,7 +50,7 @@ pub(super) async fn open_membership(
         if let Err(OpenError::Corrupt(cause)) = &host
             && set_corrupt_data_aside(config, tls, cause).await?
         {
-            host = open(join::ensure_joined(config, tls).await?, None).await;
+            host = open(join::ensure_joined(config, tls).await?, None, false).await;
         }
         let host = host.map_err(|error| with_remedy(error, config));
         let host = host.context("opening node.dir")?;

@@ -50,7 +50,11 @@ impl Seller<'_> {
         let released = http::client().post(self.url(0, &format!("{at}/door")));
         let released = released.json(&json!({"offset": 0})).bearer_auth(&self.who.token);
         let fallback: Value = released.send().await.unwrap().json().await.unwrap();
-        assert_eq!(fallback, json!({"url": null}), "a client that chooses its chunk size uses PATCH");
+        assert_eq!(
+            fallback,
+            json!({"url": null}),
+            "a client that chooses its chunk size uses PATCH"
+        );
         let request = http::client().post(self.url(0, &format!("{at}/door?exact_length=true")));
         let request = request.json(&json!({"offset": 0})).bearer_auth(&self.who.token);
         let result: Value = request.send().await.unwrap().json().await.unwrap();

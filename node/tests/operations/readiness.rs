@@ -65,17 +65,14 @@ async fn a_decommissioned_node_is_unready() {
 async fn a_node_decommissioned_while_down_is_not_dialed_and_restarts_unready() {
     let mut cluster = cluster_with_a_drained_node().await;
     cluster.kill(&[3]);
-    let (code, _, stderr) = run_admin(&cluster.nodes[0], &["node", "decommission", "4"]);
-    assert!(
-        code == 1 && stderr.contains("[gives_up]") && stderr.contains("item media, chat logs"),
-        "{stderr}"
-    );
+    let dry_run = ["node", "decommission", "4", "--dry-run"];
+    wait_until("the dry run names what is lost", || {
+        let (code, stdout, stderr) = run_admin(&cluster.nodes[0], &dry_run);
+        code == 0 && (stdout + &stderr).contains("item media, chat logs")
+    })
+    .await;
     let successor = TcpListener::bind(&cluster.nodes[3].grpc).await.unwrap();
     timeout(TIMEOUT, successor.accept()).await.unwrap().unwrap();
-    admin_json(
-        &cluster.nodes[0],
-        &["node", "decommission", "4", "--force", "it is dead"],
-    );
     decommission_node_4(&cluster);
     // Peers redial a member many times a second.
     let deadline = Instant::now() + TIMEOUT;

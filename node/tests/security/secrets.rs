@@ -190,7 +190,14 @@ async fn upload_presigned(node: &str, seller: &Value, secrets: &mut Secrets) {
         .header("upload-length", bytes.len());
     let created = created.send().await.unwrap();
     let at = created.headers()["location"].to_str().unwrap();
-    let (_, presigned) = call_api(node, "POST", &format!("{at}/door?exact_length=true"), seller, json!({"offset": 0})).await;
+    let (_, presigned) = call_api(
+        node,
+        "POST",
+        &format!("{at}/door?exact_length=true"),
+        seller,
+        json!({"offset": 0}),
+    )
+    .await;
     let presigned = presigned["url"].as_str().unwrap();
     let put = http.put(presigned).body(bytes).send().await.unwrap();
     assert_eq!(put.status().as_u16(), 200);

@@ -80,8 +80,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         return Err(OpenError::Diverged(reason));
     }
     let (lock, wal, recovered) = open_wal(&options, &env).await?;
-    // A directory that has only a disk id may be a snapshot from before the bootstrap.
-    let is_new_directory = recovered.is_empty() && !bootstrap::has_disk_id(&snapshots.disk, &options.dir);
+    let is_new_directory = recovered.is_empty() && !has_started_before(&options, &snapshots.disk);
     // After an error the caller may move the directory, so nothing must keep writing to it.
     let admission = disk_state(&options, &snapshots.disk, &recovered).await;
     let admission = admission.inspect_err(|_| wal.close())?;
@@ -135,6 +134,11 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         _lock: lock,
     });
     start_or_halt(Host { inner }).await
+}
+
+/// Such a directory may be a snapshot from before its first replica, even if it has no log.
+fn has_started_before(options: &Options, disk: &AnyDisk) -> bool {
+    options.has_joined_before || bootstrap::has_disk_id(disk, &options.dir)
 }
 
 fn peer_connections(

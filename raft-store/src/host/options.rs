@@ -59,6 +59,8 @@ pub struct Options {
     pub move_breakpoint: MoveBreakpoint,
     /// The shard 0 replica id that this node got by joining. Needed only on the first start; the WAL stores it.
     pub joined_replica: Option<placement::ReplicaId>,
+    /// An earlier process obtained `joined_replica`, so it may have run even if the WAL is empty.
+    pub has_joined_before: bool,
     /// A fresh shard 0 replica id that replaces the one in the WAL, whose group an unsafe recovery has abandoned.
     pub replacement_meta_replica: Option<placement::ReplicaId>,
     /// The connector for peer connections.
@@ -90,6 +92,7 @@ impl Default for Options {
             reconcile_intervals: PollIntervals::default(),
             move_breakpoint: MoveBreakpoint::default(),
             joined_replica: None,
+            has_joined_before: false,
             replacement_meta_replica: None,
             connector: Connector::default(),
         }

@@ -21,7 +21,10 @@ impl NodeAdmin {
         }
         let data = self.count_local_data(node).await;
         let loss = describe_loss(&map, node, data.as_ref(), &self.stores.unshared_kinds());
-        let may_abandon = loss.is_none() || request.force.is_some();
+        let is_down = data.is_none() && !self.host.is_peer_alive(node);
+        // Replacing a failed node takes no reason. Cutting a handover short does, because the node may only be restarting.
+        let replaces_failed_node = is_down && state != NodeState::Decommissioning;
+        let may_abandon = loss.is_none() || request.force.is_some() || replaces_failed_node;
         if let Some(loss) = &loss
             && !may_abandon
             && state != NodeState::Decommissioning
@@ -38,7 +41,7 @@ impl NodeAdmin {
                 ..refusal
             });
         }
-        if data.is_none() && may_abandon {
+        if is_down && may_abandon {
             request.change = MapChange::Abandon(node);
         }
         let mut reply = self.commit(request).await?;
@@ -86,7 +89,7 @@ fn describe_loss(map: &ClusterMap, node: NodeId, data: Option<&pb::LocalData>, k
         format!("below cluster version {HANDOVER_VERSION}")
     };
     Some(format!(
-        "node {} cannot hand its data over {cause}, so forcing its removal gives up what only it stores: {lost}",
+        "node {} cannot hand its data over {cause}, so removing it now gives up what only it stores: {lost}",
         node.0
     ))
 }

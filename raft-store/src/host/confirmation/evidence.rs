@@ -3,8 +3,8 @@
 //! A committed entry is on a majority of the voters. If a majority also has intact disks, one intact voter has it. So
 //! the longest log among *all* voters has every committed entry, and the highest vote covers every promise that counted.
 //!
-//! Fewer responses suffice if they are from confirmed voters, and every quorum has one of those. The leader must respond
-//! too, because it may have counted this replica's copy of an entry that no other follower has yet.
+//! Fewer responses suffice if they are from confirmed voters that follow one leader, and every quorum has one of those.
+//! That leader must respond too, because it may have counted this replica's copy of an entry that no follower has yet.
 
 use crate::types::{LeaderId, LogId, Membership};
 use placement::NodeId;
@@ -84,13 +84,14 @@ pub(super) fn upper_bound(own: &Position, responses: &Responses) -> Result<Upper
     let is_missing = |replica: u64| {
         replica != own.replica && !response_of(replica).is_some_and(|response| response.accounts_for(replica))
     };
-    let positions = configs.iter().flatten().filter_map(position_of);
-    let vote = positions.map(|position| position.vote).fold(own.vote, Ord::max);
-    let is_leader_missing = newest.has_voter(vote.node_id) && is_missing(vote.node_id);
+    let positions = || configs.iter().flatten().filter_map(position_of);
+    let confirmed_vote = |position: &Position| position.is_confirmed.then_some(position.vote);
+    let leader = positions().filter_map(confirmed_vote).max();
+    let is_leader_missing = leader.is_some_and(|id| newest.has_voter(id.node_id) && is_missing(id.node_id));
     let mut missing = BTreeSet::new();
     for voters in configs {
-        let positions = voters.iter().filter_map(position_of);
-        let confirmed = positions.filter(|position| position.is_confirmed).count();
+        let votes = voters.iter().filter_map(position_of).filter_map(confirmed_vote);
+        let confirmed = votes.filter(|vote| Some(*vote) == leader).count();
         if is_leader_missing || confirmed * 2 < voters.len() {
             let replicas = voters.iter().copied().filter(|replica| is_missing(*replica));
             missing.extend(replicas.filter_map(|replica| newest.node_of(replica)));
@@ -99,22 +100,28 @@ pub(super) fn upper_bound(own: &Position, responses: &Responses) -> Result<Upper
     if !missing.is_empty() {
         return Err(missing.into_iter().collect());
     }
+    // A learner's log does not count, because it cannot be elected to supply its entries.
+    let electable = positions().filter(|position| position.has_voter(position.replica));
+    let longest = electable
+        .chain([own])
+        .max_by_key(|position| position.last_log)
+        .unwrap_or(own);
     Ok(UpperBound {
-        vote,
-        last_log: newest.last_log,
-        holder: newest.node_of(newest.replica),
+        vote: positions().map(|position| position.vote).fold(own.vote, Ord::max),
+        last_log: longest.last_log,
+        holder: longest.node_of(longest.replica),
     })
 }
 
-/// The longest log of the group, whose membership is the one to ask. A learner's does not count, because it cannot be
-/// elected to supply its entries. Nor does that of a group which a restore has replaced, or which replaces this one.
+/// The longest log of the group, whose membership is the one to ask. The groups before and after a restore share no
+/// replica, and so ignore each other.
 fn newest_position<'a>(own: &'a Position, responses: &'a Responses) -> &'a Position {
     let mut newest = own;
     loop {
         let mut positions = responses.values().filter_map(|response| response.position.as_ref());
         let newer = positions.find(|other| {
             let is_same_group = newest.has_member(other.replica) || other.has_member(own.replica);
-            is_same_group && other.has_voter(other.replica) && other.last_log > newest.last_log
+            is_same_group && other.last_log > newest.last_log
         });
         match newer {
             Some(newer) => newest = newer,
@@ -215,6 +222,24 @@ mod tests {
         assert_eq!(decide(before, &known), Err(vec![5]));
         known.extend(responses([position(5, 40, after)]));
         assert_eq!(decide(before, &known), Ok(40));
+    }
+
+    #[test]
+    fn a_demoted_voter_reveals_its_successor() {
+        let before = &[1, 2, 3];
+        let known = responses([position(2, 10, before), position(3, 30, &[1, 2, 4])]);
+        assert_eq!(decide(before, &known), Err(vec![4]));
+    }
+
+    #[test]
+    fn a_candidate_does_not_stand_in_for_the_leader_that_the_others_follow() {
+        let voters = &[1, 2, 3, 4, 5];
+        let candidate = Position {
+            vote: Vote::new(6, 5).leader_id,
+            ..position(5, 10, voters)
+        };
+        let known = responses([position(3, 10, voters), position(4, 10, voters), candidate]);
+        assert_eq!(decide(voters, &known), Err(vec![2]));
     }
 
     #[test]

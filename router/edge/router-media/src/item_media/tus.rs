@@ -452,9 +452,13 @@ pub(crate) async fn presign(
     if chunk.offset >= meta.bytes {
         return Err(Problem::reason(Reason::Invalid).with_detail("offset: beyond the upload's length"));
     }
-    let query = query.map_err(|_| Problem::reason(Reason::Invalid).with_detail("exact_length: must be true or false"))?;
+    let query =
+        query.map_err(|_| Problem::reason(Reason::Invalid).with_detail("exact_length: must be true or false"))?;
     if query.exact_length != Some(true) {
-        return Ok(axum::Json(PresignedUrl { url: None, length: None }));
+        return Ok(axum::Json(PresignedUrl {
+            url: None,
+            length: None,
+        }));
     }
     let presigned = store.presign(&upload, chunk.offset).await.map_err(store_unavailable)?;
     Ok(axum::Json(PresignedUrl {
