@@ -31,7 +31,7 @@ test: ## run the default suite, as CI does: layout, web, lint, unit, compat, gui
 test-full: ## run the default suite with latency limits and Cassandra, plus build, api, pages, chaos, video, deploy (ARGS: stages)
 	.ci/stages --full $(ARGS)
 
-test-release: ## run the full suite, plus long-plans, roll (upgrades from each release), containers and install (ARGS: stages)
+test-release: ## run the full suite, plus long-plans, roll (upgrades from each release), containers, vm and install (ARGS: stages)
 	.ci/stages --release $(ARGS)
 
 web: router/web/dist/favicon.svg ## build the web app into router/web/dist; cargo embeds its own build (ARGS go to Vite: "--sourcemap")

@@ -135,16 +135,26 @@ deploy_ready() {
   browser_packages
   need dpkg-shlibdeps dpkg-dev && need systemd-analyze systemd && need tini tini && need curl curl && need openssl openssl || return
   /usr/bin/python3 -c 'import yaml' 2>/dev/null || need python3-yaml python3-yaml || return
+  helm_and_compose_ready
+}
+
+helm_and_compose_ready() {
   { command -v helm && command -v docker-compose; } >/dev/null || [ -x "$OUT/tools/deploy/bin/helm" ] ||
     micromamba create -q -y -p "$OUT/tools/deploy" -c conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1 ||
     { echo "cannot install helm and docker-compose from conda-forge: install them, or micromamba"; return 1; }
 }
 
+vm_ready() {
+  [ "$(uname -m)" = x86_64 ] || { echo "the vm stage needs an x86-64 machine"; return 1; }
+  [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || need debian-archive-keyring debian-archive-keyring || return
+  need qemu-system-x86_64 qemu-system-x86 && need mmdebstrap mmdebstrap && need buildah buildah &&
+    need mkfs.ext4 e2fsprogs && need ssh openssh-client && need dpkg-shlibdeps dpkg-dev && need ip iproute2 &&
+    need ffmpeg ffmpeg && helm_and_compose_ready
+}
+
 containers_ready() {
-  local program
-  for program in podman buildah crun mmdebstrap openssl age; do need "$program" "$program" || return; done
-  need ip iproute2 && need strip binutils || return
+  need openssl openssl && need age age && need ip iproute2 || return
   [ -x "$OUT/tools/kubernetes/bin/kube-apiserver" ] ||
     micromamba create -q -y -p "$OUT/tools/kubernetes" -c conda-forge kubernetes-{server,client}=1.34 kubernetes-helm=4.2.0 \
-      etcd docker-compose=5.5.1 || { echo "cannot install Kubernetes from conda-forge: install micromamba"; return 1; }
+      etcd || { echo "cannot install Kubernetes from conda-forge: install micromamba"; return 1; }
 }

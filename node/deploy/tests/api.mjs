@@ -27,16 +27,36 @@ export class Api {
       'idempotency-key': randomUUID(),
       ...(token && { authorization: `Bearer ${token}` }),
     };
-    const options = { method: body ? 'POST' : 'GET', headers, ca: this.ca };
+    const { content } = await this.send(body ? 'POST' : 'GET', path, headers, body && JSON.stringify(body));
+    return JSON.parse(content);
+  }
+
+  /**
+   * Sends a request that must succeed.
+   * @param {string} method
+   * @param {string} path
+   * @param {Record<string, string>} [headers]
+   * @param {string | Buffer} [body]
+   * @returns {Promise<{ content: string, location?: string }>}
+   */
+  async send(method, path, headers, body) {
     const response = await new Promise((resolve, reject) => {
       (this.ca ? https : http)
-        .request(this.base + path, options, resolve)
+        .request(this.base + path, { method, headers, ca: this.ca }, resolve)
         .on('error', reject)
-        .end(body && JSON.stringify(body));
+        .end(body);
     });
     const content = await text(response);
     assert.ok(response.statusCode < 300, `${this.base}${path}: ${response.statusCode} ${content}`);
-    return JSON.parse(content);
+    return { content, location: response.headers.location };
+  }
+
+  /** Uploads a file in one chunk. @type {(path: string, token: string, file: Buffer) => Promise<void>} */
+  async upload(path, token, file) {
+    const authorization = `Bearer ${token}`;
+    const { location } = await this.send('POST', path, { authorization, 'upload-length': `${file.length}` });
+    const headers = { authorization, 'upload-offset': '0', 'content-type': 'application/offset+octet-stream' };
+    await this.send('PATCH', location, headers, file);
   }
 
   /** Returns a new guest's token. @type {(role: 'seller' | 'bidder') => Promise<string>} */
@@ -57,10 +77,11 @@ export class Api {
     return (await this.call('/api/v1/auctions', { token: seller, body })).id;
   }
 
-  /** Places a bid that must be accepted. @type {(auction: string, bidder: string, amount: number) => Promise<void>} */
+  /** Places a bid that must be accepted, and returns its verdict. @type {(auction: string, bidder: string, amount: number) => Promise<any>} */
   async bid(auction, bidder, amount) {
     const verdict = await this.call(`/api/v1/auctions/${auction}/bids`, { token: bidder, body: { amount } });
     assert.deepEqual([verdict.ok, verdict.price], [true, amount], JSON.stringify(verdict));
+    return verdict;
   }
 }
 

@@ -12,7 +12,7 @@ export const WORK = process.env.WORK;
 export const DEPLOY = resolve(import.meta.dirname, '..');
 const CHECKOUT = resolve(DEPLOY, '../..');
 const ENVIRONMENT = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', NO_COLOR: '1' };
-const WAIT_MS = 90_000;
+export const WAIT_MS = Number(process.env.WAIT_MS ?? 90_000);
 /** Small log segments, because the data directories are in memory. */
 export const SEGMENT_BYTES = 4 << 20;
 
@@ -51,10 +51,10 @@ export function run(command, options) {
 export const shell = (script) => ['sh', '-ec', script];
 
 /**
- * Starts a command in the background, with its output in the artifacts directory. `stop` sends SIGTERM and returns the exit code.
+ * Starts a command in the background, with its output in the artifacts directory. `stop` sends a signal and returns the exit code.
  * @param {string} name
  * @param {string[]} command
- * @returns {{ stop: () => Promise<number | null> }}
+ * @returns {{ stop: (signal?: string) => Promise<number | null> }}
  */
 export function start(name, [program, ...args]) {
   mkdirSync(ARTIFACTS, { recursive: true });
@@ -63,8 +63,8 @@ export function start(name, [program, ...args]) {
   const exited = once(child, 'exit');
   children.add(child);
   return {
-    async stop() {
-      child.kill('SIGTERM');
+    async stop(signal = 'SIGTERM') {
+      child.kill(signal);
       return (await exited)[0];
     },
   };
