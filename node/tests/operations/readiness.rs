@@ -66,11 +66,17 @@ async fn a_node_decommissioned_while_down_is_not_dialed_and_restarts_unready() {
     let mut cluster = cluster_with_a_drained_node().await;
     cluster.kill(&[3]);
     let dry_run = ["node", "decommission", "4", "--dry-run"];
-    wait_until("the dry run names what is lost", || {
+    let started_at = Instant::now();
+    loop {
         let (code, stdout, stderr) = run_admin(&cluster.nodes[0], &dry_run);
-        code == 0 && (stdout + &stderr).contains("item media, chat logs")
-    })
-    .await;
+        let output = stdout + &stderr;
+        assert!(output.contains("item media, chat logs"), "{output}");
+        // It is refused until the failure detector has noticed the exit.
+        if code == 0 {
+            break;
+        }
+        assert!(started_at.elapsed() < TIMEOUT, "{output}");
+    }
     let successor = TcpListener::bind(&cluster.nodes[3].grpc).await.unwrap();
     timeout(TIMEOUT, successor.accept()).await.unwrap().unwrap();
     decommission_node_4(&cluster);
