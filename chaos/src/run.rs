@@ -329,10 +329,10 @@ async fn execute(
         return Box::pin(disaster.strike(trade, cards, back_office, errors)).await;
     }
     let trade = trade.finish(plan, testbed, errors).await?;
-    if let Some(cards) = cards {
-        errors.extend(cards.finish().await.err());
-    }
+    let sales = OptionFuture::from(cards.map(CardSales::finish)).await;
+    errors.extend(sales.and_then(Result::err));
     errors.extend(trade.record_orders(testbed, &services.webhooks, recorder).await.err());
+    errors.extend(testbed.wait_for_equal_digests().await.err());
     if let Some(rules_probe) = rules_probe {
         rules_probe.finish(&shard_api).await?;
     }

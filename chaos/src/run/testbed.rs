@@ -4,6 +4,7 @@
 //! started from that thread, because the kernel ties their parent-death signal to it.
 
 mod admin;
+mod digests;
 mod environment;
 pub(crate) mod network;
 pub(crate) mod sandbox;

@@ -238,6 +238,7 @@ impl<'a> Disaster<'a> {
         errors.extend(cards.finish().await.err());
         let webhooks = &self.services.webhooks;
         trade.record_orders(testbed, webhooks, self.recorder).await?;
+        errors.extend(testbed.wait_for_equal_digests().await.err());
         for token in &aborted.seller_tokens {
             let lots = destroyed
                 .inventory
