@@ -230,3 +230,37 @@ async fn three_nodes_keep_one_history_through_restarts() {
     assert_eq!(traders.count_orders(&restored, &["first", "one", "all"]).await, [2; 3]);
     cluster.assert_no_panic();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_rolled_back_disk_of_three_does_not_pause_the_site() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(&backup_in(dir.path()).1).await;
+    let traders = Traders::new(&cluster).await;
+    let history = wait_until_backed_up(&cluster.nodes[0], 0).await;
+    cluster.kill(&[0]);
+    let disk = cluster.nodes[0].home.join("data");
+    let snapshot = dir.path().join("snapshot");
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([&disk, &snapshot])
+        .status();
+    assert!(copied.unwrap().success());
+
+    cluster.start_all().await;
+    traders.sell(&cluster, "forgotten", 4).await;
+    wait_until_backed_up(&cluster.nodes[0], 0).await;
+    // With no node left running, the cluster must compare itself with the store.
+    cluster.kill(&[0, 1, 2]);
+    std::fs::remove_dir_all(&disk).unwrap();
+    std::fs::rename(&snapshot, &disk).unwrap();
+    cluster.start_all().await;
+    traders.sell(&cluster, "later", 2).await;
+    for node in &cluster.nodes {
+        wait_for_warning(node, "[backup_unchecked]", false).await;
+        assert_eq!(wait_until_backed_up(node, 0).await, history);
+        assert_eq!(admin_json(node, &["status"])["run_state"]["paused"], false);
+        wait_for_warning(node, "[rolled_back]", false).await;
+    }
+    assert_eq!(traders.count_orders(&cluster, &["forgotten", "later"]).await, [4, 2]);
+    cluster.assert_no_panic();
+}

@@ -1,8 +1,9 @@
 //! Replica moves between real hosts: under load, with a meta leader crash at each step, and after a node is lost.
 
 use crate::common::{TestCluster, command, open_auction};
+use crate::replication::clock_skew::transfer_leadership;
 use auction::{AuctionId, Reply};
-use placement::{ClusterMap, MapChange, MoveStep, NodeId, NodeState, ShardId};
+use placement::{ClusterMap, LeaderRegions, MapChange, MoveStep, NodeId, NodeState, RegionPolicy, ShardId, Survival};
 use raft_store::{RaftOptions, ReadConsistency, Role};
 use std::{
     collections::BTreeSet,
@@ -209,6 +210,61 @@ async fn initial_member_is_decommissioned_under_load() {
                 && map.assigned_replicas(NodeId(3)).next().is_none()
         })
         .await;
+    bidders.end(&cluster).await;
+}
+
+/// Moves a replica, and checks that the step that gives the new replica its vote takes the old one's away.
+async fn move_by_swap(cluster: &TestCluster, shard: ShardId, from: u64, to: u64) {
+    let role_on = |node: u64| {
+        let mut groups = cluster.running[&node].host.status().into_iter();
+        groups.find(|group| group.shard == shard).map(|group| group.role)
+    };
+    cluster.move_breakpoint.set(shard, MoveStep::Promoted);
+    let change = MapChange::Move {
+        shard,
+        from: NodeId(from),
+        to: NodeId(to),
+        owner: "test".into(),
+    };
+    cluster.change_map(change).await;
+    cluster
+        .wait_until("the move is held with the voters exchanged", |c| {
+            let step = c.map().rebalance.moves.get(&shard).map(|one| one.step);
+            step == Some(MoveStep::Promoted)
+                && role_on(from) == Some(Role::Learner)
+                && matches!(role_on(to), Some(Role::Follower | Role::Leader))
+        })
+        .await;
+    cluster.move_breakpoint.clear();
+    wait_for_rebalance(cluster).await;
+}
+
+/// Nodes 1 and 4 share a region. Under load, its replica moves between them as the leader, and back as a follower.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn region_survival_swaps_a_leader_and_a_follower() {
+    let mut cluster = TestCluster::new(1, RaftOptions::default());
+    cluster.initial_members[1].region = "eu".into();
+    cluster.initial_members[2].region = "us".into();
+    cluster.start_all().await;
+    cluster.join(4).await;
+    wait_for_rebalance(&cluster).await;
+    let auctions = auction_per_shard(&cluster).await;
+    let shard = auctions[0].0;
+    let bidders = Bidders::on(&cluster, &auctions);
+    for home in ["here", "eu"] {
+        let policy = RegionPolicy {
+            leaders: LeaderRegions::One(home.into()),
+            survival: Survival::Region,
+        };
+        cluster.change_map(MapChange::Regions(Some(policy))).await;
+        wait_for_rebalance(&cluster).await;
+        let from = if nodes_of(&cluster, shard).contains(&1) { 1 } else { 4 };
+        let to = if from == 1 { 4 } else { 1 };
+        let leader = if home == "here" { from } else { 2 };
+        transfer_leadership(&cluster, shard, leader).await;
+        move_by_swap(&cluster, shard, from, to).await;
+        assert_eq!(nodes_of(&cluster, shard), BTreeSet::from([2, 3, to]));
+    }
     bidders.end(&cluster).await;
 }
 

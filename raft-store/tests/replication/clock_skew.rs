@@ -97,7 +97,7 @@ fn reasons(cluster: &TestCluster, node: u64) -> Vec<HealthProblem> {
 }
 
 /// Transfers a shard's leadership to `node`.
-async fn transfer_leadership(cluster: &TestCluster, shard: ShardId, node: u64) {
+pub(crate) async fn transfer_leadership(cluster: &TestCluster, shard: ShardId, node: u64) {
     while cluster.leader_of(shard) != Some(node) {
         if let Some(leader) = cluster.leader_of(shard) {
             let host = &cluster.running[&leader].host;
