@@ -83,7 +83,7 @@ where
 fn log_failure(error: &ToolError) {
     match error {
         ToolError::TimedOut => {
-            tracing::warn!("the ffmpeg probe timed out; HLS audio stays Opus until a retry succeeds")
+            tracing::warn!("the ffmpeg probe timed out; HLS audio stays Opus until a retry succeeds");
         }
         // Not a warning: a healthy node may have no sandbox, as in the Helm chart. `rushroom doctor` reports it.
         ToolError::Failed(reason) => tracing::info!(%reason, "HLS audio stays Opus, which Apple devices may not play"),
