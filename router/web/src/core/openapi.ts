@@ -800,6 +800,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/admin/stop-waiting": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * List the restarted replicas that wait for missing nodes and, with `force`, let them vote without those nodes.
+         * @description That loses acknowledged writes if a waiting node's disk was rolled back. Returns 409 with the reason if rejected.
+         */
+        post: operations["postAdminStopWaiting"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/admin/tokens": {
         parameters: {
             query?: never;
@@ -5191,6 +5211,7 @@ export interface components {
         };
         /** @description The effects of a change to the cluster map. */
         ChangePlan: {
+            handover?: components["schemas"]["PlannedHandover"] | null;
             /** @description The leadership transfers that follow from it. */
             leaders: components["schemas"]["PlannedLeader"][];
             /** @description The replica moves that follow from it. */
@@ -6880,6 +6901,8 @@ export interface components {
         MapNode: {
             /** @description Whether the responding node's failure detector considers it alive. */
             alive: boolean;
+            /** @description Whether it is being decommissioned. Until that finishes, its `standing` is `draining` and it can be resumed. */
+            decommissioning?: boolean;
             /** @description Its `host:port` for other nodes. */
             grpc: string;
             /** @description Whether it holds a replica of the meta shard. Release 0.2.0 sends only `keeps_map`. */
@@ -6919,6 +6942,11 @@ export interface components {
             };
             /** @description Its membership state. */
             standing: components["schemas"]["NodeState"];
+            /**
+             * Format: int64
+             * @description For a decommissioned node, the node that has its item media, recordings and chat logs.
+             */
+            successor?: number | null;
             /**
              * Format: int32
              * @description Its relative share of the shards.
@@ -8164,6 +8192,31 @@ export interface components {
             /** @description Deprecated: use `constraint`. */
             wish: components["schemas"]["PlacementConstraint"];
         };
+        /** @description The data that only a decommissioning node has. */
+        PlannedHandover: {
+            /**
+             * Format: int64
+             * @description The number of archived chat messages, senders' copies of them, moderation actions and audit entries.
+             */
+            chat_records: number;
+            /**
+             * Format: int64
+             * @description The size of the photos, videos and recordings.
+             */
+            file_bytes: number;
+            /** @description Why the counts are only lower bounds. Absent if they are exact. */
+            incomplete?: string | null;
+            /**
+             * Format: int64
+             * @description The number of photos and videos.
+             */
+            item_media: number;
+            /**
+             * Format: int64
+             * @description The number of recordings.
+             */
+            recordings: number;
+        };
         /** @description A leadership transfer in a plan. */
         PlannedLeader: {
             /**
@@ -8219,7 +8272,15 @@ export interface components {
         };
         /** @description A presigned upload URL. */
         PresignedUrl: {
-            /** @description `PUT` the chunk here within an hour. `null` if the cluster has no bucket, in which case use `PATCH`. */
+            /**
+             * Format: int64
+             * @description The exact length of the chunk in bytes: 4 MiB, or the rest of the file. Present with a `url`.
+             */
+            length?: number | null;
+            /**
+             * @description `PUT` the chunk here within an hour. `null` if the cluster has no bucket, if the offset is not a multiple of
+             *     4 MiB, or without `exact_length`. Use `PATCH` in that case.
+             */
             url?: string | null;
         };
         /** @description An RFC 9457 problem. */
@@ -10169,6 +10230,22 @@ export interface components {
              */
             unpaid: number;
         };
+        /** @description A request to stop waiting for nodes that are down. */
+        StopWaitingRequest: {
+            /** @description The reason, for the audit log. Without one, nothing changes. */
+            force?: string | null;
+            /** @description The missing nodes. Without `force` it may be empty, which lists every wait. */
+            nodes?: number[];
+        };
+        /** @description The result of a request to stop waiting. */
+        StopWaitingResult: {
+            /** @description False without `force`. */
+            done: boolean;
+            /** @description The replicas that were waiting for any of the nodes when the request arrived. */
+            replicas: components["schemas"]["WaitingReplica"][];
+            /** @description Shard nodes that did not respond, apart from those in the request. Their replicas may still wait. */
+            unreachable: number[];
+        };
         /** @description A video stream and its relay tree. */
         StreamActivity: {
             /** @description Auction id. */
@@ -10391,6 +10468,26 @@ export interface components {
          * @enum {string}
          */
         ViolationOutcome: "repaired" | "repairable" | "manual" | "failed";
+        /** @description A restarted replica that does not vote until other voters have responded. */
+        WaitingReplica: {
+            /** @description The nodes that have not responded to it. */
+            missing: number[];
+            /**
+             * Format: int64
+             * @description The node that holds the replica.
+             */
+            node: number;
+            /**
+             * Format: int32
+             * @description Shard id.
+             */
+            shard: number;
+            /**
+             * Format: int64
+             * @description How long it has waited.
+             */
+            waited_ms: number;
+        };
         /** @description The address that a buyer's wins are shipped to, and the card that they are charged to. */
         Wallet: {
             address?: components["schemas"]["ShippingAddress"];
@@ -13511,6 +13608,57 @@ export interface operations {
                 };
                 content: {
                     "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAdminStopWaiting: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["StopWaitingRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StopWaitingResult"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RejectedRequest"];
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -26313,7 +26461,10 @@ export interface operations {
     };
     postUploadDoor: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description The client sends exactly the response's `length`. Any other client gets no URL, which could not limit its chunk. */
+                exact_length?: boolean;
+            };
             header?: never;
             path: {
                 upload: string;
@@ -26375,7 +26526,10 @@ export interface operations {
     };
     postUploadPresign: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description The client sends exactly the response's `length`. Any other client gets no URL, which could not limit its chunk. */
+                exact_length?: boolean;
+            };
             header?: never;
             path: {
                 upload: string;
