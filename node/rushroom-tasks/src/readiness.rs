@@ -77,7 +77,10 @@ impl Readiness {
             Some(host) if host.ready() => {
                 "this node cannot reach the leader or a quorum of its shards; check the network and the certificates"
             }
-            Some(_) => "a shard on this node has no leader; if that lasts, check the network and the certificates",
+            Some(_) => {
+                "a shard on this node has no leader; if that lasts, see `rushroom admin status`, and check the network and \
+                 the certificates"
+            }
         };
         Some(problem.to_owned())
     }

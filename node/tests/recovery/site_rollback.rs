@@ -78,6 +78,14 @@ impl CardSite {
         let rate = json!({"currency": "KRW", "fee": 3_000, "additional_fee": 0});
         let settings = json!({"shipping": [rate], "payment_instructions": ""});
         site.call(&seller, "PUT", "me/seller-settings", settings).await;
+        // No card is charged automatically until the seller can be paid.
+        let request = json!({ "country": "US", "email": "seller@example.com", "return_path": "/studio" });
+        let page = site
+            .call(&seller, "POST", "me/payout-account/onboarding", request)
+            .await;
+        site.stripe.complete_onboarding(page["url"].as_str().unwrap()).unwrap();
+        let account = site.call(&seller, "GET", "me/payout-account", json!({})).await;
+        assert_eq!(account["status"], "ready");
         let selling = site.cluster.api(0).with_token(&seller.token);
         for lot in ["lamp", "jar"] {
             selling.create(&buy_now(lot)).await.unwrap();

@@ -2,7 +2,7 @@
 //!
 //! `host::confirmation` advances a restarted replica. `server` and `liveness` enforce the result.
 
-use super::Group;
+use super::{Group, stickiness::NO_REPLICA};
 use crate::{
     storage::{
         disk::{Disk, replace_file},
@@ -116,11 +116,11 @@ impl Group {
 
     /// Durably promises to ignore every leader below `leader_id`. Returns whether the promise holds.
     pub(crate) async fn raise_vote(&self, leader_id: LeaderId) -> bool {
-        // A vote for itself would make this replica a candidate. The next id outranks it, and is sent to nobody.
-        let vote = Vote::new(
-            leader_id.term,
-            leader_id.node_id + u64::from(leader_id.node_id == self.id),
-        );
+        let vote = if leader_id.node_id == self.id {
+            vote_for_nobody(leader_id.term)
+        } else {
+            Vote::new(leader_id.term, leader_id.node_id)
+        };
         let longest_log = LogId {
             leader_id: vote.leader_id,
             index: u64::MAX - 1,
@@ -128,6 +128,12 @@ impl Group {
         let response = self.vote_in_transfer(VoteRequest::new(vote, Some(longest_log))).await;
         response.is_ok_and(|response| response.vote.leader_id >= leader_id)
     }
+}
+
+/// A vote that outranks every leader of `term`. It must name no replica: openraft takes a vote for the local one as its
+/// own campaign, so a leader that met it would neither step down nor lead.
+pub(crate) fn vote_for_nobody(term: u64) -> Vote {
+    Vote::new(term, NO_REPLICA)
 }
 
 /// Why the node in `data_dir` has stopped, if one of its replicas has diverged.

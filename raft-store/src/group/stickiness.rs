@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// A replica id that is never assigned.
-const NO_REPLICA: u64 = u64::MAX;
+pub(super) const NO_REPLICA: u64 = u64::MAX;
 
 /// The newest leader that has sent an append, and when its latest one arrived.
 #[derive(Default)]

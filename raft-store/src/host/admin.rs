@@ -154,7 +154,9 @@ impl Host {
                 Err(StoreMapError::Stale) => {}
             }
             if Instant::now() >= deadline {
-                return Err(ChangeError::Unavailable("shard 0 has no reachable leader".into()));
+                return Err(ChangeError::Unavailable(
+                    "shard 0 has no reachable leader; `rushroom admin status` shows why, and the remedy".into(),
+                ));
             }
             // Wait for a newer map or a new leader.
             let _ = tokio::time::timeout(RETRY_DELAY, maps.changed()).await;

@@ -2,6 +2,7 @@
 #![allow(dead_code, unreachable_pub)]
 
 use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reply, Rights, Terms, Verdict};
+use futures_util::TryStreamExt as _;
 use placement::{
     ClusterMap, MapChange, Node, NodeId, Plan, RecoverySource, ReplicaId, ShardId, reconciler::MoveLimits,
 };
@@ -49,9 +50,30 @@ pub struct Partition {
     pub isolated_node: AtomicU64,
     /// Number of RPCs that the partitioned node's reconciler has sent.
     pub reconciler_rpcs: AtomicU64,
+    /// Copies of the accepted sockets, after `track_connections`.
+    connections: parking_lot::Mutex<Option<Vec<std::net::TcpStream>>>,
 }
 
 impl Partition {
+    /// Enables `isolate`. A node that crashes then no longer closes its connections.
+    pub fn track_connections(&self) {
+        *self.connections.lock() = Some(Vec::new());
+    }
+
+    /// Cuts off a running node, by making all nodes open their streams again.
+    pub fn isolate(&self, node: u64) {
+        self.isolated_node.store(node, Ordering::Relaxed);
+        for connection in self.connections.lock().take().unwrap() {
+            let _ = connection.shutdown(std::net::Shutdown::Both);
+        }
+    }
+
+    fn track(&self, socket: &impl std::os::fd::AsFd) {
+        if let Some(connections) = &mut *self.connections.lock() {
+            connections.push(socket.as_fd().try_clone_to_owned().unwrap().into());
+        }
+    }
+
     fn blocks(&self, to: u64, request: &Request<()>) -> bool {
         let cut = self.isolated_node.load(Ordering::Relaxed);
         cut != 0 && (to == cut || is_from(cut, request))
@@ -228,8 +250,9 @@ impl TestCluster {
             Ok(request)
         });
         let (end, ended) = oneshot::channel();
+        let partition = self.partition.clone();
         let server = tokio::spawn(async move {
-            let incoming = TcpListenerStream::new(listener);
+            let incoming = TcpListenerStream::new(listener).inspect_ok(move |socket| partition.track(socket));
             let server = tonic::transport::Server::builder()
                 .add_service(service)
                 .add_service(moves);
@@ -368,11 +391,25 @@ impl TestCluster {
         );
     }
 
+    /// Ends the wait of the running nodes for the node `missing`, as an operator would, once `replicas` replicas wait.
+    pub async fn stop_waiting_for(&self, missing: u64, replicas: usize) {
+        let mut released = 0;
+        self.wait_until("the restarted replicas wait", |cluster| {
+            for running in cluster.running.values() {
+                released += running.host.stop_waiting_for(&[NodeId(missing)]).len();
+            }
+            released >= replicas
+        })
+        .await;
+    }
+
     /// Waits until every running node reports the same applied index and state digest for a shard.
     pub async fn wait_for_agreement(&self, shard: ShardId) {
         self.wait_until("replicas agree", |cluster| {
             let states: Vec<_> = cluster.running.values().map(|r| r.host.digest(shard)).collect();
-            states.iter().all(|state| state.is_some() && *state == states[0])
+            // A restarted replica of an idle shard agrees at once, but cannot replace another voter yet.
+            let is_waiting = cluster.running.values().any(|r| !r.host.voter_waits().is_empty());
+            !is_waiting && states.iter().all(|state| state.is_some() && *state == states[0])
         })
         .await;
     }

@@ -318,17 +318,13 @@ async fn move_survives_meta_leader_crash_at_each_step() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reconciler_of_a_deposed_leader_undoes_nothing() {
     let mut cluster = TestCluster::new(2, RaftOptions::default());
+    cluster.partition.track_connections();
     cluster.start_all().await;
     let auctions = auction_per_shard(&cluster).await;
     wait_for_rebalance(&cluster).await;
     let old = cluster.leader_of(ShardId::META).unwrap();
-    cluster.partition.isolated_node.store(old, Ordering::Relaxed);
-    // Restart the others to close the open streams. The partition blocks new ones.
+    cluster.partition.isolate(old);
     let others: Vec<u64> = (1..=3).filter(|id| *id != old).collect();
-    for id in &others {
-        cluster.crash(*id).await;
-        cluster.start(*id).await;
-    }
     let leads = |c: &TestCluster, node: u64, shard: ShardId| {
         let status = c.running[&node].host.status();
         status.iter().any(|g| g.shard == shard && g.role == Role::Leader)

@@ -289,13 +289,13 @@ async fn partitioned_follower_does_not_disrupt_the_leader() {
             ..stable_options()
         };
         let mut cluster = TestCluster::new(1, raft);
+        cluster.partition.track_connections();
         cluster.start_all().await;
         let (shard, auction) = open_auction(&cluster, "lamp", 3_600_000).await;
         let (leader, before) = (cluster.leader_of(shard).unwrap(), term(&cluster, shard));
         let away = (1..=3).find(|node| *node != leader).unwrap();
-        cluster.crash(away).await;
-        cluster.partition.isolated_node.store(away, Ordering::Relaxed);
-        cluster.start(away).await;
+        cluster.wait_for_agreement(shard).await;
+        cluster.partition.isolate(away);
         let began = Instant::now();
         if !pre_vote {
             cluster
@@ -311,7 +311,7 @@ async fn partitioned_follower_does_not_disrupt_the_leader() {
             .await;
         cluster.partition.isolated_node.store(0, Ordering::Relaxed);
         cluster
-            .wait_until("the restarted node is ready", |c| c.running[&away].host.ready())
+            .wait_until("the returned node is ready", |c| c.running[&away].host.ready())
             .await;
         assert_eq!(bid(&cluster, shard, &auction, 1).await.outcome, Ok(()));
         cluster.wait_for_agreement(shard).await;

@@ -105,10 +105,13 @@ async fn assert_unchanged(cluster: &TestCluster, known: &AuctionHistories) {
 
 /// Asserts that a cold auction still deduplicates retries and rejects new commands.
 async fn assert_final_verdicts(cluster: &TestCluster, auction: &AuctionId) {
+    // A stall of the clock adds an event, so the last bid's position is read from the log.
+    let (_, events) = read_and_verify(&cluster.running.values().next().unwrap().host, auction).await;
+    let last_bid = events.iter().rfind(|event| matches!(event.kind, EventKind::Bid { .. }));
     let first = bid(cluster, SHARD, auction, BIDS).await;
     assert_eq!(
         (first.outcome, first.duplicate, first.seq),
-        (Ok(()), true, BIDS + 1),
+        (Ok(()), true, last_bid.unwrap().seq),
         "its first verdict"
     );
     let late = bid(cluster, SHARD, auction, 99).await;
@@ -160,7 +163,7 @@ async fn cold_auctions_survive_restarts_and_leader_changes() {
     paged_out(&cluster, &[1, 2, 3], 60).await;
     assert_unchanged(&cluster, &known).await;
     assert_final_verdicts(&cluster, &name(7)).await;
-    let end = BIDS as usize + 2;
+    let end = known[3].1.len();
     for node in 1..=3 {
         let host = host(&cluster, node);
         let from = Some(FeedPosition { epoch: 1, offset: 2 });
@@ -426,6 +429,7 @@ async fn a_damaged_replica_keeps_voting_while_a_peer_is_down() {
     assert_corrupt(&cluster, 1, 0).await;
     cluster.crash(1).await;
     cluster.start(1).await;
+    cluster.stop_waiting_for(3, 2).await;
     // Longer than two rounds of the repair task.
     for n in 1..=25 {
         assert_eq!(bid(&cluster, SHARD, &live, n).await.outcome, Ok(()));
@@ -535,6 +539,7 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     std::fs::write(&path, &bytes).unwrap();
     cluster.start(open).await;
     cluster.start(offline).await;
+    cluster.stop_waiting_for(gone, 3).await;
     cluster
         .wait_until("the meta shard has a leader and one replica is open", |c| {
             let has = |node| host(c, node).status().iter().any(|group| group.shard == SHARD);

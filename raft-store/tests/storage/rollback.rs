@@ -111,15 +111,16 @@ async fn after_an_override_the_replica_that_has_the_bids_stops_and_stays_stopped
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_override_loses_nothing_if_no_disk_was_rolled_back() {
     let (mut cluster, lot) = cluster_with_lot().await;
+    // The leader survives with the longest log, so it must step down for the raised term and be elected again.
+    let restarted = cluster.leader_of(SHARD).unwrap_or(1) % 3 + 1;
+    let missing = restarted % 3 + 1;
+    cluster.crash(restarted).await;
     assert_eq!(bid(&cluster, SHARD, &lot, 0).await.outcome, Ok(()));
-    cluster.crash(1).await;
-    cluster.crash(2).await;
-    cluster.start(2).await;
-    let is_waiting = |cluster: &TestCluster| cluster.running[&2].host.voter_waits().len() == 2;
-    cluster.wait_until("node 2 waits", is_waiting).await;
-    assert_eq!(cluster.running[&2].host.stop_waiting_for(&[NodeId(1)]).len(), 2);
+    cluster.crash(missing).await;
+    cluster.start(restarted).await;
+    cluster.stop_waiting_for(missing, 2).await;
     assert_eq!(bid(&cluster, SHARD, &lot, 1).await.outcome, Ok(()));
-    cluster.start(1).await;
+    cluster.start(missing).await;
     assert_all_have_bids(&cluster, &lot, 2).await;
 }
 

@@ -150,7 +150,7 @@ impl SettingsMonitor {
         // A node that was down when it was decommissioned gets no new map, and learns it only from its peers.
         let mut reports = latest.reports.values();
         if is_decommissioned(&map, self.me()) || reports.any(|report| report.decommissioned.contains(&self.me().0)) {
-            let reason = "this node is decommissioned; stop it once `admin status` shows that it has no replicas";
+            let reason = "this node is decommissioned; stop it once `admin status` shows that no moves remain";
             state.reasons.push(reason.into());
         } else if map.node_state(self.me()) == NodeState::Decommissioning {
             let reason = "this node is decommissioning; keep it running until it has handed its data over";

@@ -64,7 +64,7 @@ impl NodeResponse {
 pub(super) struct UpperBound {
     pub(super) vote: LeaderId,
     pub(super) last_log: Option<LogId>,
-    /// The node that has that log.
+    /// The node that has that log, unless the group has removed this replica and will send it nothing.
     pub(super) holder: Option<NodeId>,
 }
 
@@ -109,7 +109,9 @@ pub(super) fn upper_bound(own: &Position, responses: &Responses) -> Result<Upper
     Ok(UpperBound {
         vote: positions().map(|position| position.vote).fold(own.vote, Ord::max),
         last_log: longest.last_log,
-        holder: longest.node_of(longest.replica),
+        holder: longest
+            .node_of(longest.replica)
+            .filter(|_| newest.has_member(own.replica)),
     })
 }
 
@@ -240,6 +242,12 @@ mod tests {
         };
         let known = responses([position(3, 10, voters), position(4, 10, voters), candidate]);
         assert_eq!(decide(voters, &known), Err(vec![2]));
+    }
+
+    #[test]
+    fn a_removed_replica_waits_for_no_node() {
+        let known = responses([position(2, 30, &[2])]);
+        assert_eq!(upper_bound(&position(1, 10, &[1, 2]), &known).unwrap().holder, None);
     }
 
     #[test]

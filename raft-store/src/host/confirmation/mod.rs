@@ -16,7 +16,10 @@ pub use rpc::report_data_loss;
 
 use super::{Host, HostInner};
 use crate::{
-    group::{Group, participation::Participation},
+    group::{
+        Group,
+        participation::{Participation, vote_for_nobody},
+    },
     metrics,
     types::{Membership, ReplicaNode},
 };
@@ -330,7 +333,7 @@ async fn advance(inner: &HostInner, shard: ShardId) -> Option<()> {
     };
     // A group without entries has nothing to outrank, and could not be initialized after a vote.
     if is_overridden && bound.last_log.is_some() {
-        bound.vote.term += OVERRIDE_TERM_STEP;
+        bound.vote = vote_for_nobody(bound.vote.term + OVERRIDE_TERM_STEP).leader_id;
     }
     let needs_vote = (before == Participation::Unconfirmed || is_overridden) && bound.vote > own.vote;
     if needs_vote && !group.raise_vote(bound.vote).await {

@@ -148,7 +148,10 @@ fn a_corrupt_durable_end_is_replaced() {
     for fault in SectorFault::ALL {
         let disk = closed_wal();
         disk.damage_sector(&durable_end_path(), 0, fault);
-        assert_eq!(open(&disk).unwrap().1[&2].entries.len(), 1);
+        let (mut writer, found) = open_with(&disk, ONE_SEGMENT).unwrap();
+        assert_eq!(found[&2].entries.len(), 1);
+        // These groups have no state for the startup checkpoint, which would set the new file's position.
+        append(&mut writer, 2, 1);
         assert_last_sector_is_protected(&disk);
     }
 }
