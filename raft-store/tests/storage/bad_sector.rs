@@ -1,6 +1,7 @@
 //! A node finds a bad sector after a clean stop.
 
-use crate::common::{TestCluster, bid, open_auction};
+use crate::common::{TestCluster, bid, command, open_auction};
+use auction::Action;
 use placement::ShardId;
 use raft_store::{Host, OpenError, RaftOptions, ReadConsistency, storage::wal::inspect};
 use std::path::Path;
@@ -85,5 +86,7 @@ async fn a_single_node_reports_a_bad_sector_and_starts_after_the_remedy() {
     }
     std::fs::remove_file(data.join("wal/durable-end")).unwrap();
     cluster.start_all().await;
-    assert_eq!(bid(&cluster, SHARD, &lot, 80).await.outcome, Ok(()));
+    // Either earlier bidder may lead, depending on how many bids the sector held.
+    let newcomer = command(&lot, "cyd", "bid", Action::Bid { amount: 9_000 });
+    assert_eq!(cluster.submit(SHARD, newcomer).await.outcome, Ok(()));
 }
