@@ -1,9 +1,8 @@
 //! Replaces all the initial members of a cluster without shared stores, and then the node that inherited their data.
 
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
-use crate::common::{Cluster, TIMEOUT, admin_json, auction, create_users, http, poll_json, publish};
+use crate::common::{Cluster, admin_json, auction, create_users, http, poll_json, publish, wait_until};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 
 const SETTINGS: &str = "media.record = true";
 const AUCTIONS: [&str; 6] = ["lamp", "jar", "pen", "box", "pot", "cup"];
@@ -20,14 +19,6 @@ fn first_node(cluster: &Cluster) -> Value {
 
 fn warns(cluster: &Cluster, text: &str) -> bool {
     admin(cluster, "status")["warnings"].to_string().contains(text)
-}
-
-async fn wait_until(what: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + 2 * TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(250)).await;
-    }
 }
 
 /// Starts the auctions with one chat message each, and records the first on node 1.
@@ -81,7 +72,7 @@ async fn crash_during_handover(cluster: &mut Cluster) {
     let obstacles: Vec<_> = others.map(|node| node.home.join("data/recordings/lamp")).collect();
     obstacles.iter().for_each(|path| std::fs::write(path, "").unwrap());
     admin(cluster, "node decommission 1");
-    wait_until("the copy fails", || warns(cluster, "recordings/lamp")).await;
+    wait_until("the copy fails", async || warns(cluster, "recordings/lamp")).await;
     cluster.kill(&[0]);
     let repeated = admin(cluster, "node decommission 1");
     assert!(repeated["warnings"].to_string().contains("gives up"), "{repeated:#}");
@@ -148,6 +139,6 @@ async fn photos_recordings_and_chat_logs_outlive_the_initial_members() {
     let deleted = http::client().delete(url).bearer_auth(&seller.token).send().await;
     deleted.unwrap().error_for_status().unwrap();
     wait_for_photos(&cluster, last_holder, "lamp", 0).await;
-    wait_until("the photo's file is deleted", || !file.exists()).await;
+    wait_until("the photo's file is deleted", async || !file.exists()).await;
     cluster.assert_no_panic();
 }

@@ -2,24 +2,15 @@
 
 use crate::common::audit::wait_for_audit_entries;
 use crate::common::{
-    Cluster, SECRET, SHARDS, TIMEOUT, admin_json, auction, create_users, http, run_admin, wait_for_readyz,
+    Cluster, SECRET, SHARDS, admin_json, auction, create_users, http, run_admin, wait_for_readyz, wait_until,
 };
 use client::Api;
 use client::api::admin::StopWaitingRequest;
 use serde_json::json;
-use std::time::{Duration, Instant};
 
 /// Every shard, including the meta shard.
 const REPLICAS: usize = SHARDS as usize + 1;
 const NOTICE: &str = "restarted replicas are waiting for node 3 (shards 0, 1, 2, 3, 4, 5, 6, 7, 8)";
-
-async fn wait_until(what: &str, condition: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition().await {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-}
 
 /// Kills node 3, and commits a bid without it. Returns the client of another bidder.
 async fn bid_without_node_3(cluster: &mut Cluster) -> Api {

@@ -64,6 +64,15 @@ fn owned(environment: &[(&str, &str)]) -> Vec<(String, String)> {
     environment.iter().map(owned).collect()
 }
 
+/// Polls `condition` until it holds, and panics after `TIMEOUT`.
+pub(crate) async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition().await {
+        assert!(Instant::now() < deadline, "timed out waiting: {what}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
 /// Waits until the `/readyz` body mentions `what` (or, if `wanted` is false, no longer does). The node must stay ready.
 pub(crate) async fn wait_for_warning(node: &Node, what: &str, wanted: bool) {
     let deadline = Instant::now() + TIMEOUT;

@@ -2,7 +2,7 @@
 
 use crate::common::browser::{Browser, whep_response};
 use crate::common::{
-    Cluster, SECRET, TIMEOUT, auction, create_users, http, oidc::Oidc, service::Service, wait_for_warning,
+    Cluster, SECRET, TIMEOUT, auction, create_users, http, oidc::Oidc, service::Service, wait_for_warning, wait_until,
 };
 use axum::{Router, http::HeaderMap};
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
@@ -10,26 +10,20 @@ use local_cluster::{Signal, issue_certificates, issue_node_certificate, tls_sect
 use ring::hmac;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 use tokio::{net::TcpListener, sync::mpsc, time::timeout};
 
 const RUSHROOM: &str = env!("CARGO_BIN_EXE_rushroom");
 const NO_POLLING: &str = "reload_interval_ms = 3600000";
 const NEW_SECRET: &str = "c3a95e17f0b24d686b1f7d2b19e8c635a40f3e8d52c7019bf6a4d81e0735bc92";
 
-async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !holds() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 /// Sends SIGHUP, and returns what the node logs until it has reloaded.
 pub(super) async fn reload(cluster: &Cluster) -> String {
     let before = cluster.logs().len();
     cluster.nodes[0].signal(Signal::HUP).unwrap();
-    wait_until("the reload", || cluster.logs()[before..].contains("finished reloading")).await;
+    wait_until("the reload", async || {
+        cluster.logs()[before..].contains("finished reloading")
+    })
+    .await;
     cluster.logs().split_off(before)
 }
 

@@ -1,11 +1,10 @@
 //! HTTPS on the public listener: serving, WebSockets, certificate rotation and `config check`.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, wait_until};
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 use tokio_tungstenite::{WebSocketStream, tungstenite::protocol::Role};
 
 /// A self-signed certificate for 127.0.0.1 and its key, in PEM.
@@ -65,14 +64,6 @@ async fn frame_with(socket: &mut WebSocketStream<reqwest::Upgraded>, matches: im
         }
     };
     tokio::time::timeout(TIMEOUT, read).await.unwrap();
-}
-
-async fn wait_until(what: &str, holds: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

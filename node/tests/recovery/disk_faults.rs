@@ -10,7 +10,7 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, http, wait_for_readyz};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http, wait_for_readyz, wait_until};
 use client::{Api, wire::NewAuction};
 use serde_json::Value;
 use std::{
@@ -99,15 +99,6 @@ async fn leader(cluster: &Cluster, index: usize, shard: u32) -> Option<u64> {
     shards.iter().find(|line| line["id"] == shard)?["leader"].as_u64()
 }
 
-/// Polls until the condition holds.
-async fn wait_until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition().await {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 /// Starts an auction. Returns its shard and the index of the shard's leader.
 async fn start_auction(cluster: &Cluster, seller: &Api) -> (u32, usize) {
     seller.create(&auction("lot", 3_600_000)).await.unwrap();
@@ -171,7 +162,7 @@ async fn a_node_with_a_stalled_disk_steps_down_and_reports_unready() {
     let hangs = cluster.nodes[index].home.join("hangs");
     std::fs::write(&hangs, "").unwrap();
     let node = cluster.nodes[index].id;
-    wait_until("another node leads", || async {
+    wait_until("another node leads", async || {
         leader(&cluster, elsewhere, shard)
             .await
             .is_some_and(|leader| leader != node)
@@ -192,7 +183,7 @@ async fn a_node_with_a_stalled_disk_steps_down_and_reports_unready() {
     };
     assert!(has_metric("rushroom_raft_degraded{", "disk_stalled", " 1"), "{page}");
     std::fs::remove_file(&hangs).unwrap();
-    wait_until("it is ready again", || async {
+    wait_until("it is ready again", async || {
         get(&cluster.nodes[index].http, "/readyz").await.0 == 200
     })
     .await;
@@ -239,7 +230,7 @@ async fn assert_bid_refused_as_disk_full(cluster: &Cluster, token: &str) {
 async fn assert_archives_recover(cluster: &Cluster, seller: &Api) {
     seller.create(&auction("later", 3_600_000)).await.unwrap();
     seller.start("later").await.unwrap();
-    wait_until("every archive lists the new auction", || async {
+    wait_until("every archive lists the new auction", async || {
         let mut all = true;
         for node in &cluster.nodes {
             let (_, _, found) = get(&node.http, "/api/v1/search?state=live").await;
@@ -273,19 +264,16 @@ async fn a_full_disk_refuses_bids_until_space_is_freed() {
     };
     full(true);
     let mut drafts = 0;
-    wait_until("the reserve is in use everywhere", || {
-        let (cluster, seller, from) = (&cluster, &seller, drafts);
+    wait_until("the reserve is in use everywhere", async || {
+        fill(&seller, drafts, 20).await;
         drafts += 20;
-        async move {
-            fill(seller, from, 20).await;
-            let mut all = true;
-            for node in &cluster.nodes {
-                all &= get(&node.http, "/readyz").await.2["reasons"]
-                    .to_string()
-                    .contains("its reserve in use");
-            }
-            all
+        let mut all = true;
+        for node in &cluster.nodes {
+            all &= get(&node.http, "/readyz").await.2["reasons"]
+                .to_string()
+                .contains("its reserve in use");
         }
+        all
     })
     .await;
     assert_bid_refused_as_disk_full(&cluster, &bidders[1].token).await;
@@ -294,7 +282,7 @@ async fn a_full_disk_refuses_bids_until_space_is_freed() {
     assert!(again.ok && again.dup);
     seller.pause("lot", None).await.unwrap();
     full(false);
-    wait_until("all are ready again", || async {
+    wait_until("all are ready again", async || {
         let mut all = true;
         for node in &cluster.nodes {
             all &= get(&node.http, "/readyz").await.0 == 200;

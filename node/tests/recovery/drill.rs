@@ -2,13 +2,13 @@
 
 use crate::common::browser::call_api;
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
-use crate::common::{Cluster, Node, TIMEOUT, admin_json, auction, create_users, http, poll_json, run_admin};
+use crate::common::{Cluster, Node, admin_json, auction, create_users, http, poll_json, run_admin, wait_until};
 use client::wire::NewAuction;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub(super) const WEBHOOK_SECRET: &str = "whsec_Y29weS1vZi1hLXJ1bm5pbmctY2x1c3Rlci0wMTIzNDU=";
 
@@ -25,14 +25,6 @@ impl Tripwire {
 
     fn was_contacted(&self) -> bool {
         self.0.accept().is_ok()
-    }
-}
-
-pub(super) async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition().await {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 

@@ -3,7 +3,9 @@
 mod bad_sector;
 
 use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
-use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, http, wait_for_readyz};
+use crate::common::{
+    Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, http, wait_for_readyz, wait_until,
+};
 use client::{Api, Session};
 use local_cluster::Signal;
 use std::os::unix::fs::FileExt as _;
@@ -188,14 +190,6 @@ fn set_aside(node: &Node, prefix: &str) -> usize {
         .count()
 }
 
-async fn wait_until(what: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_a_corrupt_wal_is_rebuilt_without_a_command() {
     let mut cluster = Cluster::start("").await;
@@ -215,7 +209,7 @@ async fn a_node_with_a_corrupt_wal_is_rebuilt_without_a_command() {
 
     admin_json(&cluster.nodes[0], &["rebalance", "resume"]);
     wait_until_rebuilt(&mut cluster).await;
-    wait_until("the corrupt data is deleted", || {
+    wait_until("the corrupt data is deleted", async || {
         set_aside(&cluster.nodes[2], "raft.") == 0
     })
     .await;
@@ -234,7 +228,7 @@ async fn corrupt_nodes_keep_their_files_while_no_quorum_has_the_data() {
     cluster.nodes[1..].iter().for_each(corrupt_wal);
     (0..3).for_each(|index| cluster.spawn(index));
     for node in &cluster.nodes[1..] {
-        wait_until("it says why it waits", || {
+        wait_until("it says why it waits", async || {
             node.read_log().contains("has no running quorum")
         })
         .await;
@@ -317,7 +311,7 @@ async fn an_auction_that_is_corrupt_on_its_leader_is_exported_through_every_node
             .position(|some| some == LOT.as_bytes())?;
         Some((path, at as u64))
     };
-    wait_until("the auction is cold", || find_record().is_some()).await;
+    wait_until("the auction is cold", async || find_record().is_some()).await;
     let (path, at) = find_record().unwrap();
     let file = std::fs::File::options().write(true).open(&path).unwrap();
     file.write_all_at(&[LOT.as_bytes()[0] ^ 1], at).unwrap();
@@ -358,7 +352,7 @@ async fn the_only_initial_member_rejoins_after_corruption_and_after_losing_its_d
     wipe(&cluster.nodes[0]);
     cluster.spawn(0);
     bidding.bid_on_all(&others).await;
-    wait_until("it has rejoined", || {
+    wait_until("it has rejoined", async || {
         cluster.nodes[0].home.join("data/raft/joined").exists()
     })
     .await;

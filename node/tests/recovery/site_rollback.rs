@@ -1,9 +1,9 @@
 //! A site that takes cards is rolled back past a paid sale, or starts while its backup store is unreachable.
 
-use super::drill::{WEBHOOK_SECRET, buy_now, wait_until};
+use super::drill::{WEBHOOK_SECRET, buy_now};
 use super::histories::{backup_in, wait_until_backed_up};
 use crate::common::browser::call_api;
-use crate::common::{Cluster, Node, admin_json, run_admin, wait_for_warning};
+use crate::common::{Cluster, Node, admin_json, run_admin, wait_for_warning, wait_until};
 use client::Session;
 use fake_login::FakeLogin;
 use fake_stripe::{Card, FakeStripe, SECRET_KEY};

@@ -3,6 +3,7 @@
 
 use crate::common::{
     Cluster, SHARDS, TIMEOUT, admin_json, assert_clock_continuous, auction, create_users, poll_json, sample_bid,
+    wait_until,
 };
 use serde_json::Value;
 use std::process::Command;
@@ -36,14 +37,6 @@ fn status(node: &str) -> Value {
     json(node, &["status"])
 }
 
-async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "{what}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
-
 /// While the shard has a quorum, unsafe recovery is refused even with `--force`.
 fn assert_refused_with_quorum(node: &str, shard: &str) {
     let (code, printed) = admin(node, &["unsafe-recover", "--shard", shard, "--force", "a drill"]);
@@ -69,7 +62,7 @@ async fn replace_lost_nodes(cluster: &mut Cluster, node: &str, shard: &str) {
         let (code, printed) = admin(node, &["node", "decommission", lost, "--force", "burnt"]);
         assert_eq!(code, 0, "{printed}");
     }
-    wait_until("three replicas again", || {
+    wait_until("three replicas again", async || {
         let shards = status(node)["shards"].clone();
         let ours = shards
             .as_array()
@@ -110,7 +103,7 @@ async fn a_recovery_of_the_meta_shard_keeps_the_data_of_every_survivor() {
     reset.args(["node", "reset", "--map-only", "--config"]);
     assert!(reset.arg(&cluster.nodes[4].config_file).status().unwrap().success());
     cluster.spawn(4);
-    wait_until("node 5 has opened its replica", || {
+    wait_until("node 5 has opened its replica", async || {
         admin(&node, &["unsafe-recover", "--shard", &shard])
             .1
             .contains("1 of 3 replicas survive")

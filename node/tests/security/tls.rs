@@ -1,12 +1,11 @@
 //! A cluster with mutual TLS: certificate rotation under load, refusal of missing or wrong certificates, and auditing
 //! under the certificate's identity.
 
-use crate::common::{Cluster, TIMEOUT, auction, certificates::shorten, create_users, http, wait_for_readyz};
+use crate::common::{Cluster, auction, certificates::shorten, create_users, http, wait_for_readyz, wait_until};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 
 fn rushroom(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_rushroom"))
@@ -68,14 +67,6 @@ async fn metric(cluster: &Cluster, index: usize, line: &str) -> f64 {
     let text = http::get(url).await.unwrap().text().await.unwrap();
     let found = text.lines().find(|l| l.starts_with(line));
     found.map_or(0.0, |l| l.rsplit(' ').next().unwrap().parse().unwrap())
-}
-
-async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let limit = Instant::now() + TIMEOUT;
-    while !condition().await {
-        assert!(Instant::now() < limit, "{what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
 }
 
 /// Installs node 2's certificate on node 1, which must reject it and keep its current one.

@@ -2,8 +2,8 @@
 
 #![cfg(target_os = "linux")]
 
-use super::{Bidding, set_aside, wait_until, wait_until_rebuilt};
-use crate::common::Cluster;
+use super::{Bidding, set_aside, wait_until_rebuilt};
+use crate::common::{Cluster, wait_until};
 use crate::recovery::disk_faults::build_shim;
 use local_cluster::Signal;
 use raft_store::storage::wal::inspect;
@@ -130,7 +130,7 @@ async fn eio_in_the_wal_beside_a_lagging_peer_is_repaired_when_the_good_node_ret
     cluster.spawn(DAMAGED);
     cluster.spawn(LAGGING);
     let damaged = &cluster.nodes[DAMAGED];
-    wait_until("it waits for the good node", || {
+    wait_until("it waits for the good node", async || {
         damaged.read_log().contains("cannot be rebuilt yet")
     })
     .await;
