@@ -57,12 +57,10 @@ fn check_dry_run_and_undo(cluster: &Cluster) {
     let plan = admin(cluster, "node decommission 1 --dry-run");
     assert_eq!(plan["handover"]["item_media"], 1, "{plan:#}");
     assert_eq!(plan["handover"]["recordings"], 1, "{plan:#}");
-    admin(cluster, "pause");
     admin(cluster, "node decommission 1");
     assert_eq!(first_node(cluster)["decommissioning"], true);
     admin(cluster, "node resume 1");
     assert_eq!(first_node(cluster)["standing"], "active");
-    admin(cluster, "go");
 }
 
 /// Kills node 1 when it has copied its chat logs and its photo, but not its recording.
@@ -102,12 +100,18 @@ async fn photos_recordings_and_chat_logs_outlive_the_initial_members() {
     run_show(&cluster, &seller.token).await;
     let photo_path = add_photo(&cluster, 0, &seller.token, "lamp").await;
     let recording = download_recording(&cluster, 0).await;
+    // Moves wait for the final placement, instead of following each join and each removal.
+    admin_json(&cluster.nodes[0], &["pause"]);
     for (id, zone) in [(4, "d"), (5, "e"), (6, "f"), (7, "g")] {
         cluster.join_with(id, zone, SETTINGS).await;
     }
+    check_dry_run_and_undo(&cluster);
+    for id in 1..=3 {
+        admin(&cluster, &format!("node drain {id}"));
+    }
+    admin(&cluster, "go");
     admin(&cluster, "rebalance --wait --timeout 120");
 
-    check_dry_run_and_undo(&cluster);
     crash_during_handover(&mut cluster).await;
     (0..3).for_each(|index| remove(&mut cluster, index));
     let first_holder = holder(&cluster);
