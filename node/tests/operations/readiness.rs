@@ -1,6 +1,6 @@
 //! `/readyz` across leadership transfers, quorum loss and decommissioning.
 
-use crate::common::{Cluster, NO_ELECTIONS, SHARDS, TIMEOUT, admin_json, http, run_admin, wait_for_readyz};
+use crate::common::{Cluster, NO_ELECTIONS, SHARDS, TIMEOUT, admin_json, http, run_admin, wait_for_readyz, wait_until};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -88,4 +88,18 @@ async fn a_node_decommissioned_while_down_is_not_dialed_and_restarts_unready() {
     drop(successor);
     cluster.spawn_all();
     wait_for_readyz(&cluster.nodes[3], 503, "decommissioned").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_decommissioned_while_it_restarts_still_hands_over() {
+    let mut cluster = cluster_with_a_drained_node().await;
+    let node_4 = |cluster: &Cluster| admin_json(&cluster.nodes[0], &["status"])["nodes"][3].clone();
+    cluster.kill(&[3]);
+    wait_until("node 4 is down", async || node_4(&cluster)["alive"] == false).await;
+    let reply = admin_json(&cluster.nodes[0], &["node", "decommission", "4"]);
+    assert_eq!(node_4(&cluster)["decommissioning"], true);
+    assert!(reply["warnings"].to_string().contains("dead_after_ms"), "{reply:#}");
+    cluster.spawn(3);
+    decommission_node_4(&cluster);
+    assert!(node_4(&cluster)["successor"].is_u64());
 }

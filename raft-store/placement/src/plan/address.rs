@@ -63,15 +63,17 @@ mod tests {
 
     #[test]
     fn an_address_is_taken_until_its_member_is_decommissioned() {
-        let active = three_nodes();
+        let mut active = three_nodes();
+        active.rebalance.cluster_version = plan::HANDOVER_VERSION;
         let lost = force(&active, &MapChange::MarkLost(NodeId(3))).unwrap();
-        let released = force(&active, &MapChange::Decommission(NodeId(3))).unwrap();
+        let leaving = force(&active, &MapChange::Decommission(NodeId(3))).unwrap();
+        let released = force(&leaving, &MapChange::Abandon(NodeId(3))).unwrap();
         let rejoin = MapChange::Rejoin {
             node: node(2, 3),
             replaces: active.newest_meta_replica(NodeId(2)).unwrap(),
         };
         for change in [MapChange::Join(node(4, 3)), MapChange::Address(node(2, 3)), rejoin] {
-            for map in [&active, &lost] {
+            for map in [&active, &lost, &leaving] {
                 assert_eq!(force(map, &change), Err(ChangeRejection::AddressInUse(NodeId(3))));
             }
             assert!(force(&released, &change).is_ok(), "{change}");

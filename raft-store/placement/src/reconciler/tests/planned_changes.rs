@@ -210,3 +210,42 @@ fn a_node_with_replicas_cannot_finish_but_can_be_abandoned() {
     assert_eq!(model.sim.map.node_state(node), NodeState::Decommissioned);
     assert_eq!(model.sim.map.data_holder(node), node);
 }
+
+/// The map after a pass in which `node` has been unreachable for `silent_ms`.
+fn map_after_silence(model: &mut Model, node: NodeId, silent_ms: u64) -> ClusterMap {
+    model.sim.hosts.get_mut(&node).unwrap().up = false;
+    model.sim.poll();
+    let (map, mut observed, _) = model.sim.polls.pop().unwrap();
+    observed.unreachable_ms.insert(node, silent_ms);
+    reconcile_once(&map, &observed, &model.sim.limits).map.unwrap_or(map)
+}
+
+#[test]
+fn an_unreachable_node_is_given_up_only_after_the_grace_period() {
+    let mut model = Model::new(0, None);
+    let node = NodeId(1);
+    let grace_ms = model.sim.limits.dead_after_ms;
+    model.request(&MapChange::Decommission(node));
+    model.sim.map = map_after_silence(&mut model, node, grace_ms - 1);
+    assert_eq!(model.sim.map.node_state(node), NodeState::Decommissioning);
+    assert_eq!(model.check(), Ok(()));
+
+    let removed = map_after_silence(&mut model, node, grace_ms);
+    assert_eq!(removed.node_state(node), NodeState::Decommissioned);
+    let audited: Vec<u64> = removed.rebalance.audit_log.iter().map(|entry| entry.version).collect();
+    assert_eq!(audited, [removed.rebalance.version]);
+}
+
+#[test]
+fn a_pause_or_a_resume_keeps_a_dead_node_from_being_given_up() {
+    let node = NodeId(1);
+    for (change, expected) in [
+        (MapChange::PauseRebalance, NodeState::Decommissioning),
+        (MapChange::Resume(node), NodeState::Lost),
+    ] {
+        let mut model = Model::new(0, None);
+        model.request(&MapChange::Decommission(node));
+        model.request(&change);
+        assert_eq!(map_after_silence(&mut model, node, u64::MAX).node_state(node), expected);
+    }
+}
