@@ -40,8 +40,8 @@ async fn a_node_without_a_quorum_becomes_unready() {
 }
 
 /// Three nodes, and a fourth that holds no replicas.
-async fn cluster_with_a_drained_node() -> Cluster {
-    let mut cluster = Cluster::start("").await;
+async fn cluster_with_a_drained_node(environment: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::start_with("", environment).await;
     admin_json(&cluster.nodes[0], &["pause"]);
     cluster.join(4, "d").await;
     admin_json(&cluster.nodes[0], &["node", "drain", "4"]);
@@ -56,30 +56,26 @@ fn decommission_node_4(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_decommissioned_node_is_unready() {
-    let cluster = cluster_with_a_drained_node().await;
+    let cluster = cluster_with_a_drained_node(&[]).await;
     decommission_node_4(&cluster);
     wait_for_readyz(&cluster.nodes[3], 503, "decommissioned").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_decommissioned_while_down_is_not_dialed_and_restarts_unready() {
-    let mut cluster = cluster_with_a_drained_node().await;
+    let mut cluster = cluster_with_a_drained_node(&[("RUSHROOM_CLUSTER_DEAD_AFTER_MS", "3000")]).await;
     cluster.kill(&[3]);
-    let dry_run = ["node", "decommission", "4", "--dry-run"];
-    let started_at = Instant::now();
-    loop {
-        let (code, stdout, stderr) = run_admin(&cluster.nodes[0], &dry_run);
-        let output = stdout + &stderr;
-        assert!(output.contains("item media, chat logs"), "{output}");
-        // It is refused until the failure detector has noticed the exit.
-        if code == 0 {
-            break;
-        }
-        assert!(started_at.elapsed() < TIMEOUT, "{output}");
-    }
+    let plan = admin_json(&cluster.nodes[0], &["node", "decommission", "4", "--dry-run"]);
+    assert!(
+        plan["warnings"].to_string().contains("item media, chat logs"),
+        "{plan:#}"
+    );
     let successor = TcpListener::bind(&cluster.nodes[3].grpc).await.unwrap();
     timeout(TIMEOUT, successor.accept()).await.unwrap().unwrap();
     decommission_node_4(&cluster);
+    // An upgrade needs a response from each of these nodes.
+    let versions = admin_json(&cluster.nodes[0], &["cluster", "version"]);
+    assert_eq!(versions["nodes"].as_array().unwrap().len(), 3, "{versions:#}");
     // Peers redial a member many times a second.
     let deadline = Instant::now() + TIMEOUT;
     while timeout(Duration::from_secs(3), successor.accept()).await.is_ok() {
@@ -92,7 +88,7 @@ async fn a_node_decommissioned_while_down_is_not_dialed_and_restarts_unready() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_decommissioned_while_it_restarts_still_hands_over() {
-    let mut cluster = cluster_with_a_drained_node().await;
+    let mut cluster = cluster_with_a_drained_node(&[]).await;
     let node_4 = |cluster: &Cluster| admin_json(&cluster.nodes[0], &["status"])["nodes"][3].clone();
     cluster.kill(&[3]);
     wait_until("node 4 is down", async || node_4(&cluster)["alive"] == false).await;

@@ -329,7 +329,7 @@ fn write_address_in_use(f: &mut fmt::Formatter<'_>, NodeId(id): NodeId) -> fmt::
     write!(
         f,
         "the gRPC address belongs to node {id}: use another address, or replace that node by starting an empty one \
-         with node.id = {id} or by first running `rushroom admin node decommission {id}`"
+         with node.id = {id} or by first running `rushroom admin node decommission {id} --wait`"
     )
 }
 
@@ -376,10 +376,10 @@ impl fmt::Display for ChangeRejection {
                 "node {}: its build supports up to cluster version {newest}, not {wanted}: upgrade the node first",
                 node.0
             ),
-            ChangeRejection::Unreachable(node) => write!(
+            ChangeRejection::Unreachable(NodeId(id)) => write!(
                 f,
-                "node {} is unreachable, so its build is unknown: restart or decommission it first",
-                node.0
+                "node {id} is unreachable, so its build is unknown: restart it, or remove it with `rushroom admin node \
+                 decommission {id} --wait`"
             ),
             ChangeRejection::DiscardsReplicas(shard) => write!(
                 f,

@@ -15,38 +15,45 @@ impl NodeAdmin {
         mut request: ChangeRequest,
     ) -> Result<pb::ChangeReply, Rejection> {
         let map = self.map.borrow().clone();
-        let state = map.node_state(node);
-        if state == NodeState::Decommissioned {
+        if map.node_state(node) == NodeState::Decommissioned {
             return self.commit(request).await;
         }
         let data = self.count_local_data(node).await;
         let loss = describe_loss(&map, node, data.as_ref(), &self.stores.unshared_kinds());
         let is_down = data.is_none() && !self.host.is_peer_alive(node);
-        // Replacing a failed node takes no reason. Cutting a handover short does, because the node may only be restarting.
-        let replaces_failed_node = is_down && state != NodeState::Decommissioning;
-        let may_abandon = loss.is_none() || request.force.is_some() || replaces_failed_node;
-        if let Some(loss) = &loss
-            && !may_abandon
-            && state != NodeState::Decommissioning
-        {
-            // One reason overrides every check, so a refusal for another cause must name this loss too.
-            request.dry_run = true;
-            let refusal = match self.commit(request).await {
-                Err(other) if !other.may_be_forced => return Err(other),
-                Err(other) => Rejection::new(&other.code, format!("{}; {loss}", other.reason)),
-                Ok(_) => RejectionCode::DiscardsData.because(loss.as_str()),
-            };
-            return Err(Rejection {
-                may_be_forced: true,
-                ..refusal
-            });
-        }
-        if is_down && may_abandon {
+        let can_hand_over = map.cluster_version() >= HANDOVER_VERSION;
+        let is_forced = request.force.is_some();
+        // A node that is down may only be restarting, so without `force` the reconciler decides when it is dead.
+        let abandons = is_down && is_forced;
+        if abandons {
             request.change = MapChange::Abandon(node);
         }
-        let mut reply = self.commit(request).await?;
+        let needs_force = loss.is_some() && !can_hand_over && !is_down && !is_forced;
+        request.dry_run |= needs_force;
+        let forceable = |refusal: Rejection| Rejection {
+            may_be_forced: true,
+            ..refusal
+        };
+        let mut reply = match (self.commit(request).await, &loss) {
+            // One reason overrides every check, so a refusal for another cause must name this loss too.
+            (Err(other), Some(loss)) if other.may_be_forced => {
+                let reason = format!("{}; {loss}", other.reason);
+                return Err(forceable(Rejection::new(&other.code, reason)));
+            }
+            (Ok(_), Some(loss)) if needs_force => {
+                return Err(forceable(RejectionCode::DiscardsData.because(loss.as_str())));
+            }
+            (outcome, _) => outcome?,
+        };
+        if can_hand_over && data.is_none() && !abandons {
+            reply.warnings.push(format!(
+                "node {} is unreachable: unless it returns or is resumed, it is removed once it has been silent for \
+                 cluster.dead_after_ms, or at once with --force",
+                node.0
+            ));
+        }
         reply.warnings.extend(loss);
-        reply.handover = data.filter(|_| map.cluster_version() >= HANDOVER_VERSION);
+        reply.handover = data.filter(|_| can_hand_over);
         Ok(reply)
     }
 
@@ -89,7 +96,7 @@ fn describe_loss(map: &ClusterMap, node: NodeId, data: Option<&pb::LocalData>, k
         format!("below cluster version {HANDOVER_VERSION}")
     };
     Some(format!(
-        "node {} cannot hand its data over {cause}, so removing it now gives up what only it stores: {lost}",
+        "node {} cannot hand its data over {cause}, and a removal without a handover gives up what only it stores: {lost}",
         node.0
     ))
 }

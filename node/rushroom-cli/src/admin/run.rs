@@ -1,5 +1,7 @@
 //! Dispatches `rushroom admin` commands: sends the request, prints the response, and optionally waits for completion.
 
+mod decommission;
+
 use super::args::{
     AdminArgs, AdminCommand, BackupArgs, ChangeArgs, ClusterCommand, NodeCommand, OpsCommand, OverrideArgs,
     PlanCommand, RebalanceCommand, RegionsCommand, ShardCommand,
@@ -382,15 +384,14 @@ impl AdminSession<'_> {
             tables::change(&reply, flags.dry_run)
         })?;
         if flags.wait && !flags.dry_run {
-            return self.wait(flags, &change, reply.base).await;
+            return self.wait(flags, &change, &reply).await;
         }
         Ok(ExitCode::SUCCESS)
     }
 
     /// Waits until no moves remain and only active nodes lead shards, after a new region policy from their home
-    /// regions. A decommissioning node must also have left. `base` is the map version before the change. Prints progress
-    /// to stderr.
-    async fn wait(&self, flags: &ChangeArgs, change: &MapChange, base: u64) -> Result<ExitCode> {
+    /// regions. A decommissioning node must also have left. Prints progress to stderr.
+    async fn wait(&self, flags: &ChangeArgs, change: &MapChange, reply: &pb::ChangeReply) -> Result<ExitCode> {
         let for_home_leaders = matches!(change, MapChange::Regions(_));
         let deadline = Instant::now() + Duration::from_secs(flags.timeout);
         let (mut peak, mut last_line) = (0, String::new());
@@ -402,7 +403,7 @@ impl AdminSession<'_> {
                 .values()
                 .any(|node| o.map.node_state(*node) != placement::NodeState::Active);
             let handover = match change {
-                MapChange::Decommission(node) => pending_handover(&o, *node, base)?,
+                MapChange::Decommission(node) => decommission::pending_handover(&o.map, &o.warnings, *node, reply)?,
                 _ => None,
             };
             if left == 0 && !leads && handover.is_none() && (!for_home_leaders || regions::leaders_are_home(&o)) {
@@ -424,23 +425,6 @@ impl AdminSession<'_> {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
-}
-
-/// The progress line of a node that is not decommissioned yet. Fails if the change at map version `base` was undone.
-fn pending_handover(o: &ClusterOverview, node: NodeId, base: u64) -> Result<Option<String>> {
-    let state = o.map.node_state(node);
-    if state == placement::NodeState::Decommissioned {
-        return Ok(None);
-    }
-    anyhow::ensure!(
-        state == placement::NodeState::Decommissioning || o.map.rebalance.version <= base,
-        "the decommissioning of node {} was undone: it is {}",
-        node.0,
-        state.as_str()
-    );
-    let prefix = format!("node {}: decommissioning", node.0);
-    let reported = o.warnings.iter().find(|warning| warning.starts_with(&prefix)).cloned();
-    Ok(Some(reported.unwrap_or(prefix)))
 }
 
 /// One progress line: a bar and the moves in progress.

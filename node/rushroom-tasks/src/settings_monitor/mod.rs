@@ -212,8 +212,9 @@ impl SettingsMonitor {
             match reports.get(&node.id) {
                 Some(report) => warnings.extend(report.warnings.iter().map(|text| format!("node {id}: {text}"))),
                 None if map.node_state(node.id) == NodeState::Decommissioning => warnings.push(format!(
-                    "node {id}: decommissioning: it is unreachable; start it, or give up its local data with `admin node \
-                     decommission {id} --force REASON`"
+                    "node {id}: decommissioning: it is unreachable, and is removed without its local data after \
+                     cluster.dead_after_ms of silence; start it, keep it with `admin node resume {id}`, or remove it now \
+                     with `admin node decommission {id} --force REASON`"
                 )),
                 None if is_wildcard(&node.grpc) => warnings.push(format!(
                     "node {id}: other machines cannot reach it at {}; set its grpc.advertise and restart it",

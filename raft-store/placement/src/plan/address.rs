@@ -2,24 +2,19 @@
 
 use crate::{ChangeRejection, ClusterMap, Node, NodeState};
 
-/// Checks the address at which `node` joins, rejoins or restarts. Only decommissioning releases a member's address,
-/// because a lost node can return.
+/// Checks the address at which `node` joins, rejoins or restarts. A member keeps its address until it is
+/// decommissioned, because it can return from every other state.
 pub(super) fn check_available(map: &ClusterMap, node: &Node) -> Result<(), ChangeRejection> {
     let has_address = |member: &Node| member.grpc.eq_ignore_ascii_case(&node.grpc);
     // A node may keep its address even in a stored map that lists it twice.
     if node.grpc.is_empty() || map.nodes.get(&node.id).is_some_and(has_address) {
         return Ok(());
     }
-    let is_staying = |member: &Node| {
-        matches!(
-            map.node_state(member.id),
-            NodeState::Active | NodeState::Draining | NodeState::Lost
-        )
-    };
+    let is_member = |member: &Node| map.node_state(member.id) != NodeState::Decommissioned;
     match map
         .nodes
         .values()
-        .find(|member| has_address(member) && is_staying(member))
+        .find(|member| has_address(member) && is_member(member))
     {
         Some(member) => Err(ChangeRejection::AddressInUse(member.id)),
         None => Ok(()),

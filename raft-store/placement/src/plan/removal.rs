@@ -4,6 +4,8 @@
 //!   active --Decommission--> decommissioning --replicas moved, data copied, FinishDecommission--> decommissioned
 //!      ^------Resume, Cancel-------'    '----------------------Abandon---------------------------------^
 //! ```
+//!
+//! Only an unreachable node is abandoned: by an operator's `force`, or by the reconciler after `dead_after_ms`.
 
 use super::{Scope, check_enough_nodes_remain, regions, set_node_state};
 use crate::{ChangeRejection, ClusterMap, NodeId, NodeState, PlacementRules};

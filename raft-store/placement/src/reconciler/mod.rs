@@ -31,7 +31,7 @@ mod tests;
 
 pub use quiet::QuietWaits;
 
-use crate::{ClusterMap, NodeId, NodeState, PlacementRules, ReplicaId, ShardId};
+use crate::{AuditEntry, ClusterMap, NodeId, NodeState, PlacementRules, ReplicaId, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The wait reason for a shard with an imminent close.
@@ -48,7 +48,8 @@ pub struct MoveLimits {
     pub quiet_wait_ms: u64,
     /// A new replica has caught up when it lags by at most this many entries.
     pub lag_max: u64,
-    /// A node that is unreachable for this long is marked lost, and its replicas are replaced.
+    /// A node that is unreachable for this long is marked lost, and its replicas are replaced. A decommissioning one
+    /// is removed without a handover.
     pub dead_after_ms: u64,
     /// Placement parameters.
     pub rules: PlacementRules,
@@ -211,6 +212,7 @@ pub fn reconcile_once(map: &ClusterMap, observed: &ObservedCluster, limits: &Mov
     };
     if !map.rebalance.paused {
         pass.mark_unreachable_nodes_lost();
+        pass.abandon_dead_node(map);
         pass.revert_moves_to_lost_replicas(map);
         pass.advance_moves();
         pass.replace_lost_meta_voter(map);
@@ -279,6 +281,31 @@ impl ReconcilePass<'_> {
                 self.map = plan.map;
                 self.note_change(format!("node {} was unreachable for too long: marked as lost", node.0));
             }
+        }
+    }
+
+    /// Stops waiting for the handover of a decommissioning node that was unreachable for too long. A pass removes one
+    /// node, so that each audit entry has its own map version.
+    fn abandon_dead_node(&mut self, stored: &ClusterMap) {
+        let observed = self.observed;
+        let dead = observed.unreachable_ms.iter().find(|(node, ms)| {
+            stored.node_state(**node) == NodeState::Decommissioning
+                && **ms >= self.limits.dead_after_ms
+                && !observed.is_reachable(**node)
+        });
+        let Some((&node, _)) = dead else { return };
+        let change = crate::MapChange::Abandon(node);
+        if let Ok(plan) = crate::plan(&self.map, &change, self.limits.rules, observed.now_ms, None) {
+            let reason = "unreachable for too long: removed without a handover";
+            self.map = plan.map;
+            self.map.rebalance.append_audit(AuditEntry {
+                at_ms: observed.now_ms,
+                actor: "cluster.dead_after_ms".to_owned(),
+                description: change.to_string(),
+                force_reason: Some(reason.to_owned()),
+                version: stored.rebalance.version + 1,
+            });
+            self.note_change(format!("node {} was {reason}", node.0));
         }
     }
 
