@@ -319,6 +319,16 @@ mod tests {
     }
 
     #[test]
+    fn a_stateless_node_records_only_to_a_shared_store() {
+        let toml = "[cluster]\njoin = '127.0.0.1:1'\n\
+                    secret = '5bd1e995a1b2c3d4e5f60718293a4b5c6d7e8f90a1b2c3d4e5f60718293a4b5c'\n\
+                    [node]\nid = 101\nroles = ['sfu']\n[media]\nrecord = true";
+        let keys = "media.record_to (media.record_to: default, media.record: file:8, node.roles: file:6)";
+        check(toml, &[], &[keys]);
+        check(toml, &["media.record_to=file:///mnt/recordings"], &[]);
+    }
+
+    #[test]
     fn the_bidder_policy_is_validated() {
         check(
             "",
