@@ -98,6 +98,7 @@ pub struct TestCluster {
     pub initial_members: Vec<Node>,
     pub shards: u32,
     pub initial_version: u32,
+    pub starts_unverified: bool,
     pub raft: RaftOptions,
     pub moves: MoveLimits,
     /// Shared by the reconcilers of all nodes.
@@ -149,6 +150,7 @@ impl TestCluster {
             initial_members,
             shards,
             initial_version: Options::default().initial_cluster_version,
+            starts_unverified: false,
             raft,
             moves: MoveLimits::default(),
             move_breakpoint: MoveBreakpoint::default(),
@@ -192,6 +194,7 @@ impl TestCluster {
             dir: self.data_dir(id),
             shards: self.shards,
             initial_cluster_version: self.initial_version,
+            starts_unverified: self.starts_unverified,
             initial_members: if joined.is_some() {
                 Vec::new()
             } else {

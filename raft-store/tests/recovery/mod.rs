@@ -4,3 +4,4 @@ pub(crate) mod as_of;
 pub(crate) mod crash_steps;
 pub(crate) mod log_backup;
 pub(crate) mod restore;
+pub(crate) mod site_rollback;

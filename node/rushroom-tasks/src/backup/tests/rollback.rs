@@ -92,11 +92,10 @@ async fn a_cluster_that_may_have_older_nodes_neither_waits_nor_records() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn neither_a_log_that_overtakes_the_store_nor_a_clock_step_hides_a_rollback() {
+async fn neither_a_log_that_overtakes_the_store_nor_a_restart_nor_a_clock_step_hides_a_rollback() {
     let site = site_at(8);
     let node = site.start("disk").await;
     node.write("a").await;
-    assert!(!node.host.record_log_ends().await, "the session has a writer");
     site.copy_disk("disk", "snapshot");
     for number in 0..20 {
         create_auction(&node.host, &format!("lost-{number}")).await;
@@ -119,12 +118,14 @@ async fn neither_a_log_that_overtakes_the_store_nor_a_clock_step_hides_a_rollbac
         ("snapshot", Continuity::Diverged, OriginReason::Diverged),
     ] {
         let host = site.open(disk).await;
-        create_auction(&host, "first").await;
-        wait_until("the session", async || host.backup_session() == session).await;
-        wait_until("the ends of the logs", async || host.record_log_ends().await).await;
         for number in 0..stored[&SHARD].end_index {
             create_auction(&host, &format!("new-{number}")).await;
         }
+        host.shutdown().await;
+        drop(host);
+        let host = site.open(disk).await;
+        create_auction(&host, "last").await;
+        wait_until("the session", async || host.backup_session() == session).await;
         assert_eq!(host.compare_with_backup(session.id, &stored).await, continuity);
         assert_eq!(check_origin(&host, clock_step, &stored).await.reason, reason);
         host.shutdown().await;
