@@ -7,7 +7,12 @@ use super::Group;
 use parking_lot::Mutex;
 use placement::ShardId;
 use proto::log::v1 as pb;
-use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::BTreeMap,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 /// How much of one shard's log is in the backup store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -74,14 +79,25 @@ pub(crate) struct BackupProgress {
     positions: Mutex<BackupPositions>,
     /// `RaftOptions::backup_hold`.
     max_urgent_hold: Duration,
+    needs_fence: AtomicBool,
 }
 
 impl BackupProgress {
-    pub(crate) fn new(max_urgent_hold: Duration) -> BackupProgress {
+    pub(crate) fn new(max_urgent_hold: Duration, needs_fence: bool) -> BackupProgress {
         BackupProgress {
             positions: Mutex::default(),
             max_urgent_hold,
+            needs_fence: needs_fence.into(),
         }
+    }
+
+    /// Whether this node's leaders log a backup fence. An operator's waiver does not end that.
+    pub(crate) fn needs_fence(&self) -> bool {
+        self.needs_fence.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn stop_fencing(&self) {
+        self.needs_fence.store(false, Ordering::Release);
     }
 
     pub(crate) fn enable(&self, store: u32) {

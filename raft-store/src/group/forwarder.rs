@@ -7,6 +7,10 @@
 //! The forwarder is a single task, so entries are logged in queue order (see `group`). It does not retry: without a
 //! quorum the proposal is rejected, and the client retries.
 
+mod fencer;
+
+pub(super) use fencer::BackupFencer;
+
 use super::{
     RaftHandle,
     distance::member_allowance_ms,
@@ -119,6 +123,7 @@ pub(super) async fn forward_proposals(
     time: Arc<ClusterTime>,
     id: u64,
     mut waiting: WaitingProposals,
+    mut fencer: BackupFencer,
 ) {
     let raft = lease_keeper.raft.clone();
     while let Some(Proposal {
@@ -136,6 +141,12 @@ pub(super) async fn forward_proposals(
             continue;
         }
         let leader = LeaderId::new(term, id);
+        if let Some(fence) = fencer.before_proposal(term, lease_keeper.cluster_version.current()) {
+            let format = lease_keeper.cluster_version.entry_format();
+            let fence = EncodedPayload::splice(fence, Vec::new(), format, time.timestamp_us());
+            // An error means that the group has stopped, which the proposal then reports.
+            let _ = raft.write(fence).with_leader(leader).await;
+        }
         let submitted = raft
             .write(EncodedPayload::splice(
                 payload,

@@ -252,7 +252,8 @@ impl Group {
         let group = Arc::new(group);
         erased::spawn(rounds.run(Arc::downgrade(&group)));
         let time = context.cluster_time.clone();
-        erased::spawn(forward_proposals(lease_keeper, time, id, waiting));
+        let fencer = forwarder::BackupFencer::new(shard, group.log.clone(), group.backup_progress.clone());
+        erased::spawn(forward_proposals(lease_keeper, time, id, waiting, fencer));
         let (leaders, jobs) = (context.leadership_changes.clone(), context.job_changes.clone());
         let corruptions = context.corruptions.clone();
         erased::spawn(publish_leadership(group.clone(), leaders, jobs, corruptions));

@@ -106,7 +106,6 @@ struct HostInner {
     meta_tasks: Mutex<JoinSet<()>>,
     /// Whether an operator has released the jobs without waiting for the comparison with the backup.
     is_rollback_check_waived: AtomicBool,
-    log_ends: Mutex<BTreeMap<ShardId, backup::LogEnd>>,
     /// Serializes restores and unsafe recoveries on this node.
     recovery_lock: tokio::sync::Mutex<()>,
     /// File lock that keeps other processes out of the data directory.

@@ -88,9 +88,10 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     let health = Arc::new(NodeHealth::default());
     let cluster_time = ClusterTime::new(options.time.clone(), skew_options(&options), health.clone());
     let peers = peer_connections(&options, cluster_time.incarnation(), failed.clone());
+    let backup_progress = crate::group::BackupProgress::new(options.raft.backup_hold, options.starts_unverified);
     let context = GroupContext {
         cluster_time: Arc::new(cluster_time),
-        backup_progress: Arc::new(crate::group::BackupProgress::new(options.raft.backup_hold)),
+        backup_progress: Arc::new(backup_progress),
         wal,
         peers,
         snapshots,
@@ -125,7 +126,6 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         repairs: Arc::default(),
         confirmations: Arc::new(Confirmations::new(is_new_directory)),
         is_rollback_check_waived: false.into(),
-        log_ends: Mutex::default(),
         reconciled_version: AtomicU64::new(u64::MAX),
         move_blockers: watch::channel(BTreeMap::new()).0,
         tasks: Mutex::new(JoinSet::new()),

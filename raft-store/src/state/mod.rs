@@ -7,6 +7,7 @@
 //! records that are paged out.
 
 pub(crate) mod backlog_audit;
+pub(crate) mod backup_fence;
 pub(crate) mod captures;
 pub mod cluster_version;
 pub(crate) mod commit_urgency;
@@ -158,7 +159,8 @@ impl ReplicatedState {
                 ApplyResponse::Order(allowed.and_then(|()| self.orders.apply(command, |auction| shard.sale(auction))))
             }
             Payload::Records(commit) => ApplyResponse::Records {
-                committed: outbox::apply_commit(&mut self.records, commit),
+                committed: backup_fence::apply(self, commit)
+                    .unwrap_or_else(|| outbox::apply_commit(&mut self.records, commit)),
             },
             Payload::Batch(parts) => ApplyResponse::Batch(parts.iter().map(|part| self.apply(part)).collect()),
             Payload::ItemMedia(command) => {

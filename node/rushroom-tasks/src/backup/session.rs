@@ -76,8 +76,7 @@ async fn write(backup: &BackupContext, location: &BackupStore, session: BackupSe
 async fn resume(backup: &BackupContext, location: &BackupStore, ended: BackupSession) -> Result<()> {
     let (host, store) = (&backup.host, open(location, ended).await?);
     let head = store.head(backup.shard_count()).await?;
-    let reason = if head.has_foreign_segments
-        || host.compare_with_backup(ended.id, &head.positions).await == Continuity::Diverged
+    let reason = if head.has_foreign_segments || host.compare_with_backup(&head.positions).await == Continuity::Diverged
     {
         OriginReason::Diverged
     } else if has_clock_gone_back(head.end_ms, backup.now_ms()) {
@@ -109,7 +108,7 @@ pub(super) async fn check_origin(
     stored: &BTreeMap<ShardId, BackupPosition>,
 ) -> Origin {
     while origin.reason != OriginReason::Diverged && host.backup_session().cluster == origin.parent.0 {
-        match host.compare_with_backup(origin.parent_session, stored).await {
+        match host.compare_with_backup(stored).await {
             Continuity::Continues => break,
             Continuity::Diverged => origin.reason = OriginReason::Diverged,
             Continuity::Unknown => {}

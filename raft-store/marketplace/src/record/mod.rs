@@ -12,7 +12,7 @@
 mod paging;
 mod scan;
 
-pub use paging::is_resident;
+pub use paging::{BACKUP_FENCE_KIND, is_resident};
 pub use scan::{KeyScan, KeySource, ScanKey};
 
 use crate::{

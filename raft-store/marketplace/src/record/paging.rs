@@ -21,12 +21,17 @@ use auction::Id;
 pub(crate) const ACTIVE_SHOW_KIND: &str = "active_show";
 /// An auction's pending webhooks below cluster version 6.
 const WEBHOOK_OUTBOX_KIND: &str = "webhook_outbox";
+/// Marks where a log has yet to be compared with the continuous backup.
+pub const BACKUP_FENCE_KIND: &str = "backup_fence";
 
 /// Whether records of `kind` stay in memory. Auctions write jobs while bids wait, so that must need no I/O. The other
 /// kinds are pending work too, which the leader lists often.
 #[must_use]
 pub fn is_resident(kind: &str) -> bool {
-    matches!(kind, JOB_KIND | MARKER_KIND | ACTIVE_SHOW_KIND | WEBHOOK_OUTBOX_KIND)
+    matches!(
+        kind,
+        JOB_KIND | MARKER_KIND | ACTIVE_SHOW_KIND | WEBHOOK_OUTBOX_KIND | BACKUP_FENCE_KIND
+    )
 }
 
 type Names = Arc<BTreeSet<String>>;

@@ -1,8 +1,4 @@
 //! Compares all local replicas with the backup store, before the cluster continues a history or leaves it.
-//!
-//! During a store outage, a rolled-back log can overtake the stored one, and lose the entry that would show the
-//! difference to compaction. A node therefore remembers where its logs ended when it found the session without writers.
-//! Unless the cluster has lost entries, that session has stored none beyond those ends.
 
 use super::continuity::{Continuity, compare, confirm_last_index, has_longest_log};
 use crate::{
@@ -18,61 +14,11 @@ use std::{collections::BTreeMap, time::Duration};
 const COMPARE_ATTEMPTS: u32 = 8;
 const COMPARE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Where a shard's log ended after the last write of a session.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::host) struct LogEnd {
-    session: u64,
-    epoch: u64,
-    end_index: u64,
-}
-
 impl Host {
-    /// Remembers where the local logs end, if no node is in the session. Returns whether all their ends are known.
+    /// Compares the local replicas with what is `stored`. [`Host::collect_log`] checks the remaining shards on their
+    /// leaders.
     #[erased::boxed]
-    pub async fn record_log_ends(&self) -> bool {
-        let map = self.map().borrow().clone();
-        let session = map.backup_session;
-        // Any node may join session 0 at any time.
-        if session == 0 {
-            return false;
-        }
-        let mut locals = self.inner.replicas();
-        locals.retain(|local| self.log_end(local.group.shard, session).is_none());
-        if locals.is_empty() {
-            return true;
-        }
-        let reports: Vec<NodeReport> = self.poll_live_nodes().await.into_iter().flatten().collect();
-        if reports.len() != map.nodes.len() || reports.iter().any(|report| report.backup.session == Some(session)) {
-            return false;
-        }
-        let current = join_all(locals.iter().map(|local| is_current(&local.group, &map, &reports))).await;
-        for (local, _) in locals.iter().zip(&current).filter(|(_, is_current)| **is_current) {
-            let state = local.group.replica.state.read();
-            let end = LogEnd {
-                session,
-                epoch: state.feed_epoch,
-                end_index: state.applied + 1,
-            };
-            self.inner.log_ends.lock().insert(local.group.shard, end);
-        }
-        !current.contains(&false)
-    }
-
-    fn log_end(&self, shard: ShardId, session: u64) -> Option<LogEnd> {
-        let end = self.inner.log_ends.lock().get(&shard).copied();
-        end.filter(|end| end.session == session)
-    }
-
-    /// Compares the local replicas with what `session` has `stored`. [`Host::collect_log`] checks the remaining shards
-    /// on their leaders.
-    #[erased::boxed]
-    pub async fn compare_with_backup(&self, session: u64, stored: &BTreeMap<ShardId, BackupPosition>) -> Continuity {
-        for (shard, position) in stored {
-            let end = self.log_end(*shard, session);
-            if end.is_some_and(|end| (position.epoch, position.end_index) > (end.epoch, end.end_index)) {
-                return Continuity::Diverged;
-            }
-        }
+    pub async fn compare_with_backup(&self, stored: &BTreeMap<ShardId, BackupPosition>) -> Continuity {
         for _ in 0..COMPARE_ATTEMPTS {
             let map = self.map().borrow().clone();
             let reports: Vec<NodeReport> = self.poll_live_nodes().await.into_iter().flatten().collect();

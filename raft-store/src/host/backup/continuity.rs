@@ -2,22 +2,22 @@
 //!
 //! This is Raft's log matching check, with a hash in place of the term: two copies of a disk go through the same terms.
 //! Each payload has a timestamp in microseconds, so one entry identifies the history that leads up to it.
+//! During a store outage, a log can overtake the stored one and lose that entry to compaction. Its backup fence then
+//! shows the difference.
 
 use crate::{
     group::{BackupPosition, Group},
     rebalance::rpc::NodeReport,
+    state::backup_fence::{BackupFence, LOOKBACK_ENTRIES, PayloadId},
     types::{LogEntry, LogPayload},
 };
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use placement::ReplicaId;
-use sha2::{Digest as _, Sha256};
 use std::{collections::BTreeSet, time::Duration};
 
 /// How long a replica waits for the entries in its log to commit, on a LAN.
 const COMMIT_TIMEOUT: Duration = Duration::from_millis(500);
-/// How many entries are searched for one that is neither blank nor a membership change.
-const LOOKBACK_ENTRIES: u64 = 32;
 
 /// How a log relates to the one in the backup store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,32 +32,34 @@ pub enum Continuity {
 
 /// `is_current` means that `confirm_last_index` has succeeded since `stored` was known.
 pub(super) fn compare(group: &Group, stored: BackupPosition, is_current: bool) -> Continuity {
-    let (epoch, applied) = {
-        let state = group.replica.state.read();
-        (state.feed_epoch, state.applied)
-    };
-    if (stored.epoch, stored.end_index) > (epoch, applied + 1) {
-        return if is_current {
-            Continuity::Diverged
-        } else {
-            Continuity::Unknown
-        };
+    let state = group.replica.state.read();
+    let epoch = state.feed_epoch;
+    let applied_end = state.applied + 1;
+    let fence = BackupFence::of(&state);
+    drop(state);
+    if stored.epoch == epoch && stored.end_index <= applied_end && stored.last_hash != 0 {
+        let last_stored = stored.end_index.saturating_sub(LOOKBACK_ENTRIES)..stored.end_index;
+        let own_hash = last_hash(&group.log.range(last_stored, usize::MAX));
+        if own_hash.is_some_and(|own| own != stored.last_hash)
+            || fence.is_some_and(|fence| fence.contradicts(stored.end_index, stored.last_hash))
+        {
+            return Continuity::Diverged;
+        }
     }
-    if stored.epoch < epoch || stored.last_hash == 0 {
-        return Continuity::Continues;
-    }
-    let last_stored = stored.end_index.saturating_sub(LOOKBACK_ENTRIES)..stored.end_index;
-    match last_hash(&group.log.range(last_stored, usize::MAX)) {
-        Some(own) if own != stored.last_hash => Continuity::Diverged,
-        _ => Continuity::Continues,
+    // A lagging replica may have yet to apply the stored entries, or the one that lifts its fence.
+    let storable_end = fence.map_or(applied_end, |fence| fence.index);
+    if (stored.epoch, stored.end_index) <= (epoch, storable_end) {
+        Continuity::Continues
+    } else if is_current {
+        Continuity::Diverged
+    } else {
+        Continuity::Unknown
     }
 }
 
-/// The hash of the last non-empty payload. It is cryptographic, because it is stored unencrypted.
+/// The hash of the last non-empty payload.
 pub(super) fn last_hash(entries: &[LogEntry]) -> Option<u64> {
-    let payload = entries.iter().map(payload_bytes).rfind(|payload| !payload.is_empty())?;
-    let digest: [u8; 32] = Sha256::digest(&payload).into();
-    digest.first_chunk().copied().map(u64::from_le_bytes)
+    PayloadId::last_of(entries).map(|payload| payload.hash)
 }
 
 pub(super) fn payload_bytes(entry: &LogEntry) -> Bytes {

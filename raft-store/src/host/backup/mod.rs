@@ -12,7 +12,6 @@ mod session;
 mod shipping;
 
 pub use as_of::{ArmError, CAPTURE_LEASE};
-pub(super) use comparison::LogEnd;
 pub use continuity::Continuity;
 pub(super) use rollback::empty_map;
 pub use session::{BackupSession, SessionState};

@@ -14,6 +14,7 @@ use crate::{
     group::Group,
     host::{Host, HostInner},
     rebalance::rpc::NodeReport,
+    state::backup_fence::ROLLBACK_VERSION,
 };
 use placement::{AuditEntry, ClusterMap, ClusterMode, ShardId, SiteRollback};
 use std::{
@@ -23,8 +24,6 @@ use std::{
 };
 use tokio::time::{Instant, sleep};
 
-/// The first cluster version that records a rollback.
-const ROLLBACK_VERSION: u32 = 8;
 /// The check is repeated after a tenth of the time that it has taken so far, within these limits.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(25);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -63,13 +62,11 @@ impl Host {
             let reports: Vec<NodeReport> = self.poll_live_nodes().await.into_iter().flatten().collect();
             match self.confirmed_map(&reports).await {
                 Some(_) if reports.iter().any(|report| report.is_rollback_check_waived) => self.waive_rollback_check(),
-                Some(map) if self.agrees_with_backup(&map, &reports) => self.inner.mark_verified(),
-                map => {
-                    if map.is_some() {
-                        self.record_log_ends().await;
-                    }
-                    sleep((started_at.elapsed() / 10).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)).await;
+                Some(map) if self.agrees_with_backup(&map, &reports) => {
+                    self.inner.context.backup_progress.stop_fencing();
+                    self.inner.mark_verified();
                 }
+                _ => sleep((started_at.elapsed() / 10).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)).await,
             }
         }
     }
@@ -106,10 +103,7 @@ impl Host {
         let locals = self.inner.replicas();
         let is_writer = |report: &&NodeReport| report.backup.session == Some(map.backup_session);
         let writers: Vec<&NodeReport> = reports.iter().filter(is_writer).collect();
-        !writers.is_empty()
-            && locals
-                .iter()
-                .all(|local| continues_store(&local.group, &writers, reports))
+        !writers.is_empty() && locals.iter().all(|local| continues_store(&local.group, &writers))
     }
 
     /// Like [`Host::begin_backup_session`], for the history after a rollback. The same change pauses the cluster,
@@ -144,18 +138,12 @@ fn leader_report(reports: &[NodeReport], shard: ShardId) -> Option<&NodeReport> 
     reports.iter().find(|report| report.led.contains_key(&shard))
 }
 
-/// Whether a replica has all that the session's `writers` have stored, or is catching up with a leader that has.
-fn continues_store(group: &Group, writers: &[&NodeReport], reports: &[NodeReport]) -> bool {
+/// Whether a replica has all that the session's `writers` have stored. One that lags must catch up first, because the
+/// length of its leader's log proves nothing after a store outage.
+fn continues_store(group: &Group, writers: &[&NodeReport]) -> bool {
     let positions = writers
         .iter()
         .filter_map(|writer| writer.backup.shards.get(&group.shard).copied());
     let stored = positions.max_by_key(|position| position.rank()).unwrap_or_default();
-    match compare(group, stored, false) {
-        Continuity::Continues => true,
-        Continuity::Diverged => false,
-        Continuity::Unknown => {
-            let tail = leader_report(reports, group.shard).and_then(|leader| leader.tails.get(&group.shard));
-            !group.current_leadership().leading && tail.is_some_and(|(_, last)| last + 1 >= stored.end_index)
-        }
-    }
+    compare(group, stored, false) == Continuity::Continues
 }

@@ -10,7 +10,13 @@
 //! The poll is one status request per node instead of a heartbeat per group, so idle shards stay quiesced.
 
 use super::continuity::{Continuity, compare, confirm_last_index, has_longest_log, last_hash, payload_bytes};
-use crate::{group::BackupPosition, host::Host, rebalance::rpc::NodeReport, types::LogEntry};
+use crate::{
+    group::{BackupPosition, Group},
+    host::Host,
+    rebalance::rpc::NodeReport,
+    state::backup_fence::{BackupFence, lift_entry},
+    types::LogEntry,
+};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use placement::ShardId;
@@ -74,7 +80,11 @@ impl Host {
 
         let mut led = self.inner.replicas();
         led.retain(|local| local.group.shard != ShardId::META && local.group.current_leadership().leading);
-        let confirmed = join_all(led.iter().map(|local| confirm_last_index(&local.group, &reports))).await;
+        let confirmed = join_all(
+            led.iter()
+                .map(|local| confirm_and_unfence(&local.group, &reports, &known)),
+        )
+        .await;
         let map = self.map().borrow().clone();
         let mut batch = LogBatch {
             log_mark: log_mark(&reports, map.shards),
@@ -97,6 +107,9 @@ impl Host {
             let (epoch, applied) = {
                 let state = group.replica.state.read();
                 batch.has_data |= state.shard.count().0 > 0 || state.accounts.iter().next().is_some();
+                if BackupFence::of(&state).is_some() {
+                    continue;
+                }
                 (state.feed_epoch, state.applied)
             };
             // The history that follows a rollback begins in the new epoch.
@@ -148,6 +161,27 @@ impl Host {
     pub fn backup_positions(&self) -> BTreeMap<ShardId, BackupPosition> {
         self.inner.context.backup_progress.all().shards
     }
+}
+
+/// Like `confirm_last_index`, and lifts the backup fence of a log that continues the stored one.
+async fn confirm_and_unfence(
+    group: &Group,
+    reports: &[NodeReport],
+    known: &BTreeMap<ShardId, BackupPosition>,
+) -> Option<u64> {
+    let confirmed = confirm_last_index(group, reports).await?;
+    let stored = known.get(&group.shard).copied().unwrap_or_default();
+    let leadership = group.current_leadership();
+    let is_fenced = BackupFence::of(&group.replica.state.read()).is_some();
+    if is_fenced
+        && leadership.leading
+        && compare(group, stored, false) == Continuity::Continues
+        && let Some(lift) = lift_entry(group.shard)
+    {
+        // After a failure the shard stays out of this batch, and the next one tries again.
+        let _ = group.write_with_timeout(leadership.term, lift).await;
+    }
+    Some(confirmed)
 }
 
 /// See `LogBatch::log_mark`.

@@ -126,7 +126,7 @@ async fn neither_a_log_that_overtakes_the_store_nor_a_restart_nor_a_clock_step_h
         let host = site.open(disk).await;
         create_auction(&host, "last").await;
         wait_until("the session", async || host.backup_session() == session).await;
-        assert_eq!(host.compare_with_backup(session.id, &stored).await, continuity);
+        assert_eq!(host.compare_with_backup(&stored).await, continuity);
         assert_eq!(check_origin(&host, clock_step, &stored).await.reason, reason);
         host.shutdown().await;
     }
