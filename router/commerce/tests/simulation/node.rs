@@ -151,6 +151,11 @@ impl Cluster for Node {
         self.world.now_ms()
     }
 
+    fn rollback_horizon_ms(&self) -> u64 {
+        let is_unverified = self.world.state().is_unverified;
+        if is_unverified { self.world.now_ms() } else { 0 }
+    }
+
     fn random_up_to(&self, max: u64) -> u64 {
         self.world.random(0..=max)
     }

@@ -198,6 +198,8 @@ pub(crate) struct State {
     pub(crate) has_faults: bool,
     /// No runner finds a due job.
     pub(crate) has_stopped_jobs: bool,
+    /// The nodes have yet to rule out a rollback.
+    pub(crate) is_unverified: bool,
     pub(crate) shards: Vec<Shard>,
     pub(crate) nodes: Vec<NodeSlot>,
     pub(crate) provider: ProviderBooks,
@@ -316,6 +318,7 @@ impl World {
             rng: StdRng::seed_from_u64(config.seed),
             has_faults: false,
             has_stopped_jobs: false,
+            is_unverified: false,
             shards: (0..SHARDS).map(shard).collect(),
             nodes: (0..NODES).map(node).collect(),
             provider: ProviderBooks::default(),

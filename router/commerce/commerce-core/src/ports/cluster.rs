@@ -30,6 +30,12 @@ pub trait Cluster: Send + Sync + 'static {
     /// Unix time in milliseconds.
     fn now_ms(&self) -> u64;
 
+    /// A Unix time after all writes that a rollback of the site may have lost, or 0 if there are none. It covers the time
+    /// until a shard has its restore record.
+    fn rollback_horizon_ms(&self) -> u64 {
+        0
+    }
+
     /// A random number from 0 to `max`. It is the crate's only source of randomness, so that a simulation can seed it.
     fn random_up_to(&self, max: u64) -> u64 {
         rand::random_range(0..=max)

@@ -506,3 +506,36 @@ fn a_direct_payment_can_be_reported_again_before_its_order_expires() {
         assert_eq!(line(world, &lots[0]).state(), LineState::Canceled);
     });
 }
+
+#[test]
+fn an_order_that_changes_before_a_rollback_is_found_repeats_no_sequence() {
+    let world = with_cards(0, async |world| {
+        let lots = open(world, 1, Some(BUYER), "good").await;
+        close_differently(world, &lots).await;
+        let disks = back_up(world);
+        act(world, SELLER, &lots[0], ship(1, None)).await.unwrap();
+
+        world.state().has_stopped_jobs = true;
+        world.state().is_unverified = true;
+        for (shard, disk) in disks.into_iter().enumerate() {
+            world.state().shards[shard].replica = disk;
+        }
+        act(world, SELLER, &lots[0], ship(1, None)).await.unwrap();
+
+        world.state().is_unverified = false;
+        world.state().has_stopped_jobs = false;
+        restore(world, &back_up(world), &ALL);
+        sleep_ms(60_000).await;
+        act(world, BUYER, &lots[0], Action::ConfirmDelivery).await.unwrap();
+    });
+    let mut sequences = Vec::new();
+    for delivery in &world.state().deliveries {
+        let body: Value = serde_json::from_str(&delivery.body).unwrap();
+        if body["type"] == "order.shipped" || body["type"] == "order.delivered" {
+            sequences.push(body["data"]["sequence"].as_u64().unwrap());
+        }
+    }
+    // Each endpoint receives every event.
+    sequences.dedup();
+    assert!(sequences.len() == 3 && sequences.is_sorted(), "{sequences:?}");
+}
