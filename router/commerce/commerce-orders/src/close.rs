@@ -186,7 +186,7 @@ impl Close {
             }
         }
         let show = self.win.as_ref().and_then(|win| win.show.clone());
-        let id = tx.next_sequence().await?;
+        let id = tx.next_published_sequence().await?;
         let order = Order::new(id, self.lot.seller.clone(), self.lot.currency, show);
         if let Some(name) = names.first() {
             tx.put(name, &ShowOrder { order: order.id }).await?;

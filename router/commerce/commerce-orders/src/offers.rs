@@ -164,7 +164,7 @@ impl Operation for MakeOffer {
                 previous.terms,
             )
         };
-        let id = tx.next_sequence().await?;
+        let id = tx.next_published_sequence().await?;
         let order = Order::new(id, view.order.seller.clone(), view.order.currency, None);
         let at = add_line(tx, &order, line, &view.actor).await?;
         view.sale.runners_up.remove(0);

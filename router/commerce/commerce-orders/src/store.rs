@@ -160,7 +160,7 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
     }
     let mut sequences = Vec::new();
     for event in &events {
-        let sequence = tx.next_sequence().await?;
+        let sequence = tx.next_published_sequence().await?;
         tx.append(&format!("{name}.{}", sortable(sequence)), event)?;
         sequences.push(sequence);
     }

@@ -36,12 +36,10 @@ impl RecordKind for Restore {
     const RETENTION: Retention = Retention::Permanent;
 }
 
-impl Restore {
-    /// A number above all that a partition's counter has reached in any history before this restore, given fewer than a
-    /// million numbers a second. It has 16 digits, and is exact in JavaScript.
-    pub(super) fn sequence_floor(self) -> u64 {
-        self.epoch.saturating_mul(1_000)
-    }
+/// A number above all that a partition's counter has reached in any history before `at_ms`, given fewer than a million
+/// numbers a second. It has 16 digits, and is exact in JavaScript.
+pub(super) fn sequence_floor(at_ms: u64) -> u64 {
+    at_ms.saturating_mul(1_000)
 }
 
 impl Context {

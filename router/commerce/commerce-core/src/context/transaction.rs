@@ -3,7 +3,7 @@
 //! The head covers every record that is only ever written in transactions. Each overwritten record is checked by its
 //! own version too, which covers `RecordStore`'s writes and those of older releases.
 
-use super::{Context, Restore, overlay::Overlay};
+use super::{Context, Restore, overlay::Overlay, restore::sequence_floor};
 use crate::{
     ports::Consistency,
     records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Stored, write},
@@ -115,11 +115,21 @@ impl<'a> Transaction<'a> {
     /// The next number of a counter that belongs to the partition, from 1. Always 0 without the outbox. After a restore
     /// it skips ahead, so that no number from the discarded history gets another meaning.
     pub async fn next_sequence(&mut self) -> Result<u64> {
-        let floor = self.last_restore().await?.map_or(0, Restore::sequence_floor);
+        let floor = sequence_floor(self.last_restore().await?.map_or(0, |restore| restore.epoch));
         Ok(self.head.as_mut().map_or(0, |(head, _)| {
             head.sequence = head.sequence.max(floor) + 1;
             head.sequence
         }))
+    }
+
+    /// Like `next_sequence`, for a number that other systems remember. It also skips ahead while the site may have been
+    /// rolled back.
+    pub async fn next_published_sequence(&mut self) -> Result<u64> {
+        let floor = sequence_floor(self.cx.ports.cluster.rollback_horizon_ms());
+        if let Some((head, _)) = &mut self.head {
+            head.sequence = head.sequence.max(floor);
+        }
+        self.next_sequence().await
     }
 
     /// Reads a record, or this transaction's own write to it.

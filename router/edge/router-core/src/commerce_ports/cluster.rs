@@ -17,7 +17,7 @@ use marketplace::{
     record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordRequest, ScanKey, Selection},
 };
 use parking_lot::Mutex;
-use placement::ShardId;
+use placement::{ClusterMap, ShardId};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::watch;
 
@@ -37,6 +37,16 @@ fn to_error(error: RouteError) -> Error {
         RouteError::DiskFull => Error::DiskFull,
         RouteError::NotFound => Error::rejected(Reason::NotFound),
         RouteError::Lost => Error::rejected(Reason::Lost),
+    }
+}
+
+/// A node that has lost writes stays unverified until its map has the rollback, so the two cases leave no gap.
+fn rollback_horizon_ms(map: &ClusterMap, now_ms: u64) -> u64 {
+    let found_ms = map.rollback.map_or(0, |rollback| rollback.epoch);
+    if map.run_state.is_unverified {
+        found_ms.max(now_ms)
+    } else {
+        found_ms
     }
 }
 
@@ -63,6 +73,10 @@ impl Cluster for RoutedCluster {
 
     fn now_ms(&self) -> u64 {
         self.records.wall_ms()
+    }
+
+    fn rollback_horizon_ms(&self) -> u64 {
+        rollback_horizon_ms(&self.routes.map(), self.now_ms())
     }
 
     async fn query(&self, query: RecordQuery, consistency: Consistency) -> Result<RecordReply> {
@@ -206,5 +220,28 @@ impl Cluster for RoutedCluster {
         let call = |node| self.accounts.account_command(node, shard, account, op.clone());
         let response = self.routes.call_leader(shard, account_effect(&op), call);
         response.await.map_err(to_error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use placement::SiteRollback;
+
+    #[test]
+    fn the_rollback_horizon_is_the_present_until_the_check_has_ended() {
+        for (is_unverified, epoch, expected_ms) in [
+            (false, None, 0),
+            (true, None, 90),
+            (false, Some(50), 50),
+            (true, Some(50), 90),
+        ] {
+            let mut map = ClusterMap {
+                rollback: epoch.map(|epoch| SiteRollback { epoch, cutoff_ms: 0 }),
+                ..ClusterMap::default()
+            };
+            map.run_state.is_unverified = is_unverified;
+            assert_eq!(rollback_horizon_ms(&map, 90), expected_ms);
+        }
     }
 }
