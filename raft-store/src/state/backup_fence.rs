@@ -1,7 +1,7 @@
 //! The backup fence: a replicated record of where a shard's log ended before it was compared with the backup store.
 //!
 //! A leader that has not ruled out a rollback logs a fence before its first payload. A fenced shard is not backed up,
-//! and only a leader that has compared it with the store lifts the fence. So while the fence stands, a stored entry at or
+//! and only a leader that has compared it with the store lifts the fence. While it stands, a stored entry at or
 //! beyond it is from another history. Unlike the log, the record survives compaction.
 
 use super::ReplicatedState;

@@ -30,7 +30,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// Unix time in milliseconds.
     fn now_ms(&self) -> u64;
 
-    /// A Unix time after all writes that a rollback of the site may have lost, or 0 if there are none. It covers the time
+    /// A Unix time after all writes that a rollback of the site may have lost, or else 0. It covers the time
     /// until a shard has its restore record.
     fn rollback_horizon_ms(&self) -> u64 {
         0
