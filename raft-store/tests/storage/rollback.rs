@@ -1,10 +1,10 @@
 //! A node starts from an old copy of its disk, in place or as a clone (G27, G28).
 
 use super::stale_log::copy_dir;
-use crate::common::{TIMEOUT, TestCluster, bid, open_auction};
+use crate::common::{TIMEOUT, TestCluster, bid, change_request, open_auction};
 use auction::AuctionId;
-use placement::{NodeId, ShardId};
-use raft_store::{Host, OpenError, Options, ReadConsistency};
+use placement::{MapChange, NodeId, ShardId};
+use raft_store::{GroupStatus, Host, OpenError, Options, ReadConsistency};
 use std::{path::PathBuf, time::Duration};
 
 const SHARD: ShardId = ShardId(1);
@@ -34,7 +34,8 @@ async fn take_image(cluster: &mut TestCluster) -> PathBuf {
 }
 
 /// Leaves three bids only on node 1, which is down. Node 2 has forgotten them, and node 3 never had them.
-async fn forget_three_bids() -> (TestCluster, AuctionId) {
+/// Also returns the last index of node 1.
+async fn forget_three_bids() -> (TestCluster, AuctionId, u64) {
     let (mut cluster, lot) = cluster_with_lot().await;
     let image = take_image(&mut cluster).await;
     cluster.crash(3).await;
@@ -42,7 +43,7 @@ async fn forget_three_bids() -> (TestCluster, AuctionId) {
         assert_eq!(bid(&cluster, SHARD, &lot, n).await.outcome, Ok(()));
     }
     cluster.wait_for_agreement(SHARD).await;
-    cluster.crash(1).await;
+    let log_end = crash_node_1(&mut cluster).await;
     cluster.crash(2).await;
     std::fs::remove_dir_all(cluster.data_dir(2)).unwrap();
     copy_dir(&image, &cluster.data_dir(2));
@@ -58,7 +59,7 @@ async fn forget_three_bids() -> (TestCluster, AuctionId) {
         .wait_until("both replicas of both nodes wait for node 1", has_waited)
         .await;
     assert!(cluster.running.values().all(|node| !node.host.ready()));
-    (cluster, lot)
+    (cluster, lot, log_end)
 }
 
 async fn assert_all_have_bids(cluster: &TestCluster, lot: &AuctionId, count: u64) {
@@ -72,7 +73,7 @@ async fn assert_all_have_bids(cluster: &TestCluster, lot: &AuctionId, count: u64
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolled_back_and_a_lagging_replica_wait_for_the_one_that_has_the_bids() {
-    let (mut cluster, lot) = forget_three_bids().await;
+    let (mut cluster, lot, _) = forget_three_bids().await;
     cluster.start(1).await;
     assert!(bid(&cluster, SHARD, &lot, 2).await.outcome.is_err(), "a lower bid");
     assert_all_have_bids(&cluster, &lot, 3).await;
@@ -80,7 +81,7 @@ async fn a_rolled_back_and_a_lagging_replica_wait_for_the_one_that_has_the_bids(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_an_override_the_replica_that_has_the_bids_stops_and_stays_stopped() {
-    let (mut cluster, lot) = forget_three_bids().await;
+    let (mut cluster, lot, _) = forget_three_bids().await;
     for node in cluster.running.values() {
         assert_eq!(node.host.stop_waiting_for(&[NodeId(9)]), []);
         assert_eq!(node.host.stop_waiting_for(&[NodeId(1)]), [ShardId::META, SHARD]);
@@ -156,4 +157,92 @@ async fn a_clone_stops_and_leaves_its_original_in_the_quorum() {
     assert_eq!(bid(&cluster, SHARD, &lot, 1).await.outcome, Ok(()));
     cluster.start(3).await;
     assert_all_have_bids(&cluster, &lot, 2).await;
+}
+
+/// Restarts nodes 2 and 3 in turn, and ends their waits for node 1. From then on they retain no log.
+async fn override_twice(cluster: &mut TestCluster) {
+    cluster.raft.snapshot_bytes = 1;
+    cluster.raft.keep_bytes = 0;
+    for node in [2, 3] {
+        cluster.crash(node).await;
+        cluster.start(node).await;
+        cluster.stop_waiting_for(1, 2).await;
+        wait_until_ready(cluster).await;
+    }
+}
+
+fn shard_status(cluster: &TestCluster, node: u64) -> Option<GroupStatus> {
+    let groups = cluster.running[&node].host.status();
+    groups.into_iter().find(|group| group.shard == SHARD)
+}
+
+/// Bids until nodes 2 and 3 have purged the entry after `index`.
+async fn compact_past(cluster: &TestCluster, lot: &AuctionId, index: u64) {
+    let has_purged = |node| shard_status(cluster, node).is_some_and(|group| group.purged > index);
+    let bidding = async {
+        for n in (10..).take_while(|_| !(has_purged(2) && has_purged(3))) {
+            bid(cluster, SHARD, lot, n).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, bidding).await.unwrap();
+}
+
+/// Moves the replica of node 1, which is down, to a new node.
+async fn replace_node_1(cluster: &mut TestCluster) {
+    wait_until_ready(cluster).await;
+    let mut request = change_request(MapChange::MarkLost(NodeId(1)));
+    request.force = Some("its successor follows".into());
+    cluster.running[&2].host.apply_change(request).await.unwrap();
+    cluster.join(4).await;
+    let is_replaced = |cluster: &TestCluster| cluster.map().assigned_replica(SHARD, NodeId(1)).is_none();
+    cluster.wait_until("the replica is replaced", is_replaced).await;
+}
+
+/// The second start lacks the marker, so it stops only if the first has kept the lost entries.
+async fn assert_node_1_stops_and_keeps_its_log(cluster: &mut TestCluster) {
+    for _ in 0..2 {
+        cluster.start(1).await;
+        let failed = tokio::time::timeout(TIMEOUT, cluster.running[&1].host.failed()).await;
+        assert!(failed.unwrap().contains("[diverged]"));
+        cluster.crash(1).await;
+        std::fs::remove_file(cluster.data_dir(1).join("diverged")).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_does_not_overwrite_the_bids_that_an_override_gave_up() {
+    let (mut cluster, lot, log_end) = forget_three_bids().await;
+    cluster.stop_waiting_for(1, 4).await;
+    wait_until_ready(&cluster).await;
+    override_twice(&mut cluster).await;
+    compact_past(&cluster, &lot, log_end).await;
+    // After these restarts, only the snapshot files tell of the first override.
+    override_twice(&mut cluster).await;
+    assert_node_1_stops_and_keeps_its_log(&mut cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replaced_replica_keeps_the_bids_that_an_override_gave_up() {
+    let (mut cluster, ..) = forget_three_bids().await;
+    cluster.stop_waiting_for(1, 4).await;
+    replace_node_1(&mut cluster).await;
+    assert_node_1_stops_and_keeps_its_log(&mut cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_overrides_that_lost_nothing_a_replica_accepts_a_snapshot() {
+    let (mut cluster, lot) = cluster_with_lot().await;
+    let log_end = crash_node_1(&mut cluster).await;
+    override_twice(&mut cluster).await;
+    compact_past(&cluster, &lot, log_end).await;
+    cluster.start(1).await;
+    wait_until_ready(&cluster).await;
+    cluster.wait_for_agreement(SHARD).await;
+}
+
+/// Returns the last index of its log.
+async fn crash_node_1(cluster: &mut TestCluster) -> u64 {
+    let host = cluster.running[&1].host.clone();
+    cluster.crash(1).await;
+    host.status().iter().map(|group| group.last_log).max().unwrap()
 }
