@@ -92,7 +92,7 @@ metric_table::declare! {
         "1 while this node should not lead, by reason: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step or wall_time";
     LOG_MEMORY: Gauge = "rushroom_raft_log_memory_bytes", "Estimated memory of all Raft logs";
     DIVERGED_REPLICAS: Counter = "rushroom_raft_diverged_replicas_total",
-        "Appends that a follower refused because they contradict its committed entries";
+        "Requests which showed that the shard has lost entries that another replica has committed";
     ROLLBACKS: Counter = "rushroom_raft_rollbacks_total",
         "Local replicas that started without entries that they had acknowledged to the current leader";
 
@@ -307,7 +307,7 @@ pub fn read_index() {
     counter!(READ_INDEX).increment(1);
 }
 
-/// Counts an append that a diverged follower refused.
+/// Counts a request that revealed a diverged replica on another node.
 pub(crate) fn diverged_replica() {
     counter!(DIVERGED_REPLICAS).increment(1);
 }

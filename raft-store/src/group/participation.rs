@@ -2,16 +2,22 @@
 //!
 //! `host::confirmation` advances a restarted replica. `server` and `liveness` enforce the result.
 
+pub(crate) mod history;
+
 use super::{Group, stickiness::NO_REPLICA};
 use crate::{
+    state::term_jumps::spans_override,
     storage::{
         disk::{Disk, replace_file},
         log_store::divergence::{DIVERGED_CODE, LogDiverged},
         run_blocking,
+        snapshot::SnapshotDir,
     },
     types::{LeaderId, LogId, Vote},
 };
+use history::HistoryVerdict;
 use openraft::raft::VoteRequest;
+use placement::{ReplicaId, ShardId};
 use std::{path::Path, sync::Arc};
 
 /// The file that keeps a diverged node from starting. It would serve its own version of finished auctions.
@@ -38,6 +44,8 @@ pub(crate) enum ParticipationError {
     Unconfirmed,
     #[error("the candidate may lack entries that this replica acknowledged before its restart")]
     CandidateBehind,
+    #[error("the leader has not confirmed that its snapshot has this replica's committed entries")]
+    HistoryUnknown,
     #[error("{DIVERGED_CODE} this replica has stopped, because its committed entries differ from the leader's")]
     Diverged,
 }
@@ -90,28 +98,40 @@ impl Group {
             Participation::Diverged => return Err(ParticipationError::Diverged),
             Participation::CatchingUp(_) | Participation::Confirmed => {}
         }
-        self.log.check_leader_entries(vote, ids).map_err(|diverged| {
-            if self.set_participation(Participation::Diverged) {
-                erased::spawn(self.clone().stop_diverged(diverged));
-            }
-            ParticipationError::Diverged
-        })
+        let checked = self.log.check_leader_entries(vote, ids);
+        checked.map_err(|diverged| self.stop_diverged(diverged))
     }
 
-    async fn stop_diverged(self: Arc<Self>, diverged: LogDiverged) {
-        let reason = format!(
-            "{diverged}. This node's files may hold the only copy of acknowledged writes. `rushroom node reset` sets \
-             them aside, and lets the cluster rebuild the node; see docs/operations/runbooks.md"
-        );
-        tracing::error!(shard = self.shard.0, "{reason}");
-        let text = format!("shard {}: {reason}\n", self.shard.0);
-        let disk = self.snapshots.disk.clone();
-        let mut data_dir = self.snapshots.dir.clone();
-        data_dir.pop();
-        if let Err(error) = run_blocking(move || replace_file(&disk, &data_dir, DIVERGED_FILE, text.as_bytes())).await {
-            tracing::error!(%error, "cannot mark the data directory as diverged");
+    /// Checks that a snapshot up to `last`, from the leader of `vote`, has every entry that this replica has committed.
+    pub(crate) async fn check_snapshot(
+        self: &Arc<Self>,
+        vote: &Vote,
+        last: Option<LogId>,
+    ) -> Result<(), ParticipationError> {
+        self.check_leader(vote, last.into_iter())?;
+        let is_before_override = |id: &LogId| last.is_some_and(|last| spans_override(*id, last));
+        let Some(committed) = self.log.last_committed().filter(is_before_override) else {
+            return Ok(());
+        };
+        // The local membership may be too old to name the leader's node.
+        let leader = ReplicaId(vote.leader_id.node_id);
+        let replicas: Vec<_> = self.peers.nodes().into_iter().map(|node| (node, leader)).collect();
+        match history::check(&self.peers, self.shard, &replicas, committed).await {
+            HistoryVerdict::Kept => Ok(()),
+            HistoryVerdict::Lost(diverged) => Err(self.stop_diverged(diverged)),
+            HistoryVerdict::Unknown => Err(ParticipationError::HistoryUnknown),
         }
-        self.fail(&reason);
+    }
+
+    fn stop_diverged(self: &Arc<Self>, diverged: LogDiverged) -> ParticipationError {
+        if self.set_participation(Participation::Diverged) {
+            let group = self.clone();
+            erased::spawn(async move {
+                let reason = record_divergence(&group.snapshots, group.shard, diverged).await;
+                group.fail(&reason);
+            });
+        }
+        ParticipationError::Diverged
     }
 
     /// Durably promises to ignore every leader below `leader_id`. Returns whether the promise holds.
@@ -134,6 +154,23 @@ impl Group {
 /// own campaign, so a leader that met it would neither step down nor lead.
 pub(crate) fn vote_for_nobody(term: u64) -> Vote {
     Vote::new(term, NO_REPLICA)
+}
+
+/// Keeps the node from starting again, and returns the reason with which it must stop.
+pub(crate) async fn record_divergence(snapshots: &SnapshotDir, shard: ShardId, diverged: LogDiverged) -> String {
+    let reason = format!(
+        "{diverged}. This node's files may hold the only copy of acknowledged writes. `rushroom node reset` sets \
+         them aside, and lets the cluster rebuild the node; see docs/operations/runbooks.md"
+    );
+    tracing::error!(shard = shard.0, "{reason}");
+    let text = format!("shard {}: {reason}\n", shard.0);
+    let disk = snapshots.disk.clone();
+    let mut data_dir = snapshots.dir.clone();
+    data_dir.pop();
+    if let Err(error) = run_blocking(move || replace_file(&disk, &data_dir, DIVERGED_FILE, text.as_bytes())).await {
+        tracing::error!(%error, "cannot mark the data directory as diverged");
+    }
+    reason
 }
 
 /// Why the node in `data_dir` has stopped, if one of its replicas has diverged.

@@ -72,6 +72,8 @@ use tokio::{
 const INITIALIZE_AFTER: Duration = Duration::from_secs(2);
 /// How often a replica that waits to initialize its group reads the round trips again.
 const INITIALIZE_POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// How often a replaced replica asks its group again whether it may be deleted.
+const RETENTION_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError> {
     validate_options(&options)?;
@@ -533,6 +535,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
         if let Some(inner) = inner.upgrade() {
             close_corrupt_replicas(&inner).await;
         }
+        let mut must_retry = false;
         let map = maps.borrow_and_update().clone();
         if let Some(map) = map {
             let Some(inner) = inner.upgrade() else { return };
@@ -559,8 +562,10 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
             if inner.map.borrow().epoch > 0 {
                 inner.publish_map(map.clone());
             }
-            if let Err(reason) = reconcile_replicas(&inner, &map).await {
-                tracing::error!(%reason, "failed to open a replica that is assigned to this node");
+            let reconciled = reconcile_replicas(&inner, &map).await;
+            must_retry = reconciled.as_ref().is_ok_and(|retained| !retained.is_empty());
+            if let Err(reason) = reconciled {
+                tracing::error!(%reason, "failed to match this node's replicas to the cluster map");
                 inner
                     .context
                     .failed
@@ -572,6 +577,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
         let changed = tokio::select! {
             changed = maps.changed() => changed,
             changed = corruptions.changed() => changed,
+            () = tokio::time::sleep(RETENTION_POLL_INTERVAL), if must_retry => Ok(()),
         };
         if changed.is_err() {
             return;

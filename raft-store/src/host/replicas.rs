@@ -8,6 +8,8 @@
 //! Removal writes a tombstone to the WAL (a creation record with replica id 0), so it survives a crash. Replica ids are
 //! never reused: a later replica of the shard on this node has a new one.
 
+mod retention;
+
 use super::{HostInner, LocalReplica, open::open_replica, repair::remedy};
 use crate::{
     error::GroupOpError,
@@ -25,7 +27,7 @@ use crate::{
 use futures_util::{StreamExt as _, future::BoxFuture, stream};
 use placement::{ClusterMap, GroupOp, NodeId, ReplicaId, ShardId};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     sync::{Arc, Weak, atomic::Ordering},
 };
@@ -38,14 +40,20 @@ const CONCURRENT_OPENS: usize = 8;
 pub(super) enum ReplicaSetError {
     #[error("{0}")]
     Open(String),
+    #[error("shard {shard}: {reason}")]
+    Diverged { shard: u32, reason: String },
     #[error("deleting a replica's log: {0}")]
     DeleteLog(io::Error),
     #[error("deleting a replica's snapshot and cold files: {0}")]
     DeleteFiles(io::Error),
 }
 
-/// Reconciles the open replicas with the map.
-pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap) -> Result<(), ReplicaSetError> {
+/// Reconciles the open replicas with the map. Returns the shards for which that must be repeated (`retention`).
+pub(super) async fn reconcile_replicas(
+    inner: &Arc<HostInner>,
+    map: &ClusterMap,
+) -> Result<BTreeSet<ShardId>, ReplicaSetError> {
+    let retained = retention::retained_shards(inner, map).await?;
     let me = inner.options.node;
     let open: Vec<Arc<LocalReplica>> = inner.replicas();
     for local in open {
@@ -66,12 +74,14 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
             Some(older) if older < ReplicaId(local.group.id) => close_replica(inner, &local).await,
             // The successor of a damaged replica keeps its cold files until it has every record.
             Some(_) if local.group.replica.cold.damage().is_some() => close_replica(inner, &local).await,
+            _ if retained.contains(&shard) => close_replica(inner, &local).await,
             _ => remove_replica(inner, &local).await?,
         }
     }
     let mut opening = Vec::new();
     for (shard, replica) in map.assigned_replicas(me) {
-        if shard == ShardId::META || inner.replica(shard).is_some() || map.is_fenced(shard) {
+        if shard == ShardId::META || inner.replica(shard).is_some() || map.is_fenced(shard) || retained.contains(&shard)
+        {
             continue;
         }
         if inner.closed_replica_id(shard) > Some(replica) {
@@ -93,7 +103,9 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
     // A failure must not cancel the others, because a half-open replica could not be shut down.
     let opened: Vec<_> = stream::iter(opening).buffer_unordered(CONCURRENT_OPENS).collect().await;
     opened.into_iter().collect::<Result<(), _>>()?;
-    for (shard, replica) in inner.unassigned_closed_replicas(map) {
+    let mut unassigned = inner.unassigned_closed_replicas(map);
+    unassigned.retain(|(shard, _)| !retained.contains(shard));
+    for (shard, replica) in unassigned {
         delete_replica_data(inner, shard).await?;
         inner.closed_logs.lock().remove(&shard.0);
         tracing::info!(
@@ -102,7 +114,7 @@ pub(super) async fn reconcile_replicas(inner: &Arc<HostInner>, map: &ClusterMap)
             "deleted a closed replica that is no longer assigned to this node"
         );
     }
-    Ok(())
+    Ok(retained)
 }
 
 /// Opens a replica, or leaves it closed if it is corrupt.

@@ -192,6 +192,8 @@ pub(crate) async fn write_single_voter_replica(
         cold.store.copy_to(&cold_dir, shard.0, replica.0)?;
         drop(cold);
         state.applied = last.index;
+        // The new group may use terms that the old one skipped.
+        state.term_jumps.clear();
         let captured = StateSnapshot::capture(&state);
         let cold = captured.cold();
         staged

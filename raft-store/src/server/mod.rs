@@ -22,7 +22,7 @@ mod snapshot_receiver;
 
 use crate::{
     codec::raft_proto,
-    group::{Group, GroupRegistry, quiescence::LogComparison},
+    group::{Group, GroupRegistry, participation::history, quiescence::LogComparison},
     liveness::NodeLiveness,
     transport::{connector::PeerIdentity, peers::PeerConnections, processes::NodeProcess},
     types::TypeConfig,
@@ -162,6 +162,12 @@ impl Raft for RaftService {
         check_sender(peer_identity(&report), report.get_ref().node)?;
         self.positions.record_data_loss(NodeId(report.get_ref().node));
         Ok(Response::new(pb::Blank {}))
+    }
+
+    async fn check_history(&self, request: Request<pb::HistoryRequest>) -> Result<Response<pb::HistoryReply>, Status> {
+        let request = request.into_inner();
+        let group = self.groups.find(request.group, request.to)?;
+        history::serve(&group, request).await.map(Response::new)
     }
 
     async fn pulse(

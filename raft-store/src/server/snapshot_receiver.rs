@@ -62,7 +62,7 @@ async fn open(
     let last = head.meta.as_ref().and_then(|meta| meta.last_log_id.as_ref());
     let vote = raft_proto::vote_from(head.vote).map_err(|error| invalid(error.to_string()))?;
     let last_id = last.and_then(|id| raft_proto::log_id_from(*id).ok());
-    let checked = group.check_leader(&vote, last_id.into_iter());
+    let checked = group.check_snapshot(&vote, last_id).await;
     checked.map_err(|error| Status::failed_precondition(error.to_string()))?;
     let id = SnapshotId {
         group: head.group,

@@ -19,6 +19,7 @@ pub(crate) mod machine;
 pub(crate) mod records;
 pub mod replicated_log;
 pub(crate) mod snapshot;
+pub(crate) mod term_jumps;
 pub(crate) mod watchers;
 
 pub use history_gap::{HistoryGap, LostAuctions};
@@ -65,6 +66,8 @@ pub struct ReplicatedState {
     pub records: RecordTable,
     /// The records that are paged out to the replica's snapshot file.
     pub(crate) stored_records: Arc<StoredRecords>,
+    /// One for each override, oldest first. The digest omits them, because releases before 0.5.0 record none.
+    pub(crate) term_jumps: Vec<term_jumps::TermJump>,
 }
 
 /// The feed epoch of a shard that was never restored.
@@ -87,6 +90,7 @@ impl ReplicatedState {
             item_media: Galleries::default(),
             records: RecordTable::default(),
             stored_records: Arc::default(),
+            term_jumps: Vec::new(),
         }
     }
 

@@ -6,7 +6,7 @@
 //!
 //! Concatenated protobuf messages decode as one, so a body is written as many small ones.
 
-use super::{FIRST_FEED_EPOCH, HistoryGap, LostAuctions, ReplicatedState, records};
+use super::{FIRST_FEED_EPOCH, HistoryGap, LostAuctions, ReplicatedState, records, term_jumps::TermJump};
 use crate::{
     codec::{self, ProtoCodec},
     storage::{
@@ -51,6 +51,7 @@ pub(crate) struct StateSnapshot {
     item_media: Galleries,
     records: RecordTable,
     stored_records: Arc<StoredRecords>,
+    term_jumps: Vec<TermJump>,
 }
 
 impl StateSnapshot {
@@ -68,6 +69,7 @@ impl StateSnapshot {
             item_media: state.item_media.clone(),
             records: state.records.clone(),
             stored_records: state.stored_records.clone(),
+            term_jumps: state.term_jumps.clone(),
         }
     }
 
@@ -144,6 +146,7 @@ impl StateSnapshot {
             item_media: self.item_media,
             records: self.records,
             stored_records: self.stored_records,
+            term_jumps: self.term_jumps,
         })
     }
 
@@ -170,6 +173,7 @@ impl StateSnapshot {
             },
             history_gaps: self.history_gaps.iter().map(ProtoCodec::to_proto).collect(),
             lost: (!self.lost_auctions.is_empty()).then(|| self.lost_auctions.to_proto()),
+            term_jumps: self.term_jumps.iter().copied().map(TermJump::to_proto).collect(),
             ..log_pb::State::default()
         };
         out.write_all(&proto.encode_to_vec())?;
@@ -306,6 +310,7 @@ pub(crate) fn from_proto(proto: log_pb::State, limits: RejectionLimits) -> io::R
             .map(|records| RecordTable::from_snapshot(proto.record_revision, records))
             .map_err(|error| invalid(error.to_string()))?,
         stored_records: Arc::default(),
+        term_jumps: proto.term_jumps.into_iter().map(TermJump::from_proto).collect(),
         item_media: codec::decode_all(proto.galleries)
             .map(Galleries::from_snapshot)
             .map_err(|error| invalid(error.to_string()))?,

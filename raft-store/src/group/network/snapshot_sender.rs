@@ -9,6 +9,7 @@ use crate::{
     metrics,
     storage::{
         compression::compress,
+        log_store::divergence::DIVERGED_CODE,
         run_blocking,
         snapshot::{VerifiedSnapshot, time_allowance},
     },
@@ -177,5 +178,8 @@ fn read_error(error: std::io::Error) -> CallError {
 }
 
 fn status_error(status: tonic::Status) -> CallError {
+    if status.message().starts_with(DIVERGED_CODE) {
+        metrics::diverged_replica();
+    }
     CallError::Unreachable(format!("{}: {}", status.code(), status.message()))
 }

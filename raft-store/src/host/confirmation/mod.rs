@@ -21,6 +21,7 @@ use crate::{
         participation::{Participation, vote_for_nobody},
     },
     metrics,
+    state::term_jumps::OVERRIDE_TERM_STEP,
     types::{Membership, ReplicaNode},
 };
 use evidence::{NodeResponse, Responses};
@@ -43,9 +44,6 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
 const DATA_LOSS_LIFETIME: Duration = Duration::from_secs(5);
 /// From this cluster version on, every member serves `GetPositions`.
 const POSITIONS_VERSION: u32 = 8;
-/// What an override adds to the term. The missing node may have seen later terms. If it returns, its entries must
-/// neither share their ids with new ones nor win an election against them.
-const OVERRIDE_TERM_STEP: u64 = 1_000_000;
 
 /// A local replica that cannot take part in its shard until other nodes respond.
 #[derive(Clone, Debug)]

@@ -23,6 +23,7 @@ use crate::{
         lookup::cold_dependencies,
         records::{self, CommitReads, PagedIn},
         snapshot::{self, StateSnapshot},
+        term_jumps::TermJump,
         watchers::Watchers,
     },
     storage::{
@@ -224,6 +225,9 @@ impl StateMachine {
                 self.apply_payload(log_id.index, logged.payload(), records)?
             }
         };
+        if let Some(jump) = self.applied.and_then(|last| TermJump::between(last, *log_id)) {
+            self.replica.state.write().term_jumps.push(jump);
+        }
         self.applied = Some(*log_id);
         let urgency = Urgency::of(log_id.index, payload, &response);
         self.replica.commit_urgency.record(log_id.index, urgency);

@@ -3,7 +3,7 @@
 //! Raft rules that out as long as a quorum remembers its writes, so openraft does not check it. It happens after an
 //! operator has given up on the only intact copy of some writes, and that copy returns.
 
-use super::{InMemoryLog, LogStore};
+use super::{InMemoryLog, LogStore, RecoveredLog};
 use crate::types::{LogId, Vote};
 
 /// The prefix of every error about a contradicted entry.
@@ -15,11 +15,24 @@ pub(crate) const DIVERGED_CODE: &str = "[diverged]";
     "{DIVERGED_CODE} the leader's log at index {index} contradicts this replica, which has committed up to {committed}"
 )]
 pub(crate) struct LogDiverged {
-    index: u64,
-    committed: u64,
+    pub(crate) index: u64,
+    pub(crate) committed: u64,
+}
+
+impl RecoveredLog {
+    /// The last entry that is known to be committed.
+    pub(crate) fn last_committed(&self) -> Option<LogId> {
+        self.committed.max(self.purged)
+    }
 }
 
 impl LogStore {
+    /// The last entry that is known to be committed.
+    pub(crate) fn last_committed(&self) -> Option<LogId> {
+        let memory = self.memory.lock();
+        memory.committed.max(memory.purged)
+    }
+
     /// Checks the ids of entries that the leader of `vote` has. A deposed leader may differ, and openraft rejects it.
     pub(crate) fn check_leader_entries(
         &self,
@@ -64,7 +77,7 @@ fn contradicts(id: LogId, own: Option<LogId>, committed: LogId) -> bool {
     replaces_committed || id.cmp(&committed) != id.index.cmp(&committed.index)
 }
 
-fn mutant_overwrites() -> bool {
+pub(crate) fn mutant_overwrites() -> bool {
     #[cfg(feature = "sim")]
     return crate::testing::is_enabled(crate::testing::Mutant::CommittedEntryOverwritten);
     #[cfg(not(feature = "sim"))]

@@ -117,6 +117,10 @@ impl Raft for FakePeer {
         Err(Status::unimplemented("the fake peer has no replicas"))
     }
 
+    async fn check_history(&self, _: Request<pb::HistoryRequest>) -> Result<Response<pb::HistoryReply>, Status> {
+        Err(Status::unimplemented("the fake peer has no replicas"))
+    }
+
     async fn pulse(
         &self,
         _: Request<Streaming<pb::NodeHeartbeat>>,
