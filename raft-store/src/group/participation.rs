@@ -61,6 +61,9 @@ impl Group {
 
     /// Changes the participation of a replica that has not diverged. Returns whether it changed.
     pub(crate) fn set_participation(&self, next: Participation) -> bool {
+        if self.shard == ShardId::META && next == Participation::Confirmed {
+            self.peers.refusals.lock().is_established = true;
+        }
         self.participation
             .send_if_modified(|current| *current != Participation::Diverged && std::mem::replace(current, next) != next)
     }

@@ -28,7 +28,7 @@ use crate::{
     storage::snapshot::rate_limit::SnapshotRateLimiter,
     transport::{
         connector::Connector,
-        processes::{NodeProcess, PeerProcesses, RefusalStreak},
+        processes::{NodeProcess, PeerProcesses, PeerRefusals},
         round_trips::{Distance, RoundTrips},
     },
 };
@@ -133,7 +133,8 @@ pub(crate) struct PeerConnections {
     /// This process, which each stream names.
     pub(crate) own_process: Option<NodeProcess>,
     pub(crate) processes: Arc<PeerProcesses>,
-    /// Receives the reason when a peer has refused this process for good.
+    pub(crate) refusals: Mutex<PeerRefusals>,
+    /// Receives the reason when the peers have refused this process for good.
     failed: watch::Sender<Option<String>>,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: Mutex<BTreeMap<(NodeId, TrafficClass), mpsc::Sender<QueuedCall>>>,
@@ -157,6 +158,7 @@ impl PeerConnections {
             edge_round_trip_ms: AtomicU64::new(0),
             own_process: None,
             processes: Arc::default(),
+            refusals: Mutex::default(),
             failed: watch::Sender::default(),
             addresses: RwLock::default(),
             links: Mutex::default(),
@@ -186,10 +188,13 @@ impl PeerConnections {
     }
 
     /// Stops this node if the end of a heartbeat stream proves that another process has its place.
-    fn stop_if_refused(&self, refusals: &mut RefusalStreak, error: Option<&Status>) {
-        let detection_time = self.options.quiesced_detection_time() + self.options.election_max * TAKEOVER_LEASES;
-        if refusals.is_final(error, detection_time + loss_allowance(ALLOWANCE_MAX_MS)) && self.failed.borrow().is_none()
-        {
+    fn stop_if_refused(&self, node: NodeId, error: Option<&Status>) {
+        let takeover_time = self.options.quiesced_detection_time() + self.options.election_max * TAKEOVER_LEASES;
+        let detection_time = takeover_time + loss_allowance(ALLOWANCE_MAX_MS);
+        let mut live_peers = self.nodes();
+        live_peers.retain(|peer| self.processes.incarnation_of(*peer).is_some() && !self.is_lost(*peer));
+        let must_stop = self.refusals.lock().must_stop(node, error, &live_peers, detection_time);
+        if must_stop && self.failed.borrow().is_none() {
             self.failed.send_replace(error.map(|error| error.message().to_owned()));
         }
     }
@@ -412,7 +417,6 @@ async fn run_heartbeat_stream(
     mut heartbeats: mpsc::Receiver<NodeHeartbeat>,
 ) {
     let (mut backoff, mut has_reported) = (RECONNECT_BACKOFF_MIN, false);
-    let mut refusals = RefusalStreak::default();
     let distance = || peers.upgrade().map(|peers| peers.round_trips.distance(node));
     loop {
         let Some(strong) = peers.upgrade() else { return };
@@ -441,7 +445,7 @@ async fn run_heartbeat_stream(
             tracing::debug!(node = node.0, ?reason, "the heartbeat stream to a peer ended");
             let Some(strong) = peers.upgrade() else { return };
             strong.drop_outdated_channel(node, TrafficClass::Control);
-            strong.stop_if_refused(&mut refusals, reason.as_ref());
+            strong.stop_if_refused(node, reason.as_ref());
             match reason {
                 Some(reason) if is_connection_refused(&reason) => {
                     strong.refused.lock().insert(node);

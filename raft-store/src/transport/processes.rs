@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A process is named by its incarnation. Raft requests and responses of any other process of that node are discarded,
-//! and a refused process stops itself. A new process gets the positions that it needs to vote only from peers that have
-//! accepted it (`host::confirmation`), so by then its predecessor can no longer reach a quorum.
+//! and a process that most peers refuse stops itself. A new process gets the positions that it needs to vote only
+//! from peers that have accepted it (`host::confirmation`), so by then its predecessor can no longer reach a quorum.
 
 use parking_lot::RwLock;
 use placement::NodeId;
@@ -22,7 +22,7 @@ use tonic::{Status, metadata::MetadataMap};
 const HEADER: &str = "rushroom-process";
 /// How many of a node's former processes are remembered.
 const SUPERSEDED_MAX: usize = 8;
-/// A process stops after this many refusals in a row. Time alone would also pass while the peer is frozen.
+/// A duplicate is refused for good after this many tries. Time alone would also pass while the peer is frozen.
 const DUPLICATE_REFUSALS: u32 = 50;
 const DUPLICATE_CODE: &str = "[duplicate_node]";
 const SUPERSEDED_CODE: &str = "[superseded]";
@@ -139,23 +139,57 @@ fn mutant_accepts_clones() -> bool {
 }
 
 /// The consecutive refusals of this process's heartbeats by one peer.
-#[derive(Default)]
-pub(super) struct RefusalStreak {
+struct RefusalStreak {
     count: u32,
-    since: Option<Instant>,
+    since: Instant,
+    latest: Instant,
+    is_reported: bool,
 }
 
-impl RefusalStreak {
-    /// Records how a heartbeat stream ended, and returns whether this process must stop. After a power loss, the peer
-    /// takes the previous process for alive during up to `detection_time`.
-    pub(super) fn is_final(&mut self, error: Option<&Status>, detection_time: Duration) -> bool {
-        let message = error.map_or("", Status::message);
-        if !message.starts_with(DUPLICATE_CODE) {
-            *self = RefusalStreak::default();
-            return message.starts_with(SUPERSEDED_CODE);
+/// Decides from the peers' refusals whether this process must stop. Safety does not depend on that, because a peer
+/// ignores the process that it refuses.
+#[derive(Default)]
+pub(crate) struct PeerRefusals {
+    streaks: BTreeMap<NodeId, RefusalStreak>,
+    /// This process has been confirmed in shard 0. It wins a tie, which a clone that only one peer accepts must lose.
+    pub(crate) is_established: bool,
+}
+
+impl PeerRefusals {
+    /// Records how the heartbeats to `node` ended, and returns whether this process must stop. After a power loss,
+    /// a peer takes the previous process for alive during up to `detection_time`.
+    pub(super) fn must_stop(
+        &mut self,
+        node: NodeId,
+        error: Option<&Status>,
+        live_peers: &[NodeId],
+        detection_time: Duration,
+    ) -> bool {
+        let reason = error.map_or("", Status::message);
+        let is_superseded = reason.starts_with(SUPERSEDED_CODE);
+        if !is_superseded && !reason.starts_with(DUPLICATE_CODE) {
+            self.streaks.remove(&node);
+            return false;
         }
-        self.count += 1;
-        self.since.get_or_insert_with(Instant::now).elapsed() > detection_time && self.count >= DUPLICATE_REFUSALS
+        let now = Instant::now();
+        // An accepted stream does not end, so acceptance shows only as the absence of further refusals.
+        self.streaks
+            .retain(|peer, streak| *peer == node || now - streak.latest <= detection_time);
+        let is_accepting = |peer: &&NodeId| **peer != node && !self.streaks.contains_key(*peer);
+        let accepting = live_peers.iter().filter(is_accepting).count();
+        let streak = self.streaks.entry(node).or_insert(RefusalStreak {
+            count: 0,
+            since: now,
+            latest: now,
+            is_reported: false,
+        });
+        streak.count = streak.count.saturating_add(1);
+        streak.latest = now;
+        let is_final = now - streak.since > detection_time && (is_superseded || streak.count >= DUPLICATE_REFUSALS);
+        if is_final && !std::mem::replace(&mut streak.is_reported, true) {
+            tracing::warn!(node = node.0, accepting, "a peer keeps refusing this process: {reason}");
+        }
+        is_final && self.streaks.len() >= accepting + usize::from(self.is_established)
     }
 }
 
@@ -203,18 +237,48 @@ mod tests {
         }
     }
 
+    const DETECTION_TIME: Duration = Duration::from_secs(3);
+    const PEERS: [NodeId; 2] = [NodeId(1), NodeId(3)];
+
     #[tokio::test(start_paused = true)]
     async fn a_restarted_process_outlasts_the_refusals_of_a_frozen_peer() {
-        let detection_time = Duration::from_secs(3);
         let duplicate = Status::from(ProcessRefusal::Duplicate(NODE));
-        let mut streak = RefusalStreak::default();
+        let mut refusals = PeerRefusals::default();
+        let mut must_stop = |error: Option<&Status>| refusals.must_stop(PEERS[0], error, &[], DETECTION_TIME);
         for _ in 1..DUPLICATE_REFUSALS {
-            assert!(!streak.is_final(Some(&duplicate), detection_time));
-            tokio::time::advance(detection_time).await;
+            assert!(!must_stop(Some(&duplicate)));
+            tokio::time::advance(DETECTION_TIME).await;
         }
-        assert!(streak.is_final(Some(&duplicate), detection_time));
-        assert!(!streak.is_final(None, detection_time));
-        assert!(!streak.is_final(Some(&duplicate), detection_time));
-        assert!(streak.is_final(Some(&ProcessRefusal::Superseded(NODE).into()), detection_time));
+        assert!(must_stop(Some(&duplicate)));
+        assert!(!must_stop(None));
+        assert!(!must_stop(Some(&duplicate)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_peer_cannot_stop_an_established_process_that_another_accepts() {
+        for refusal in [ProcessRefusal::Duplicate(NODE), ProcessRefusal::Superseded(NODE)] {
+            let error = Status::from(refusal);
+            for (is_established, refusing, live, expected) in [
+                (true, 1, 2, false),
+                (true, 2, 2, true),
+                (true, 1, 0, true),
+                (false, 1, 2, true),
+            ] {
+                let mut refusals = PeerRefusals {
+                    is_established,
+                    ..PeerRefusals::default()
+                };
+                // A single refusal stops nothing, and is forgotten unless it is repeated.
+                assert!(!refusals.must_stop(PEERS[1], Some(&error), &[], DETECTION_TIME));
+                let mut has_stopped = false;
+                for _ in 0..DUPLICATE_REFUSALS {
+                    for peer in &PEERS[..refusing] {
+                        has_stopped |= refusals.must_stop(*peer, Some(&error), &PEERS[..live], DETECTION_TIME);
+                    }
+                    tokio::time::advance(DETECTION_TIME / 4).await;
+                }
+                assert_eq!(has_stopped, expected, "{refusal:?} {is_established} {refusing} {live}");
+            }
+        }
     }
 }
