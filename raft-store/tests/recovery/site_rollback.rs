@@ -1,8 +1,8 @@
-//! Three hosts restart during an outage of the backup store, which lasts until their logs are compacted (G26).
+//! Starting hosts compare their logs with the backup store, after a long outage of it or during a move (G26).
 
 use crate::common::{TIMEOUT, TestCluster, bid, open_auction};
 use crate::storage::stale_log::copy_dir;
-use placement::ShardId;
+use placement::{MapChange, MoveStep, NodeId, ShardId};
 use raft_store::{LogBatch, RaftOptions};
 use std::time::Duration;
 
@@ -85,4 +85,44 @@ async fn a_rollback_is_found_after_a_node_failure_compaction_and_a_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_same_outage_without_a_rollback_continues_the_backup() {
     assert_eq!(Box::pin(batch_after_outage(false)).await.diverged, None);
+}
+
+async fn begin_session(cluster: &TestCluster) {
+    let begin = async {
+        while cluster.map().cluster_id == 0 {
+            for node in cluster.running.values() {
+                node.host.enable_log_backup(0);
+                node.host.join_backup_session().await;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, begin).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_empty_replica_of_a_held_move_does_not_keep_its_node_unverified() {
+    let mut cluster = TestCluster::start_three(1).await;
+    open_auction(&cluster, "bowl", 3_600_000).await;
+    begin_session(&cluster).await;
+    let stored = next_batch(&cluster).await;
+    cluster.running.values().for_each(|node| node.host.log_stored(&stored));
+
+    cluster.change_map(MapChange::PauseRebalance).await;
+    cluster.starts_unverified = true;
+    cluster.join(4).await;
+    let host = &cluster.running[&4].host;
+    cluster
+        .wait_until("node 4 has the map", |_| host.map().borrow().epoch > 0)
+        .await;
+    cluster.move_breakpoint.set(SHARD, MoveStep::Planned);
+    cluster.change_map(MapChange::Drain(NodeId(3))).await;
+    cluster.change_map(MapChange::ResumeRebalance).await;
+    cluster
+        .wait_until("node 4 has a replica", |_| host.digest(SHARD).is_some())
+        .await;
+
+    host.enable_log_backup(0);
+    assert!(host.is_unverified());
+    tokio::time::timeout(TIMEOUT, host.rule_out_rollback()).await.unwrap();
 }
