@@ -16,7 +16,7 @@ use crate::{
     rebalance::rpc::NodeReport,
     state::backup_fence::ROLLBACK_VERSION,
 };
-use placement::{AuditEntry, ClusterMap, ClusterMode, ShardId, SiteRollback};
+use placement::{AuditEntry, ClusterMap, ClusterMode, ReplicaId, ShardId, SiteRollback};
 use std::{
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
@@ -103,7 +103,10 @@ impl Host {
         let locals = self.inner.replicas();
         let is_writer = |report: &&NodeReport| report.backup.session == Some(map.backup_session);
         let writers: Vec<&NodeReport> = reports.iter().filter(is_writer).collect();
-        !writers.is_empty() && locals.iter().all(|local| continues_store(&local.group, &writers))
+        !writers.is_empty()
+            && locals
+                .iter()
+                .all(|local| continues_store(&local.group, &writers, reports))
     }
 
     /// Like [`Host::begin_backup_session`], for the history after a rollback. The same change pauses the cluster,
@@ -138,12 +141,24 @@ fn leader_report(reports: &[NodeReport], shard: ShardId) -> Option<&NodeReport> 
     reports.iter().find(|report| report.led.contains_key(&shard))
 }
 
-/// Whether a replica has all that the session's `writers` have stored. One that lags must catch up first, because the
-/// length of its leader's log proves nothing after a store outage.
-fn continues_store(group: &Group, writers: &[&NodeReport]) -> bool {
+/// Whether a replica has all that the session's `writers` have stored. A voter that lags must catch up first, because
+/// the length of its leader's log proves nothing after a store outage.
+fn continues_store(group: &Group, writers: &[&NodeReport], reports: &[NodeReport]) -> bool {
     let positions = writers
         .iter()
         .filter_map(|writer| writer.backup.shards.get(&group.shard).copied());
     let stored = positions.max_by_key(|position| position.rank()).unwrap_or_default();
-    compare(group, stored, false) == Continuity::Continues
+    match compare(group, stored, false) {
+        Continuity::Continues => true,
+        Continuity::Diverged => false,
+        // Such a replica cannot lead, and may receive no entries for as long as its move is paused.
+        Continuity::Unknown => is_non_voter(group, reports),
+    }
+}
+
+/// Whether the shard's leader reports a membership in which this replica has no vote.
+fn is_non_voter(group: &Group, reports: &[NodeReport]) -> bool {
+    let replica = ReplicaId(group.id);
+    let led = reports.iter().find_map(|report| report.led.get(&group.shard));
+    led.is_some_and(|led| led.facts.voters.iter().all(|voters| !voters.contains(&replica)))
 }
