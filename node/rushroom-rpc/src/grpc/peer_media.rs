@@ -268,6 +268,7 @@ impl PeerMedia for PeerMediaService {
             rtp: mapping.rtp,
             rate: mapping.rate,
             hop_delays_us: mapping.hop_delays_us,
+            ..Default::default()
         }))
     }
 
@@ -333,6 +334,7 @@ impl PeerMedia for PeerMediaService {
             unsupported_audio: status.unsupported_audio,
             codec_unfit_for_hls: status.codec_unfit_for_hls,
             unwatched_layers: status.unwatched_layers.into(),
+            ..Default::default()
         }))
     }
 
