@@ -6,9 +6,12 @@ use crate::stream::{LiveStream, StreamHub, Track};
 use forward::Codec;
 use forward::stream::encoder::EncoderReport;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// How long video may be absent before it has stalled. A browser repeats a still screen every second.
 const STALL_MS: u64 = 2_500;
+/// A shorter delay from capture to arrival is normal for an encoder and its uplink.
+const LAG_MIN: Duration = Duration::from_millis(500);
 
 impl Media {
     /// The reports that this node keeps for the edges.
@@ -55,6 +58,14 @@ impl Media {
         let last_packet_at_ms = |track: &Arc<Track>| track.read(|state| state.encoder.last_packet_at_ms());
         let newest_ms = tracks.iter().filter_map(last_packet_at_ms).max();
         newest_ms.is_some_and(|at_ms| self.inner.clock.ms() > at_ms + STALL_MS)
+    }
+
+    /// How old the video is when it arrives, if that is more than a healthy uplink explains. Otherwise zero.
+    pub fn source_lag(&self, auction: &str) -> Duration {
+        let video = self.ingested_stream(auction).and_then(|(_, live)| live.video());
+        let delay_us = video.and_then(|track| track.capture.delays_us().first().copied());
+        let delay = delay_us.map(|us| Duration::from_micros(us.into()));
+        delay.filter(|delay| *delay >= LAG_MIN).unwrap_or_default()
     }
 
     /// The findings for the auction's encoder, with the timing of its worst video track. `None` unless this node is the

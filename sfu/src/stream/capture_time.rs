@@ -17,6 +17,7 @@ use forward::relay::trunk::HOPS_MAX;
 use forward::rtp::Header;
 use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -203,25 +204,34 @@ impl ParentClocks {
 
 /// The video track that a viewer receives, and the offset of the viewer's RTP timestamps from the track's.
 #[derive(Default)]
-pub(crate) struct ViewerTimeline(Mutex<(Weak<Track>, u32)>);
+pub(crate) struct ViewerTimeline {
+    video: Mutex<(Weak<Track>, u32)>,
+    is_video_paused: AtomicBool,
+}
 
 impl ViewerTimeline {
     pub(crate) fn set(&self, track: &Arc<Track>, offset: u32) {
-        let mut state = self.0.lock();
+        let mut state = self.video.lock();
         if state.1 != offset || !std::ptr::eq(state.0.as_ptr(), Arc::as_ptr(track)) {
             *state = (Arc::downgrade(track), offset);
         }
     }
 
+    /// Records whether the viewer's video is paused for lack of bandwidth.
+    pub(crate) fn set_video_paused(&self, is_paused: bool) {
+        self.is_video_paused.store(is_paused, Ordering::Relaxed);
+    }
+
     /// `None` if the track has ended or has no mapping yet.
     pub(crate) fn capture_info(&self, clock: MediaClock) -> Option<CaptureInfo> {
-        let (track, offset) = self.0.lock().clone();
+        let (track, offset) = self.video.lock().clone();
         let track = track.upgrade()?;
         let mapping = track.capture.mapping()?;
         Some(CaptureInfo {
             rtp: mapping.rtp(clock.us()).wrapping_add(offset),
             rate: mapping.rate,
             delays_us: track.capture.delays_us(),
+            is_video_paused: self.is_video_paused.load(Ordering::Relaxed),
         })
     }
 }
@@ -235,6 +245,8 @@ pub struct CaptureInfo {
     pub rate: u32,
     /// Delay from capture until a frame is complete at each node on the path: the origin first, this node last.
     pub delays_us: Vec<u32>,
+    /// The viewer gets only audio, because no video layer fits its bandwidth.
+    pub is_video_paused: bool,
 }
 
 #[cfg(test)]
@@ -307,6 +319,9 @@ mod tests {
             (before..=after).contains(&(info.rtp - 1_000)),
             "{before} {info:?} {after}"
         );
+        assert!(!info.is_video_paused);
+        timeline.set_video_paused(true);
+        assert!(timeline.capture_info(clock).unwrap().is_video_paused);
         drop(track);
         assert_eq!(timeline.capture_info(clock), None, "the track has ended");
     }

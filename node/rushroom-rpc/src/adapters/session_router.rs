@@ -300,6 +300,10 @@ impl Streams for SessionRouter {
         self.peers.get(origin)?.encoder_status(auction, origin).await
     }
 
+    fn session_node(&self, session: &str) -> Option<NodeId> {
+        Some(self.locate(session).0.unwrap_or(self.me))
+    }
+
     fn hls_node(&self, auction: &AuctionId, origin: Option<NodeId>) -> Option<NodeId> {
         let standby = || self.standbys.ranked(auction.as_str()).first().copied();
         origin

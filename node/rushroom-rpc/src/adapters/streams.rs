@@ -132,6 +132,7 @@ impl Streams for StreamAdapter {
             unsupported_audio: report.unsupported_audio,
             codec_unfit_for_hls: self.media.codec_unfit_for_hls(auction.as_str()),
             video_stalled: self.media.is_video_stalled(auction.as_str()),
+            source_lag_ms: self.media.source_lag(auction.as_str()).as_millis() as u64,
             unwatched_layers: self.media.unwatched_layers(auction.as_str()),
         })
     }
@@ -162,6 +163,7 @@ impl Streams for StreamAdapter {
             rtp: captured.rtp,
             rate: captured.rate,
             hop_delays_us: captured.delays_us,
+            is_video_paused: captured.is_video_paused,
         })
     }
 }

@@ -76,6 +76,7 @@ impl PeerClient {
             rtp: reply.rtp.wrapping_add(ticks as u32),
             rate: reply.rate,
             hop_delays_us: reply.hop_delays_us,
+            is_video_paused: reply.is_video_paused,
         })
     }
 
@@ -132,6 +133,7 @@ impl PeerClient {
             b_frames: reply.b_frames,
             keyframe_interval_ms: reply.keyframe_interval_ms,
             video_stalled: reply.video_stalled,
+            source_lag_ms: reply.source_lag_ms,
             ignores_keyframe_requests: reply.ignores_keyframe_requests,
             delays_viewers: reply.delays_viewers,
             large_packets: reply.large_packets,
@@ -268,7 +270,7 @@ impl PeerMedia for PeerMediaService {
             rtp: mapping.rtp,
             rate: mapping.rate,
             hop_delays_us: mapping.hop_delays_us,
-            ..Default::default()
+            is_video_paused: mapping.is_video_paused,
         }))
     }
 
@@ -334,7 +336,7 @@ impl PeerMedia for PeerMediaService {
             unsupported_audio: status.unsupported_audio,
             codec_unfit_for_hls: status.codec_unfit_for_hls,
             unwatched_layers: status.unwatched_layers.into(),
-            ..Default::default()
+            source_lag_ms: status.source_lag_ms,
         }))
     }
 

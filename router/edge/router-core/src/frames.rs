@@ -245,6 +245,9 @@ pub struct CaptureBody {
     pub rate: u32,
     pub s: f64,
     pub legs_ms: Vec<f64>,
+    /// `true` while video is paused for lack of bandwidth and audio continues. Absent otherwise.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
 }
 
 /// Serializes a frame, which cannot fail for these types.

@@ -23,6 +23,16 @@ async fn capture_maps_rtp_time_to_the_ping_clock() {
 }
 
 #[tokio::test]
+async fn capture_says_when_video_is_paused() {
+    let kit = TestEdge::new().await;
+    let mut ws = kit.socket().await;
+    for (media, paused) in [("view-tea", None), ("view-paused", Some(json!(true)))] {
+        ws.send(json!({"t": "capture", "media": media})).await;
+        assert_eq!(ws.until(&["capture"]).await["line"].get("paused"), paused.as_ref());
+    }
+}
+
+#[tokio::test]
 async fn an_unknown_session_has_no_mapping() {
     let kit = TestEdge::new().await;
     let mut ws = kit.socket().await;

@@ -26,6 +26,8 @@ pub struct CaptureMapping {
     pub rate: u32,
     /// Delay from capture until a frame is complete at each node on the path, from the origin to this node.
     pub hop_delays_us: Vec<u32>,
+    /// The viewer gets only audio, because no video layer fits its bandwidth.
+    pub is_video_paused: bool,
 }
 
 /// Measurements of a publisher's video encoder. The default means that nothing is wrong or known.
@@ -49,6 +51,8 @@ pub struct EncoderStatus {
     pub unwatched_layers: u8,
     /// The video has stopped, although the publisher is still connected.
     pub video_stalled: bool,
+    /// How far the source's media time has fallen behind the wall clock.
+    pub source_lag_ms: u64,
 }
 
 /// A request for one file of a live stream's HLS presentation.
@@ -132,6 +136,10 @@ pub trait Streams: Send + Sync + 'static {
     /// Measurements of the auction's publisher, which is connected to `origin`.
     async fn encoder_status(&self, _auction: &AuctionId, _origin: NodeId) -> Result<EncoderStatus, PortError> {
         Ok(EncoderStatus::default())
+    }
+    /// The node that a session id names.
+    fn session_node(&self, _session: &str) -> Option<NodeId> {
+        None
     }
     /// Replaces the report on an auction's encoder, which every edge can read even without a stream. Best effort.
     async fn put_ingest_report(&self, _auction: &AuctionId, _report: String) {}

@@ -20,6 +20,9 @@ use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
+/// The lag from which the seller is warned.
+const LAG_WARNING_MS: u64 = 2_000;
+
 /// An encoder setting that the seller should change.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -32,6 +35,8 @@ pub(crate) enum EncoderWarning {
     LargePackets,
     /// The audio is not Opus, so the stream has only video.
     UnsupportedAudio,
+    /// The video arrives 2 s or more late, because the encoder or its uplink is too slow.
+    SourceLagging,
 }
 
 /// Measurements of the seller's video encoder.
@@ -51,6 +56,8 @@ pub struct EncoderBody {
     codec_unfit_for_hls: bool,
     /// A bit mask of the simulcast layers that nobody watches, which the encoder may pause. Bit 0 is the lowest layer.
     unwatched_layers: u8,
+    /// How far the video has fallen behind real time before it reaches the server. 0 if it keeps up.
+    lag_ms: u64,
 }
 
 impl EncoderBody {
@@ -60,6 +67,7 @@ impl EncoderBody {
             status.delays_viewers.then_some(EncoderWarning::LongKeyframeInterval),
             status.large_packets.then_some(EncoderWarning::LargePackets),
             status.unsupported_audio.then_some(EncoderWarning::UnsupportedAudio),
+            (status.source_lag_ms >= LAG_WARNING_MS).then_some(EncoderWarning::SourceLagging),
         ];
         EncoderBody {
             problem,
@@ -68,6 +76,7 @@ impl EncoderBody {
             ignores_keyframe_requests: status.ignores_keyframe_requests,
             codec_unfit_for_hls: status.codec_unfit_for_hls,
             unwatched_layers: status.unwatched_layers,
+            lag_ms: status.source_lag_ms,
         }
     }
 }
@@ -96,4 +105,23 @@ pub async fn status(
     )
     .await;
     Ok(axum::Json(EncoderBody::new(status, problem)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_lag_of_two_seconds_is_a_warning() {
+        for (source_lag_ms, warnings) in [(0, json!([])), (1_999, json!([])), (2_000, json!(["source_lagging"]))] {
+            let status = EncoderStatus {
+                source_lag_ms,
+                ..EncoderStatus::default()
+            };
+            let body = json!(EncoderBody::new(status, None));
+            assert_eq!(body["lag_ms"], source_lag_ms);
+            assert_eq!(body["warnings"], warnings);
+        }
+    }
 }

@@ -153,6 +153,13 @@ async fn reported_problem(
     let IngestReport::Accepted { session } = report else {
         return Some(problem);
     };
+    // A stream that is down for lack of frames keeps its session.
+    if let Some(node) = streams.session_node(&session)
+        && let Ok(Ok(status)) = timeout(CALL_TIMEOUT, streams.encoder_status(auction, node)).await
+        && status.video_stalled
+    {
+        return Some(EncoderProblem::NoVideo);
+    }
     // A session that has ended is not expected to send anything.
     let probe = streams.patch(&session, ice_session::probe_fragment("none"));
     let is_open = matches!(

@@ -71,6 +71,7 @@ fn capture_frame(media: &str, mapping: Option<CaptureMapping>, uptime: &Uptime) 
             .iter()
             .map(|us| f64::from(*us) / 1_000.0)
             .collect(),
+        paused: captured.is_video_paused,
     });
     encode(&ServerFrame::Capture { media, line })
 }

@@ -171,6 +171,7 @@ impl Streams for Fake {
             rtp: 7,
             rate: 90_000,
             hop_delays_us: vec![12_500, 40_000],
+            is_video_paused: session.ends_with("-paused"),
         })
     }
 }
