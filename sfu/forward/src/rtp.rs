@@ -18,6 +18,10 @@ pub const FIXED_HEADER_LEN: usize = 12;
 const PAD_MIN_PAYLOAD: usize = 400;
 const PAD_MULTIPLE: usize = 8;
 
+/// The maximum playout delay, which leaves the receiver free to adapt. A tight one would override its lip sync, and up
+/// to 500 ms with a minimum of 0 makes libwebrtc render frames as they arrive.
+const PLAYOUT_DELAY_MAX_MS: u16 = 10_000;
+
 /// The input is not a valid RTP packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MalformedPacket;
@@ -176,6 +180,17 @@ pub struct HeaderRewrite {
     pub ssrc: u32,
     /// TWCC extension id (1..=14) and transport-wide sequence number, if the subscriber negotiated TWCC.
     pub twcc: Option<(u8, u16)>,
+    /// The playout delay to signal, if any.
+    pub playout_delay: Option<PlayoutDelay>,
+}
+
+/// libwebrtc's `playout-delay` header extension: a minimum and a maximum, each 12 bits in units of 10 ms.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct PlayoutDelay {
+    /// Extension id (1..=14).
+    pub id: u8,
+    /// The least time for which the receiver should buffer a frame.
+    pub min_ms: u16,
 }
 
 fn write_fixed_header(header: &Header, rewritten: HeaderRewrite, out: &mut Vec<u8>) {
@@ -186,12 +201,23 @@ fn write_fixed_header(header: &Header, rewritten: HeaderRewrite, out: &mut Vec<u
     out.extend_from_slice(&rewritten.ssrc.to_be_bytes());
 }
 
-/// Appends the TWCC element, if any, to the extension block at `start`.
-fn write_twcc(rewritten: HeaderRewrite, start: usize, out: &mut Vec<u8>) {
+/// Appends the TWCC and playout delay elements, if any, to the extension block at `start`.
+fn write_own_elements(rewritten: HeaderRewrite, start: usize, out: &mut Vec<u8>) {
     if let Some((id @ 1..=14, number)) = rewritten.twcc {
         begin_extension(start, out);
         out.push((id << 4) | 1);
         out.extend_from_slice(&number.to_be_bytes());
+    }
+    if let Some(PlayoutDelay {
+        id: id @ 1..=14,
+        min_ms,
+    }) = rewritten.playout_delay
+    {
+        let min = u32::from(min_ms.min(PLAYOUT_DELAY_MAX_MS) / 10);
+        let max = u32::from(PLAYOUT_DELAY_MAX_MS / 10);
+        begin_extension(start, out);
+        out.push((id << 4) | 2);
+        out.extend_from_slice(&((min << 12) | max).to_be_bytes()[1..]);
     }
 }
 
@@ -220,7 +246,7 @@ pub fn rewrite_rtx(raw: &[u8], header: &Header, rewritten: HeaderRewrite, origin
     let begin = out.len();
     write_fixed_header(header, rewritten, out);
     let start = out.len();
-    write_twcc(rewritten, start, out);
+    write_own_elements(rewritten, start, out);
     end_extension(begin, start, out);
     let length = out.len() - begin;
     out.extend_from_slice(&original.to_be_bytes());
@@ -262,7 +288,7 @@ pub fn rewrite(
             }
         }
     }
-    write_twcc(rewritten, start, out);
+    write_own_elements(rewritten, start, out);
     end_extension(begin, start, out);
     let length = out.len() - begin;
     let payload = raw.get(header.payload.clone()).unwrap_or(&[]);
@@ -295,6 +321,7 @@ mod tests {
         timestamp: 4,
         ssrc: 5,
         twcc: None,
+        playout_delay: None,
     };
 
     #[test]
@@ -369,6 +396,22 @@ mod tests {
     }
 
     #[test]
+    fn a_playout_delay_of_zero_keeps_a_large_maximum() {
+        let raw = packet(&[], b"xyz");
+        let rewritten = HeaderRewrite {
+            twcc: Some((3, 0x0102)),
+            playout_delay: Some(PlayoutDelay { id: 5, min_ms: 0 }),
+            ..REWRITTEN
+        };
+        let mut out = Vec::new();
+        let length = rewrite_rtx(&raw, &Header::parse(&raw).unwrap(), rewritten, 7, &mut out);
+        assert_eq!(
+            out[FIXED_HEADER_LEN..length],
+            [0xbe, 0xde, 0, 2, 0x31, 1, 2, 0x52, 0, 0x03, 0xe8, 0]
+        );
+    }
+
+    #[test]
     fn pads_large_packets_to_a_multiple_of_eight() {
         let sizes = [
             (399, 411),
@@ -422,7 +465,7 @@ mod tests {
         ) {
             let mut raw = packet(&[0xbe, 0xde, 0, 1, 0x12, 1, 2, 3], &payload);
             raw[1] = (u8::from(marker) << 7) | 96;
-            let rewritten = HeaderRewrite { payload_type, sequence, timestamp, ssrc, twcc: None };
+            let rewritten = HeaderRewrite { payload_type, sequence, timestamp, ssrc, twcc: None, playout_delay: None };
             let header = Header::parse(&raw).unwrap();
             let mut out = Vec::new();
             rewrite(&raw, &header, rewritten, &ExtensionMap::NONE.map(1, 5), &mut out);
@@ -430,7 +473,7 @@ mod tests {
             prop_assert_eq!(&out[parsed.payload.clone()], &payload[..]);
             prop_assert_eq!(parsed.marker, marker);
             let got = HeaderRewrite { payload_type: parsed.payload_type, sequence: parsed.sequence,
-                timestamp: parsed.timestamp, ssrc: parsed.ssrc, twcc: None };
+                timestamp: parsed.timestamp, ssrc: parsed.ssrc, twcc: None, playout_delay: None };
             prop_assert_eq!(got, rewritten);
         }
     }

@@ -3,5 +3,7 @@
 pub mod codec_munger;
 pub mod opus;
 pub mod pacer;
+pub mod playout;
+pub mod red;
 pub mod retransmit;
 pub mod rtp_munger;

@@ -68,10 +68,18 @@ pub(crate) struct Section {
     fmtp: BTreeMap<u8, String>,
     /// Id of the TWCC header extension, if offered.
     pub(crate) twcc_id: Option<u8>,
+    /// Id of the playout delay header extension, if offered.
+    pub(crate) playout_delay_id: Option<u8>,
+    /// The payload type of redundant audio (RFC 2198), if offered.
+    red: Option<u8>,
 }
 
 /// The header extension for transport-wide congestion control (TWCC).
 pub(crate) const TWCC_URI: &str = "http://www.ietf.org/id/draft-holmer-rmcat-transport-wide-cc-extensions-01";
+/// The header extension with which a sender sets the receiver's playout delay.
+pub(crate) const PLAYOUT_DELAY_URI: &str = "http://www.webrtc.org/experiments/rtp-hdrext/playout-delay";
+/// The `a=rtpmap` value of redundant Opus.
+pub(crate) const RED_RTPMAP: &str = "red/48000/2";
 
 /// A validated offer.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -168,6 +176,8 @@ impl OfferParser {
             rtx: Vec::new(),
             fmtp: BTreeMap::new(),
             twcc_id: None,
+            playout_delay_id: None,
+            red: None,
         });
         Ok(())
     }
@@ -209,10 +219,15 @@ impl Section {
             "recvonly" => self.sends = false,
             "inactive" => (self.receives, self.sends) = (false, false),
             "extmap" => {
-                if let Some((id, TWCC_URI)) = value.split_once(' ') {
-                    let id = id.split('/').next().and_then(|id| id.parse().ok());
+                if let Some((id, uri)) = value.split_once(' ') {
+                    let id = id.split('/').next().and_then(|id| id.parse::<u8>().ok());
                     // Only these ids fit the one-byte header form (RFC 8285).
-                    self.twcc_id = id.filter(|id| (1..=14).contains(id));
+                    let id = id.filter(|id| (1..=14).contains(id));
+                    match uri {
+                        TWCC_URI => self.twcc_id = id,
+                        PLAYOUT_DELAY_URI => self.playout_delay_id = id,
+                        _ => {}
+                    }
                 }
             }
             "rtpmap" => {
@@ -234,12 +249,14 @@ impl Section {
     fn add_format(&mut self, payload_type: u8, map: &str) {
         let is_listed = self.listed.split(' ').any(|listed| listed.parse() == Ok(payload_type));
         let is_taken = self.rtx.contains(&payload_type) || self.formats.iter().any(|f| f.payload_type == payload_type);
-        if !is_listed || is_taken {
+        if !is_listed || is_taken || self.red == Some(payload_type) {
             return;
         }
         let codec = map.split('/').next().and_then(Codec::by_name);
         if map.starts_with("rtx/") {
             self.rtx.push(payload_type);
+        } else if self.kind == Kind::Audio && map.eq_ignore_ascii_case(RED_RTPMAP) {
+            self.red = self.red.or(Some(payload_type));
         } else if let Some(codec) = codec.filter(|codec| codec.is_video() == (self.kind == Kind::Video)) {
             self.formats.push(Format {
                 payload_type,
@@ -249,6 +266,14 @@ impl Section {
                 rtx: None,
             });
         }
+    }
+
+    /// The RED payload type, if its parameters (such as `111/111`) name only the first format, which is the one in use.
+    pub(crate) fn red_payload_type(&self) -> Option<u8> {
+        let red = self.red?;
+        let opus = self.formats.first()?.payload_type;
+        let mut blocks = self.fmtp.get(&red)?.split('/');
+        blocks.all(|block| block.parse() == Ok(opus)).then_some(red)
     }
 
     /// Links formats to their parameters and RTX payload types. Attributes may come in any order, so this runs after

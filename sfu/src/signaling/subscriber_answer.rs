@@ -6,7 +6,7 @@
 
 use crate::MediaError;
 use crate::signaling::candidates::Candidates;
-use crate::signaling::sdp::{Format, Kind, Offer, Section, Setup, TWCC_URI};
+use crate::signaling::sdp::{Format, Kind, Offer, PLAYOUT_DELAY_URI, RED_RTPMAP, Section, Setup, TWCC_URI};
 use forward::Codec;
 use std::fmt::Write as _;
 
@@ -19,6 +19,10 @@ pub(crate) struct NegotiatedMedia {
     pub(crate) rtx_ssrc: u32,
     /// Id of the TWCC header extension, if negotiated.
     pub(crate) twcc_id: Option<u8>,
+    /// Id of the playout delay header extension, if negotiated.
+    pub(crate) playout_delay_id: Option<u8>,
+    /// Payload type of redundant audio (RFC 2198), if negotiated.
+    pub(crate) red_payload_type: Option<u8>,
     formats: Vec<Format>,
 }
 
@@ -134,6 +138,10 @@ fn write_formats(out: &mut String, media: &NegotiatedMedia) {
             let _ = write!(out, "a=rtpmap:{rtx} rtx/90000\r\na=fmtp:{rtx} apt={payload_type}\r\n");
         }
     }
+    if let (Some(red), Some(format)) = (media.red_payload_type, media.formats.first()) {
+        let opus = format.payload_type;
+        let _ = write!(out, "a=rtpmap:{red} {RED_RTPMAP}\r\na=fmtp:{red} {opus}/{opus}\r\n");
+    }
 }
 
 fn write_section(
@@ -163,7 +171,8 @@ fn write_section(
         .formats
         .iter()
         .flat_map(|f| [Some(f.payload_type), f.rtx])
-        .flatten();
+        .flatten()
+        .chain(media.red_payload_type);
     let types: Vec<String> = types.map(|payload_type| payload_type.to_string()).collect();
     let _ = write!(out, "m={name} {} {protocol} {}\r\n", address.port(), types.join(" "));
     let _ = write!(
@@ -179,6 +188,9 @@ fn write_section(
     );
     if let Some(id) = media.twcc_id {
         let _ = write!(out, "a=extmap:{id} {TWCC_URI}\r\n");
+    }
+    if let Some(id) = media.playout_delay_id {
+        let _ = write!(out, "a=extmap:{id} {PLAYOUT_DELAY_URI}\r\n");
     }
     write_formats(out, media);
     let has_rtx = media.formats.iter().any(|format| format.rtx.is_some());
@@ -219,14 +231,20 @@ pub(crate) fn answer(
             // Audio has no RTX, because a retransmission would arrive too late.
             formats.iter_mut().for_each(|format| format.rtx = None);
         }
-        accepted.push(usable.then_some(NegotiatedMedia {
-            video,
-            ssrc: if video { ssrcs.video } else { ssrcs.audio },
-            rtx_ssrc: ssrcs.rtx,
-            // Audio's bitrate is negligible, so TWCC covers only video.
-            twcc_id: section.twcc_id.filter(|_| video),
-            formats,
-        }));
+        accepted.push(
+            usable.then_some(NegotiatedMedia {
+                video,
+                ssrc: if video { ssrcs.video } else { ssrcs.audio },
+                rtx_ssrc: ssrcs.rtx,
+                // Audio's bitrate is negligible, so TWCC covers only video.
+                twcc_id: section.twcc_id.filter(|_| video),
+                playout_delay_id: section
+                    .playout_delay_id
+                    .filter(|id| video && section.twcc_id != Some(*id)),
+                red_payload_type: section.red_payload_type(),
+                formats,
+            }),
+        );
     }
     if accepted.iter().all(Option::is_none) {
         return Err(MediaError::NoCodec(
@@ -273,7 +291,7 @@ pub(crate) fn is_client(setup: Setup) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::fixtures::offer;
+    use crate::testing::fixtures::{offer, offer_with_loss_protection};
 
     static CANDIDATES: std::sync::LazyLock<Candidates> = std::sync::LazyLock::new(|| Candidates {
         udp: vec!["127.0.0.1:4000".parse().unwrap()],
@@ -315,6 +333,26 @@ mod tests {
             [false, true]
         );
         assert!(sdp.contains(rtx) && sdp.contains("a=ssrc-group:FID 9 11\r\n") && sdp.contains("a=ssrc:11 cname:"));
+    }
+
+    #[test]
+    fn red_and_playout_delay_are_answered_only_if_usable() {
+        let answer_to = |text: &str| {
+            answer(&Offer::parse(text, 65_536).unwrap(), &local(None), true)
+                .unwrap()
+                .0
+        };
+        let offered = offer_with_loss_protection();
+        let sdp = answer_to(&offered);
+        assert!(sdp.contains("m=audio 4000 UDP/TLS/RTP/SAVPF 111 63\r\n"));
+        assert!(sdp.contains("a=rtpmap:63 red/48000/2\r\na=fmtp:63 111/111\r\n"));
+        assert!(sdp.contains(&format!("a=extmap:5 {PLAYOUT_DELAY_URI}\r\n")));
+        for unusable in [
+            offered.replace("111/111", "111/0").replace("extmap:5", "extmap:15"),
+            offered.replace("111 63 0", "111 0").replace("extmap:5", "extmap:3"),
+        ] {
+            assert_eq!(answer_to(&unusable), answer_to(&offer()));
+        }
     }
 
     #[test]

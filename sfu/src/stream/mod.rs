@@ -32,6 +32,7 @@ use forward::stream::encoder::EncoderMonitor;
 use forward::stream::gop::GopTracker;
 use forward::stream::keyframe::KeyframeThrottle;
 use forward::stream::packet_cache::{InsertOutcome, PacketCache};
+use forward::subscriber::playout::RepairHistory;
 use parking_lot::Mutex;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
@@ -73,8 +74,24 @@ pub(crate) struct TrackState {
     pub(crate) ring: PacketCache<Arc<StoredPacket>>,
     pub(crate) gop: GopTracker,
     pub(crate) encoder: EncoderMonitor,
+    /// How late holes in a video ring were filled, which covers every link before this node.
+    pub(crate) repairs: RepairHistory,
     throttle: KeyframeThrottle,
     meter: BitrateMeter,
+}
+
+impl TrackState {
+    /// If video packet `sequence` has just filled a hole, how much later it arrived than its successor implies.
+    fn lateness_ms(&self, sequence: u64) -> Option<u64> {
+        const SEARCH_PACKETS: u64 = 64;
+        const TICKS_PER_MS: u64 = 90;
+        let last = self.ring.newest()?.min(sequence + SEARCH_PACKETS);
+        let next = (sequence + 1..=last).find_map(|number| self.ring.get(number))?;
+        let packet = self.ring.get(sequence)?;
+        let waited_ms = packet.at.saturating_duration_since(next.at).as_millis() as u64;
+        let ahead_ticks = next.header.timestamp.wrapping_sub(packet.header.timestamp) as i32;
+        Some(waited_ms + u64::try_from(ahead_ticks).unwrap_or(0) / TICKS_PER_MS)
+    }
 }
 
 /// One audio track, video track or simulcast layer.
@@ -109,6 +126,7 @@ impl Track {
             ring: PacketCache::new(ring),
             gop: GopTracker::default(),
             encoder: EncoderMonitor::default(),
+            repairs: RepairHistory::default(),
             throttle: KeyframeThrottle::new(keyframe_gap_ms),
             meter: BitrateMeter::default(),
         };
@@ -162,6 +180,11 @@ impl Track {
 
     pub(crate) fn read<R>(&self, f: impl FnOnce(&TrackState) -> R) -> R {
         f(&self.state.lock())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn record_repair(&self, lateness_ms: u64, now_ms: u64) {
+        self.state.lock().repairs.record(lateness_ms, now_ms);
     }
 
     /// Clears the cache when a relay resubscribes to the track. The old packets are not contiguous with the new ones,
@@ -222,6 +245,13 @@ impl Track {
         let mut state = self.state.lock();
         if state.ring.insert(sequence, stored) != InsertOutcome::Stored {
             return (false, false);
+        }
+        // A GOP from the parent arrives behind live packets without having been lost.
+        if has_video
+            && !state.gop.is_pending()
+            && let Some(lateness_ms) = state.lateness_ms(sequence)
+        {
+            state.repairs.record(lateness_ms, now);
         }
         state.meter.packet(length, now);
         if has_video {

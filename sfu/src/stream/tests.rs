@@ -213,3 +213,25 @@ fn ending_an_older_stream_keeps_the_current_one() {
     assert!(hub.live.load().is_some());
     assert!(hub.clear_live("s") && hub.is_idle());
 }
+
+#[test]
+fn a_filled_hole_is_as_late_as_its_successor_implies() {
+    let track = Track::new(0, Codec::Vp8, String::new(), 64, 0);
+    let start = Instant::now();
+    // Each packet is a frame of 40 ms.
+    let arrive = |sequence: u16, lateness_ms: u64| {
+        let now_ms = u64::from(sequence) * 40 + lateness_ms;
+        let raw = packet(sequence, sequence == 0);
+        let mut header = Header::parse(&raw).unwrap();
+        header.timestamp = u32::from(sequence) * 3_600;
+        let at = start + Duration::from_millis(now_ms);
+        track.insert(sequence.into(), Arc::new(StoredPacket { raw, header, at }), now_ms);
+        track.read(|state| state.repairs.lateness_ms(now_ms))
+    };
+    arrive(0, 0);
+    arrive(2, 0);
+    arrive(1, 290);
+    assert_eq!(arrive(32, 0), 0, "one incident");
+    assert_eq!(arrive(30, 330), 330);
+    assert_eq!(arrive(30, 600), 330, "a duplicate fills no hole");
+}

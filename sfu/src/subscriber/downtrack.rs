@@ -12,6 +12,7 @@
 //! ```
 
 pub(crate) mod audio;
+mod playout;
 
 use crate::metrics;
 use crate::net::send_batch::SendBatch;
@@ -26,6 +27,8 @@ use forward::rtp::{Header, HeaderRewrite};
 use forward::stream::gop::ReplayPlan;
 use forward::subscriber::codec_munger::CodecMunger;
 use forward::subscriber::pacer::Pacer;
+use forward::subscriber::playout::PlayoutController;
+use forward::subscriber::red::RedundancyPolicy;
 use forward::subscriber::retransmit::RetransmitLimiter;
 use forward::subscriber::rtp_munger::RtpMunger;
 use std::sync::Arc;
@@ -77,8 +80,9 @@ pub(crate) struct DownTrack {
     position: Position,
     pace: Pacer,
     missing: Vec<u64>,
-    /// Audio before this sequence number is not merged.
-    merge_from: u64,
+    /// While it asks for redundancy, audio is not merged, even for a viewer without RED.
+    redundancy: RedundancyPolicy,
+    playout: PlayoutController,
     sent_at: Option<Instant>,
     /// Whether the last packet sent ended a frame.
     at_frame_end: bool,
@@ -111,7 +115,8 @@ impl DownTrack {
             position: Position::Unbound,
             pace: Pacer::default(),
             missing: Vec::new(),
-            merge_from: 0,
+            redundancy: RedundancyPolicy::default(),
+            playout: PlayoutController::default(),
             sent_at: None,
             at_frame_end: true,
             packets: 0,
@@ -153,7 +158,7 @@ impl DownTrack {
         self.track = Some(TrackGuard::new(hub, track));
         self.target = None;
         self.missing.clear();
-        self.merge_from = 0;
+        self.redundancy = RedundancyPolicy::default();
         let age_max = hub.replay_age_ms;
         self.position = if track.codec.is_video() {
             Position::Waiting(track.read(|state| {
@@ -379,13 +384,15 @@ impl DownTrack {
     }
 
     fn send(&mut self, track: &Track, number: u64, stored: &StoredPacket, ctx: &mut SendContext<'_>) -> bool {
-        self.send_parsed(track, number, &stored.raw, &stored.header, ctx)
+        self.send_redundant(track, number, stored, ctx)
+            .unwrap_or_else(|| self.send_parsed(track, number, self.payload_type, &stored.raw, &stored.header, ctx))
     }
 
     fn send_parsed(
         &mut self,
         track: &Track,
         number: u64,
+        payload_type: u8,
         raw: &[u8],
         header: &Header,
         ctx: &mut SendContext<'_>,
@@ -394,11 +401,12 @@ impl DownTrack {
             return false;
         };
         let stamp = HeaderRewrite {
-            payload_type: self.payload_type,
+            payload_type,
             sequence: index as u16,
             timestamp,
             ssrc: self.negotiated.ssrc,
             twcc: self.twcc_sequence(track, raw.len(), ctx),
+            playout_delay: self.playout_delay(),
         };
         let payload = raw.get(header.payload.clone()).unwrap_or(&[]);
         let packet = OutgoingPacket {
@@ -440,6 +448,7 @@ impl DownTrack {
             timestamp,
             ssrc: self.negotiated.rtx_ssrc,
             twcc: self.twcc_sequence(track, stored.raw.len(), ctx),
+            playout_delay: self.playout_delay(),
         };
         let packet = OutgoingPacket {
             raw: &stored.raw,

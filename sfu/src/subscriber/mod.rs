@@ -317,7 +317,7 @@ impl Viewer {
                     fraction_lost,
                     lsr,
                     dlsr,
-                } => self.on_reception_report(ssrc, fraction_lost, lsr, dlsr),
+                } => self.on_reception_report(ssrc, fraction_lost, lsr, dlsr, clock),
                 RtcpMessage::Twcc(body) => {
                     if twcc.parse(body) {
                         self.on_twcc(twcc, clock);
@@ -429,20 +429,35 @@ impl Viewer {
                 }
             }
             *retransmits += 1;
+            downtrack.on_nack_served(source, &stored, clock);
             sent += u64::from(downtrack.retransmit(&track, source, &stored, &mut ctx));
         }
         metrics::retransmitted(PeerKind::Viewer, sent);
     }
 
     /// Updates the loss and round-trip time from a reception report block (RFC 3550, section 6.4.1).
-    fn on_reception_report(&mut self, ssrc: u32, fraction_lost: u8, lsr: u32, dlsr: u32) {
-        let mut downtracks = self.downtracks.iter_mut();
+    fn on_reception_report(&mut self, ssrc: u32, fraction_lost: u8, lsr: u32, dlsr: u32, clock: MediaClock) {
+        let mut downtracks = self.downtracks.iter();
         let Some(downtrack) = downtracks.find(|downtrack| downtrack.negotiated.ssrc == ssrc) else {
             return;
         };
-        downtrack.on_loss_report(fraction_lost);
+        // Browsers report on video more often than on audio, so its loss protects the audio too. Loss before this node
+        // does not count: every viewer reports it, and RED would not help.
+        if fraction_lost > 0
+            && downtrack.upstream_lateness_ms(clock.ms()) == 0
+            && let Some(audio) = self.downtracks.iter_mut().find(|downtrack| !downtrack.negotiated.video)
+        {
+            audio.on_loss_report(fraction_lost);
+        }
         if let Some(trip) = ntp_now().and_then(|now| round_trip((now >> 16) as u32, lsr, dlsr)) {
             self.rtt_ms = trip;
+        }
+    }
+
+    /// Moves the video's playout delay towards what the links need.
+    pub(crate) fn update_playout_delay(&mut self, now_ms: u64) {
+        for downtrack in &mut self.downtracks {
+            downtrack.update_playout_delay(self.rtt_ms, now_ms);
         }
     }
 

@@ -141,6 +141,14 @@ pub(crate) fn offer() -> String {
     )
 }
 
+/// Like `offer`, with RED as payload type 63 and the playout delay as extension 5.
+#[cfg(test)]
+pub(crate) fn offer_with_loss_protection() -> String {
+    let red = "111 63 0\r\na=rtpmap:63 red/48000/2\r\na=fmtp:63 111/111\r\n";
+    let with_red = offer().replace("111 0\r\n", red);
+    format!("{with_red}a=extmap:5 {}\r\n", crate::signaling::sdp::PLAYOUT_DELAY_URI)
+}
+
 /// The SSRCs of viewer `number`.
 pub(crate) fn ssrcs(number: u64) -> Ssrcs {
     Ssrcs::from(number as u32 * 4)

@@ -6,4 +6,6 @@ mod audio_batching;
 pub mod bench;
 pub(crate) mod fixtures;
 #[cfg(test)]
+mod loss_protection;
+#[cfg(test)]
 mod no_alloc;

@@ -374,6 +374,7 @@ impl Worker {
             } else if !self.is_handshaker {
                 viewer.set_shed_layers(self.overload.shed_level());
                 viewer.select_layer(self.clock);
+                viewer.update_playout_delay(self.clock.ms());
                 viewer.send_reports(now, self.clock, &mut self.send_batch);
             }
         }

@@ -13,6 +13,7 @@ const REWRITE: HeaderRewrite = HeaderRewrite {
     timestamp: 2,
     ssrc: 3,
     twcc: Some((9, 4)),
+    playout_delay: None,
 };
 
 /// A packet that parses must keep its payload and its mapped extensions when it is forwarded or retransmitted.

@@ -8,12 +8,14 @@
 //! A GSO batch may end with one shorter datagram, so the waiting frames are merged into one packet. Merging renumbers
 //! the stream, after which earlier packets can no longer be sent. A lost merged packet also takes more audio with it
 //! than in-band FEC restores. Frames therefore stay separate after loss on either side of this node.
+//! A viewer that reports loss gets them as RED, if it offered that.
 
 use super::{DownTrack, MISSING_MAX, Position, SendContext, payload};
 use crate::stream::{StoredPacket, Track};
 use crate::subscriber::{PacketRange, SendOutcome};
 use forward::rtp::Header;
 use forward::subscriber::opus::{MERGED_LEN_MAX, Repacketizer};
+use forward::subscriber::red::{self, AudioBlock, DEPTH_MAX, RED_LEN_MAX};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,9 +23,6 @@ use std::time::{Duration, Instant};
 const SRTP_TAG_LEN: usize = 16;
 /// For this many packets after a gap (500 ms), the missing packet may still be recovered and is worth sending.
 const RECOVERY_PACKETS: u64 = 25;
-/// A viewer that reports at least this fraction lost, in 256ths, gets separate frames for `LOSSY_PACKETS` (10 s).
-const LOSSY_FRACTION: u8 = 3;
-const LOSSY_PACKETS: u64 = 500;
 
 /// The parameters of audio batching for one round of sending.
 #[derive(Clone, Copy, Debug)]
@@ -34,14 +33,53 @@ pub(crate) struct AudioBatching {
     pub(crate) now: Instant,
 }
 
+fn audio_block(stored: &StoredPacket) -> AudioBlock<'_> {
+    AudioBlock {
+        timestamp: stored.header.timestamp,
+        payload: payload(stored),
+    }
+}
+
 impl DownTrack {
     /// Handles the fraction lost, in 256ths, of a reception report.
     pub(crate) fn on_loss_report(&mut self, fraction_lost: u8) {
-        if let Position::Forwarding(cursor) = self.position
-            && fraction_lost >= LOSSY_FRACTION
-        {
-            self.merge_from = cursor + LOSSY_PACKETS;
+        if let Position::Forwarding(cursor) = self.position {
+            self.redundancy.on_loss_report(fraction_lost, cursor);
         }
+    }
+
+    /// Sends a packet as RED with its predecessors from the ring, and returns whether that succeeded. `None` if the
+    /// plain packet should be sent instead.
+    pub(super) fn send_redundant(
+        &mut self,
+        track: &Track,
+        number: u64,
+        stored: &StoredPacket,
+        ctx: &mut SendContext<'_>,
+    ) -> Option<bool> {
+        let red_payload_type = self.negotiated.red_payload_type?;
+        let depth = self.redundancy.depth(number);
+        if depth == 0 {
+            return None;
+        }
+        let earlier: [Option<Arc<StoredPacket>>; DEPTH_MAX] = track.read(|state| {
+            std::array::from_fn(|index| {
+                let sequence = number.checked_sub(index as u64 + 1)?;
+                let packet = state.ring.get(sequence)?;
+                // A frame from before a merge or a splice would overlap audio that the viewer already has.
+                self.offsets.rewrite(sequence, packet.header.timestamp)?;
+                Some(packet.clone())
+            })
+        });
+        let blocks = earlier[..depth].iter().flatten().map(|packet| audio_block(packet));
+        let mut buffer = [0; RED_LEN_MAX];
+        let raw = red::encode(self.payload_type, audio_block(stored), blocks, &mut buffer)?;
+        let header = Header {
+            extension: None,
+            payload: 0..raw.len(),
+            ..stored.header
+        };
+        Some(self.send_parsed(track, number, red_payload_type, raw, &header, ctx))
     }
 
     /// Sends the pending audio if it fits into the queued GSO batch or has waited long enough.
@@ -89,7 +127,7 @@ impl DownTrack {
         let (number, first) = (packets[0].0, &packets[0].1);
         let awaits_recovery = self.missing.last().is_some_and(|gap| number <= gap + RECOVERY_PACKETS);
         let (mut merged, mut count) = (Repacketizer::default(), 0);
-        if number >= self.merge_from && !awaits_recovery {
+        if self.redundancy.depth(number) == 0 && !awaits_recovery {
             for (sequence, stored) in packets {
                 if *sequence != number + count as u64 || !merged.push(stored.header.timestamp, payload(stored)) {
                     break;
@@ -107,7 +145,7 @@ impl DownTrack {
             payload: 0..raw.len(),
             ..first.header
         };
-        let is_sent = self.send_parsed(track, number, raw, &header, ctx);
+        let is_sent = self.send_parsed(track, number, self.payload_type, raw, &header, ctx);
         let (last_number, last) = &packets[count - 1];
         self.offsets.skip_merged(*last_number, last.header.timestamp);
         self.missing.clear();
