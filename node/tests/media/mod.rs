@@ -1,5 +1,6 @@
 //! Item media, live streams and recordings.
 
+pub(crate) mod dead_camera;
 pub(crate) mod drain;
 pub(crate) mod item_media;
 pub(crate) mod item_store;

@@ -231,3 +231,78 @@ proptest! {
         }
     }
 }
+
+/// What a lagging source's sender reports pair with the current time.
+#[derive(Clone, Copy, Debug)]
+enum Reports {
+    None,
+    CurrentTimestamp,
+    LastSentTimestamp,
+}
+
+/// Sends both tracks at the given seconds of media time, each `lag(at)` late.
+fn send(publisher: &mut SenderClock, seconds: core::ops::Range<i64>, reports: Reports, lag: impl Fn(i64) -> i64) {
+    for at in (seconds.start * 10..seconds.end * 10).map(|tenth| ms(100 * tenth)) {
+        let now = at + lag(at);
+        for ssrc in [VIDEO, AUDIO] {
+            match reports {
+                Reports::CurrentTimestamp if at % SECOND == 0 => report(publisher, ssrc, now, 0),
+                Reports::LastSentTimestamp if at % SECOND == 0 => publisher.report(ssrc, ntp(now), rtp(ssrc, at), now),
+                _ => {}
+            }
+            packet(publisher, ssrc, at, lag(at));
+        }
+    }
+}
+
+#[test]
+fn a_slow_source_keeps_its_capture_time_and_may_catch_up() {
+    for reports in [Reports::None, Reports::CurrentTimestamp, Reports::LastSentTimestamp] {
+        let mut publisher = SenderClock::default();
+        send(&mut publisher, 0..2, reports, |at| 2 * at);
+        for second in 2..90 {
+            send(&mut publisher, second..second + 1, reports, |at| 2 * at);
+            check(&publisher, second * SECOND, 0, 0);
+        }
+        send(&mut publisher, 90..460, reports, |at| (225 * SECOND - at / 2).max(0));
+        check(&publisher, 460 * SECOND, 0, 0);
+    }
+}
+
+#[test]
+fn a_queue_is_a_lag_and_a_gap_in_the_timestamps_is_not() {
+    for reports in [Reports::None, Reports::CurrentTimestamp, Reports::LastSentTimestamp] {
+        let mut publisher = SenderClock::default();
+        send(&mut publisher, 0..2, reports, |_| 0);
+        send(&mut publisher, 2..5, reports, |_| 30 * SECOND);
+        check(&publisher, 5 * SECOND, 0, 0);
+        send(&mut publisher, 60..63, reports, |_| 0);
+        check(&publisher, 63 * SECOND, 0, 0);
+    }
+}
+
+#[test]
+fn a_timestamp_restart_keeps_the_lag() {
+    for jump in [-3_600 * SECOND, 3_600 * SECOND] {
+        let mut publisher = SenderClock::default();
+        send(&mut publisher, 0..2, Reports::CurrentTimestamp, |_| 0);
+        send(&mut publisher, 2..5, Reports::CurrentTimestamp, |_| 20 * SECOND);
+        let restarted = rtp(VIDEO, 5 * SECOND + jump);
+        publisher.packet(VIDEO, 90_000, restarted, 25 * SECOND);
+        assert_eq!(publisher.mapping(VIDEO).unwrap().at(restarted), 5 * SECOND);
+    }
+}
+
+#[test]
+fn a_pause_of_one_track_is_not_a_lag_if_its_reports_say_so() {
+    let mut publisher = SenderClock::default();
+    send(&mut publisher, 0..2, Reports::LastSentTimestamp, |_| 0);
+    for second in 2..6 {
+        let now = (second + 20) * SECOND;
+        let timestamp = rtp(VIDEO, second * SECOND);
+        packet(&mut publisher, AUDIO, now, 0);
+        publisher.report(VIDEO, ntp(now), timestamp, now);
+        publisher.packet(VIDEO, 90_000, timestamp, now);
+        assert_eq!(publisher.mapping(VIDEO).unwrap().at(timestamp), now);
+    }
+}

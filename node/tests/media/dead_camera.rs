@@ -1,0 +1,57 @@
+//! A stream whose video frames stop is down, although its audio and its session continue.
+
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http, poll_json, publish};
+use client::media::{CLIP, HttpSignaling, Viewer, ViewerOptions};
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The test clip with one frame every 12 s. The IVF header has the frame rate as a fraction.
+fn stalling_clip() -> Vec<u8> {
+    let mut clip = CLIP.to_vec();
+    clip[16..20].copy_from_slice(&1_u32.to_le_bytes());
+    clip[20..24].copy_from_slice(&12_u32.to_le_bytes());
+    clip
+}
+
+async fn wait_for_frames(viewer: &Viewer) {
+    let mut seen = viewer.seen();
+    let target = seen.borrow().frames + 10;
+    let arrived = seen.wait_for(|seen| seen.frames >= target);
+    tokio::time::timeout(TIMEOUT, arrived).await.unwrap().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dead_camera_pauses_the_auction_until_its_frames_return() {
+    let cluster = Cluster::start("").await;
+    let (seller, _) = create_users(&cluster.api(1), 0).await;
+    let selling = cluster.api(1).with_token(&seller.token);
+    let mut lamp = auction("lamp", 600_000);
+    lamp.pause_without_stream = Some(true);
+    selling.create(&lamp).await.unwrap();
+    selling.start("lamp").await.unwrap();
+    let is_live = |lot: &Value| lot["phase"] == "live" && lot["stream"].is_object();
+    let is_paused = |lot: &Value| lot["phase"] == "paused" && lot["stream"].is_null();
+    let publisher = publish(&cluster, 0, "lamp", &seller.token);
+    let relay = &cluster.nodes[1].http;
+    let signaling = HttpSignaling::new(vec![format!("{relay}/whep/lamp")], None).unwrap();
+    let viewer = Viewer::start(ViewerOptions::default(), Arc::new(signaling));
+    wait_for_frames(&viewer).await;
+    let before = poll_json(&cluster, 1, "lamp", is_live).await;
+
+    publisher.play(&stalling_clip().into()).unwrap();
+    poll_json(&cluster, 1, "lamp", is_paused).await;
+    let request = http::client().get(format!("{relay}/api/v1/auctions/lamp/encoder"));
+    let response = request.bearer_auth(&seller.token).send().await.unwrap();
+    let encoder: Value = response.json().await.unwrap();
+    assert_eq!(encoder["problem"], "no_video", "{encoder}");
+
+    publisher.play(&CLIP.into()).unwrap();
+    let after = poll_json(&cluster, 1, "lamp", is_live).await;
+    let same_session = format!("r1-{}", before["stream"]["id"].as_str().unwrap());
+    assert_eq!(after["stream"]["id"], same_session);
+    wait_for_frames(&viewer).await;
+
+    publisher.stop().await;
+    poll_json(&cluster, 1, "lamp", is_paused).await;
+    cluster.assert_no_panic();
+}
