@@ -12,10 +12,16 @@
 //! Queuing only adds delay, so a minimum filter removes jitter. The minimum may rise slowly to follow clock drift. A
 //! track without a sender report is mapped by its packets' arrival times, filtered the same way.
 //!
+//! A slow encoder or a queue makes media time fall behind the clock. The mapping stays put, so that frames show their
+//! true age. Reports that pair the current time with the last timestamp sent would hide such a lag, and are then ignored.
+//!
 //! A mapping is always on the clock of the node that holds it. A relay shifts its parent's mapping by their clock
 //! offset ([`ClockOffset`]). Times are µs on a monotonic clock supplied by the caller.
 
+mod arrivals;
+
 use alloc::vec::Vec;
+use arrivals::Arrivals;
 
 /// Most SSRCs tracked per publisher: tracks times layers, with headroom.
 pub const SOURCES_MAX: usize = 16;
@@ -23,10 +29,15 @@ pub const SOURCES_MAX: usize = 16;
 const MAX_DRIFT_PPM: i64 = 100;
 /// A jump this large means that the publisher's clock was stepped, which invalidates all estimates.
 const CLOCK_STEP_US: i64 = 200_000;
-/// A mapping that puts a packet's capture further than this from its arrival is stale.
+/// A mapping that puts a packet's capture further than this from its arrival, beyond the track's lag, is stale.
 const STALE_MAPPING_US: i64 = 10_000_000;
 /// How long an abs-capture-time anchor takes precedence over sender reports.
 const ABS_CAPTURE_TTL_US: i64 = 10_000_000;
+/// A track lags from this delay on, relative to its earliest arrivals.
+const LAG_MIN_US: i64 = 1_000_000;
+/// A track with a smaller delay is on time.
+const ON_TIME_US: i64 = 250_000;
+const VIDEO_RATE: u32 = 90_000;
 const SECOND: i64 = 1_000_000;
 
 /// A linear mapping between a track's RTP timestamps and clock time.
@@ -96,9 +107,8 @@ struct Source {
     anchor: Option<(u64, u32)>,
     /// Until this time the anchor comes from abs-capture-time, and sender reports do not replace it.
     abs_capture_until: i64,
-    /// Fallback mapping from one packet's arrival, and the minimum delay of packets relative to it.
-    arrivals: Option<RtpTimeMapping>,
-    delay: MinFilter,
+    /// `None` before the first packet.
+    arrivals: Option<Arrivals>,
 }
 
 /// Estimates one publisher's clock offset and the capture time of each of its tracks.
@@ -110,9 +120,22 @@ pub struct SenderClock {
     /// Arrival time minus the publisher's time.
     offset: MinFilter,
     round_trip: MinFilter,
+    /// The capture time of the first packet, if it is known and that packet has not arrived yet.
+    first_captured: Option<i64>,
+    /// The age of the first packet, which sender reports do not include.
+    initial_lag_us: i64,
+    has_hidden_lag: bool,
 }
 
 impl SenderClock {
+    /// For a session whose source lags from the start: its first packet was captured `at`.
+    pub fn first_captured_at(at: i64) -> SenderClock {
+        SenderClock {
+            first_captured: Some(at),
+            ..SenderClock::default()
+        }
+    }
+
     fn source(&mut self, ssrc: u32) -> Option<&mut Source> {
         let known = self.sources.iter().position(|s| s.ssrc == ssrc);
         let index = match known {
@@ -125,7 +148,6 @@ impl SenderClock {
                     anchor: None,
                     abs_capture_until: i64::MIN,
                     arrivals: None,
-                    delay: MinFilter::default(),
                 });
                 self.sources.len() - 1
             }
@@ -146,6 +168,7 @@ impl SenderClock {
         let at = self
             .ntp_to_micros(ntp)
             .saturating_add(offset)
+            .saturating_sub(self.initial_lag_us)
             .saturating_sub(uplink_delay);
         (source.rate != 0).then_some(RtpTimeMapping {
             rtp,
@@ -156,37 +179,62 @@ impl SenderClock {
 
     /// Records an RTP packet received at `now`.
     pub fn packet(&mut self, ssrc: u32, rate: u32, rtp: u32, now: i64) {
+        if let Some(captured) = self.first_captured.take() {
+            self.initial_lag_us = now.saturating_sub(captured);
+        }
+        let packet = RtpTimeMapping { rtp, at: now, rate };
+        // A track that starts late has waited in the same queue as the others.
+        let shared_lag_us = self.active(now).map(|(_, arrivals)| arrivals.lag_us()).min();
+        let first_lag_us = shared_lag_us.map_or(self.initial_lag_us, |lag| if lag >= LAG_MIN_US { lag } else { 0 });
         let Some(source) = self.source(ssrc) else { return };
         source.rate = rate;
-        let arrivals = source.arrivals.unwrap_or(RtpTimeMapping { rtp, at: now, rate });
-        let delay = now.saturating_sub(arrivals.at(rtp));
-        let min = source.delay.get().unwrap_or(delay);
-        let jumped = delay.saturating_sub(min).saturating_abs() > STALE_MAPPING_US || arrivals.rate != rate;
-        let elapsed_ticks = rtp.wrapping_sub(arrivals.rtp) as i32;
-        if jumped {
-            (source.arrivals, source.delay) = (Some(RtpTimeMapping { rtp, at: now, rate }), MinFilter::default());
-            source.delay.update(0, now);
-        } else {
-            // Advance the reference point before the timestamp difference can wrap.
-            let next = RtpTimeMapping {
-                rtp,
-                at: arrivals.at(rtp),
-                rate,
-            };
-            source.arrivals = Some(if elapsed_ticks.unsigned_abs() > 1 << 29 {
-                next
-            } else {
-                arrivals
-            });
-            source.delay.update(delay, now);
-        }
-        let source = source.clone();
-        let is_stale = |line: RtpTimeMapping| line.at(rtp).saturating_sub(now).saturating_abs() > STALE_MAPPING_US;
-        if self.reported_mapping(&source).is_some_and(is_stale)
-            && let Some(source) = self.source(ssrc)
-        {
+        let mut arrivals = source.arrivals.unwrap_or_else(|| Arrivals::new(packet, first_lag_us));
+        if arrivals.push(packet) {
             source.anchor = None;
         }
+        source.arrivals = Some(arrivals);
+        let source = source.clone();
+        let reported_age_us = self.reported_mapping(&source).map(|mapping| arrivals.age_us(mapping));
+        if self.has_paused(rate, arrivals.lag_us(), reported_age_us, now) {
+            arrivals = Arrivals::new(packet, 0);
+        }
+        let plausible = -STALE_MAPPING_US..=arrivals.lag_us().saturating_add(STALE_MAPPING_US);
+        if let Some(source) = self.source(ssrc) {
+            source.arrivals = Some(arrivals);
+            if reported_age_us.is_some_and(|age_us| !plausible.contains(&age_us)) {
+                source.anchor = None;
+            }
+        }
+        self.has_hidden_lag = self.reports_hide_lag(now);
+    }
+
+    fn active(&self, now: i64) -> impl Iterator<Item = (&Source, Arrivals)> {
+        let started = self
+            .sources
+            .iter()
+            .filter_map(|source| Some((source, source.arrivals?)));
+        started.filter(move |(_, arrivals)| arrivals.is_active(now))
+    }
+
+    /// Whether a track is behind because its timestamps stood still during a pause. Another track must be on time, and
+    /// video also needs a report that says so.
+    fn has_paused(&self, rate: u32, lag_us: i64, reported_age_us: Option<i64>, now: i64) -> bool {
+        let is_reported = lag_us >= LAG_MIN_US && reported_age_us.is_some_and(|age_us| age_us < ON_TIME_US);
+        let is_stalled_audio = rate != VIDEO_RATE && lag_us > STALE_MAPPING_US;
+        (is_reported || is_stalled_audio) && self.active(now).any(|(_, other)| other.is_on_time(now))
+    }
+
+    /// Whether every track has fallen behind by more than its reports admit. That holds until one is on time again.
+    fn reports_hide_lag(&self, now: i64) -> bool {
+        let is_hidden = |(source, arrivals): (&Source, Arrivals)| {
+            let lag_us = arrivals.lag_us();
+            if self.has_hidden_lag {
+                return lag_us >= ON_TIME_US;
+            }
+            let understates = |mapping| lag_us.saturating_sub(arrivals.age_us(mapping)) > ON_TIME_US;
+            lag_us >= LAG_MIN_US && self.reported_mapping(source).is_none_or(understates)
+        };
+        self.active(now).all(is_hidden) && self.active(now).any(|(source, _)| source.rate == VIDEO_RATE)
     }
 
     /// Records a sender report received at `now`. `ntp` is in 32.32 fixed point.
@@ -236,11 +284,13 @@ impl SenderClock {
         self.round_trip.update(rtt_us.clamp(0, STALE_MAPPING_US), now);
     }
 
-    /// The mapping for an SSRC: from its anchor if it has one, otherwise from arrival times.
+    /// The mapping for an SSRC: from its anchor if it has a credible one, otherwise from arrival times.
     pub fn mapping(&self, ssrc: u32) -> Option<RtpTimeMapping> {
         let source = self.sources.iter().find(|s| s.ssrc == ssrc)?;
-        let by_arrival = || Some(source.arrivals?.shifted(source.delay.get()?));
-        self.reported_mapping(source).or_else(by_arrival)
+        let by_arrival = || source.arrivals.as_ref().map(Arrivals::mapping);
+        self.reported_mapping(source)
+            .filter(|_| !self.has_hidden_lag)
+            .or_else(by_arrival)
     }
 }
 

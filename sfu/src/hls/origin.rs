@@ -9,6 +9,7 @@ use crate::hls::window::{GOP_MAX_MS, Window};
 use crate::hls::{HlsError, HlsFile, HlsOptions, HlsPeers, HlsRequest};
 use crate::record::mp4::AudioCodec;
 use crate::record::segment::{VIDEO_RATE, us};
+use crate::stream::capture_time::source_age;
 use crate::stream::{MediaClock, StreamHub};
 use handover::SavedTimeline;
 use parking_lot::Mutex;
@@ -129,7 +130,7 @@ impl HlsOrigin {
         let previous_owner = inherited.as_ref().map(|timeline| timeline.owner);
         let (window, now_us) = match inherited.and_then(Window::restore) {
             Some(window) => resume(window, unix_ms)?,
-            None => (self.new_window(generation, unix_ms)?, LEAD_IN_MS * 1_000),
+            None => self.new_window(generation, unix_ms)?,
         };
         self.admit(generation, &window, term)?;
         let auction = &generation.auction;
@@ -146,11 +147,10 @@ impl HlsOrigin {
         Ok(())
     }
 
-    fn new_window(&self, generation: &Generation, unix_ms: u64) -> Result<Window, HlsError> {
-        let video = generation
-            .stream()?
-            .video()
-            .filter(|_| generation.closed_at().is_none());
+    /// An empty window, and the current time on its timeline.
+    fn new_window(&self, generation: &Generation, unix_ms: u64) -> Result<(Window, u64), HlsError> {
+        let live = generation.stream()?;
+        let video = live.video().filter(|_| generation.closed_at().is_none());
         let interval_ms = video
             .ok_or(HlsError::NotFound)?
             .read(|state| state.encoder.scheduled_interval_ms());
@@ -159,7 +159,11 @@ impl HlsOrigin {
             .available_aac()
             .map_or(AudioCodec::Opus, |_| AudioCodec::Aac);
         let window = Window::new(self.options.part_target, audio, unix_ms.saturating_sub(LEAD_IN_MS));
-        Ok(window.for_players(interval_ms))
+        let mut window = window.for_players(interval_ms);
+        // The frames of a lagging source need positive times too.
+        let lag_ms = source_age(&live).as_secs() * 1_000;
+        window.zero_unix_ms = window.zero_unix_ms.saturating_sub(lag_ms);
+        Ok((window, (LEAD_IN_MS + lag_ms) * 1_000))
     }
 
     /// Makes the generation the timeline's owner, if the node has room.

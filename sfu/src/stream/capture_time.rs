@@ -11,7 +11,7 @@
 //! node on the path: the moving average of the time from capture until a frame is complete there.
 
 use crate::metrics::{self, DelayLeg};
-use crate::stream::{MediaClock, Track};
+use crate::stream::{LiveStream, MediaClock, Track};
 use forward::capture::{ClockOffset, RtpTimeMapping, SenderClock, abs_capture_time};
 use forward::relay::trunk::HOPS_MAX;
 use forward::rtp::Header;
@@ -27,8 +27,12 @@ const UPDATE_INTERVAL_MS: u64 = 250;
 const SAMPLE_EVERY: u32 = 16;
 /// A new sample has weight `1 / EWMA_DIVISOR` in the moving average.
 const EWMA_DIVISOR: i64 = 16;
-/// Longer delays come from cached frames and are ignored.
+/// Delays that exceed the source's lag by more come from cached frames and are ignored.
 const DELAY_MAX_US: i64 = 10_000_000;
+/// The SDP attribute with which the gateway gives the age of a session's first frame at the time of the offer.
+const SOURCE_LAG_ATTRIBUTE: &str = "a=x-source-lag-ms:";
+/// A longer declared lag counts as this.
+const SOURCE_LAG_MAX_MS: u32 = 3_600_000;
 /// The RTP header extension that carries a packet's capture time.
 pub(crate) const ABS_CAPTURE_TIME_URI: &str = "http://www.webrtc.org/experiments/rtp-hdrext/abs-capture-time";
 
@@ -43,9 +47,10 @@ pub(crate) struct UplinkTiming {
 impl UplinkTiming {
     /// `offer` is the publisher's SDP, which assigns the extension ids.
     pub(crate) fn new(clock: MediaClock, offer: &str) -> Arc<UplinkTiming> {
+        let seller = declared_lag_us(offer).map(|lag_us| SenderClock::first_captured_at(clock.us() - lag_us));
         Arc::new(UplinkTiming {
             clock,
-            seller: Mutex::default(),
+            seller: Mutex::new(seller.unwrap_or_default()),
             extension_id: capture_time_extension_id(offer),
         })
     }
@@ -64,6 +69,10 @@ impl UplinkTiming {
     /// Updates the track's mapping from an incoming packet.
     pub(crate) fn on_packet(&self, track: &Track, raw: &[u8]) {
         let Ok(header) = Header::parse(raw) else { return };
+        // Padding that probes for bandwidth may repeat an old timestamp.
+        if header.payload.is_empty() {
+            return;
+        }
         let now = self.clock.us();
         let capture_time = self
             .extension_id
@@ -77,9 +86,17 @@ impl UplinkTiming {
         let mapping = seller.mapping(header.ssrc);
         drop(seller);
         if let Some(mapping) = mapping {
-            track.capture.set(mapping, &[]);
+            track
+                .capture
+                .set_at_origin(mapping, now.saturating_sub(mapping.at(header.timestamp)));
         }
     }
+}
+
+fn declared_lag_us(offer: &str) -> Option<i64> {
+    let value = offer.lines().find_map(|line| line.strip_prefix(SOURCE_LAG_ATTRIBUTE))?;
+    let lag_ms: u32 = value.trim().parse().ok()?;
+    Some(i64::from(lag_ms.min(SOURCE_LAG_MAX_MS)) * 1_000)
 }
 
 fn capture_time_extension_id(offer: &str) -> Option<u8> {
@@ -99,6 +116,8 @@ struct TimingState {
     upstream_us: Vec<u32>,
     /// Delay from capture to this node.
     local_us: Option<i64>,
+    /// The age of the latest media when it reached the origin.
+    source_age_us: i64,
     frames: u32,
     sent_at_ms: Option<u64>,
 }
@@ -114,10 +133,17 @@ impl CaptureTiming {
     pub(crate) fn set(&self, mapping: RtpTimeMapping, upstream_us: &[u32]) {
         let mut state = self.state.lock();
         state.mapping = Some(mapping);
+        state.source_age_us = upstream_us.first().copied().map_or(0, i64::from);
         if state.upstream_us != upstream_us {
             state.upstream_us.clear();
             state.upstream_us.extend_from_slice(upstream_us);
         }
+    }
+
+    fn set_at_origin(&self, mapping: RtpTimeMapping, packet_age_us: i64) {
+        let mut state = self.state.lock();
+        state.mapping = Some(mapping);
+        state.source_age_us = packet_age_us;
     }
 
     pub(crate) fn mapping(&self) -> Option<RtpTimeMapping> {
@@ -128,9 +154,9 @@ impl CaptureTiming {
     pub(crate) fn frame_completed(&self, timestamp: u32, now: i64) {
         let mut state = self.state.lock();
         let Some(mapping) = state.mapping else { return };
-        let delay = now.saturating_sub(mapping.at(timestamp));
+        let delay = now.saturating_sub(mapping.at(timestamp)).max(0);
         // A replayed or retransmitted frame does not reflect the path's delay.
-        if !(0..DELAY_MAX_US).contains(&delay) {
+        if delay >= state.source_age_us.saturating_add(DELAY_MAX_US) {
             return;
         }
         let mean = state.local_us.unwrap_or(delay);
@@ -177,6 +203,16 @@ impl TimingState {
             .take(HOPS_MAX)
             .collect()
     }
+}
+
+/// How old a local stream's video is on arrival. A paused layer's figure is outdated, so the latest layer counts.
+pub(crate) fn source_age(live: &LiveStream) -> Duration {
+    let tracks = live.tracks.load_full();
+    let latest = tracks
+        .iter()
+        .max_by_key(|track| track.read(|state| state.encoder.last_packet_at_ms()));
+    let age_us = latest.and_then(|track| track.capture.delays_us().first().copied());
+    Duration::from_micros(age_us.map_or(0, u64::from))
 }
 
 /// Clock offsets of parent nodes.
@@ -294,6 +330,30 @@ mod tests {
         relay.set(mapping.shifted(7), &delays);
         relay.frame_completed(90_000, 1_045_007);
         assert_eq!(relay.delays_us(), [5_000, 45_000]);
+    }
+
+    #[test]
+    fn a_declared_lag_reaches_the_mapping_and_every_leg() {
+        let clock = MediaClock(Instant::now());
+        let track = Track::new(0, Codec::Vp8, String::new(), 64, 0);
+        let uplink = UplinkTiming::new(clock, "v=0\r\na=x-source-lag-ms:90000\r\n");
+        let offered_us = clock.us();
+        uplink.on_packet(&track, &crate::testing::fixtures::packet(0, true));
+        let captured_us = track.capture.mapping().unwrap().at(1);
+        assert!((0..=offered_us).contains(&(captured_us + 90_000_000)));
+        track.capture.frame_completed(1, captured_us + 90_000_000);
+        let (mapping, delays) = track.capture.due_update(0).unwrap();
+        let relay = CaptureTiming::default();
+        relay.set(mapping, &delays);
+        relay.frame_completed(1, captured_us + 90_040_000);
+        assert_eq!(relay.delays_us(), [90_000_000, 90_040_000]);
+    }
+
+    #[test]
+    fn a_declared_lag_is_a_bounded_number() {
+        for (value, expect) in [("-1", None), ("soon", None), ("4000000000", Some(3_600_000_000))] {
+            assert_eq!(declared_lag_us(&format!("{SOURCE_LAG_ATTRIBUTE}{value}")), expect);
+        }
     }
 
     #[test]

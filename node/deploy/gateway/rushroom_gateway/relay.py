@@ -33,7 +33,7 @@ class Relay:
         self._video = VideoTrack(budget, self._send_video, stream.log)
         self._audio = AudioTrack(self._send_audio, stream.log)
         self._video_config: Tag | None = None
-        self._session = WhipSession(stream)
+        self._session = WhipSession(stream, self._timeline)
         self._takeover_until = time.monotonic() + TAKEOVER_S
         self._is_unavailable = False
         self._reported: Problem | None = None
@@ -41,7 +41,7 @@ class Relay:
     def push(self, tag: Tag) -> None:
         if (role := tag.role) is not Role.OTHER:
             track = self._video if tag.kind == VIDEO else self._audio
-            track.push(self._timeline.place(tag) if role is Role.FRAME else tag)
+            track.push(self._timeline.place(tag, time.monotonic()) if role is Role.FRAME else tag)
 
     async def run(self) -> None:
         """Publishes again whenever a session ends, until Rushroom refuses the key."""
@@ -62,7 +62,7 @@ class Relay:
                     raise KeyRefusedError(state)
                 self._is_unavailable &= state != "live"
                 await self._pause()
-            self._session = WhipSession(self._stream)
+            self._session = WhipSession(self._stream, self._timeline)
 
     async def close(self) -> None:
         self._video.close()

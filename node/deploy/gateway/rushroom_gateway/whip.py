@@ -17,7 +17,7 @@ from .audio import OPUS_CONFIG, SILENCE
 from .cluster import Stream, call
 from .ffmpeg import MAX_QUEUED_BYTES, Ffmpeg
 from .flv import AUDIO, VIDEO, Tag
-from .timeline import SessionClock
+from .timeline import MIN_LAG_MS, SessionClock, Timeline
 
 # By default, ffmpeg holds one track back for up to 10 s while it waits for the other.
 OPTIONS = "-map 0:v -map 0:a -c copy -max_interleave_delta 1 -ts_buffer_size 4194304 -f whip"
@@ -34,11 +34,13 @@ def is_own_connection(client_port: int, server_port: int) -> bool:
 class WhipSession:
     """Starts ffmpeg at once, and makes its offer at the first keyframe."""
 
-    def __init__(self, stream: Stream) -> None:
+    def __init__(self, stream: Stream, timeline: Timeline) -> None:
         self.started_at: float | None = None
         # The session's URL, once the cluster has accepted the offer.
         self.path = ""
         self._stream = stream
+        self._timeline = timeline
+        self._is_lagging = False
         self._start_ms = self._backlog_bytes = 0
         # The frames that arrive during the offer and the handshakes, each with its configuration.
         self._backlog: list[tuple[Tag, Tag]] = []
@@ -62,6 +64,7 @@ class WhipSession:
         elif frame.is_idr:
             self._stream.log("publishing by WHIP")
             self.started_at, self._start_ms = time.monotonic(), frame.dts_ms
+            self._is_lagging = self._timeline.lag_ms(frame.dts_ms, self.started_at) >= MIN_LAG_MS
             self.process.write(OPUS_CONFIG)
             self.process.write(SILENCE)
             self._write_video(config, frame.at(0))
@@ -77,7 +80,7 @@ class WhipSession:
         self.process.write(frame)
 
     def _on_connected(self) -> None:
-        self._clock = SessionClock(self._start_ms, time.monotonic())
+        self._clock = SessionClock(self._start_ms, time.monotonic(), has_declared_lag=self._is_lagging)
         for config, frame in self._backlog:
             self.send_video(config, frame)
         self._backlog.clear()
@@ -98,7 +101,10 @@ class WhipSession:
             if not await asyncio.to_thread(is_own_connection, writer.get_extra_info("peername")[1], self._port):
                 return
             if length := re.search(rb"(?i)content-length: *(\d+)", await reader.readuntil(b"\r\n\r\n")):
-                response = await self._stream.offer(await reader.readexactly(int(length[1])))
+                sdp = await reader.readexactly(int(length[1]))
+                if self._is_lagging:
+                    sdp += b"a=x-source-lag-ms:%d\r\n" % self._timeline.lag_ms(self._start_ms, time.monotonic())
+                response = await self._stream.offer(sdp)
                 self.path = response.location
                 head = f"HTTP/1.0 {response.status} \r\nContent-Length: {len(response.body)}\r\n\r\n"
                 writer.write(head.encode() + response.body)

@@ -24,6 +24,17 @@ class TimingTest(unittest.TestCase):
             placed = [[timeline.place(Tag(kind, ms, b"")).dts_ms for kind in (VIDEO, AUDIO)] for ms in times]
             self.assertEqual(placed, [[ms, ms] for ms in (10_001, 10_101, 10_102, 10_202)])
 
+    def test_a_lag_outlasts_a_timestamp_restart_but_not_dropped_frames(self) -> None:
+        timeline = Timeline()
+        steps = ((0, 0, 0), (5, 15, 10), (10, 30, 20), (0, 33, 20), (21, 34, 0), (81, 94, 0))
+        for media_s, now, lag_s in steps:
+            placed = timeline.place(frame(1_000 * media_s), now)
+            self.assertAlmostEqual(timeline.lag_ms(placed.dts_ms, now), 1_000 * lag_s, delta=10)
+
+    def test_a_session_with_a_declared_lag_keeps_its_timestamps(self) -> None:
+        clock = SessionClock(5_000, now=0, has_declared_lag=True)
+        self.assertEqual([clock.video_time(9_000, 0), clock.audio_time(9_000, 0)], [4_000, 4_000])
+
     def test_a_backlog_is_fast_forwarded_only_at_the_start(self) -> None:
         clock = SessionClock(5_000, now=0)
         self.assertEqual([clock.video_time(ms, 0) for ms in (5_100, 5_500, 6_000)], [60, 61, 62])

@@ -61,6 +61,17 @@ r0-s0.m4s
 }
 
 #[test]
+fn date_is_capture_time_when_the_source_lags() {
+    let mut simulation = Simulation::new(&[SMALL]);
+    simulation.has_audio = false;
+    simulation.encoders[0].delay_ms = 20_000;
+    simulation.run_to(24_000);
+    let playlist = simulation.playlist(0);
+    let (_, newest) = playlist.rsplit_once("#EXT-X-PROGRAM-DATE-TIME:").unwrap();
+    assert!(newest.starts_with("2027-01-15T08:01:0"), "{playlist}");
+}
+
+#[test]
 fn date_is_capture_time_however_late_the_frames_arrive() {
     let mut simulation = Simulation::new(&[SMALL]);
     simulation.encoders[0].delay_ms = 700;
