@@ -3,6 +3,7 @@
 use crate::{
     api,
     app_state::{AppState, Ports},
+    stream_access,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -206,6 +207,14 @@ impl Edge {
     pub fn run_operation(&self, operation: Bytes) -> BoxFuture<'static, Bytes> {
         let commerce = self.state.services.commerce_service.clone();
         Box::pin(async move { commerce.serve(&operation).await })
+    }
+
+    /// Whether the publisher of a stream that began `age` ago, and is down for lack of frames, may continue. `None` if a
+    /// shard is unavailable.
+    pub fn may_resume_stream(&self, auction: auction::AuctionId, age: Duration) -> BoxFuture<'static, Option<bool>> {
+        let commerce = self.state.services.commerce.clone();
+        let options = self.state.services.options.clone();
+        Box::pin(async move { stream_access::may_resume(&commerce, &options, &auction, age).await.ok() })
     }
 
     /// Reads one page of the comparison of the orders with the card processor. `cursor` is the previous page's `next`.

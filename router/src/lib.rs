@@ -19,6 +19,7 @@
 mod api;
 mod app_state;
 mod edge;
+mod stream_access;
 
 pub use self::api::{asyncapi, openapi};
 pub use ::api::{BidderLevel, USER_AGENT};

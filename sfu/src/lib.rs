@@ -54,6 +54,7 @@ pub use error::{ControlError, MediaError};
 pub use forward::relay::tree::weight as relay_weight;
 pub use forward::stream::encoder::EncoderReport;
 pub use media::ingest_reports::IngestReports;
+pub use media::progress::{IngestProgress, original_stream_id, reported_stream_id};
 pub use media::relay_service::{CallerNode, RelayServer, RelayService};
 pub use media::{Answer, Media, StreamEvent, StreamStats};
 pub use relay::grpc::{RelayControl, TonicControl};

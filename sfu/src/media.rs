@@ -6,6 +6,7 @@ mod ingest;
 pub(crate) mod ingest_reports;
 mod lease;
 mod preview;
+pub(crate) mod progress;
 pub(crate) mod relay_service;
 
 use crate::error::unavailable;
@@ -18,7 +19,7 @@ use crate::relay::grpc::RelayControl;
 use crate::relay::socket::RelaySocket;
 use crate::relay::upstream::{self, UpstreamContext};
 use crate::signaling::candidates::Candidates;
-use crate::signaling::sdp::Offer;
+use crate::signaling::sdp::{Kind, Offer};
 use crate::signaling::subscriber_answer::{self, LocalParams, Ssrcs};
 use crate::signaling::trickle_ice::{self, Fragment};
 use crate::stream::capture_time::CaptureInfo;
@@ -33,7 +34,7 @@ use crate::worker::{Input, pool};
 use crate::{MediaError, Options, Peer, metrics};
 use parking_lot::Mutex;
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -109,6 +110,8 @@ pub(crate) struct Inner {
     pub(crate) options: Arc<Options>,
     pub(crate) relay: Arc<RelaySocket>,
     pub(crate) publishers: Mutex<HashMap<String, Arc<Publisher>>>,
+    /// The publisher sessions that offered video. Ended ones are removed at the next offer.
+    video_sessions: Mutex<HashSet<String>>,
     pub(crate) port_pool: PortPool,
     /// Publication counter. It starts at the Unix time in seconds, so that it keeps increasing across restarts.
     pub(crate) epoch: AtomicU32,
@@ -184,6 +187,7 @@ impl Media {
             options,
             relay,
             publishers: Mutex::default(),
+            video_sessions: Mutex::default(),
             port_pool: PortPool::default(),
             epoch: AtomicU32::new(epoch),
             stop,
@@ -234,7 +238,7 @@ impl Media {
         let hub = self.inner.hubs.lock().get(auction).cloned();
         let Some(hub) = hub else { return };
         match origin {
-            Some((_, stream)) => hub.fence.lock().set_current(stream),
+            Some((_, stream)) => hub.fence.lock().set_current(progress::original_stream_id(stream)),
             None => hub.fence.lock().end_current(),
         }
         self.inner.set_origin(&hub, origin.map(|(node, _)| node));
@@ -244,7 +248,7 @@ impl Media {
     fn origin_hub(&self, auction: &str, stream: &str) -> Option<Arc<StreamHub>> {
         let hub = self.inner.hubs.lock().get(auction).cloned()?;
         let live = hub.live.load_full()?;
-        (live.origin && live.id == stream).then_some(hub)
+        (live.origin && live.id == progress::original_stream_id(stream)).then_some(hub)
     }
 
     /// Whether this node is the origin of `stream`.
@@ -528,6 +532,10 @@ impl Inner {
         if self.publishers.lock().len() >= self.options.publishers_max {
             return Err(MediaError::Busy("publishers"));
         }
+        let sections = Offer::parse(offer, self.options.sdp_max)?.sections;
+        let has_video = sections
+            .iter()
+            .any(|section| section.kind == Kind::Video && section.sends);
         let (hub, ()) = self.hub(auction, |hub| {
             hub.pins.fetch_add(1, Ordering::AcqRel);
         })?;
@@ -541,7 +549,11 @@ impl Inner {
             hub.pins.fetch_sub(1, Ordering::AcqRel);
             answer
         });
-        answer.await.map_err(unavailable)?
+        let answer = answer.await.map_err(unavailable)??;
+        let mut video_sessions = self.video_sessions.lock();
+        video_sessions.retain(|session| self.publishers.lock().contains_key(session));
+        video_sessions.extend(has_video.then(|| answer.session.clone()));
+        Ok(answer)
     }
 
     fn watch(&self, auction: &str, origin: Option<u64>, offer: &str) -> Result<Answer, MediaError> {

@@ -38,7 +38,7 @@ use rushroom_tasks::archiver::Archiver;
 use rushroom_tasks::media_backup::MediaBackup;
 use rushroom_tasks::run_state;
 use rushroom_tasks::settings_monitor::SettingsMonitor;
-use rushroom_tasks::stream_sync::StreamSync;
+use rushroom_tasks::stream_sync::{ResumeCheck, StreamSync};
 use rushroom_tasks::voter_waits::VoterWaitMonitor;
 use rushroom_tasks::{edge_distance, join, load_report, local_clocks, recording_retention, relay_peers, stream_reaper};
 use rushroom_tls as tls;
@@ -90,10 +90,7 @@ pub(super) async fn build(
     let mirror = media_backup.mirror(Collection::Recordings);
     let egress = Egress::following(membership.map());
     let recordings = RecordingAdapter::open(config, shards.peers.clone(), mirror, &egress)?;
-    let mut media = None;
-    if config.node_roles.sfu {
-        media = Some(start_media(config, tls.clone(), &membership, &shards, &recordings, &mut tasks).await?);
-    }
+    let (media, events) = start_media(config, tls.clone(), &membership, &shards, &recordings, &mut tasks).await?;
     let forwarder = match &membership {
         Membership::Shard(..) => None,
         Membership::Stateless(attachment) => Some(forwarder(attachment, &shards)),
@@ -127,7 +124,7 @@ pub(super) async fn build(
     let edge = Edge::new(edge_options(config)?, parts.ports(&membership, recordings, admin));
     grpc_server::add_media_files_service(&mut routes, media_backup.clone());
     grpc_server::add_renewal_service(&mut routes, certificates, membership.map());
-    parts.attach_edge(&edge, &membership, &mut routes, &mut tasks);
+    parts.attach_edge(&edge, &membership, events, &mut routes, &mut tasks);
     grpc_server::add_tunnel_service(&mut routes, &parts.shards, &membership, grpc.local_addr()?);
     let grpc_stop = server::serve(routes, grpc, parts.server_options(consensus)).context("serving gRPC")?;
     Ok(RunningNode {
@@ -256,11 +253,25 @@ impl Parts<'_> {
     }
 
     /// Starts the tasks and adds the gRPC services that need the edge.
-    fn attach_edge(&self, edge: &Edge, membership: &Membership, routes: &mut RoutesBuilder, tasks: &mut JoinSet<()>) {
+    fn attach_edge(
+        &self,
+        edge: &Edge,
+        membership: &Membership,
+        stream_events: mpsc::Receiver<sfu::StreamEvent>,
+        routes: &mut RoutesBuilder,
+        tasks: &mut JoinSet<()>,
+    ) {
         grpc_server::add_operator_services(routes, self.activity.clone(), edge);
         if self.config.node_roles.shard {
             tasks.spawn_boxed(edge.copy_audit_entries(membership.map()));
             grpc_server::add_commerce_service(routes, &self.shards, edge.clone());
+        }
+        if let Some(media) = self.media.clone() {
+            let streams = StreamSync::new(media, self.shards.clone(), membership.map());
+            let edge = edge.clone();
+            let may_resume: ResumeCheck = Arc::new(move |auction, age| edge.may_resume_stream(auction, age));
+            tasks.spawn_boxed(streams.clone().submit_events(stream_events, may_resume));
+            tasks.spawn_boxed(streams.follow_origins());
         }
         tasks.spawn_boxed(self.activity.clone().run(edge.clone()));
         tasks.spawn_boxed(self.report_load(edge));
@@ -404,7 +415,7 @@ fn chat_adapter(
     }
 }
 
-/// Starts the media plane and its tasks.
+/// Starts the media plane and its tasks, if this node has the `sfu` role.
 async fn start_media(
     config: &Config,
     tls: Option<Tls>,
@@ -412,8 +423,11 @@ async fn start_media(
     shards: &ShardAdapter,
     recordings: &RecordingAdapter,
     tasks: &mut JoinSet<()>,
-) -> Result<Media> {
+) -> Result<(Option<Media>, mpsc::Receiver<sfu::StreamEvent>)> {
     let (events, stream_events) = mpsc::channel(STREAM_EVENTS_MAX);
+    if !config.node_roles.sfu {
+        return Ok((None, stream_events));
+    }
     let (relay_peers_tx, relay_peers) = watch::channel(Vec::new());
     let map = membership.map();
     let mut options = media_options(config, recordings.recorder_options(config, shards, &map)).await?;
@@ -422,14 +436,11 @@ async fn start_media(
         sfu::TonicControl::with_dialer(move |node, endpoint| tls::channel(tls.as_ref(), Some(node), endpoint));
     let media = Media::start(options, relay_peers, events, Arc::new(control)).await;
     let media = media.context("starting the media plane")?;
-    let streams = StreamSync::new(media.clone(), shards.clone(), map.clone());
     tasks.spawn_boxed(relay_peers::run(
         membership.roster(),
         shards.peers.clone(),
         relay_peers_tx,
     ));
-    tasks.spawn_boxed(streams.clone().submit_events(stream_events));
-    tasks.spawn_boxed(streams.follow_origins());
     if let Some(store) = recordings.store.clone().filter(|_| config.media_record) {
         tasks.spawn_boxed(recording_retention::run(
             store,
@@ -438,5 +449,5 @@ async fn start_media(
             map,
         ));
     }
-    Ok(media)
+    Ok((Some(media), stream_events))
 }

@@ -63,7 +63,7 @@ enum OriginState {
 impl OriginState {
     fn lacks(&self, stream: &Id) -> bool {
         match self {
-            OriginState::Listed(streams) => !streams.contains(stream.as_str()),
+            OriginState::Listed(streams) => !streams.contains(sfu::original_stream_id(stream.as_str())),
             OriginState::Unknown => false,
             OriginState::Down => true,
         }

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   seller's stream up/down --StreamEvent--> `submit_event`: a command to the auction's shard, as SYSTEM, retried
+//!   its frames stop or return -->            `VideoWatch`: the same commands
 //!   auction's `stream` event --feed-->       `follow_origin`: Media::set_origin, while this node carries the video
 //! ```
 //!
@@ -11,8 +12,12 @@
 //! Stream events are delivered at least once and in order per auction, across leader changes. The idempotency key is
 //! derived from the stream id, so a duplicate has no effect.
 
+mod frame_flow;
+mod video_watch;
+
 use auction::{Action, Actor, AuctionId, Command, EventKind, FeedItem, Id, Outcome, Phase, Reply, Rights};
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
 use router_core::ports::{Auctions as _, OutgoingCommand, ShardClocks as _};
@@ -22,9 +27,10 @@ use sfu::{Media, StreamEvent};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::Instrument as _;
+use video_watch::VideoWatch;
 
 /// Maximum stream events in flight. Beyond it, backpressure reaches the media plane.
 const MAX_EVENTS_IN_FLIGHT: usize = 256;
@@ -36,6 +42,11 @@ const SUBMIT_TIMEOUT: Duration = Duration::from_secs(120);
 const IDLE_CHECK: Duration = Duration::from_secs(10);
 /// How long a stream may outlast its auction. Bans and sign-outs find only the streams of unclosed auctions.
 const LINGER_AFTER_CLOSE: Duration = Duration::from_secs(60);
+/// The cluster version from which relays and the stream reaper know the id of a stream that has returned.
+const VIDEO_WATCH_VERSION: u32 = 8;
+
+/// Whether the publisher of an auction's stream, which has this age and is down, may continue. `None` if unknown.
+pub type ResumeCheck = Arc<dyn Fn(AuctionId, Duration) -> BoxFuture<'static, Option<bool>> + Send + Sync>;
 
 /// Submits stream events to their auctions' shards.
 #[derive(Clone)]
@@ -46,7 +57,8 @@ pub(super) struct StreamReporter {
 
 impl StreamReporter {
     /// Submits one stream event, and retries until it gets a verdict or `SUBMIT_TIMEOUT` expires.
-    pub(super) async fn submit_event(&self, event: StreamEvent) {
+    /// Returns whether it was accepted.
+    pub(super) async fn submit_event(&self, event: StreamEvent) -> bool {
         let me = self.shards.me.0;
         let (auction, stream, up) = match event {
             StreamEvent::Up { auction, stream } => (auction, stream, true),
@@ -61,7 +73,7 @@ impl StreamReporter {
         );
         let (Some(auction), Some(stream), Some(system), id @ Some(_)) = ids else {
             tracing::error!("dropping a stream event with an invalid id");
-            return;
+            return false;
         };
         let action = if up {
             Action::StreamUp { node: me, stream }
@@ -92,6 +104,7 @@ impl StreamReporter {
         };
         metrics::stream_command(result);
         span.in_scope(|| tracing::info!(result, "submitted a stream event"));
+        matches!(outcome, Ok(Ok(())))
     }
 
     /// Retries until the command gets a verdict. Tries the leader hint, the known leader, or else each replica in turn.
@@ -138,6 +151,8 @@ pub struct StreamSync {
     reporter: StreamReporter,
     /// The auctions that have a running `follow_origin` task.
     following: Arc<Mutex<HashSet<AuctionId>>>,
+    /// For each local stream that has had an outage, the id under which it is up or will return.
+    current_ids: Arc<Mutex<HashMap<String, String>>>,
 }
 
 impl StreamSync {
@@ -146,32 +161,53 @@ impl StreamSync {
             media,
             reporter: StreamReporter { shards, map },
             following: Arc::default(),
+            current_ids: Arc::default(),
         }
     }
 
     /// Submits stream events to their auctions, in order per auction, until the media plane stops.
     #[erased::boxed]
-    pub async fn submit_events(self, mut events: mpsc::Receiver<StreamEvent>) {
+    pub async fn submit_events(self, mut events: mpsc::Receiver<StreamEvent>, may_resume: ResumeCheck) {
         let permits = Arc::new(Semaphore::new(MAX_EVENTS_IN_FLIGHT));
-        let mut newest: HashMap<String, JoinHandle<()>> = HashMap::new();
+        let mut newest: HashMap<String, (JoinHandle<()>, Arc<Notify>)> = HashMap::new();
         while let Some(event) = events.recv().await {
             let Ok(permit) = permits.clone().acquire_owned().await else {
                 return;
             };
-            newest.retain(|_, task| !task.is_finished());
+            newest.retain(|_, (task, _)| !task.is_finished());
             let (StreamEvent::Up { auction, .. } | StreamEvent::Down { auction, .. }) = &event;
             let previous = newest.remove(auction);
             let (auction, sync) = (auction.clone(), self.clone());
+            let video_watch = self.video_watch(&event, &may_resume);
+            let next_event = Arc::new(Notify::new());
+            let wake = next_event.clone();
             let task = tokio::spawn(async move {
-                if let Some(previous) = previous {
+                if let Some((previous, wake_previous)) = previous {
+                    wake_previous.notify_one();
                     // Wait for the previous event, whatever its outcome.
                     let _ = previous.await;
                 }
-                sync.reporter.submit_event(event).await;
-                drop(permit);
+                if let Some(video_watch) = video_watch {
+                    drop(permit);
+                    video_watch.run(&next_event).await;
+                } else {
+                    sync.reporter.submit_event(event).await;
+                    drop(permit);
+                }
             });
-            newest.insert(auction, task);
+            newest.insert(auction, (task, wake));
         }
+    }
+
+    /// The watch that reports a new stream in place of `event`. An audio-only stream is up for its whole session.
+    fn video_watch(&self, event: &StreamEvent, may_resume: &ResumeCheck) -> Option<VideoWatch> {
+        let StreamEvent::Up { auction, stream } = event else {
+            return None;
+        };
+        let is_enabled = self.reporter.map.borrow().cluster_version() >= VIDEO_WATCH_VERSION;
+        let is_watched = is_enabled && self.media.ingest_progress(auction)?.expects_video;
+        let auction = AuctionId::parse(auction)?;
+        is_watched.then(|| VideoWatch::new(self.clone(), may_resume.clone(), auction, stream.clone()))
     }
 
     /// Follows the origin of each auction whose video this node carries, until the media plane stops.
@@ -218,7 +254,15 @@ impl StreamSync {
     /// Disconnects the publisher of a stream, if this node is its origin.
     fn stop_stream(&self, auction: &AuctionId, stream: Option<(u64, Id)>) {
         if let Some((_, stream)) = stream {
-            self.media.stop_publisher(auction.as_str(), stream.as_str());
+            self.stop_publisher(auction, stream.as_str());
+        }
+    }
+
+    /// Spares a publisher whose id this node has itself taken down for lack of frames.
+    fn stop_publisher(&self, auction: &AuctionId, reported: &str) {
+        let current = self.current_ids.lock().get(sfu::original_stream_id(reported)).cloned();
+        if current.is_none_or(|current| current == reported) {
+            self.media.stop_publisher(auction.as_str(), reported);
         }
     }
 
@@ -255,7 +299,7 @@ impl StreamSync {
                             stream = node.map(|node| (node, id.clone()));
                             self.media.set_origin(auction.as_str(), node.map(|node| (node, id.as_str())));
                             if node.is_none() {
-                                self.media.stop_publisher(auction.as_str(), id.as_str());
+                                self.stop_publisher(auction, id.as_str());
                             }
                         }
                         EventKind::Close { outcome } => {

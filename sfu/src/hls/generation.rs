@@ -60,6 +60,10 @@ pub(super) struct Generation {
 pub(super) fn packageable_stream(hub: Option<&Arc<StreamHub>>) -> Result<Arc<LiveStream>, HlsError> {
     let live = hub.and_then(|hub| hub.live.load_full()).filter(|live| live.origin);
     let live = live.ok_or(HlsError::NotFound)?;
+    // While the stream is down for lack of frames, edges ask the standby, which must be able to claim the timeline.
+    if hub.is_some_and(|hub| hub.fence.lock().has_ended(&live.id)) {
+        return Err(HlsError::NotFound);
+    }
     match live.video().ok_or(HlsError::NotFound)?.codec {
         Codec::H264 => Ok(live),
         other => Err(HlsError::UnsupportedCodec(other.name().to_owned())),

@@ -2,6 +2,7 @@
 
 use super::ingest_reports::IngestReports;
 use crate::Media;
+use crate::stream::capture_time::source_age;
 use crate::stream::{LiveStream, StreamHub, Track};
 use forward::Codec;
 use forward::stream::encoder::EncoderReport;
@@ -20,7 +21,7 @@ impl Media {
     }
 
     /// The auction's hub and stream, if this node is the stream's origin.
-    fn ingested_stream(&self, auction: &str) -> Option<(Arc<StreamHub>, Arc<LiveStream>)> {
+    pub(super) fn ingested_stream(&self, auction: &str) -> Option<(Arc<StreamHub>, Arc<LiveStream>)> {
         let hub = self.inner.hubs.lock().get(auction).cloned()?;
         let live = hub.live.load_full().filter(|live| live.origin)?;
         Some((hub, live))
@@ -49,22 +50,25 @@ impl Media {
         video.is_some_and(|track| track.codec != Codec::H264)
     }
 
-    /// Whether this node is the origin of video whose layers have all stopped. Audio and padding do not count.
+    /// Whether this node is the origin of video whose layers have all stopped, or never began. Padding does not count.
     pub fn is_video_stalled(&self, auction: &str) -> bool {
-        let Some((_, live)) = self.ingested_stream(auction) else {
+        let Some((hub, live)) = self.ingested_stream(auction) else {
             return false;
         };
         let tracks = live.tracks.load_full();
         let last_packet_at_ms = |track: &Arc<Track>| track.read(|state| state.encoder.last_packet_at_ms());
         let newest_ms = tracks.iter().filter_map(last_packet_at_ms).max();
-        newest_ms.is_some_and(|at_ms| self.inner.clock.ms() > at_ms + STALL_MS)
+        match newest_ms {
+            Some(at_ms) => self.inner.clock.ms() > at_ms + STALL_MS || hub.fence.lock().has_ended(&live.id),
+            None => self
+                .ingest_progress(auction)
+                .is_some_and(|progress| progress.expects_video),
+        }
     }
 
     /// How old the video is when it arrives, if that is more than a healthy uplink explains. Otherwise zero.
     pub fn source_lag(&self, auction: &str) -> Duration {
-        let video = self.ingested_stream(auction).and_then(|(_, live)| live.video());
-        let delay_us = video.and_then(|track| track.capture.delays_us().first().copied());
-        let delay = delay_us.map(|us| Duration::from_micros(us.into()));
+        let delay = self.ingested_stream(auction).map(|(_, live)| source_age(&live));
         delay.filter(|delay| *delay >= LAG_MIN).unwrap_or_default()
     }
 

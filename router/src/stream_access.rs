@@ -1,0 +1,27 @@
+//! Decides whether a publisher whose stream is down for lack of frames may keep its session.
+//!
+//! A ban, a global logout and a close end only the streams that are up, so the origin of such a stream must ask.
+
+use auction::{AuctionId, Phase, Rights};
+use commerce::{Context, Result, bidders::guest_bans, ids::is_registered, ports::Consistency};
+use marketplace::account::AccountOp;
+use router_auth::granted_rights;
+use router_core::options::Options;
+use std::time::Duration;
+
+pub(crate) async fn may_resume(cx: &Context, options: &Options, auction: &AuctionId, age: Duration) -> Result<bool> {
+    let started_ms = cx.now_ms().saturating_sub(age.as_millis() as u64);
+    let view = cx.ports.cluster.auction(auction, Consistency::Linearizable).await?;
+    let Some(view) = view.filter(|view| view.stream.is_none() && !matches!(view.phase, Phase::Closed(_))) else {
+        return Ok(false);
+    };
+    let seller = &view.definition.seller;
+    if !is_registered(seller) {
+        return Ok(!guest_bans::list(cx).await?.contains(seller));
+    }
+    let account = cx.ports.cluster.account(seller, AccountOp::Read).await?;
+    Ok(account.is_ok_and(|account| {
+        let is_signed_in = account.sessions.values().any(|login| login.created_ms <= started_ms);
+        is_signed_in && account.ban_reason.is_none() && granted_rights(options, &account).has(Rights::SELLER)
+    }))
+}
