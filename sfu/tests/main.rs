@@ -17,3 +17,4 @@ mod relay_failover;
 mod simulcast;
 mod support;
 mod trunk_loss;
+mod uplink;
