@@ -26,6 +26,7 @@ extern crate std;
 pub mod capture;
 pub mod codec;
 pub mod congestion;
+pub mod publisher;
 pub mod relay;
 pub mod rtp;
 pub mod sequence;

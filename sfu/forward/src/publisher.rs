@@ -1,0 +1,4 @@
+//! Loss recovery on a publisher's uplink: NACKs and redundant audio.
+
+pub mod nack;
+pub mod red;
