@@ -1,8 +1,8 @@
-//! The table of ICE-TCP connections (RFC 6544), used by viewers whose networks block UDP.
+//! The table of ICE-TCP connections (RFC 6544), used by viewers and publishers whose networks block UDP.
 //!
-//! A connection is unauthenticated until a worker has verified an ICE check received over it. Until then it is subject
+//! A connection is unauthenticated until an ICE check received over it has been verified. Until then it is subject
 //! to the handshake timeout and can be evicted at the connection limit, so idle connections cannot lock viewers out. An
-//! authenticated connection lasts as long as its viewer. `worker::tcp_listener` does the I/O.
+//! authenticated connection lasts as long as its session. `worker::tcp_listener` does the I/O.
 
 use crate::config::Options;
 use crate::metrics;
@@ -21,6 +21,23 @@ pub(crate) struct Connection {
     pub(crate) ready: Notify,
     pub(crate) authenticated: AtomicBool,
     pub(crate) stop: CancellationToken,
+}
+
+impl Connection {
+    /// Queues datagrams of `segment` bytes each, and counts those that do not fit.
+    pub(crate) fn send(&self, segment: usize, datagrams: &[u8]) {
+        let mut lost = 0;
+        {
+            let mut queue = self.queue.lock();
+            for datagram in datagrams.chunks(segment.max(1)) {
+                lost += u64::from(!queue.push(datagram));
+            }
+        }
+        self.ready.notify_one();
+        if lost > 0 {
+            metrics::dropped_many("tcp", lost);
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -50,21 +67,9 @@ impl TcpConnections {
 
     /// Queues datagrams of `segment` bytes each (the last may be shorter). Never blocks.
     pub(crate) fn send(&self, connection: u64, segment: usize, datagrams: &[u8]) {
-        let datagrams = datagrams.chunks(segment.max(1));
-        let Some(connection) = self.get(connection) else {
-            metrics::dropped_many("unreachable", datagrams.len() as u64);
-            return;
-        };
-        let mut lost = 0;
-        {
-            let mut queue = connection.queue.lock();
-            for datagram in datagrams {
-                lost += u64::from(!queue.push(datagram));
-            }
-        }
-        connection.ready.notify_one();
-        if lost > 0 {
-            metrics::dropped_many("tcp", lost);
+        match self.get(connection) {
+            Some(connection) => connection.send(segment, datagrams),
+            None => metrics::dropped_many("unreachable", datagrams.chunks(segment.max(1)).len() as u64),
         }
     }
 
