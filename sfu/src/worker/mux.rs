@@ -10,6 +10,7 @@
 //! public-key operations, so they run on dedicated workers. `balancer` then picks the viewer's send worker.
 
 use crate::net::path::Path;
+use crate::net::publisher_paths::PublisherDirectory;
 use crate::net::tcp::TcpConnections;
 use crate::stream::capture_time::ViewerTimeline;
 use crate::subscriber::Viewer;
@@ -70,6 +71,8 @@ pub(crate) struct ViewerMux {
     send_workers: usize,
     viewers_max: usize,
     tcp: Arc<TcpConnections>,
+    /// Publishers share the viewers' TCP port.
+    pub(crate) publishers: PublisherDirectory,
 }
 
 impl ViewerMux {
@@ -90,6 +93,7 @@ impl ViewerMux {
         };
         ViewerMux {
             tcp,
+            publishers: PublisherDirectory::default(),
             table: Mutex::new(table),
             workers,
             send_workers,
