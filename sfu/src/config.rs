@@ -23,7 +23,7 @@ pub struct Options {
     pub udp_port: u16,
     /// First of `publishers_max` consecutive UDP ports, one per publisher. 0 picks free ports.
     pub publisher_port: u16,
-    /// ICE-TCP port for viewers whose networks block UDP. 0 picks a free port; `None` disables ICE-TCP.
+    /// ICE-TCP port for viewers and publishers without UDP. 0 picks a free port; `None` disables ICE-TCP.
     pub tcp_port: Option<u16>,
     /// Maximum ICE-TCP connections. At the limit, the oldest unauthenticated one is evicted.
     pub tcp_connections_max: usize,
@@ -61,7 +61,7 @@ pub struct Options {
     pub viewer_timeout: Duration,
     /// Timeout for the ICE and DTLS handshake. A publisher must send media within twice this time.
     pub handshake_timeout: Duration,
-    /// The stream goes down when its publisher has sent no STUN, RTP or RTCP for 2 s plus this long.
+    /// A publisher's session ends when it has sent no STUN, RTP or RTCP for 2 s plus this long.
     pub publisher_grace: Duration,
     /// Lifetime of a relay's subscription without renewal.
     pub lease: Duration,
@@ -106,7 +106,7 @@ impl Default for Options {
             keyframe_request_interval: Duration::from_secs(1),
             viewer_timeout: Duration::from_secs(15),
             handshake_timeout: Duration::from_secs(10),
-            publisher_grace: Duration::from_secs(3),
+            publisher_grace: Duration::from_secs(8),
             lease: Duration::from_secs(2),
             trunk_silence: Duration::from_millis(60),
             adapt_trunk_silence: true,

@@ -125,8 +125,8 @@ keys! {
     media_secondary_ip: Option<IpAddr> = "media.secondary_ip" or "media.ip_also", "", "", "Second media address, in the other IP family, for dual stack. Both are advertised. Empty: none.";
     media_announce: AnnouncedHosts = "media.announce", "", "", "Addresses advertised to browsers when the node is behind NAT, separated by commas. Relays use the first. Hostnames are resolved at startup. With media.secondary_ip, each replaces the address in the same family. Empty: media.ip.";
     media_udp_port: u16 = "media.udp_port", media().udp_port, "", "UDP port for viewers. 0 picks a free port.";
-    media_tcp: bool = "media.tcp", "true", "", "Accepts viewers over ICE-TCP, for networks that block UDP.";
-    media_tcp_port: u16 = "media.tcp_port", "0", "", "TCP port for viewers. 0 picks a free port. Strict firewalls allow only 443.";
+    media_tcp: bool = "media.tcp", "true", "", "Accepts viewers and sellers over ICE-TCP, for networks that block UDP.";
+    media_tcp_port: u16 = "media.tcp_port", "0", "", "TCP port for viewers and sellers. 0 picks a free port. Strict firewalls allow only 443.";
     media_publisher_port: u16 = "media.publisher_port", media().publisher_port, "", "First of limits.publishers (by default 64) consecutive UDP ports, one for each publisher. 0 picks free ports.";
     media_trunk_port: u16 = "media.trunk_port", media().trunk_port, "", "UDP port for relaying streams between nodes. 0 picks a free port.";
     media_audio_wait_ms: u64 = "media.audio_wait_ms", media().audio_wait.as_millis(), "ms", "How long audio may wait for the next video frame, to share its system call, at most 100. Applies to a send thread with 32 viewers or more. 0: audio is sent as it arrives.";

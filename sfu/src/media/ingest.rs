@@ -11,16 +11,19 @@
 //! takes over at its own first packet; until then viewers receive the first one.
 //!
 //! Simulcast arrives as one media section with several SSRCs, identified by the RID in their first packets. Each
-//! becomes a track. The answer does not accept RTX, so retransmissions use the original SSRC and need no RID.
+//! becomes a track. `publisher::repair` has already turned RTX and RED into plain packets.
 
 use crate::error::unavailable;
 use crate::media::Inner;
 use crate::metrics::{self, PeerKind};
+use crate::net::publisher_paths::PublisherPaths;
+use crate::publisher::repair::{self, RepairContext};
 use crate::publisher::sender_reports::{self, LastPacket, SenderReportInterceptor};
 use crate::publisher::sequencer::Sequencer;
 use crate::publisher::session::{Negotiation, Publisher};
 use crate::record::setup::{self, RecordingSource};
 use crate::signaling::publisher_offer;
+use crate::signaling::publisher_repair::RepairOffer;
 use crate::signaling::sdp::{Format, Offer};
 use crate::stream::capture_time::{ABS_CAPTURE_TIME_URI, UplinkTiming};
 use crate::stream::{KeyframeSource, LiveStream, PublisherHandle, StreamHub, Track};
@@ -28,9 +31,10 @@ use crate::transport::dtls_budget::BudgetedRuntime;
 use crate::{Answer, MediaError, StreamEvent};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
+use forward::publisher::nack::WINDOW_PACKETS;
 use forward::relay::tracks::TRACKS_MAX;
 use parking_lot::Mutex;
-use rtc::interceptor::{NackGeneratorBuilder, Registry, Slot};
+use rtc::interceptor::Registry;
 use rtc::rtcp::payload_feedbacks::picture_loss_indication::PictureLossIndication;
 use rtc::rtp_transceiver::rtp_sender::{RTCRtpHeaderExtensionCapability, RtpCodecKind};
 use rtc::rtp_transceiver::{RTCRtpTransceiverDirection, RTCRtpTransceiverInit};
@@ -46,12 +50,10 @@ use webrtc::peer_connection::{
     SettingEngineBuilder, configure_rtcp_reports, configure_simulcast_extension_headers, configure_twcc_receiver_only,
 };
 
-/// Interval of the NACK generator. The library's default of 100 ms causes a visible freeze.
-const NACK_INTERVAL: Duration = Duration::from_millis(20);
-/// Maximum NACKs per missing packet.
-const NACKS_MAX: u16 = 10;
+/// The round trip that NACKs assume until ICE has measured it.
+const ASSUMED_RTT: Duration = Duration::from_millis(80);
 /// Interval between samples of the round trip to a publisher.
-const RTT_INTERVAL: Duration = Duration::from_secs(2);
+const RTT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time without STUN after which ICE reports `Disconnected`. `publisher_grace` starts after it.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -78,6 +80,9 @@ struct Publication {
     formats: Vec<Format>,
     uplink: Arc<UplinkTiming>,
     last_packet: LastPacket,
+    /// The last two samples. NACKs use the smaller, so that one delayed check does not slow them.
+    round_trips: Mutex<[Duration; 2]>,
+    paths: Arc<PublisherPaths>,
     live: Mutex<Option<Arc<LiveStream>>>,
     keyframe_requests: mpsc::Sender<u8>,
     /// By track number: the remote track and SSRC to send a PLI to.
@@ -120,6 +125,25 @@ impl PeerConnectionEventHandler for Handler {
                 () = publication.receive(track) => {}
             }
         });
+    }
+}
+
+impl RepairContext for Publication {
+    fn round_trip(&self) -> Duration {
+        let [previous, latest] = *self.round_trips.lock();
+        previous.min(latest)
+    }
+
+    fn on_unrepairable_loss(&self, ssrc: u32) {
+        let number = self
+            .remotes
+            .lock()
+            .iter()
+            .find_map(|(number, remote)| (remote.1 == ssrc).then_some(*number));
+        let Some(live) = self.live.lock().clone() else { return };
+        if let Some(track) = number.and_then(|number| live.track(number)) {
+            self.hub.request_keyframe(&live, &track);
+        }
     }
 }
 
@@ -268,6 +292,12 @@ impl Publication {
         let _ = remote.write_rtcp(vec![Box::new(pli)]).await;
     }
 
+    fn on_round_trip(&self, rtt: Duration) {
+        self.uplink.on_round_trip(rtt);
+        let mut samples = self.round_trips.lock();
+        *samples = [samples[1], rtt];
+    }
+
     fn is_current(&self) -> bool {
         self.hub
             .publisher
@@ -353,7 +383,7 @@ async fn supervise(
                     break "no media";
                 }
                 if let Some(rtt) = sender_reports::round_trip(&connection).await {
-                    publication.uplink.on_round_trip(rtt);
+                    publication.on_round_trip(rtt);
                 }
             }
             changed = state.changed() => {
@@ -376,16 +406,22 @@ async fn supervise(
     };
     publication.end(reason).await;
     let _ = connection.close().await;
+    publication.paths.close();
 }
 
 async fn build(
     media: &Inner,
-    formats: &[Format],
+    repair_offer: &RepairOffer,
     handler: Arc<Handler>,
-    uplink: &Arc<UplinkTiming>,
 ) -> Result<Arc<dyn PeerConnection>, MediaError> {
     let options = &media.options;
-    let mut engine = publisher_offer::engine(formats).map_err(unavailable)?;
+    let publication = handler.publication.clone();
+    let mut engine = publisher_offer::engine(&publication.formats).map_err(unavailable)?;
+    if let Some(red) = repair_offer.red {
+        engine
+            .register_codec(red.parameters(), RtpCodecKind::Audio)
+            .map_err(unavailable)?;
+    }
     configure_simulcast_extension_headers(&mut engine).map_err(unavailable)?;
     for kind in [RtpCodecKind::Video, RtpCodecKind::Audio] {
         let capability = RTCRtpHeaderExtensionCapability {
@@ -395,19 +431,14 @@ async fn build(
             .register_header_extension(capability, kind, None)
             .map_err(unavailable)?;
     }
-    let nack = NackGeneratorBuilder::new()
-        .with_size(1024)
-        .with_interval(NACK_INTERVAL)
-        .with_max_nacks_per_packet(NACKS_MAX)
-        .build();
-    let last_packet = handler.publication.last_packet.clone();
-    let registry = Registry::new().with(Slot::NackGenerator, nack).with(
-        sender_reports::SLOT,
-        SenderReportInterceptor::new(uplink.clone(), last_packet),
-    );
-    let registry = configure_rtcp_reports(registry);
-    let registry = configure_twcc_receiver_only(registry, &mut engine).map_err(unavailable)?;
+    // Only for the negotiation: `repair` brings its own TWCC receiver.
+    let _ = configure_twcc_receiver_only(Registry::new(), &mut engine).map_err(unavailable)?;
+    let reports = SenderReportInterceptor::new(publication.uplink.clone(), publication.last_packet.clone());
+    let registry = repair::interceptors(repair_offer.clone(), publication.clone(), Instant::now());
+    let registry = configure_rtcp_reports(registry.with(sender_reports::SLOT, reports));
     let settings = SettingEngineBuilder::new()
+        // Without RTX, a retransmission keeps its sequence number. The default of 64 packets is 250 ms at 2.5 Mbit/s.
+        .with_srtp_replay_protection_window(WINDOW_PACKETS)
         // mDNS is on by default. It opens a multicast socket per connection and fails without a multicast route.
         .with_multicast_dns_mode(rtc::ice::mdns::MulticastDnsMode::Disabled)
         .with_include_loopback_candidate(true)
@@ -426,7 +457,7 @@ async fn build(
         .with_media_engine(engine)
         .with_interceptor_registry(registry)
         .with_setting_engine(settings)
-        .with_runtime(Arc::new(BudgetedRuntime))
+        .with_runtime(Arc::new(BudgetedRuntime(publication.paths.clone())))
         .with_handler(handler)
         .with_udp_addrs(addresses)
         .build()
@@ -469,6 +500,8 @@ pub(crate) async fn publish(
         formats: publisher_offer::formats(&parsed),
         uplink: UplinkTiming::new(media.clock, offer),
         last_packet: LastPacket::default(),
+        round_trips: Mutex::new([ASSUMED_RTT; 2]),
+        paths: media.mux.publishers.register(),
         live: Mutex::new(None),
         keyframe_requests,
         remotes: Mutex::default(),
@@ -481,14 +514,17 @@ pub(crate) async fn publish(
         gathered: gathered.clone(),
         state,
     });
-    let connection = build(media, &publication.formats, handler, &publication.uplink).await?;
+    let repair_offer = RepairOffer::parse(offer, &publication.formats);
+    let connection = build(media, &repair_offer, handler).await?;
     let negotiation = Negotiation {
         connection: connection.clone(),
         gathered,
         announce: media.options.announce.clone(),
+        tcp: media.candidates.tcp.clone(),
+        paths: publication.paths.clone(),
     };
     let sdp = match negotiate(&negotiation, offer, &kinds).await {
-        Ok(sdp) => sdp,
+        Ok(sdp) => repair_offer.with_rtx(&sdp),
         Err(error) => {
             let _ = connection.close().await;
             return Err(error);

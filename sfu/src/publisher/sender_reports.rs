@@ -17,12 +17,14 @@ use webrtc::peer_connection::{PeerConnection, StatsSelector};
 /// A position before all other interceptors.
 pub(crate) const SLOT: Slot = Slot::Custom(500);
 
-/// The round-trip time of the nominated ICE candidate pair.
+/// The round-trip time of the selected ICE candidate pair.
 pub(crate) async fn round_trip(connection: &Arc<dyn PeerConnection>) -> Option<Duration> {
     let report = connection.get_stats(Instant::now(), StatsSelector::None).await;
+    // Pairs from before an ICE restart stay in the report, still marked as nominated.
+    let selected = &report.transport()?.selected_candidate_pair_id;
     let took = report
         .candidate_pairs()
-        .filter(|pair| pair.nominated)
+        .filter(|pair| pair.stats.id == *selected)
         .map(|pair| pair.current_round_trip_time)
         .find(|took| *took > 0.0)?;
     Duration::try_from_secs_f64(took).ok()

@@ -9,11 +9,12 @@
 
 use crate::MediaError;
 use crate::error::unavailable;
+use crate::net::publisher_paths::PublisherPaths;
 use crate::signaling::sdp::Offer;
 use crate::signaling::trickle_ice::{self, Fragment};
 use crate::signaling::{publisher_answer, publisher_offer};
 use rtc::peer_connection::transport::RTCIceCandidateInit;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
@@ -30,6 +31,9 @@ pub(crate) struct Negotiation {
     pub(crate) gathered: watch::Sender<bool>,
     /// Addresses that replace the local ones in answers.
     pub(crate) announce: Vec<IpAddr>,
+    /// The advertised addresses of the shared ICE-TCP port.
+    pub(crate) tcp: Vec<SocketAddr>,
+    pub(crate) paths: Arc<PublisherPaths>,
 }
 
 impl Negotiation {
@@ -53,6 +57,11 @@ impl Negotiation {
         let local = connection.local_description().await;
         let local = local.ok_or_else(|| MediaError::Unavailable("the peer connection produced no answer".into()))?;
         let answer = publisher_answer::with_candidates(&local.sdp, &self.announce);
+        let answer = publisher_answer::with_tcp_candidates(&answer, &self.tcp);
+        let value = |name: &str| answer.lines().find_map(|line| line.strip_prefix(name));
+        if let Some((ufrag, password)) = value("a=ice-ufrag:").zip(value("a=ice-pwd:")) {
+            self.paths.set_credentials(ufrag, password);
+        }
         Ok(publisher_answer::with_directions(&answer))
     }
 }
@@ -63,7 +72,7 @@ pub(crate) struct Publisher {
     pub(crate) stop: CancellationToken,
     /// Whether the answer rejected the publisher's audio for its codec.
     pub(crate) has_unsupported_audio: bool,
-    /// The latest offer and its username fragment. The lock is held while a restart is answered.
+    /// The offer to restart from, and its username fragment. The lock is held while a restart is answered.
     offer: Mutex<(String, String)>,
 }
 
@@ -73,7 +82,7 @@ impl Publisher {
             negotiation,
             stop,
             has_unsupported_audio: publisher_offer::has_unsupported_audio(parsed),
-            offer: Mutex::new((offer.into(), parsed.ufrag.clone())),
+            offer: Mutex::new((publisher_offer::without_tracks(offer), parsed.ufrag.clone())),
         }
     }
 

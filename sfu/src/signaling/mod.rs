@@ -3,6 +3,7 @@
 pub(crate) mod candidates;
 pub(crate) mod publisher_answer;
 pub(crate) mod publisher_offer;
+pub(crate) mod publisher_repair;
 pub(crate) mod sdp;
 pub(crate) mod subscriber_answer;
 pub(crate) mod trickle_ice;

@@ -3,7 +3,8 @@
 //! The library lists its bound addresses, which are unreachable behind NAT. It also puts them in the first media section
 //! even if that is rejected, while a client reads the first accepted one (RFC 9143, section 7.3.1).
 
-use std::net::IpAddr;
+use crate::signaling::candidates::Candidates;
+use std::net::{IpAddr, SocketAddr};
 
 /// The step between the priorities of two host candidates (RFC 8445, section 5.1.2.1).
 const LOCAL_PREFERENCE_STEP: u32 = 256;
@@ -46,6 +47,20 @@ pub(crate) fn with_candidates(answer: &str, announce: &[IpAddr]) -> String {
     ]
     .concat()
     .join("\r\n")
+}
+
+/// Adds passive TCP candidates after the UDP ones, because ffmpeg reads only the first candidate.
+pub(crate) fn with_tcp_candidates(answer: &str, addresses: &[SocketAddr]) -> String {
+    let candidates = Candidates {
+        udp: Vec::new(),
+        tcp: addresses.to_vec(),
+    };
+    let added = candidates.lines();
+    let mut lines: Vec<&str> = answer.split_inclusive('\n').collect();
+    if let Some(last) = lines.iter().rposition(|line| line.starts_with("a=candidate:")) {
+        lines.insert(last + 1, &added);
+    }
+    lines.concat()
 }
 
 /// One line for each address of the candidate's family, in falling priority, or the line itself if there is none.

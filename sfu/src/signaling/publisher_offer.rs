@@ -113,6 +113,15 @@ pub(crate) fn kinds(offer: &Offer) -> Result<Vec<RtpCodecKind>, MediaError> {
         .collect())
 }
 
+/// Removes the lines that declare tracks, for the offer of an ICE restart. The peer connection would create the tracks
+/// again and forget their SSRCs, which it cannot relearn: a browser sends a layer's RID only in its first packets.
+pub(crate) fn without_tracks(offer: &str) -> String {
+    let lines = offer.split_inclusive('\n');
+    lines
+        .filter(|line| !line.starts_with("a=ssrc") && !line.starts_with("a=msid:"))
+        .collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,12 +4,16 @@
 //!   connection --> frames --> ViewerMux, like datagrams --> worker
 //!   worker --> SendBatch --> SendQueue (bounded) --> the connection's task --> connection
 //! ```
+//!
+//! After an ICE check with a publisher's credentials, a connection's frames go to that publisher instead.
 
 use crate::config::Options;
 use crate::metrics;
 use crate::net::path::Path;
+use crate::net::publisher_paths::PublisherPaths;
 use crate::net::receive_batch::DATAGRAM_MAX;
 use crate::net::tcp::Connection;
+use crate::transport::stun;
 use crate::worker::mux::ViewerMux;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -87,7 +91,7 @@ fn tune(stream: &TcpStream, buffer: usize) {
     let _ = socket.set_tcp_congestion(b"bbr");
 }
 
-async fn serve(stream: TcpStream, path: Path, connection: &Connection, mux: &ViewerMux, options: &Options) {
+async fn serve(stream: TcpStream, path: Path, connection: &Arc<Connection>, mux: &ViewerMux, options: &Options) {
     tune(&stream, options.tcp_buffer);
     let (reader, writer) = stream.into_split();
     tokio::select! {
@@ -98,9 +102,10 @@ async fn serve(stream: TcpStream, path: Path, connection: &Connection, mux: &Vie
 }
 
 /// Dispatches frames until the peer closes, times out or sends an oversized frame.
-async fn read(mut reader: OwnedReadHalf, path: Path, connection: &Connection, mux: &ViewerMux, options: &Options) {
+async fn read(mut reader: OwnedReadHalf, path: Path, connection: &Arc<Connection>, mux: &ViewerMux, options: &Options) {
     let handshake_deadline = Instant::now() + options.handshake_timeout;
     let mut frame = vec![0; DATAGRAM_MAX];
+    let mut publisher: Option<Arc<PublisherPaths>> = None;
     loop {
         let until = if connection.authenticated.load(Ordering::Relaxed) {
             Instant::now() + options.viewer_timeout
@@ -110,8 +115,31 @@ async fn read(mut reader: OwnedReadHalf, path: Path, connection: &Connection, mu
         let Ok(Some(length)) = timeout_at(until, read_frame(&mut reader, &mut frame)).await else {
             return;
         };
-        mux.dispatch(path, &frame[..length], None);
+        let frame = &frame[..length];
+        if publisher.is_none() && mux.dispatch(path, frame, None).is_none() {
+            publisher = attach_to_publisher(frame, path, connection, mux);
+        }
+        if let Some(publisher) = &publisher {
+            publisher.receive_tcp(path.peer(), frame).await;
+        }
     }
+}
+
+/// Gives the connection to a publisher, if `frame` is an ICE check with its credentials.
+fn attach_to_publisher(
+    frame: &[u8],
+    path: Path,
+    connection: &Arc<Connection>,
+    mux: &ViewerMux,
+) -> Option<Arc<PublisherPaths>> {
+    let check = stun::request(frame)?;
+    let is_authentic =
+        |ufrag: &str, password: &str| check.local_ufrag() == ufrag && check.is_authentic(frame, password);
+    let publisher = mux.publishers.attach(path.peer(), connection, is_authentic)?;
+    if let Path::Tcp { connection, .. } = path {
+        mux.tcp().mark_authenticated(connection);
+    }
+    Some(publisher)
 }
 
 /// Reads one frame and returns its length. `None` at the end of the stream, or if it does not fit in `frame`.
