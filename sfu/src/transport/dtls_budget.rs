@@ -11,6 +11,7 @@
 //! bursts, so it would discard the media that directly follows the handshake: the publisher's first keyframe.
 
 use super::srtcp_guard::SrtcpGuard;
+use crate::net::publisher_paths::PublisherPaths;
 use parking_lot::Mutex;
 use quinn_udp::{RecvMeta, Transmit};
 use std::future::Future;
@@ -76,9 +77,9 @@ fn fragments(mut record: &[u8]) -> usize {
     count
 }
 
-/// The Tokio runtime, with a DTLS budget on each UDP socket.
+/// The Tokio runtime, with a DTLS budget on each of a publisher's sockets. It covers ICE-TCP frames too.
 #[derive(Debug)]
-pub(crate) struct BudgetedRuntime;
+pub(crate) struct BudgetedRuntime(pub(crate) Arc<PublisherPaths>);
 
 #[derive(Debug)]
 struct BudgetedSocket {
@@ -163,7 +164,7 @@ impl Runtime for BudgetedRuntime {
 
     fn wrap_udp_socket(&self, socket: UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
         Ok(Arc::new(BudgetedSocket {
-            inner: TokioRuntime.wrap_udp_socket(socket)?,
+            inner: self.0.wrap(TokioRuntime.wrap_udp_socket(socket)?),
             budget: Mutex::default(),
             srtcp: Mutex::default(),
             ends_burst: AtomicBool::new(false),
@@ -210,6 +211,7 @@ impl Runtime for BudgetedRuntime {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::net::publisher_paths::PublisherDirectory;
 
     /// A handshake record with fragments of the given lengths. Epoch 0 is plaintext.
     fn record(epoch: u8, fragments: &[usize]) -> Vec<u8> {
@@ -244,7 +246,7 @@ mod tests {
 
     #[tokio::test]
     async fn publisher_socket_discards_dtls_beyond_the_budget() {
-        let ours = BudgetedRuntime
+        let ours = BudgetedRuntime(PublisherDirectory::default().register())
             .wrap_udp_socket(UdpSocket::bind("127.0.0.1:0").unwrap())
             .unwrap();
         let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -265,7 +267,7 @@ mod tests {
     async fn media_is_not_read_in_the_same_burst_as_the_handshake() {
         use futures_util::FutureExt as _;
 
-        let ours = BudgetedRuntime
+        let ours = BudgetedRuntime(PublisherDirectory::default().register())
             .wrap_udp_socket(UdpSocket::bind("127.0.0.1:0").unwrap())
             .unwrap();
         let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
