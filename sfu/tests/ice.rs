@@ -2,7 +2,9 @@
 //!
 //! The tests send raw binding requests (`support::agent`) and observe the node's responses and first DTLS flight.
 
+use crate::support::Node;
 use crate::support::agent::{IceAgent, OWN_PASSWORD, V4, V6, ViewerSocket, candidates, offer};
+use crate::support::raw_viewer::RawViewer;
 use sfu::{Answer, Media, Options, TonicControl};
 use std::io::Read as _;
 use std::sync::Arc;
@@ -153,6 +155,24 @@ async fn media_moves_only_to_a_validated_path() {
     elsewhere.answer_challenge();
     elsewhere.handshake();
     media.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn video_follows_a_connected_viewer_to_a_new_address() {
+    let options = Options {
+        node: 1,
+        ..Options::default()
+    };
+    let mut node = Node::start_as(options, Arc::new(TonicControl::plain())).await;
+    let _publisher = node.publish("lamp");
+    node.up().await;
+    let mut viewer = RawViewer::join(&node.media, "lamp").await;
+    tokio::task::block_in_place(|| {
+        viewer.open();
+        viewer.await_video();
+        viewer.change_address();
+        viewer.await_video();
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

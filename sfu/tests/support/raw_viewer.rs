@@ -33,6 +33,7 @@ pub(crate) struct RawViewer {
     /// SSRC of the node's video.
     pub(crate) ssrc: u32,
     agent: IceAgent,
+    node_address: SocketAddr,
     dtls: Endpoint,
     srtcp: Option<Context>,
     /// Sequence number of the last injected record, far above those of the real records.
@@ -75,6 +76,7 @@ impl RawViewer {
             session: answer.session,
             ssrc,
             agent,
+            node_address: address,
             dtls,
             srtcp: None,
             number: 1_000,
@@ -153,6 +155,13 @@ impl RawViewer {
     pub(crate) fn await_video(&mut self) {
         self.end.connect(&self.agent);
         self.end.receive("a video frame", is_media);
+    }
+
+    /// Continues from a new socket, as after a change of network.
+    pub(crate) fn change_address(&mut self) {
+        self.end = ViewerSocket::open("udp", self.node_address);
+        self.end.connect(&self.agent);
+        self.end.answer_challenge();
     }
 
     /// Sends an RTCP BYE and asserts that the node closes with a DTLS alert instead of answering the next check.
