@@ -19,9 +19,11 @@ const OPTIONAL: Record<string, string[]> = {
   'api.MediaSource': ['src/net/replay.ts'],
   'api.Navigator.share': ['src/ui/kit/share.tsx'],
   'api.Navigator.vibrate': ['src/ui/room/feedback.ts'],
+  'api.Navigator.wakeLock': ['src/net/wakelock.ts'],
   'api.Notification': ['src/net/push.ts', 'src/ui/platform.ts'],
   'api.Push': ['src/net/push.ts'],
   'api.ServiceWorkerRegistration.pushManager': ['src/net/push.ts'],
+  'api.WakeLock': ['src/net/wakelock.ts'],
   // Setting it has no effect in Firefox, which scales the image with its default filter.
   'api.CanvasRenderingContext2D.imageSmoothingQuality': [
     'src/ui/account/images.tsx',

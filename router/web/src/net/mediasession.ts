@@ -11,6 +11,8 @@
  * Pages go straight to a node, by UDP or by TCP: a relay (TURN) costs its owner every picture, and a join the time to ask
  * for it. Nodes name relays in their answers; a page whose way was blocked uses them from then on.
  */
+import { withTimeout } from '../core/abort';
+import { restartedAnswer, restartFragment } from '../core/icerestart';
 import { type IceServer, iceServers } from '../core/links';
 import { withStereoOpus } from '../core/sdp';
 import { call, Refused } from './api';
@@ -22,6 +24,7 @@ import type { Problem } from '../core/types';
 const GATHER_MS = 800;
 /** A straight way is found by then, if there is one. */
 const STRAIGHT_MS = 2_000;
+const RESTART_TIMEOUT_MS = 3_000;
 
 /** As the newest answer named them: their passwords are good for a while only. */
 let relays: IceServer[] = [];
@@ -33,6 +36,7 @@ export class MediaSession {
   onblocked: () => void = () => undefined;
   #where: string | undefined;
   #abort = new AbortController();
+  #restart: Promise<boolean> | undefined;
 
   constructor(readonly path: string, readonly hat: Hat) {}
 
@@ -80,6 +84,38 @@ export class MediaSession {
     const body = JSON.stringify({ rows });
     const response = await fetch(`${this.#where}/layer`, { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body, signal: this.#abort.signal });
     return response.ok;
+  }
+
+  /**
+   * Restarts ICE, which keeps the session across a change of address. True means that the node has accepted, not that
+   * media flows again. False: it refused, or lacks the session. Rejects if no response arrives. Concurrent calls share one restart.
+   */
+  restartIce(): Promise<boolean> {
+    this.#restart ??= this.#negotiateRestart().finally(() => (this.#restart = undefined));
+    return this.#restart;
+  }
+
+  /** The offer is applied only once the node has accepted it, so a failed request needs no rollback. */
+  async #negotiateRestart(): Promise<boolean> {
+    const url = this.#where;
+    const previous = this.pc.remoteDescription?.sdp;
+    if (!url || !previous) return false;
+    const { sdp: offer = '' } = await this.pc.createOffer({ iceRestart: true });
+    const response = await fetch(url, {
+      method: 'PATCH',
+      headers: { 'Content-Type': 'application/trickle-ice-sdpfrag', 'If-Match': '*' },
+      body: restartFragment(offer),
+      signal: withTimeout(RESTART_TIMEOUT_MS, this.#abort.signal),
+    });
+    const answer = response.ok && restartedAnswer(previous, await response.text());
+    if (!answer) return false;
+    try {
+      await this.pc.setLocalDescription({ type: 'offer', sdp: this.hat === 'bidder' ? withStereoOpus(offer) : offer });
+      await this.pc.setRemoteDescription({ type: 'answer', sdp: answer });
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   end(): void {
