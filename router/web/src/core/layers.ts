@@ -7,8 +7,8 @@
  */
 
 /** The smallest first: browsers want them in this order. None: the picture goes out as it is. */
-export function encodings(width: number): RTCRtpEncodingParameters[] {
-  const names = width >= 960 ? ['q', 'h', 'f'] : width >= 640 ? ['h', 'f'] : [];
+export function encodings(longerSide: number): RTCRtpEncodingParameters[] {
+  const names = longerSide >= 960 ? ['q', 'h', 'f'] : longerSide >= 640 ? ['h', 'f'] : [];
   return names.map((rid, at) => ({ rid, scaleResolutionDownBy: 2 ** (names.length - 1 - at) }));
 }
 

@@ -19,7 +19,7 @@ export const ENCODER_PROBLEMS = [
 export interface EncoderStatus {
   /** One of `ENCODER_PROBLEMS`, unless the node is newer than this page. */
   problem?: string;
-  warnings: ('b_frames' | 'long_keyframe_interval' | 'large_packets' | 'unsupported_audio')[];
+  warnings: ('b_frames' | 'long_keyframe_interval' | 'large_packets' | 'unsupported_audio' | 'source_lagging')[];
   /** Older nodes omit this field and the next. */
   codec_unfit_for_hls?: boolean;
   /** A bit mask, with bit 0 for the lowest layer. */
@@ -58,25 +58,23 @@ export function pollEncoder(
   };
 }
 
-/** Pauses and resumes the simulcast layers of one connection. */
-export class LayerPauser {
-  #applied = 0;
+const isPaused = ({ active }: RTCRtpEncodingParameters): boolean => active === false;
 
-  constructor(readonly pc: Pick<RTCPeerConnection, 'getSenders'>) {}
-
-  /** Applies a mask of unwatched layers if it has changed. Returns whether a layer is paused. */
-  async apply(unwatched: number): Promise<boolean> {
-    const sender =
-      unwatched === this.#applied ? undefined : this.pc.getSenders().find(({ track }) => track?.kind === 'video');
-    try {
-      if (sender) {
-        const parameters = sender.getParameters();
-        await sender.setParameters({ ...parameters, encodings: activeLayers(parameters.encodings, unwatched) });
-        this.#applied = unwatched;
-      }
-    } catch {
-      // The layers stay as they are, and the next poll tries again.
-    }
-    return this.#applied !== 0;
+/**
+ * Applies a mask of unwatched layers, and returns whether a layer is paused. It compares with the sender's parameters,
+ * because the answer to an ICE restart resumes every layer.
+ */
+export async function pauseLayers(pc: RTCPeerConnection, unwatched: number): Promise<boolean> {
+  const sender = pc.getSenders().find(({ track }) => track?.kind === 'video');
+  if (!sender) return false;
+  const parameters = sender.getParameters();
+  const encodings = activeLayers(parameters.encodings, unwatched);
+  const hasChanged = encodings.map(isPaused).join() !== parameters.encodings.map(isPaused).join();
+  try {
+    if (hasChanged) await sender.setParameters({ ...parameters, encodings });
+    return encodings.some(isPaused);
+  } catch {
+    // The layers stay as they are, and the next poll tries again.
+    return parameters.encodings.some(isPaused);
   }
 }

@@ -3,23 +3,22 @@
  * is about to end says so (`move`): then it is sent elsewhere first.
  */
 import { signal } from '@preact/signals';
-import { encodings, type Sent, together } from '../core/layers';
-import { bytesIn } from '../core/stats';
+import type { Sent } from '../core/layers';
+import type { FrameFlow } from '../core/publish/frames';
 import { captureTrack, type DeviceChoice, isMissingDevice, openCamera, type TrackKind } from './capture';
-import { LayerPauser, pollEncoder } from './encoder';
+import { pauseLayers, pollEncoder } from './encoder';
 import { finalRefusal, MediaSession } from './mediasession';
 import { elsewhere } from './origins';
+import { isInterrupted, watchDevices } from './publish/devices';
+import { monitorSession, type PublishHealth } from './publish/monitor';
+import { addSenders, sendTracks, supportsTemporalLayers } from './publish/senders';
 import { testPicture } from './testpicture';
+import { holdWakeLock } from './wakelock';
 
 export type Source = 'camera' | 'screen' | 'test';
-export type OnAir = 'off' | 'preparing' | 'preview' | 'connecting' | 'live' | 'retrying' | 'denied' | 'insecure' | 'noCamera' | 'noScreen' | 'refused';
+export type OnAir = 'off' | 'preparing' | 'preview' | 'connecting' | 'live' | 'noFrames' | 'retrying' | 'denied' | 'insecure' | 'noCamera' | 'noScreen' | 'refused';
 
 const RETRY_MS = [200, 600, 1_200, 2_500];
-/** 'disconnected' often heals by itself; past this it won't. */
-const PATIENCE_MS = 2_000;
-const LOOK_MS = 250;
-/** A node that takes a stream in reports on it several times a second; one that is silent this long is gone. */
-const DEAD_MS = 2_000;
 /** A node that was left for another ends its side by itself, when the auction knows of the new stream; after this long, we do. */
 const LEFT_MS = 3_000;
 /** A connection that is to take over opens within this; how often it is looked at. */
@@ -39,9 +38,12 @@ export class Broadcaster {
   readonly isMuted = signal(false);
   readonly hasPausedLayers = signal(false);
   readonly isUnfitForHls = signal(false);
+  readonly isLagging = signal(false);
+  /** A device that has stopped working: the camera, if both have. */
+  readonly faultyDevice = signal<TrackKind | undefined>(undefined);
   #auction: string;
   #path: string;
-  /** The session whose encoder status is being polled. */
+  /** The session whose statistics and encoder status are being polled. */
   #polling: { session: MediaSession; stop: () => void } | undefined;
   #isSwitching = false;
   #taken: Taken | undefined;
@@ -52,8 +54,12 @@ export class Broadcaster {
   #turn = 0;
   #timer = 0;
   #failures = 0;
-  #bytes = { sent: 0, at: 0 };
-  #heard = { bytes: 0, at: 0 };
+  #frames: FrameFlow = 'starting';
+  #hasTemporalLayers = false;
+  /** A track that has ended may no longer name its device. */
+  #deviceIds: Record<string, string | undefined> = {};
+  #stopWatchingDevices: (() => void) | undefined;
+  #releaseWakeLock: (() => void) | undefined;
 
   constructor(auction: string) {
     this.#auction = auction;
@@ -71,6 +77,7 @@ export class Broadcaster {
     const isPreviewing = this.onAir.value === 'preview' && this.source === source;
     if (!isPreviewing && !(await this.open(source, title))) return;
     this.#failures = 0;
+    this.#releaseWakeLock ??= holdWakeLock();
     this.#connect();
   }
 
@@ -79,6 +86,7 @@ export class Broadcaster {
     this.stop();
     this.onAir.value = 'preparing';
     const turn = this.#turn;
+    const temporalLayers = supportsTemporalLayers();
     let taken: Taken;
     try {
       taken = { source, ...(await open(source, title)) };
@@ -86,11 +94,13 @@ export class Broadcaster {
       if (turn === this.#turn) this.onAir.value = captureFailure(source, error);
       return false;
     }
+    this.#hasTemporalLayers = await temporalLayers;
     if (turn !== this.#turn) {
       letGo(taken);
       return false;
     }
     this.#use(taken);
+    if (source === 'camera') this.#watchDevices();
     this.onAir.value = 'preview';
     return true;
   }
@@ -99,8 +109,33 @@ export class Broadcaster {
     this.#taken = taken;
     this.preview.value = taken.media;
     // 'Stop sharing' in the browser's own bar ends the track.
-    for (const track of taken.media.getVideoTracks()) track.onended = this.stop;
+    if (taken.source !== 'camera') for (const track of taken.media.getVideoTracks()) track.onended = this.stop;
+    for (const track of taken.media.getTracks()) if (track.readyState !== 'ended') this.#deviceIds[track.kind] = track.getSettings().deviceId;
     this.setMuted(this.isMuted.value);
+  }
+
+  #watchDevices(): void {
+    this.#stopWatchingDevices = watchDevices({
+      tracks: () => this.#taken?.media.getTracks() ?? [],
+      isCameraStalled: () => this.#frames === 'notCaptured',
+      onFaults: (kinds) => {
+        if (this.#isSwitching) return;
+        this.faultyDevice.value = kinds.includes('video') ? 'video' : kinds[0];
+        void this.#sendTracks();
+      },
+      reopen: (kind) => this.reopen(kind),
+    });
+  }
+
+  /** A browser may send black frames for an interrupted camera, which the node would take for video. */
+  async #sendTracks(): Promise<void> {
+    const tracks = this.#taken?.media.getTracks().filter((track) => track.kind === 'audio' || !isInterrupted(track)) ?? [];
+    await Promise.all([this.#session, this.#next].map((session) => session && sendTracks(session.pc, tracks)));
+  }
+
+  /** Any microphone may replace one that is gone. Another camera could show what the seller does not want seen. */
+  async reopen(kind: TrackKind): Promise<void> {
+    await this.#replaceDevice(kind, { deviceId: this.#deviceIds[kind] }, kind === 'audio' ? {} : undefined);
   }
 
   /** A disabled track sends silence, so the session is unaffected. */
@@ -110,27 +145,26 @@ export class Broadcaster {
   }
 
   /** Changes the camera or microphone without renegotiation. Returns false if the device could not be opened. */
-  async switchDevice(kind: TrackKind, choice: DeviceChoice): Promise<boolean> {
+  switchDevice(kind: TrackKind, choice: DeviceChoice): Promise<boolean> {
+    return this.#replaceDevice(kind, choice, { deviceId: this.#deviceIds[kind] });
+  }
+
+  /** If neither device opens, the old track stays ended, so `watchDevices` tries again. */
+  async #replaceDevice(kind: TrackKind, choice: DeviceChoice, fallback: DeviceChoice | undefined): Promise<boolean> {
     const taken = this.#taken;
     const old = taken?.media.getTracks().find((track) => track.kind === kind);
     if (taken?.source !== 'camera' || !old || this.#isSwitching) return true;
     this.#isSwitching = true;
-    const { deviceId } = old.getSettings();
     // Most phones can open only one camera at a time.
     old.stop();
     const chosen = await captureTrack(kind, choice);
-    const track = chosen ?? (await captureTrack(kind, { deviceId }));
+    const track = chosen ?? (fallback && (await captureTrack(kind, fallback)));
     this.#isSwitching = false;
     if (taken !== this.#taken) {
       track?.stop();
     } else if (track) {
       this.#use({ ...taken, media: new MediaStream(taken.media.getTracks().map((one) => (one === old ? track : one))) });
-      const transceivers = [this.#session, this.#next].flatMap((session) => session?.pc.getTransceivers() ?? []);
-      // A session that closes meanwhile is replaced by one with the new track.
-      await Promise.allSettled(transceivers.filter(({ receiver }) => receiver.track.kind === kind).map(({ sender }) => sender.replaceTrack(track)));
-    } else {
-      this.stop();
-      this.onAir.value = 'denied';
+      await this.#sendTracks();
     }
     return chosen !== undefined;
   }
@@ -138,6 +172,10 @@ export class Broadcaster {
   stop = (): void => {
     this.#turn += 1;
     this.#drop();
+    this.#stopWatchingDevices?.();
+    this.#releaseWakeLock?.();
+    this.#releaseWakeLock = undefined;
+    this.faultyDevice.value = undefined;
     if (this.#taken) letGo(this.#taken);
     this.#taken = undefined;
     this.preview.value = undefined;
@@ -154,7 +192,7 @@ export class Broadcaster {
   async move(attempts = MOVE_ATTEMPTS): Promise<void> {
     const old = this.#session;
     const media = this.#taken?.media;
-    if (!old || !media || this.#next || this.onAir.value !== 'live') return;
+    if (!old || !media || this.#next || old.pc.connectionState !== 'connected') return;
     const next = this.#make(media);
     this.#next = next;
     const isLive = await next.open().then(() => connected(next)).catch(() => false);
@@ -176,6 +214,8 @@ export class Broadcaster {
     this.#polling = undefined;
     this.hasPausedLayers.value = false;
     this.isUnfitForHls.value = false;
+    this.isLagging.value = false;
+    this.#frames = 'starting';
     this.#next?.end();
     this.#session?.end();
     this.#session = undefined;
@@ -188,8 +228,7 @@ export class Broadcaster {
     const session = this.#make(media);
     this.#session = session;
     this.onAir.value = this.#failures === 0 ? 'connecting' : 'retrying';
-    session.open().then(
-      () => this.#look(session),
+    session.open().catch(
       (error: unknown) => {
         if (session.isOver) return;
         const problem = finalRefusal(error);
@@ -207,11 +246,7 @@ export class Broadcaster {
 
   #make(media: MediaStream): MediaSession {
     const session = new MediaSession(this.#path, 'seller');
-    for (const track of media.getTracks()) {
-      const sizes = track.kind === 'video' ? encodings(track.getSettings().width ?? 960) : [];
-      const sender = session.pc.addTransceiver(track, { direction: 'sendonly', streams: [media], ...(sizes.length > 0 && { sendEncodings: sizes }) });
-      if (track.kind === 'video') prefer(sender);
-    }
+    addSenders(session.pc, media, this.#hasTemporalLayers);
     session.onblocked = () => {
       if (session === this.#session) this.#again();
     };
@@ -221,33 +256,49 @@ export class Broadcaster {
 
   #state(session: MediaSession): void {
     if (session.isOver || session !== this.#session) return;
-    window.clearTimeout(this.#timer);
     if (session.pc.connectionState === 'connected') {
       this.#failures = 0;
-      this.#heard = { bytes: 0, at: performance.now() };
-      this.onAir.value = 'live';
-      this.#pollEncoder(session);
-      this.#look(session);
+      this.#poll(session);
     } else if (session.pc.connectionState === 'failed') {
       this.#again();
-    } else if (session.pc.connectionState === 'disconnected') {
-      this.onAir.value = 'retrying';
-      this.#timer = window.setTimeout(() => !session.isOver && this.#again(), PATIENCE_MS);
     }
   }
 
-  /** A failed poll resumes every layer, because a viewer may be waiting for one. */
-  #pollEncoder(session: MediaSession): void {
+  #poll(session: MediaSession): void {
     if (this.#polling?.session === session) return;
     this.#polling?.stop();
-    const pauser = new LayerPauser(session.pc);
-    const stop = pollEncoder(this.#auction, async (status) => {
+    const stopEncoder = this.#pollEncoder(session);
+    const stopMonitor = monitorSession(session, {
+      onHealth: (health) => this.#showHealth(health),
+      onLost: () => {
+        elsewhere();
+        this.#again();
+      },
+    });
+    const stop = () => {
+      stopEncoder();
+      stopMonitor();
+    };
+    this.#polling = { session, stop };
+  }
+
+  #showHealth({ isConnected, frames, sent }: PublishHealth): void {
+    this.#frames = frames;
+    this.stats.value = sent;
+    if (!isConnected) this.onAir.value = 'retrying';
+    else if (this.faultyDevice.value === 'video') this.onAir.value = 'noFrames';
+    else if (frames !== 'starting') this.onAir.value = frames === 'flowing' ? 'live' : 'noFrames';
+  }
+
+  /** A failed poll resumes every layer, because a viewer may be waiting for one. */
+  #pollEncoder(session: MediaSession): () => void {
+    return pollEncoder(this.#auction, async (status) => {
+      if (status) this.isLagging.value = status.warnings.includes('source_lagging');
       if (status) this.isUnfitForHls.value = status.codec_unfit_for_hls ?? false;
-      const isPaused = await pauser.apply(status?.unwatched_layers ?? 0);
+      const isPaused = await pauseLayers(session.pc, status?.unwatched_layers ?? 0);
       if (session === this.#session) this.hasPausedLayers.value = isPaused;
       return isPaused;
     });
-    this.#polling = { session, stop };
   }
 
   #again(): void {
@@ -257,28 +308,6 @@ export class Broadcaster {
     const pause = RETRY_MS[Math.min(this.#failures, RETRY_MS.length - 1)] ?? 2_500;
     this.#failures += 1;
     this.#timer = window.setTimeout(() => this.#connect(), pause);
-  }
-
-  #look(session: MediaSession): void {
-    window.clearTimeout(this.#timer);
-    this.#timer = window.setTimeout(async () => {
-      if (session.isOver || session.pc.connectionState !== 'connected') return;
-      const report = await session.pc.getStats();
-      // A session that was replaced meanwhile stays open for a while. Its silence must not end its successor.
-      if (session !== this.#session) return;
-      const now = performance.now();
-      const bytes = bytesIn(report);
-      if (bytes !== this.#heard.bytes) this.#heard = { bytes, at: now };
-      else if (now - this.#heard.at > DEAD_MS) {
-        elsewhere();
-        return this.#again();
-      }
-      const { bytes: sent, ...picture } = together(report.values() as Iterable<RTCOutboundRtpStreamStats>);
-      const kbps = this.#bytes.at > 0 ? Math.max(0, ((sent - this.#bytes.sent) * 8) / (now - this.#bytes.at)) : 0;
-      this.#bytes = { sent, at: now };
-      this.stats.value = { kbps: Math.round(kbps), ...picture };
-      this.#look(session);
-    }, LOOK_MS);
   }
 }
 
@@ -290,17 +319,6 @@ async function connected({ pc }: MediaSession): Promise<boolean> {
     await new Promise((done) => setTimeout(done, SOON_MS));
   }
   return pc.connectionState === 'connected';
-}
-
-/**
- * H.264 first: every viewer decodes it, phones encode it by hardware, and what is recorded of it plays in every browser. VP8,
- * which keeps up on small machines as well, can only be downloaded afterwards.
- */
-function prefer(transceiver: RTCRtpTransceiver): void {
-  const codecs = RTCRtpReceiver.getCapabilities('video')?.codecs ?? [];
-  const wanted = ['video/H264', 'video/VP8'];
-  const rank = (c: { mimeType: string }) => (wanted.includes(c.mimeType) ? wanted.indexOf(c.mimeType) : wanted.length);
-  transceiver.setCodecPreferences([...codecs].sort((a, b) => rank(a) - rank(b)));
 }
 
 /** Phones cannot, and neither can a page without HTTPS. */

@@ -138,6 +138,11 @@ export const studio = {
   'studio.device.audio': 'Microphone',
   'studio.device.none': 'Turn on your camera to choose a camera and microphone.',
   'studio.device.failed': 'Couldn’t switch to that device. Another app may be using it.',
+  'studio.stopped.video': 'Your camera has stopped. End any call, and close other apps that use the camera.',
+  'studio.stopped.audio': 'Your microphone has stopped. End any call, and check that it’s connected and not muted.',
+  'studio.stopped.frames': 'No video is being sent. Check your connection and your video source.',
+  'studio.reopen.video': 'Restart camera',
+  'studio.reopen.audio': 'Restart microphone',
   'studio.audience.draft': 'Only you can see this draft. Shoppers can join once you schedule or start it.',
   'studio.audience.public': 'Public: anyone can watch',
   'studio.audience.closed': 'The auction has ended, so shoppers no longer see your live video.',
@@ -149,6 +154,7 @@ export const studio = {
   'studio.air.connecting': 'Connecting…',
   'studio.air.live': 'LIVE',
   'studio.air.rehearsal': 'Rehearsal',
+  'studio.air.noFrames': 'No video',
   'studio.air.retrying': 'Reconnecting…',
   'studio.air.external':
     'You’re streaming from an encoder or another device. Starting video here replaces that stream.',
@@ -201,6 +207,10 @@ export const studio = {
     'Viewers hear no sound, because your encoder’s audio codec is not supported. Set the audio codec to Opus and restart the stream.',
   'studio.warning.codec_unfit_for_hls':
     'If the audience is large, some viewers get no video, because your encoder’s video codec cannot be served as HLS. Set the video codec to H.264 and restart the stream.',
+  'studio.warning.source_lagging':
+    'Your video reaches shoppers several seconds late, because your encoder or its connection can’t keep up. Lower the resolution or bitrate and restart the stream.',
+  'studio.warning.browserLagging':
+    'Your video reaches shoppers several seconds late. Close other apps, or move to a faster connection.',
   'studio.warning.browserCodec':
     'If the audience is large, some viewers get no video, because this browser does not send H.264. Stream from Chrome or Safari instead.',
   'studio.obs': 'Recommended settings for OBS 30 or later',

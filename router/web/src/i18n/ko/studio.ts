@@ -139,6 +139,11 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.device.audio': '마이크',
   'studio.device.none': '카메라를 켜면 사용할 카메라와 마이크를 고를 수 있어요.',
   'studio.device.failed': '장치를 전환하지 못했어요. 다른 앱에서 사용 중인지 확인해 주세요.',
+  'studio.stopped.video': '카메라가 멈췄어요. 통화를 끝내고 카메라를 쓰는 다른 앱을 닫아 주세요.',
+  'studio.stopped.audio': '마이크가 멈췄어요. 통화를 끝내고 마이크 연결과 음소거 상태를 확인해 주세요.',
+  'studio.stopped.frames': '영상이 전송되지 않고 있어요. 네트워크와 영상 소스를 확인해 주세요.',
+  'studio.reopen.video': '카메라 다시 켜기',
+  'studio.reopen.audio': '마이크 다시 켜기',
   'studio.audience.draft': '지금은 나만 볼 수 있어요. 경매를 예약하거나 시작하면 공개돼요.',
   'studio.audience.public': '전체 공개: 누구나 볼 수 있어요',
   'studio.audience.closed': '경매가 끝나 시청자에게 영상이 나가지 않아요.',
@@ -150,6 +155,7 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.air.connecting': '연결 중…',
   'studio.air.live': 'LIVE',
   'studio.air.rehearsal': '리허설 중',
+  'studio.air.noFrames': '영상 끊김',
   'studio.air.retrying': '다시 연결 중…',
   'studio.air.external': '인코더나 다른 기기에서 방송 중이에요. 여기서 시작하면 그 영상을 대신해요.',
   'studio.air.denied': '카메라나 화면에 접근할 수 없어요. 브라우저 권한을 확인해 주세요.',
@@ -202,6 +208,10 @@ export const studio: Record<keyof typeof english, string> = {
     '지원하지 않는 오디오 코덱이라 시청자에게 소리가 들리지 않아요. 오디오 코덱을 Opus로 설정하고 방송을 다시 시작해 주세요.',
   'studio.warning.codec_unfit_for_hls':
     'HLS로 제공할 수 없는 영상 코덱이라 시청자가 많으면 일부에게 영상이 나오지 않아요. 영상 코덱을 H.264로 설정하고 방송을 다시 시작해 주세요.',
+  'studio.warning.source_lagging':
+    '인코더나 네트워크가 느려 영상이 시청자에게 몇 초 늦게 도착해요. 해상도나 비트레이트를 낮추고 방송을 다시 시작해 주세요.',
+  'studio.warning.browserLagging':
+    '영상이 시청자에게 몇 초 늦게 도착해요. 다른 앱을 닫거나 더 빠른 네트워크로 바꿔 주세요.',
   'studio.warning.browserCodec':
     '이 브라우저는 H.264를 보내지 않아 시청자가 많으면 일부에게 영상이 나오지 않아요. Chrome이나 Safari에서 방송해 주세요.',
   'studio.obs': 'OBS 권장 설정 (버전 30 이상)',

@@ -4,7 +4,11 @@ import { Broadcaster } from '../whip';
 
 const { call } = vi.hoisted(() => ({ call: vi.fn() }));
 vi.mock('../api', async () => ({ call, Refused: (await import('../client')).Refused }));
-vi.mock('../origins', () => ({ origin: () => 'http://node.test', elsewhere: () => undefined }));
+vi.mock('../origins', () => ({
+  origin: () => 'http://node.test',
+  everywhere: () => ['http://node.test'],
+  elsewhere: () => undefined,
+}));
 
 const TRACK = { kind: 'video', stop: () => undefined, getSettings: () => ({ width: 960 }) };
 
@@ -40,6 +44,9 @@ class FakeConnection {
     this.connectionState = state;
     this.onconnectionstatechange();
   }
+  getTransceivers() {
+    return [];
+  }
   close() {
     this.connectionState = 'closed';
   }
@@ -49,7 +56,10 @@ class FakeConnection {
   }
   async getStats() {
     this.bytesReceived += 500;
-    return new Map([['t', { id: 't', type: 'transport', bytesReceived: this.bytesReceived }]]);
+    return new Map([
+      ['t', { type: 'transport', bytesReceived: this.bytesReceived }],
+      ['v', { type: 'outbound-rtp', kind: 'video', framesSent: this.bytesReceived / 500 }],
+    ]);
   }
 }
 
@@ -67,6 +77,8 @@ beforeEach(() => {
   vi.stubGlobal('navigator', {
     mediaDevices: { getUserMedia: async () => ({ getTracks: () => [TRACK], getVideoTracks: () => [TRACK] }) },
   });
+  vi.stubGlobal('document', { hidden: false });
+  vi.stubGlobal('matchMedia', () => ({ matches: false }));
   vi.stubGlobal('RTCRtpReceiver', { getCapabilities: () => undefined });
   vi.stubGlobal('RTCPeerConnection', FakeConnection);
 });
@@ -124,6 +136,21 @@ it('remembers the paused layers across a brief disconnection', async () => {
   status = { warnings: [], unwatched_layers: 0 };
   connections[0]!.become('connected');
   expect([await sentAfter(1_000), connections.length, polls]).toEqual(['qhf', 1, 2]);
+});
+
+it('pauses the layers again after a renegotiation has resumed them', async () => {
+  await goLive();
+  for (const layer of connections[0]!.encodings) layer.active = true;
+  expect(await sentAfter(1_000)).toBe('q');
+});
+
+it('warns for as long as the source lags', async () => {
+  status = { warnings: ['source_lagging'] };
+  const broadcaster = await goLive();
+  expect(broadcaster.isLagging.value).toBe(true);
+  status = { warnings: [] };
+  await vi.advanceTimersByTimeAsync(2_000);
+  expect(broadcaster.isLagging.value).toBe(false);
 });
 
 it('pauses the layers of the connection that takes over', async () => {

@@ -8,7 +8,11 @@ import type { Problem } from '../../core/types';
 
 const { post } = vi.hoisted(() => ({ post: vi.fn() }));
 vi.mock('../api', async () => ({ call: post, Refused: (await import('../client')).Refused }));
-vi.mock('../origins', () => ({ origin: () => 'http://node.test', elsewhere: () => undefined }));
+vi.mock('../origins', () => ({
+  origin: () => 'http://node.test',
+  everywhere: () => ['http://node.test'],
+  elsewhere: () => undefined,
+}));
 
 const TRANSPORT = {
   id: '6f4e9a16',
@@ -79,6 +83,12 @@ class FakeConnection {
   getReceivers() {
     return [];
   }
+  getSenders() {
+    return [];
+  }
+  getTransceivers() {
+    return [];
+  }
   close() {
     this.connectionState = 'closed';
   }
@@ -102,7 +112,7 @@ class FakeConnection {
     return report(
       { ...INBOUND, ...frames },
       audio,
-      OUTBOUND,
+      { ...OUTBOUND, framesSent: this.polls },
       { ...SELECTED, bytesReceived: 500 * this.polls },
       CANCELLED,
       TRANSPORT,

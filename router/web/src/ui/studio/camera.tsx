@@ -9,6 +9,7 @@ import { Sheet } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { toast } from '../kit/toast';
 import { Encoder, EncoderWarnings } from './encoder';
+import { PublishWarnings } from './warnings';
 
 const SOURCES = [
   ['camera', Camera],
@@ -18,7 +19,7 @@ const SOURCES = [
 const FAILURES: readonly OnAir[] = ['denied', 'insecure', 'noCamera', 'noScreen', 'refused'];
 
 export const isPublishing = (state: OnAir): boolean =>
-  state === 'connecting' || state === 'live' || state === 'retrying';
+  state === 'connecting' || state === 'live' || state === 'noFrames' || state === 'retrying';
 
 /** One broadcaster for as long as the page shows this auction or show. `moves` counts requests to leave a draining node. */
 export function useBroadcaster(id: string, moves: number): Broadcaster {
@@ -78,7 +79,13 @@ export function CameraStage(props: CameraProps): VNode {
     <section class="camera preview" data-theme="dark" aria-label={t('studio.air')} data-testid="air" data-air={state}>
       <video ref={video} autoPlay playsInline muted aria-label={t('studio.air')} />
       <div class="camera-notes">
-        <StreamStatus broadcaster={broadcaster} isExternal={isExternal} isPrivate={isPrivate} />
+        <StreamStatus
+          broadcaster={broadcaster}
+          hasStream={hasStream}
+          isExternal={isExternal}
+          isPrivate={isPrivate}
+          isOver={isOver}
+        />
         {state !== 'preview' && (
           <p class="camera-note" data-testid="audience">
             {audience}
@@ -99,11 +106,7 @@ export function CameraStage(props: CameraProps): VNode {
             {t('studio.layersPaused')}
           </p>
         )}
-        {broadcaster.isUnfitForHls.value && (
-          <p class="banner warn" role="alert" data-warning="codec_unfit_for_hls">
-            {t('studio.warning.browserCodec')}
-          </p>
-        )}
+        <PublishWarnings broadcaster={broadcaster} />
         {!isSending && !isOver && <EncoderWarnings id={id} />}
       </div>
       {!isOver && !isSending && <GoLive {...props} isExternal={isExternal} />}
@@ -149,16 +152,13 @@ export function CameraStage(props: CameraProps): VNode {
   );
 }
 
-function StreamStatus({
-  broadcaster,
-  isExternal,
-  isPrivate,
-}: {
-  broadcaster: Broadcaster;
-  isExternal: boolean;
-  isPrivate: boolean;
-}): VNode {
-  const state = broadcaster.onAir.value;
+type StatusProps = Pick<CameraProps, 'broadcaster' | 'hasStream' | 'isPrivate' | 'isOver'> & { isExternal: boolean };
+
+function StreamStatus({ broadcaster, hasStream, isExternal, isPrivate, isOver }: StatusProps): VNode {
+  // Frames that leave may not arrive, so the server must confirm the stream.
+  const isUnconfirmed = broadcaster.onAir.value === 'live' && !hasStream && !isPrivate && !isOver;
+  const state = isUnconfirmed ? 'connecting' : broadcaster.onAir.value;
+  const isInterrupted = state === 'retrying' || state === 'noFrames';
   const stats = broadcaster.stats.value;
   const hasFailed = FAILURES.includes(state);
   const isLive = state === 'live' || (isExternal && !hasFailed);
@@ -172,9 +172,7 @@ function StreamStatus({
     <p class="air-state">
       <span
         role="status"
-        class={
-          hasFailed ? 'banner warn' : `badge ${isLive && !isPrivate ? 'live' : state === 'retrying' ? 'warn' : 'dark'}`
-        }
+        class={hasFailed ? 'banner warn' : `badge ${isLive && !isPrivate ? 'live' : isInterrupted ? 'warn' : 'dark'}`}
       >
         {isLive && <span class="live-dot" aria-hidden="true" />}
         {text}

@@ -21,7 +21,8 @@ interface StartProps {
 /** Asks first if shoppers would see no video. */
 export function StartButton({ lot, label, testId, disabled, broadcaster, hasStream, onStart }: StartProps): VNode {
   const [askingFor, ask] = useState<string | undefined>(undefined);
-  const hasVideo = hasStream || broadcaster.onAir.value === 'live';
+  const state = broadcaster.onAir.value;
+  const hasVideo = state === 'live' || (hasStream && state !== 'noFrames');
   const start = () => {
     ask(undefined);
     onStart();
