@@ -112,15 +112,16 @@ async function takesCall(page) {
   await page.evaluate(() => delete document.hidden);
 }
 
-/** Nothing reaches or leaves the sockets that the browser has now. */
+/** The browser reports a new network, and then the sockets of the old one stop working. */
 async function changesAddress(page) {
   const { ports, ufrag } = await connection(page);
-  wall(...ports.flatMap((port) => [`th sport ${port} drop`, `th dport ${port} drop`]));
+  await page.evaluate(() => window.dispatchEvent(new Event('online')));
   await eventually(
     'ICE has restarted',
     () => connection(page),
     (now) => now.ufrag !== ufrag,
   );
+  wall(...ports.flatMap((port) => [`th sport ${port} drop`, `th dport ${port} drop`]));
 }
 
 test('the studio recovers from a dead camera, a call and a new address', { timeout: 300_000 }, async () => {

@@ -1,5 +1,6 @@
 // A publishing page pauses the layers that the origin reports as unwatched, and resumes them when in doubt.
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { MediaSession } from '../mediasession';
 import { Broadcaster } from '../whip';
 
 const { call } = vi.hoisted(() => ({ call: vi.fn() }));
@@ -142,6 +143,19 @@ it('pauses the layers again after a renegotiation has resumed them', async () =>
   await goLive();
   for (const layer of connections[0]!.encodings) layer.active = true;
   expect(await sentAfter(1_000)).toBe('q');
+});
+
+it.each([
+  ['restarts ICE', 'a=rtpmap:97 rtx/90000', 1],
+  ['publishes again to an older node', 'a=rtpmap:96 H264/90000', 2],
+])('%s when RTCP stops', async (_, sdp, sessions) => {
+  const restartIce = vi.spyOn(MediaSession.prototype, 'restartIce').mockResolvedValue(true);
+  vi.stubGlobal('fetch', async () => new Response());
+  await goLive();
+  Object.assign(connections[0]!, { remoteDescription: { sdp }, getStats: async () => new Map() });
+  await vi.advanceTimersByTimeAsync(3_000);
+  restartIce.mockRestore();
+  expect(connections).toHaveLength(sessions);
 });
 
 it('warns for as long as the source lags', async () => {
