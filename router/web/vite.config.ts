@@ -13,7 +13,7 @@ export const BROWSERS = ['chrome111', 'edge111', 'firefox128', 'safari16', 'ios1
  * imports and separate compression cost the room's first load several kilobytes. None of them may import CSS.
  */
 const COMMON = {
-  core: 'bidders|lotsearch|order|payments|refetch|show',
+  core: 'bidders|livehls|lotsearch|order|payments|refetch|show',
   net: 'bidders|orders|payments|prebids|push|replay|watch',
   state: 'action|bidding|looks|mine|names|payments|polling|prebids|returning',
   ui: 'amount|cover|follow|platform|kit/(lotsearch|names|states)|orders/aftersale/reputation',

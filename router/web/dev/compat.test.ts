@@ -10,9 +10,9 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 /** Features that a supported browser lacks, by key or key prefix, and the files that work without them. */
 const OPTIONAL: Record<string, string[]> = {
   // Each of these files tests for the feature first.
-  'api.Document.exitFullscreen': ['src/ui/room/overflow.tsx'],
-  'api.Document.fullscreenElement': ['src/ui/room/overflow.tsx'],
-  'api.Element.requestFullscreen': ['src/ui/platform.ts'],
+  'api.Document.exitFullscreen': ['src/ui/room/fullscreen.ts'],
+  'api.Document.fullscreenElement': ['src/ui/room/fullscreen.ts'],
+  'api.Element.requestFullscreen': ['src/ui/room/fullscreen.ts'],
   'api.HTMLVideoElement.cancelVideoFrameCallback': ['src/net/delay.ts', 'src/state/overflow.ts'],
   'api.HTMLVideoElement.requestVideoFrameCallback': ['src/net/delay.ts', 'src/state/overflow.ts'],
   'api.MediaDevices.getDisplayMedia': ['src/net/whip.ts'],
@@ -38,8 +38,6 @@ const OPTIONAL: Record<string, string[]> = {
   'css.properties.line-clamp': ['src/styles/'],
   'css.properties.mask-image': ['src/styles/chat.css'],
   'css.properties.user-select': ['src/styles/base.css'],
-  // The selector has a rule of its own, and iPhones use their native player.
-  'css.selectors.fullscreen': ['src/styles/room.css'],
   // Touch screens have no cursor.
   'css.properties.cursor': ['src/styles/'],
 };

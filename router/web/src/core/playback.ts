@@ -15,10 +15,17 @@ export interface Progress {
   packet: number;
   /** The node confirmed over HTTP that it still has the session, and the peer connection was up. */
   confirmation: number | undefined;
+  /** The node reported that it has paused this viewer's video for lack of bandwidth. */
+  pause: number | undefined;
+  /** `age` counts from the session's revival after an interruption. */
+  isRevived: boolean;
 }
 
-/** `silent`: nothing arrives yet, and only a confirmation can tell a dead node from a long keyframe interval. */
-export type Verdict = 'playing' | 'audio' | 'pending' | 'silent' | 'undecodable' | 'lost';
+/**
+ * `silent`: nothing arrives yet, and only a confirmation can tell a dead node from a long keyframe interval.
+ * `limited`: the node has paused the video. `interrupted`: packets have stopped, which an ICE restart may cure.
+ */
+export type Verdict = 'playing' | 'audio' | 'limited' | 'pending' | 'silent' | 'undecodable' | 'interrupted' | 'lost';
 
 /** The wait for a first frame from a node that gives no sign of life. */
 export const FIRST_FRAME_MS = 4_000;
@@ -29,6 +36,8 @@ const STALL_MS = 1_500;
 const DEAD_MS = 1_000;
 /** Video normally starts within this time. */
 const START_MS = 2_000;
+/** A node that accepts an ICE restart may still fail to reach the new address. */
+const RESTART_MS = 3_000;
 const CONFIRMATION_VALID_MS = 2_000;
 
 const isWithin = (elapsed: number | undefined, limit: number): boolean => elapsed !== undefined && elapsed <= limit;
@@ -40,12 +49,17 @@ export function judgePlayback({
   audioPacket,
   packet,
   confirmation,
+  pause,
+  isRevived,
 }: Progress): Verdict {
-  if ((decodedFrame ?? audioPacket) !== undefined && packet > DEAD_MS) return 'lost';
-  if (decodedFrame !== undefined) {
-    if (decodedFrame < STALL_MS) return 'playing';
-    return decodedFrame > KEYFRAME_MS ? 'lost' : 'pending';
-  }
+  // The next frame ends a pause. The last report covers the wait for that keyframe.
+  const isPaused = isWithin(pause, Math.min(KEYFRAME_MS, decodedFrame ?? Infinity));
+  const expectsPackets = audioPacket !== undefined || (decodedFrame !== undefined && !isPaused);
+  if (expectsPackets && packet > DEAD_MS) return 'interrupted';
+  if (decodedFrame !== undefined && decodedFrame < STALL_MS) return 'playing';
+  if (isPaused) return 'limited';
+  if (decodedFrame !== undefined) return decodedFrame > KEYFRAME_MS ? 'lost' : 'pending';
+  if (isRevived && packet > RESTART_MS) return 'lost';
   if (age < START_MS) return 'pending';
   // The node starts each viewer at a keyframe, so a working decoder has no reason to skip every frame.
   if (isWithin(receivedFrame, STALL_MS)) return age > KEYFRAME_MS + FIRST_FRAME_MS ? 'undecodable' : 'pending';

@@ -5,8 +5,11 @@
  */
 import { FIRST_FRAME_MS, stallFallbackMs } from './playback';
 
-/** `playing`: a frame has been presented. `busy`: only the bidders' reserve is free, or there is no WebRTC. */
-export type WebRtcStatus = 'connecting' | 'audio' | 'playing' | 'busy';
+/**
+ * `playing`: a frame has been presented. `busy`: only the bidders' reserve is free, or there is no WebRTC. `connected`: the
+ * node is reachable, but sends no media. `limited`: it has paused the video for lack of bandwidth, and HLS would flood the link.
+ */
+export type WebRtcStatus = 'connecting' | 'connected' | 'audio' | 'limited' | 'playing' | 'busy';
 /** `unavailable`: the edge cannot get HLS from the origin. `unsupported`: retrying with this stream is pointless. */
 export type HlsStatus = 'loading' | 'paused' | 'playing' | 'failed' | 'unavailable' | 'unsupported';
 
@@ -122,7 +125,8 @@ export function step(before: Transport, inputs: Inputs, now: number, random: num
   const hlsWorks = hls === 'playing' || hls === 'paused';
   // Audio alone does not replace HLS, even while that is buffering, because WebRTC's first keyframe may be seconds away.
   const hlsMayWork = hlsWorks || (hls === 'loading' && before.hlsFailure === undefined);
-  const webrtcWorks = webrtc === 'playing' || (webrtc === 'audio' && (state.shown === 'webrtc' || !hlsMayWork));
+  const webrtcWorks =
+    webrtc === 'playing' || webrtc === 'limited' || (webrtc === 'audio' && (state.shown === 'webrtc' || !hlsMayWork));
 
   if (
     webrtc === 'busy' ||
@@ -183,5 +187,8 @@ function changeStream(before: Transport, inputs: Inputs, now: number, random: nu
         ? before.hls
         : stopped(now + hlsBackoffMs(0, inputs.viewers, random)),
   };
-  return isRunning(before.webrtc) ? { ...state, fallbackAt: now + FIRST_FRAME_MS } : { ...state, webrtc: stopped(now) };
+  if (!isRunning(before.webrtc)) return { ...state, webrtc: stopped(now) };
+  // If a node that is reachable sends nothing, the stream probably has no media, for the whole room and on HLS too.
+  const isReachable = inputs.webrtc !== 'connecting' && inputs.webrtc !== 'busy';
+  return { ...state, fallbackAt: now + FIRST_FRAME_MS + (isReachable ? stallFallbackMs(inputs.viewers, random) : 0) };
 }

@@ -34,6 +34,8 @@ export class DelayMeter {
   #timer = 0;
   #media: () => string | undefined;
   #isEnded = false;
+  /** `FrameAgeMonitor` requests mappings too, and those must not each cause a report. */
+  #isWaiting = false;
 
   /** `media` names the session that is watched now. */
   constructor(readonly connection: Connection, media: () => string | undefined) {
@@ -63,7 +65,8 @@ export class DelayMeter {
   }
 
   message(message: ServerMessage): void {
-    if (message.t !== 'capture' || message.media !== this.#media()) return;
+    if (message.t !== 'capture' || message.media !== this.#media() || !this.#isWaiting) return;
+    this.#isWaiting = false;
     const { line } = message;
     if (!line) return;
     this.#table = { media: message.media, at: performance.now(), table: { rtp: line.rtp, rate: line.rate, s: line.s, legsMs: line.legs_ms } };
@@ -88,7 +91,7 @@ export class DelayMeter {
     const media = this.#media();
     const held = this.#table;
     const isDue = this.isShown.value || this.connection.isUrgent || !held || held.media !== media || performance.now() - held.at >= IDLE_MS;
-    if (media && isDue && this.#frame && this.connection.hears('capture')) this.connection.send({ t: 'capture', media });
+    if (media && isDue && this.#frame && this.connection.hears('capture')) this.#isWaiting = this.connection.send({ t: 'capture', media });
     this.#timer = window.setTimeout(() => this.#look(), this.isShown.value ? SHOWN_MS : QUIET_MS);
   }
 

@@ -1,7 +1,8 @@
 /**
  * Watching: one WHEP session, replaced whenever it dies or shows nothing.
  *
- * `judgePlayback` decides from the session's counters whether it has died.
+ * `judgePlayback` decides from the session's counters whether it has died. One that goes silent gets an ICE restart, and is
+ * kept until a node answers the offer for its replacement.
  *
  * A node that is about to end says so (`move`): then the next session is made first, and shown from its first frame on.
  */
@@ -11,8 +12,10 @@ import { bytesIn } from '../core/stats';
 import { Refused } from './api';
 import { finalRefusal, MediaSession } from './mediasession';
 import { elsewhere } from './origins';
+import { revive } from './revival';
 
-export type Picture = 'idle' | 'connecting' | 'waiting' | 'playing' | 'audio' | 'stalled' | 'unsupported';
+/** `limited`: the node has paused the video for lack of bandwidth, and audio continues. */
+export type Picture = 'idle' | 'connecting' | 'waiting' | 'playing' | 'audio' | 'limited' | 'stalled' | 'unsupported';
 
 /** A viewer may connect before the seller's stream is up; then nothing is wrong for this long. */
 const LOOK_MS = 250;
@@ -60,14 +63,17 @@ export class Watcher {
   #session: MediaSession | undefined;
   /** The one that is to take over. */
   #next: MediaSession | undefined;
+  /** Gives up the silent session that is being revived. */
+  #abandon: (() => void) | undefined;
   #timer = 0;
   #failures = 0;
   #counters = NO_COUNTERS;
   /** When the session began or the stream was last announced, and when each counter last grew since then. */
   #beganAt = 0;
-  #grewAt: Partial<Record<keyof Counters | 'confirmed', number>> = {};
+  #grewAt: Partial<Record<keyof Counters | 'confirmed' | 'paused', number>> = {};
   #askedAt = 0;
   #hasProbed = false;
+  #isRevived = false;
   #bytes = 0;
   #heardAt = 0;
   #expected = false;
@@ -84,6 +90,28 @@ export class Watcher {
   /** The name of the session that is watched. */
   get session(): string | undefined {
     return this.#session?.name;
+  }
+
+  get isConnected(): boolean {
+    return this.#session?.pc.connectionState === 'connected';
+  }
+
+  /** The newest frame while video plays. Unlike a frame callback, the receiver stays current in a busy or hidden page. */
+  get frame(): { decodedAt: number; rtp: number | undefined } | undefined {
+    const decodedAt = this.#grewAt.decoded;
+    if (decodedAt === undefined || this.picture.peek() !== 'playing') return undefined;
+    const receiver = this.#session?.pc.getReceivers().find(({ track }) => track.kind === 'video');
+    return { decodedAt, rtp: receiver?.getSynchronizationSources()[0]?.rtpTimestamp };
+  }
+
+  /** The node reports that it has paused this session's video. */
+  noteVideoPaused(): void {
+    this.#grewAt.paused = performance.now();
+  }
+
+  /** The device's address may have changed. If the restart fails, the silence that follows replaces the session. */
+  networkChanged(): void {
+    if (this.session !== undefined) this.#session?.restartIce().catch(() => undefined);
   }
 
   /** Whether the auction says that a stream is up: only then is silence a fault. */
@@ -106,13 +134,14 @@ export class Watcher {
     if (this.#ended || !old || this.#next) return;
     const next = this.createSession();
     this.#next = next;
-    const isShown = await next.open().then(() => hasMedia(next, this.picture.value === 'audio')).catch(() => false);
+    const isShown = await next.open().then(() => hasMedia(next, ['audio', 'limited'].includes(this.picture.value))).catch(() => false);
     this.#next = undefined;
     if (!isShown || this.#session !== old) {
       next.end();
       return;
     }
     window.clearTimeout(this.#timer);
+    this.#abandon?.();
     this.#take(next);
     for (const { track } of next.pc.getReceivers()) this.#show(track);
     old.end();
@@ -121,6 +150,7 @@ export class Watcher {
 
   /** Ends the session and makes no other while suspended. */
   suspend(isSuspended: boolean): void {
+    this.#abandon?.();
     this.#isSuspended = isSuspended;
     this.isBusy.value = false;
     this.#connect();
@@ -150,6 +180,7 @@ export class Watcher {
   end(): void {
     this.#ended = true;
     this.#next?.end();
+    this.#abandon?.();
     window.clearTimeout(this.#telling);
     this.#drop();
     this.picture.value = 'idle';
@@ -181,6 +212,8 @@ export class Watcher {
     session.pc.ontrack = ({ track }) => this.#show(track);
     session.open().then(
       () => {
+        if (session.isOver) return;
+        this.#abandon?.();
         this.#tell();
         this.#look(session);
       },
@@ -257,15 +290,38 @@ export class Watcher {
   #begin(): void {
     this.#beganAt = performance.now();
     this.#grewAt = {};
+    this.#isRevived = false;
     this.#hasProbed = false;
   }
 
   #show(track: MediaStreamTrack): void {
+    this.#abandon?.();
     for (const stream of track.kind === 'audio' ? [this.media, this.sound] : [this.media]) {
       if (!stream) continue;
       for (const old of stream.getTracks()) if (old.kind === track.kind) stream.removeTrack(old);
       stream.addTrack(track);
     }
+  }
+
+  /** Starts to replace a silent session, and returns to it if it revives first. */
+  #recover(session: MediaSession): void {
+    const counters = this.#counters;
+    const bytes = this.#bytes;
+    const hasResumed = async () => {
+      const { received, audio } = countersOf(await session.pc.getStats());
+      return received > counters.received || audio > counters.audio;
+    };
+    this.#session = undefined;
+    this.#again();
+    this.#abandon = revive(session, hasResumed, () => {
+      this.#drop();
+      this.#take(session);
+      this.#counters = counters;
+      this.#bytes = bytes;
+      this.#isRevived = true;
+      this.#tell();
+      this.#look(session);
+    });
   }
 
   #again(): void {
@@ -287,7 +343,7 @@ export class Watcher {
       if (session.isOver) return;
       this.#record(report);
       this.#judge(session);
-      if (!session.isOver) this.#look(session);
+      if (session === this.#session) this.#look(session);
     }, LOOK_MS);
   }
 
@@ -315,20 +371,22 @@ export class Watcher {
   #judge(session: MediaSession): void {
     const now = performance.now();
     const since = (at: number | undefined) => (at === undefined ? undefined : now - at);
-    const { decoded, received, audio, confirmed } = this.#grewAt;
+    const { decoded, received, audio, confirmed, paused } = this.#grewAt;
     const age = now - this.#beganAt;
     const verdict = judgePlayback({
       age, decodedFrame: since(decoded), receivedFrame: since(received), audioPacket: since(audio), packet: now - this.#heardAt, confirmation: since(confirmed),
+      pause: since(paused), isRevived: this.#isRevived,
     });
-    if (verdict === 'playing' || (verdict === 'audio' && this.#expected)) {
+    if (verdict === 'playing' || ((verdict === 'audio' || verdict === 'limited') && this.#expected)) {
       this.#failures = 0;
       this.picture.value = verdict;
     } else if (!this.#expected) {
       this.picture.value = 'waiting';
       return;
-    } else if (this.#counters.decoded > 0 || (verdict === 'lost' && this.picture.value === 'audio')) {
+    } else if (this.#counters.decoded > 0 || ((verdict === 'lost' || verdict === 'interrupted') && ['audio', 'limited'].includes(this.picture.value))) {
       this.picture.value = 'stalled';
     }
+    if (verdict === 'interrupted') this.#recover(session);
     if (verdict === 'lost') this.#again();
     if (verdict === 'undecodable') this.#unsupported();
     if (verdict === 'silent') void this.#confirm(session, now);

@@ -5,9 +5,6 @@ const IDLE_MS = 120_000;
 
 let biddingUntil = 0;
 
-/** How far the video on screen is behind the price, in seconds. 0 with WebRTC or without video. */
-export const videoLag = { seconds: 0 };
-
 export const isBidding = (): boolean => performance.now() < biddingUntil;
 
 /** The user is bidding until the returned function is called, and for a while after. */

@@ -1,10 +1,11 @@
 /** The I/O shell around `core/transport.ts`: it polls both players, and starts and stops them as the state machine decides. */
 import { batch, signal } from '@preact/signals';
+import type { FrameReading } from '../core/frameage';
 import { delaySeconds } from '../core/livehls';
 import { begin, type Inputs, isRunning, step, type Transport, type WebRtcStatus } from '../core/transport';
 import { HlsPlayer } from '../net/livehls';
 import { isReserveRefusal, type Picture, type Watcher } from '../net/whep';
-import { isBidding, videoLag } from './bidding';
+import { isBidding } from './bidding';
 import type { Channel } from './channel';
 
 const TICK_MS = 100;
@@ -28,6 +29,8 @@ export class Overflow {
   #state: Transport;
   #player: HlsPlayer | undefined;
   #probe: { isCapacityShort: boolean } | undefined;
+  /** The last measurement stands in while the socket, and with it the edge's clock, is gone. */
+  #ageMs = ASSUMED_DELAY_S * 1_000;
   #hasPresented = false;
   #frameCallback: number | undefined;
   #timer = window.setInterval(() => this.#tick(), TICK_MS);
@@ -39,6 +42,15 @@ export class Overflow {
     this.#scene = scene;
     this.#state = begin(this.#inputs(), performance.now(), Math.random());
     this.#tick();
+  }
+
+  /** The HLS frame on screen. Undefined while the player has no new one. */
+  get frame(): FrameReading | undefined {
+    if (this.picture.peek() !== 'playing') return undefined;
+    const ageMs = (this.#room.connection.unixTime() ?? NaN) - (this.#player?.capturedMs ?? NaN);
+    const isAssumed = !(ageMs > 0);
+    if (!isAssumed) this.#ageMs = ageMs;
+    return { capturedAt: performance.now() - this.#ageMs, cause: 'hls', isAssumed };
   }
 
   /** Starts an HLS player, and returns the function that ends it. */
@@ -54,7 +66,6 @@ export class Overflow {
 
   end(): void {
     window.clearInterval(this.#timer);
-    videoLag.seconds = 0;
     if (this.#frameCallback !== undefined) this.#webrtcElement.cancelVideoFrameCallback(this.#frameCallback);
   }
 
@@ -75,7 +86,8 @@ export class Overflow {
     const picture = this.#watcher.picture.peek();
     if (picture === 'playing' && (this.picture.peek() === undefined || this.#isPresenting())) return 'playing';
     if (picture !== 'playing') this.#hasPresented = false;
-    return picture === 'audio' ? 'audio' : 'connecting';
+    if (picture === 'audio' || picture === 'limited') return picture;
+    return this.#watcher.isConnected ? 'connected' : 'connecting';
   }
 
   /** Whether the WebRTC element has presented a frame since its session began to decode. */
@@ -138,6 +150,5 @@ export class Overflow {
     this.picture.value = this.#pictureOf(state, inputs);
     this.shape.value = videoWidth === 0 ? undefined : videoHeight > videoWidth ? 'portrait' : 'landscape';
     this.delayS.value = delaySeconds(this.delayS.peek(), this.#room.connection.unixTime(), this.#player?.capturedMs);
-    videoLag.seconds = this.picture.peek() === 'playing' ? (this.delayS.peek() ?? ASSUMED_DELAY_S) : 0;
   }
 }

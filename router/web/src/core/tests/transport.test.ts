@@ -102,6 +102,32 @@ describe('moving to HLS', () => {
     expect(starts).toEqual(seconds);
   });
 
+  it('never floods a link on which the node has paused the video', () => {
+    const viewer = new Viewer({ webrtc: 'playing' });
+    viewer.run({ webrtc: 'limited' }, 600_000);
+    expect(viewer.starts.hls).toEqual([]);
+    expect(onHls().run({ isBidding: true, webrtc: 'limited' }, 1_000)).toBe('webrtc: webrtc');
+  });
+
+  it.each([
+    ['connected', [12, 27, 42]],
+    ['connecting', [4, 4, 4]],
+  ] as const)('when a new stream has no media, starts for %s viewers after %j s', (webrtc, seconds) => {
+    const starts = [0, 0.5, 0.999].map((random) => {
+      const viewer = new Viewer({ webrtc: 'playing', viewers: 30_000 }, random);
+      viewer.run({ stream: 's2', webrtc }, 60_000);
+      return Math.round((viewer.starts.hls[0] ?? NaN) / 1_000);
+    });
+    expect(starts).toEqual(seconds);
+  });
+
+  it('does not start once a stalled stream is reported as down', () => {
+    const viewer = new Viewer({ webrtc: 'playing' });
+    viewer.run({ webrtc: 'connected' }, 6_000);
+    viewer.run({ stream: undefined }, 600_000);
+    expect(viewer.starts.hls).toEqual([]);
+  });
+
   it('leaves an audio-only stream on WebRTC', () => {
     expect(new Viewer({ webrtc: 'audio' }).run({}, 60_000)).toBe('webrtc: webrtc');
   });

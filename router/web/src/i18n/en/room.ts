@@ -151,6 +151,8 @@ export const room = {
   'video.ended': 'The stream has ended',
   'video.connecting': 'Connecting to the stream…',
   'video.audio': 'Audio only. Unmute to listen.',
+  'video.limited':
+    'Your connection is too slow for video. Audio and bidding continue, and video will resume by itself.',
   'video.stalled': 'Reconnecting to the stream…',
   'video.unsupported':
     'This browser can’t play the stream’s format. Try another browser, or enable OpenH264 in Firefox.',
@@ -165,6 +167,7 @@ export const room = {
   'video.unmute': 'Unmute',
   'video.mute': 'Mute',
   'video.label': 'Live video: {title}',
+  'video.leaveFull': 'Exit full screen',
   'video.full': 'Full screen',
 
   'replay.title': 'Replay',

@@ -152,6 +152,7 @@ export const room: Record<keyof typeof english, string> = {
   'video.ended': '방송이 끝났어요',
   'video.connecting': '방송에 연결하는 중…',
   'video.audio': '지금은 음성만 나오고 있어요. 소리를 켜 주세요.',
+  'video.limited': '연결이 느려 영상을 잠시 멈췄어요. 소리와 입찰은 계속되고, 영상은 자동으로 다시 나와요.',
   'video.stalled': '방송에 다시 연결하는 중…',
   'video.unsupported':
     '이 브라우저에서는 재생할 수 없는 영상 형식이에요. 다른 브라우저를 쓰거나 Firefox에서 OpenH264를 켜 주세요.',
@@ -166,6 +167,7 @@ export const room: Record<keyof typeof english, string> = {
   'video.unmute': '소리 켜기',
   'video.mute': '소리 끄기',
   'video.label': '{title} 라이브 영상',
+  'video.leaveFull': '전체 화면 종료',
   'video.full': '전체 화면',
 
   'replay.title': '다시보기',

@@ -161,6 +161,7 @@ it.each([
   const { overflow } = await overflowed({ hlsBaseUrl });
   await vi.advanceTimersByTimeAsync(60_000);
   expect([overflow.picture.value, overflow.delayS.value]).toEqual(['playing', DELAY_MS / 1_000]);
+  expect(overflow.frame?.capturedAt).toBeCloseTo(performance.now() - DELAY_MS);
   expect([offers(), playlistRequests, openConnections()]).toEqual([[AS_SPECTATOR], [`${base}/hls/lamp/index.m3u8`], 0]);
 });
 

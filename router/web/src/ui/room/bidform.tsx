@@ -1,12 +1,14 @@
 /** The bid controls: the next bid in one tap, a custom bid, which is a max bid by default, and buy now. */
 import type { VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { isBehind } from '../../core/frameage';
 import { groupDigits, parseMoney, plainMoney } from '../../core/money';
 import { isFarAbove } from '../../core/standing';
 import { increment, rushCut } from '../../core/terms';
 import type { Auction } from '../../core/types';
 import { locale, money, t } from '../../i18n';
-import { startBidding, videoLag } from '../../state/bidding';
+import { startBidding } from '../../state/bidding';
+import { frameAge } from '../../state/frameage';
 import type { Room } from '../../state/room';
 import { Bolt, Check, Close, Forward } from '../icons';
 import { Confirm } from '../kit/dialog';
@@ -33,6 +35,7 @@ interface Offer {
   isMax: boolean;
   /** It was made while delayed video had not reached the start of this lot. */
   isAheadOfVideo?: boolean;
+  isLarge?: boolean;
 }
 
 interface CustomBid {
@@ -83,6 +86,8 @@ export function BidForm({ room, auction }: LotProps): VNode {
   const [unconfirmed, setUnconfirmed] = useState<Offer | undefined>(undefined);
   const custom = useCustomBid(room, auction);
   const [shownAt] = useState(() => performance.now());
+  // Frozen video may never reach this lot, and a bidder who has confirmed its name must not lose time on every bid.
+  const hasConfirmedLot = useRef(false);
   const { least, buy_now: buyNow, currency } = auction;
   const isBusy = room.pending.value !== undefined || room.isBehind.value;
   const isLeading = room.standing.value.is === 'leading';
@@ -102,7 +107,8 @@ export function BidForm({ room, auction }: LotProps): VNode {
     custom.edit('');
     setCustomOpen(false);
   };
-  const place = ({ amount, isMax }: Offer) => {
+  const place = ({ amount, isMax, isAheadOfVideo }: Offer) => {
+    if (isAheadOfVideo) hasConfirmedLot.current = true;
     const price = buyNowAt(auction, amount);
     room.bid(price ?? amount, isMax && price === undefined);
     setUnconfirmed(undefined);
@@ -110,11 +116,10 @@ export function BidForm({ room, auction }: LotProps): VNode {
   };
   const submit = (offer: Offer | undefined) => {
     if (!offer || isBusy) return;
-    const needsConfirmation =
-      buyNowAt(auction, offer.amount) !== undefined ||
-      isFarAbove(offer.amount, least, increment(auction.increments, auction.price));
-    if (needsConfirmation) setUnconfirmed(offer);
-    else if (performance.now() < shownAt + videoLag.seconds * 1_000) setUnconfirmed({ ...offer, isAheadOfVideo: true });
+    const isLarge = isFarAbove(offer.amount, least, increment(auction.increments, auction.price));
+    const isAheadOfVideo = !hasConfirmedLot.current && isBehind(frameAge.peek(), shownAt);
+    if (isLarge || isAheadOfVideo || buyNowAt(auction, offer.amount) !== undefined)
+      setUnconfirmed({ ...offer, isLarge, isAheadOfVideo });
     else place(offer);
   };
   const submitCustom = () => submit(custom.validate());
@@ -158,7 +163,7 @@ export function BidForm({ room, auction }: LotProps): VNode {
           class="button outline buy-now"
           disabled={isBusy}
           data-testid="buy-now"
-          onClick={() => setUnconfirmed({ amount: buyNow, isMax: false })}
+          onClick={() => submit({ amount: buyNow, isMax: false })}
         >
           {t('room.buyNow', { amount: money(buyNow, currency) })}
         </button>
@@ -187,6 +192,11 @@ function ConfirmBid({
 }): VNode {
   const { currency, least } = auction;
   const buyNow = buyNowAt(auction, offer.amount);
+  const videoWarning = offer.isAheadOfVideo && (
+    <p class="muted" data-testid="early-bid">
+      {t('video.behindLot', { title: auction.title })}
+    </p>
+  );
   if (buyNow !== undefined) {
     return (
       <Confirm
@@ -195,7 +205,9 @@ function ConfirmBid({
         yes={t('room.buyYes')}
         no={t('room.buyNo')}
         {...answers}
-      />
+      >
+        {videoWarning}
+      </Confirm>
     );
   }
   const title = t(offer.isMax ? 'room.confirmMaxTitle' : 'room.confirmTitle', {
@@ -204,11 +216,12 @@ function ConfirmBid({
   const times = (offer.amount / least).toLocaleString(locale.value, { maximumFractionDigits: 1 });
   return (
     <Confirm title={title} yes={t('room.confirmYes')} no={t('room.confirmNo')} {...answers}>
-      <p class="muted" data-testid={offer.isAheadOfVideo ? 'early-bid' : 'large-bid'}>
-        {offer.isAheadOfVideo
-          ? t('video.behindLot', { title: auction.title })
-          : t('room.confirmText', { times, least: money(least, currency) })}
-      </p>
+      {offer.isLarge && (
+        <p class="muted" data-testid="large-bid">
+          {t('room.confirmText', { times, least: money(least, currency) })}
+        </p>
+      )}
+      {videoWarning}
     </Confirm>
   );
 }

@@ -22,6 +22,7 @@ import { toast } from '../kit/toast';
 import { LinkState } from '../link';
 import { sellerName } from '../log';
 import { SellerReputation } from '../orders/aftersale/reputation';
+import { isFullScreen } from './fullscreen';
 import { RoomMenu } from './menu';
 import { Reactions } from './reactions';
 import { RoomSheet } from './sheet';
@@ -83,10 +84,13 @@ export function RoomLayout({
   const content = showsLots ? lots.list : details;
   const panelTitle = t(showsLots ? 'show.lots' : 'room.details');
   const hasPanelSheet = !isWide && panel !== null;
-  const isClear = isPhone && wantsClear;
+  const isClear = isPhone && wantsClear && !isFullScreen.value;
   const tapStage = ({ target }: MouseEvent) => {
-    if (!isPhone || (target as Element).closest('button, a, .player')) return;
+    const tapped = target as Element;
+    // A button may already have replaced the icon that was tapped.
+    if (!isPhone || !tapped.isConnected || tapped.closest('button, a, .player')) return;
     if (hasPanelSheet || sheet) closeSheet();
+    else if (isFullScreen.value) return;
     // Otherwise the tap may only be meant to dismiss the keyboard or the menu.
     else if (isClear || !frame.current?.matches('[data-short], :has(.room-menu-items)')) setClear(!isClear);
   };
@@ -118,13 +122,14 @@ export function RoomLayout({
         data-theme={isPhone ? 'dark' : undefined}
         data-testid="room"
         data-clear={isClear}
+        data-full={isFullScreen.value}
         {...state}
       >
         <Header room={room} title={title} seller={seller} isPhone={isPhone} />
         <div class="room-stage" data-theme="dark" onClick={tapStage} {...swipe}>
           {stage}
         </div>
-        <section class="room-dock" aria-label={t('room.bidding')}>
+        <section class="room-dock" aria-label={t('room.bidding')} data-theme={isFullScreen.value ? 'dark' : undefined}>
           {dock}
         </section>
         <div class="room-chat">

@@ -4,13 +4,18 @@ import { useEffect, useErrorBoundary, useMemo, useRef, useState } from 'preact/h
 import { FIRST_FRAME_MS, stallFallbackMs } from '../../core/playback';
 import { t } from '../../i18n';
 import { DelayMeter } from '../../net/delay';
+import { onNetworkChange } from '../../net/network';
+import { holdWakeLock } from '../../net/wakelock';
 import { Watcher } from '../../net/whep';
 import { isBidding } from '../../state/bidding';
 import type { Channel } from '../../state/channel';
+import { FrameAgeMonitor, type Screen } from '../../state/frameage';
 import type { Overflow, Scene } from '../../state/overflow';
-import { Full, Play, Sound } from '../icons';
-import { enterFullscreen } from '../platform';
+import { Close, Full, Play, Sound } from '../icons';
+import { AgeBadge } from './agebadge';
 import { DelayOverlay, useDelayKey } from './delay';
+import { enterFullScreen, isFullScreen, leaveFullScreen } from './fullscreen';
+import { unlockAtFirstTap } from './unlock';
 
 /** A stream fills the stage if that crops at most this share of it. Otherwise it is shown whole. */
 const CROP_MAX = 0.2;
@@ -54,13 +59,21 @@ function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children
   );
   const meter = useMemo(() => new DelayMeter(room.connection, () => watcher.session), [room, watcher]);
   const video = useRef<HTMLVideoElement>(null);
+  // It exists before HLS is needed, because a tap unlocks only the elements that exist.
+  const hlsVideo = useRef<HTMLVideoElement>(null);
   const [isMuted, setMuted] = useState(true);
-  const lazy = useOverflow(room, watcher, video, { stream, isBetweenLots });
+  const lazy = useOverflow(room, watcher, video, hlsVideo, { stream, isBetweenLots });
   const hls = lazy?.overflow.picture.value === undefined ? undefined : lazy;
-  const shown = hls?.overflow.element ?? video;
+  const shown = hls ? hlsVideo : video;
   const isUp = stream !== undefined;
   const webrtcPicture = watcher.picture.value;
-  const source = webrtcPicture === 'audio' ? watcher.sound : watcher.media;
+  const { frames, width, height } = watcher.stats.value;
+  const wasSoundOnly = useRef(false);
+  // A pause keeps the last frame, if there is one, because a change of source interrupts the audio.
+  const isSoundOnly =
+    webrtcPicture === 'audio' || (webrtcPicture === 'limited' && (frames === 0 || wasSoundOnly.current));
+  wasSoundOnly.current = isSoundOnly;
+  const source = isSoundOnly ? watcher.sound : watcher.media;
   const moves = room.moves.value;
   const fit = useFit(shown, watcher);
   useDelayKey(meter);
@@ -68,6 +81,9 @@ function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children
     if (video.current) video.current.srcObject = source;
   }, [source]);
   useEffect(() => () => watcher.end(), [watcher]);
+  useEffect(() => onNetworkChange(() => watcher.networkChanged()), [watcher]);
+  useEffect(() => unlockAtFirstTap([hlsVideo.current, video.current]), []);
+  useEffect(() => leaveFullScreen, []);
   useEffect(() => watcher.expect(isUp), [watcher, isUp]);
   useEffect(() => {
     if (moves > 0) void watcher.move();
@@ -93,11 +109,23 @@ function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children
   const picture = hls?.overflow.picture.value ?? webrtcPicture;
   // Delayed video has yet to show the close.
   const isPlaying = picture === 'playing' && (!isOver || hls !== undefined);
-  const isPaused = usePaused(shown, isPlaying || (picture === 'audio' && !isOver));
-  const { frames, width, height } = watcher.stats.value;
+  const isPaused = usePaused(
+    shown,
+    isPlaying || ((picture === 'audio' || (picture === 'limited' && !isSoundOnly)) && !isOver),
+  );
   // The last frame of a stopped stream may show an earlier lot, so the cover replaces it.
   const isStopped = !isUp && !isPlaying;
-  const hasFrame = !isStopped && (hls ? hls.overflow.shape.value !== undefined : frames > 0);
+  const hasFrame = !isStopped && (hls ? hls.overflow.shape.value !== undefined : frames > 0 && !isSoundOnly);
+  const isHlsShown = hls !== undefined && picture !== 'unsupported';
+  const isHlsInUse = isHlsShown || lazy?.overflow.attempt.value !== undefined;
+  const isWatching = !isStopped && !isPaused;
+  useEffect(() => (isWatching ? holdWakeLock() : undefined), [isWatching]);
+  useFrameAge(room, watcher, {
+    stream,
+    element: isStopped || (isSoundOnly && !hls) ? null : shown.current,
+    hls: hls?.overflow,
+  });
+  const isFull = isFullScreen.value;
   const isPortrait = hls ? hls.overflow.shape.value === 'portrait' : height > width;
   const label = t('video.label', { title });
   const status =
@@ -123,11 +151,22 @@ function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children
         aria-hidden={hls && true}
         data-testid="video"
       />
+      <video
+        ref={hlsVideo}
+        class="video-hls"
+        hidden={!isHlsInUse}
+        autoPlay
+        playsInline
+        muted={isMuted || !isHlsShown}
+        aria-label={label}
+        aria-hidden={!isHlsShown}
+        data-testid={isHlsInUse ? 'hls-video' : undefined}
+      />
       {lazy && (
-        <lazy.HlsVideo
+        <lazy.HlsPlayback
           overflow={lazy.overflow}
           webrtc={video}
-          label={label}
+          isShown={isHlsShown}
           isMuted={isMuted}
           onMuted={() => setMuted(true)}
         />
@@ -151,18 +190,9 @@ function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children
         </div>
       )}
       {!hls && <DelayOverlay meter={meter} />}
-      {(isUp || (isPlaying && hls)) && (
+      {(isUp || isFull || (isPlaying && hls)) && (
         <div class="video-tools">
-          {isPlaying &&
-            !isPaused &&
-            (hls ? (
-              <hls.DelayBadge overflow={hls.overflow} />
-            ) : (
-              <span class="badge live">
-                <span class="live-dot" aria-hidden="true" />
-                {t('video.live')}
-              </span>
-            ))}
+          {isWatching && <AgeBadge isPlaying={isPlaying} isHls={hls !== undefined} />}
           <button
             type="button"
             class={isMuted ? 'button small glass' : 'icon-button glass'}
@@ -175,15 +205,25 @@ function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children
           <button
             type="button"
             class="icon-button glass"
-            aria-label={t('video.full')}
-            onClick={() => shown.current && void enterFullscreen(shown.current)}
+            aria-label={t(isFull ? 'video.leaveFull' : 'video.full')}
+            data-testid="full-screen"
+            onClick={isFull ? leaveFullScreen : enterFullScreen}
           >
-            <Full />
+            {isFull ? <Close /> : <Full />}
           </button>
         </div>
       )}
     </div>
   );
+}
+
+function useFrameAge(room: Channel, watcher: Watcher, screen: Screen): void {
+  const latest = useRef(screen);
+  latest.current = screen;
+  useEffect(() => {
+    const monitor = new FrameAgeMonitor(room, watcher, () => latest.current);
+    return () => monitor.end();
+  }, [room, watcher]);
 }
 
 /** Whether an element that should play is paused. It polls, because a refused autoplay fires no event. */
@@ -208,6 +248,7 @@ function useOverflow(
   room: Channel,
   watcher: Watcher,
   video: RefObject<HTMLVideoElement | null>,
+  hlsVideo: RefObject<HTMLVideoElement | null>,
   scene: Scene,
 ): LoadedOverflow | undefined {
   const [isWanted, setWanted] = useState(false);
@@ -215,13 +256,17 @@ function useOverflow(
   const latestScene = useRef(scene);
   latestScene.current = scene;
   const picture = watcher.picture.value;
-  const isWorking = picture === 'playing' || picture === 'audio';
+  const isWorking = picture === 'playing' || picture === 'audio' || picture === 'limited';
   const isDue = watcher.isBusy.value || (isWorking && scene.isBetweenLots && watcher.hasPriority && !isBidding());
   useEffect(() => {
     if (!isDue && (isWorking || scene.stream === undefined)) return undefined;
-    const delayMs =
-      watcher.picture.peek() === 'stalled' ? stallFallbackMs(room.feed.peek().viewers, Math.random()) : FIRST_FRAME_MS;
-    const timer = window.setTimeout(() => setWanted(true), isDue ? 0 : delayMs);
+    let timer = 0;
+    const wait = (delayMs: number, then = () => setWanted(true)) => void (timer = window.setTimeout(then, delayMs));
+    const spreadMs = stallFallbackMs(room.feed.peek().viewers, Math.random());
+    if (isDue) wait(0);
+    else if (watcher.picture.peek() === 'stalled') wait(spreadMs);
+    // If a node that is reachable sends nothing, the stream probably has no media, for the whole room and on HLS too.
+    else wait(FIRST_FRAME_MS, () => wait(watcher.isConnected ? spreadMs : 0));
     return () => window.clearTimeout(timer);
   }, [room, watcher, isDue, isWorking, scene.stream]);
   useEffect(() => {
@@ -232,6 +277,7 @@ function useOverflow(
       (chunk) => {
         if (!isCurrent || !video.current) return;
         overflow = new chunk.Overflow(room, watcher, video.current, () => latestScene.current);
+        overflow.element.current = hlsVideo.current;
         setLoaded({ ...chunk, overflow });
       },
       () => watcher.forgoHls(),
@@ -240,7 +286,7 @@ function useOverflow(
       isCurrent = false;
       overflow?.end();
     };
-  }, [room, watcher, video, isWanted]);
+  }, [room, watcher, video, hlsVideo, isWanted]);
   return loaded;
 }
 

@@ -1,0 +1,78 @@
+/**
+ * Decides when the frame on screen counts as delayed, and when to request the mapping that dates WebRTC frames
+ * (docs/web-app.md#the-age-of-the-video). Times are milliseconds on the page's monotonic clock.
+ */
+import { delaySeconds } from './livehls';
+
+/** Younger video is live. The origin warns the seller from the same lag on. */
+export const LIVE_MS = 2_000;
+/** A delay that only this page has measured must reach this, in `LATE_SAMPLES` samples in a row. */
+const LATE_MS = 3_000;
+/** A count rather than a duration, because a page that was starved of CPU wakes up to one stale sample. */
+const LATE_SAMPLES = 3;
+
+export interface FrameReading {
+  capturedAt: number;
+  /** A delay that is known without this page's measurement. */
+  cause?: 'hls' | 'source' | undefined;
+  /** The player cannot date the frame, so `capturedAt` is an assumption. */
+  isAssumed?: boolean;
+}
+
+export interface FrameAge extends FrameReading {
+  lateSamples: number;
+  isDelayed: boolean;
+  /** The figure for the badge. */
+  seconds: number | undefined;
+}
+
+export function sampleAge(before: FrameAge | undefined, frame: FrameReading, now: number): FrameAge {
+  const ageMs = now - frame.capturedAt;
+  const lateSamples = ageMs >= LATE_MS ? (before?.lateSamples ?? 0) + 1 : 0;
+  const isConfirmed = frame.cause === 'source' || lateSamples >= LATE_SAMPLES || before?.isDelayed === true;
+  const isDelayed = frame.cause === 'hls' || (ageMs >= LIVE_MS && isConfirmed);
+  const seconds = isDelayed && !frame.isAssumed ? delaySeconds(before?.seconds, now, frame.capturedAt) : undefined;
+  return { ...frame, lateSamples, isDelayed, seconds };
+}
+
+/** Whether delayed video has yet to reach `moment`, such as the start of a lot. */
+export const isBehind = (age: FrameAge | undefined, moment: number): boolean =>
+  age !== undefined && age.isDelayed && age.capturedAt < moment;
+
+const REQUEST_MIN_MS = 1_000;
+/** A lag that grows shows in the RTP timestamps, so steady playback needs a new mapping only for drift. */
+const REQUEST_MAX_MS = 30_000;
+/** Two responses may be lost before `judgePlayback` stops trusting a pause. */
+const REQUEST_PAUSED_MS = 3_000;
+const REQUEST_SPREAD_MS = 2_000;
+
+export interface RequestInputs {
+  /** Changes whenever the mapping may have. */
+  situation: string;
+  isVideoPaused: boolean;
+  viewers: number;
+}
+
+/** Spaces `capture` requests with an exponential backoff, which a new situation resets. */
+export class MappingSchedule {
+  #situation: string | undefined;
+  #requestedAt = -Infinity;
+  #dueAt = 0;
+  #intervalMs = REQUEST_MIN_MS;
+
+  /** Whether to send a request now. `random` is in [0, 1). */
+  poll({ situation, isVideoPaused, viewers }: RequestInputs, now: number, random: number): boolean {
+    if (situation !== this.#situation) {
+      // The seller's stall changes the situation of the whole room at once.
+      const spreadMs = random * Math.min(REQUEST_SPREAD_MS, viewers);
+      this.#situation = situation;
+      this.#intervalMs = REQUEST_MIN_MS;
+      this.#dueAt = Math.min(this.#dueAt, Math.max(now + spreadMs, this.#requestedAt + REQUEST_MIN_MS));
+    }
+    if (now < this.#dueAt) return false;
+    this.#requestedAt = now;
+    this.#dueAt = now + this.#intervalMs * (1 + random / 5);
+    this.#intervalMs = Math.min(this.#intervalMs * 3, isVideoPaused ? REQUEST_PAUSED_MS : REQUEST_MAX_MS);
+    return true;
+  }
+}
