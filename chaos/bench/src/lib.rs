@@ -52,6 +52,7 @@ use throughput::{
 use video::{
     fanout::{FanoutOptions, fanout},
     join::{JoinOptions, join},
+    links::{LinksOptions, links},
 };
 
 /// The results that count violated guarantees.
@@ -112,6 +113,8 @@ enum Benchmark {
     /// `frames_seen`; and `frames_lost` and `packets_lost` (after retransmission), also with the prefixes `origin_` and
     /// `relay_`. WebRTC offers local addresses, so run it in a network namespace (.ci/netns).
     Join(JoinOptions),
+    /// Video, audio and bids in Chromium over slow and lossy links, compared with LiveKit. Run it with `make bench-links`.
+    Links(LinksOptions),
     /// The SFU's CPU cost per viewer, and packet loss, with hundreds of viewers.
     ///
     /// Publishes VP8 at 1.5 Mbit/s and 30 fps, with Opus. The viewers run in this process and do ICE, DTLS and SRTP,
@@ -182,6 +185,7 @@ pub fn run(options: &Options, print_line: fn(&str)) -> anyhow::Result<Value> {
         Benchmark::Compare(options) => compare(options),
         Benchmark::Chat(options) => block_on(chat(options)),
         Benchmark::Join(options) => block_on(join(options)),
+        Benchmark::Links(options) => block_on(links(options)),
         Benchmark::Media(options) => block_on(fanout(options)),
         Benchmark::Drain(options) => block_on(drain(options)),
         Benchmark::Move(options) => block_on(replica_move(options)),
