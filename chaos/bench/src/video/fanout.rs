@@ -21,6 +21,7 @@ mod light_viewer;
 mod playback;
 mod run;
 mod servers;
+mod twcc;
 mod viewers;
 
 use crate::{resource_usage, setup::median};

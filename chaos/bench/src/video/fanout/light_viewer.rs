@@ -2,14 +2,17 @@
 //!
 //! ```text
 //!   offer --> answer --> nominating STUN check --> DTLS (we are passive) --> SRTP: authenticate, decrypt, count
-//!                            '-- consent check every 2 s        receiver report every second
+//!                            '-- consent check every 2 s        receiver report every second, TWCC feedback
 //! ```
 //!
 //! The caller supplies datagrams and the time, and sends what is left in `out`. It uses the same STUN, DTLS and SRTP
 //! crates as the node. Without a `Playback` it never sends a NACK, so every packet that the server drops is counted as
 //! lost.
 
-use super::playback::{Playback, VideoPacket};
+use super::{
+    playback::{Playback, VideoPacket},
+    twcc::{EXTENSION_ID, EXTENSION_URI, TwccReporter},
+};
 use anyhow::{Context as _, Result, bail, ensure};
 use client::media::vp8::{Frames, descriptor};
 use rtc::{
@@ -186,6 +189,7 @@ pub(super) struct LightViewer {
     checked: Option<Instant>,
     consented: bool,
     reported: Instant,
+    twcc: TwccReporter,
     /// Frame assembler, dropped once the first keyframe is complete.
     frames: Option<Frames>,
     /// If set, the viewer sends NACKs and PLIs and measures freezes.
@@ -214,6 +218,7 @@ impl LightViewer {
             checked: None,
             consented: false,
             reported: now,
+            twcc: TwccReporter::new(now),
             frames: Some(Frames::default()),
             playback: None,
             loss_rate: 0.0,
@@ -246,6 +251,7 @@ impl LightViewer {
                 "m={name} 9 UDP/TLS/RTP/SAVPF {payload}{rtx_format}\r\nc=IN IP4 0.0.0.0\r\na=mid:{mid}\r\na=recvonly\r\na=rtcp-mux\r\n\
                  a=ice-ufrag:{}\r\na=ice-pwd:{}\r\na=fingerprint:sha-256 {}\r\na=setup:actpass\r\na=rtpmap:{payload} {map}\r\n\
                  a=rtcp-fb:{payload} nack\r\na=rtcp-fb:{payload} nack pli\r\n{rtx_attributes}\
+                 a=rtcp-rsize\r\na=rtcp-fb:{payload} transport-cc\r\na=extmap:{EXTENSION_ID} {EXTENSION_URI}\r\n\
                  a=candidate:1 1 udp 2130706431 {} {} typ host\r\n",
                 self.ufrag,
                 self.password,
@@ -297,6 +303,11 @@ impl LightViewer {
         if now >= self.reported + REPORT_INTERVAL {
             self.reported = now;
             self.report()?;
+        }
+        if let Some((_, send)) = &mut self.keys
+            && let Some(feedback) = self.twcc.poll(now, self.video.ssrc)
+        {
+            self.out.push(send.encrypt_rtcp(&feedback)?.to_vec());
         }
         self.request_repairs(now)
     }
@@ -430,6 +441,9 @@ impl LightViewer {
             self.refused += 1;
             return ViewerEvent::Nothing;
         };
+        if let Some(&[high, low]) = header.get_extension(EXTENSION_ID).as_deref() {
+            self.twcc.record(now, u16::from_be_bytes([high, low]));
+        }
         if header.padding {
             let padding = payload.last().map_or(0, |length| usize::from(*length));
             payload = &payload[..payload.len().saturating_sub(padding)];

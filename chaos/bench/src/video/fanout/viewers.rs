@@ -6,6 +6,7 @@
 use super::{
     light_viewer::{Identity, LightViewer, ViewerEvent},
     playback::{Playback, PlaybackStats},
+    twcc,
 };
 use anyhow::{Context as _, Result, anyhow};
 use client::media::Signaling;
@@ -24,7 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// Timer interval of a viewer while it joins, and afterwards.
 const JOINING_POLL_INTERVAL: Duration = Duration::from_millis(20);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = twcc::FEEDBACK_INTERVAL;
 /// Timer interval of a viewer that sends NACKs.
 const PLAYBACK_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Timeout for a viewer's first keyframe.
