@@ -8,7 +8,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # ARGS if the current target was named on the command line, and nothing if it runs as a prerequisite.
 goal_args = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full quick dev test test-full test-release web demo-build build dist fix lint advisories api alerts bench bench-report bench-compare bench-peers bench-audience bench-media bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full quick dev test test-full test-release web demo-build build dist fix lint advisories api alerts bench bench-report bench-compare bench-peers bench-audience bench-media bench-links bench-hls bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## list the targets (ARGS: a word to filter by)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(goal_args)"
@@ -72,7 +72,7 @@ bench: build ## run a benchmark: ARGS="core", "bids --clients 64 --seconds 10", 
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench $(ARGS)
 
 # The script runs `make build` itself, after it has checked that the tree has no uncommitted changes.
-bench-report: ## measure the headline figures in about 30 minutes after the builds, and write them into the docs; needs root (ARGS: "--short", "--help")
+bench-report: ## measure the headline figures in about 45 minutes after the builds, and write them into the docs; needs root (ARGS: "--short", "--help")
 	PYTHONPATH=chaos/bench python3 -B -m report --target-dir $(TARGET) $(ARGS)
 
 bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.4.0 (built once per machine): ARGS="--costs sale --rounds 6"
@@ -103,6 +103,11 @@ bench-media: build ## compare the SFU with LiveKit, MediaMTX, Medooze, Janus and
 	install -D $(TARGET)/release/forwarder out/peers/bin/forwarder
 	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns $(TARGET)/release/chaos bench media --beside out/peers --ip 192.0.2.1 \
 	  $(call default,--rounds,1) $(call default,--seconds,8) $(call default,--joining,32) $(ARGS)
+
+bench-links: build ## compare playback in Chromium over slow and lossy links with LiveKit (builds it into out/peers): ARGS="--cases single_2m --save out/links"
+	chaos/peers/install out/peers links
+	bash -c '. .ci/lib/tools.sh && npm_ready && whip_ffmpeg_ready'
+	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns $(TARGET)/release/chaos bench links --beside out/peers $(ARGS)
 
 bench-hls: build ## compare HLS latency in Chromium with MediaMTX (installs it into out/peers): ARGS="--part-ms 500 --rounds 3"
 	chaos/peers/install out/peers hls

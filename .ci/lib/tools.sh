@@ -79,11 +79,16 @@ browser_packages() {
   need gst-inspect-1.0 python3-gi gir1.2-gst-plugins-bad-1.0 gstreamer1.0-{tools,plugins-base,plugins-good,plugins-bad,nice}
 }
 
-# Firefox and its driver, and an ffmpeg with WHIP output (8 or later), which stays off the PATH of the nodes.
+# Firefox and its driver, and an ffmpeg with WHIP output.
 video_clients_ready() {
   need firefox-esr firefox-esr || return
   [ router/web/tests/node_modules/.package-lock.json -nt router/web/tests/package-lock.json ] ||
     npm ci --prefix router/web/tests || return
+  whip_ffmpeg_ready
+}
+
+# ffmpeg 8 or later, which stays off the PATH of the nodes.
+whip_ffmpeg_ready() {
   command -v "$WHIP_FFMPEG" >/dev/null || micromamba create -q -y -p "$OUT/tools/ffmpeg" -c conda-forge 'ffmpeg=9.0.2=gpl*' ||
     { echo "cannot install ffmpeg from conda-forge: install micromamba, or set WHIP_FFMPEG to ffmpeg 8 or later"; return 1; }
 }
