@@ -8,6 +8,20 @@ from dataclasses import dataclass
 from .results import Figures, ReportError
 
 OVERLOADS = ["bids", "joins", "sales", "checkouts", "reads", "search", "drop"]
+# The cases of `chaos bench links`.
+LINKS = {
+    "single_2m": "One layer, 2 Mbit/s",
+    "single_400k": "One layer, 400 kbit/s",
+    "single_loss": "One layer, 2% loss",
+    "layers_400k": "Three layers, 400 kbit/s",
+    "layers_loss": "Three layers, 10% loss",
+    "layers_delay": "Three layers, 150 ms",
+    "layers_outage": "Three layers, 5 s outage",
+    "seller_distant": "Seller, 250 ms and 5% loss",
+    "seller_loss": "Seller, 10% loss",
+    "seller_400k": "Seller, 400 kbit/s",
+    "seller_outage": "Seller, 5 s outage",
+}
 # Some media servers refuse a loopback address. This one exists only inside the benchmark's network namespace.
 MEDIA_ADDRESS = "192.0.2.1"
 INSTALL_MEDIA_PEERS = (
@@ -101,6 +115,12 @@ def benchmarks(shards: int, *, short: bool) -> list[Benchmark]:
     return [
         *plan,
         Benchmark("bids", "chaos bench baselines", prepare="chaos/peers/install out/peers log"),
+        Benchmark(
+            "links",
+            "chaos bench links --beside out/peers",
+            prepare="chaos/peers/install out/peers links && . .ci/lib/tools.sh && npm_ready && whip_ffmpeg_ready",
+            address=MEDIA_ADDRESS,
+        ),
         Benchmark(
             "delay",
             "node --test router/web/tests/delay.test.mjs",

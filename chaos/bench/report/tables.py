@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from math import inf
 
-from .plan import OVERLOADS
+from .plan import LINKS, OVERLOADS
 from .results import Figures, ReportError, Result, Results
 
 
@@ -117,6 +117,9 @@ ROWS = {
 }
 # Each peer, with the target for its CPU per viewer relative to ours.
 SFU_PEERS = {"str0m": 2, "Medooze": 2, "LiveKit": 4, "MediaMTX": 2, "Janus": 2}
+# Targets of single cases of `links`, in percent.
+FROZEN_TARGETS = {"seller_distant": 5}
+CONCEALED_TARGETS = {"single_400k": 2, "layers_400k": 2, "seller_400k": 2, "layers_loss": 3, "seller_loss": 3}
 # Counts that qualify a result, by the end of their keys.
 CAVEATS = {
     "distant_failures": "distant checkouts failed",
@@ -194,24 +197,66 @@ def sfu_table(results: Results) -> str:
     if result := results.get("media"):
         figures = result.figures
         peers = {peer: with_prefix(figures, f"{peer.lower()}_") for peer in SFU_PEERS}
-        memory, first_frame, frozen = "{kib_per_viewer} KiB", "{first_frame_ms_p50} ms", "{frozen_percent}% ({freezes})"
+        memory = "{kib_per_viewer} KiB"
+        first_frame = "{first_frame_ms_p50} ms"
         ours = [
             f"1 ({number(100 * figures['cpu_per_viewer_second'])}% of a core)",
             fill(memory, figures),
             judged(first_frame, figures, at_most=min(peer.get("first_frame_ms_p50", inf) for peer in peers.values())),
-            judged(frozen, figures, at_most=min(peer.get("frozen_percent", inf) for peer in peers.values())),
         ]
         rows.append(["Rushroom", *ours, measured(result)])
         for peer, theirs in peers.items():
-            cells = [peer_cell(template, theirs) for template in (memory, first_frame, frozen)]
+            cells = [peer_cell(template, theirs) for template in (memory, first_frame)]
             rows.append([peer, peer_cpu(figures, peer), *cells, measured(result)])
     header = [
         "CPU per viewer, relative to ours",
         "Memory per viewer",
         "First frame, p50",
-        "Frozen at 2% loss (freezes)",
     ]
     return table(["Server", *header, "Measured"], rows)
+
+
+def link_cells(figures: Figures, targets: dict[str, float]) -> list[str]:
+    """A figure that does not apply to the case leaves its cell empty."""
+    if "frozen_percent" not in figures:
+        return ["no result", *[""] * 7]
+
+    def cell(key: str, suffix: str = "") -> str:
+        if key not in figures:
+            return ""
+        if isinstance(figures[key], str) and key not in targets:
+            return number(figures[key]).capitalize()
+        return judged(f"{{{key}}}{suffix}", figures, at_most=targets.get(key, inf))
+
+    return [
+        cell("frozen_percent", "%"),
+        cell("paused_percent", "%"),
+        cell("frozen_or_paused_percent", "% ({control_frozen_or_paused_percent}%)"),
+        cell("concealed_percent", "% ({control_concealed_percent}%)"),
+        cell("sent_ratio"),
+        cell("bid_ratio"),
+        cell("top_layer_back_s", " s"),
+        cell("idle_percent", "%"),
+    ]
+
+
+def links_table(results: Results) -> str:
+    if not (result := results.get("links")):
+        return "Not measured."
+    rows = []
+    for case, label in LINKS.items():
+        ours = with_prefix(result.figures, f"{case}_")
+        theirs = with_prefix(result.figures, f"livekit_{case}_")
+        targets = {
+            key: min(theirs.get(key, inf), FROZEN_TARGETS.get(case, inf))
+            for key in ("frozen_percent", "frozen_or_paused_percent")
+        }
+        targets |= {"concealed_percent": CONCEALED_TARGETS.get(case, inf), "top_layer_back_s": 8}
+        if "sent_ratio" in ours:
+            targets |= {"sent_ratio": 1.15, "bid_ratio": 2}
+        rows += [[label, "Rushroom", *link_cells(ours, targets)], ["", "LiveKit", *link_cells(theirs, {})]]
+    header = ["Frozen", "Paused", "Total (control)", "Concealed (control)", "Sent", "Bid", "Top layer back", "Idle"]
+    return f"{table(['Link', 'Server', *header], rows)}\n\nMeasured: {measured(result)}."
 
 
 def notes(result: Result) -> str:
@@ -276,6 +321,7 @@ def benchmark_blocks(results: Results) -> dict[str, str]:
         "headline": f"{provenance(results)}\n\n{headline_table(results)}",
         "overload": overload_table(results),
         "sfus": sfu_table(results),
+        "links": links_table(results),
         "runs": runs_table(results),
     }
 

@@ -21,7 +21,7 @@ class TablesTest(unittest.TestCase):
             self.assertEqual(path.read_text(), text, "run `make bench-report ARGS=--render`")
 
     def test_every_benchmark_has_rows(self) -> None:
-        rendered = [*tables.ROWS, *(f"overload-{load}" for load in plan.OVERLOADS)]
+        rendered = [*tables.ROWS, "links", *(f"overload-{load}" for load in plan.OVERLOADS)]
         self.assertCountEqual([benchmark.name for benchmark in plan.benchmarks(16, short=False)], rendered)
 
     def test_a_missed_target_is_bold(self) -> None:
@@ -45,6 +45,19 @@ class TablesTest(unittest.TestCase):
         self.assertIn("| Janus | no result |", blocks["sfus"])
         self.assertIn("| str0m | 9 |", blocks["sfus"])
         self.assertIn("janus_failed", blocks["runs"])
+
+    def test_a_pause_does_not_hide_a_longer_total_than_livekits(self) -> None:
+        figures = {
+            f"{prefix}single_2m_{key}_percent": value
+            for prefix, values in [("", (5, 90, 95, 0)), ("livekit_", (80, 0, 80, 0))]
+            for key, value in zip(
+                ("frozen", "paused", "frozen_or_paused", "control_frozen_or_paused"), values, strict=True
+            )
+        }
+        text = tables.links_table({"links": Result("aaaaaaa", "a laptop", "2030-01-01", "true", figures)})
+        self.assertIn("| Rushroom | 5% | 90% | **95% (0%)** |", text)
+        self.assertIn("| LiveKit | 80% | 0% | 80% (0%) |", text)
+        self.assertIn("| LiveKit | no result |", text)
 
     def test_one_commit_and_machine_are_claimed_only_if_all_results_share_them(self) -> None:
         first = Result("aaaaaaa", "a laptop", "2030-01-01", "true", {})
