@@ -38,6 +38,8 @@ metric_table::declare! {
         "Video frame delay, by leg: uplink (capture to complete at the origin) or hop (complete at the parent, on average, to complete here); samples one frame in 16";
     LAYER_CHANGES: Counter = "rushroom_media_layer_changes_total",
         "Simulcast layer switches of viewers, by direction (to): higher or lower";
+    PAUSED_VIEWERS: Gauge = "rushroom_media_paused_viewers", "Viewers whose video is paused for lack of bandwidth";
+    VIDEO_PAUSES: Counter = "rushroom_media_video_pauses_total", "Pauses of a viewer's video for lack of bandwidth";
     SHED_LAYERS: Gauge = "rushroom_media_shed_layers" or "rushroom_media_spared_layers",
         "Simulcast layers that an overloaded send worker (lane) withholds from its viewers; new viewers are refused while all workers are above 0";
     HLS_STREAMS: Gauge = "rushroom_media_hls_streams", "Streams that this node is packaging for HLS";
@@ -63,6 +65,8 @@ pub(crate) fn initialize() {
     packets_lost(0);
     counter!(FEC_RECOVERED).increment(0);
     counter!(PARENT_FAILOVERS).increment(0);
+    counter!(VIDEO_PAUSES).increment(0);
+    gauge!(PAUSED_VIEWERS).increment(0.0);
     viewers(0.0);
     publishers(0.0);
     hls_streams(0.0);
@@ -125,6 +129,23 @@ pub(crate) fn packets_to_viewers() -> metrics::Counter {
 
 pub(crate) fn layer_changed(higher: bool) {
     counter!(LAYER_CHANGES, "to" => if higher { "higher" } else { "lower" }).increment(1);
+}
+
+/// Counts a viewer as paused until dropped.
+pub(crate) struct PausedViewer(());
+
+impl PausedViewer {
+    pub(crate) fn new() -> PausedViewer {
+        counter!(VIDEO_PAUSES).increment(1);
+        gauge!(PAUSED_VIEWERS).increment(1.0);
+        PausedViewer(())
+    }
+}
+
+impl Drop for PausedViewer {
+    fn drop(&mut self) {
+        gauge!(PAUSED_VIEWERS).decrement(1.0);
+    }
 }
 
 pub(crate) fn shed_layers(worker: usize, layers: u8) {

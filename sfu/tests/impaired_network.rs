@@ -1,9 +1,12 @@
-//! Viewers receive every frame despite burst loss, jitter, reordering and duplication in both directions.
+//! Viewers receive every frame despite burst loss, jitter, reordering and duplication in both directions, and a link
+//! that is too slow for the video is not flooded.
 
-use crate::support::{DirectSignal, Node, nodes, until};
+use crate::simulcast;
+use crate::support::{DirectSignal, Node, nodes, until, within};
 use client::media::{OnFrame, Viewer, ViewerOptions};
 use emulator::{Burst, LinkProfile, Proxy};
 use std::collections::HashSet;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -86,6 +89,44 @@ async fn every_frame_completes_on_an_impaired_network() {
     for (viewer, _) in viewers {
         viewer.stop().await;
     }
+    publisher.stop().await;
+    nodes[0].stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn video_pauses_on_a_slow_link_and_resumes_by_itself() {
+    let mut nodes = nodes(&["east"]).await;
+    let publisher = simulcast::publisher(&nodes[0]).await;
+    nodes[0].up().await;
+    // This leaves one layer of 1.5 Mbit/s.
+    publisher.on[0].store(false, Ordering::Relaxed);
+    publisher.on[1].store(false, Ordering::Relaxed);
+    let clear = LinkProfile::default();
+    let link = Proxy::start(nodes[0].media.udp_addr(), clear, clear, SEED)
+        .await
+        .unwrap();
+    let viewer = simulcast::viewer(&nodes[0], Some(link.address)).await;
+    viewer
+        .until("video", |seen| seen.height == 720 && seen.frames >= 20)
+        .await;
+    let until_paused = async |is_paused: bool| {
+        let mut poll = tokio::time::interval(Duration::from_millis(20));
+        while nodes[0]
+            .media
+            .capture_info(&viewer.session)
+            .map(|info| info.is_video_paused)
+            != Some(is_paused)
+        {
+            poll.tick().await;
+        }
+    };
+    link.change(clear, simulcast::link(400_000));
+    within("the pause", until_paused(true)).await;
+    link.change(clear, clear);
+    within("the end of the pause", until_paused(false)).await;
+    let from = viewer.seen.borrow().frames;
+    viewer.until("video again", |seen| seen.frames >= from + 20).await;
+    viewer.stop().await;
     publisher.stop().await;
     nodes[0].stop().await;
 }

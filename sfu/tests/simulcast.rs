@@ -11,13 +11,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use testkit::timing;
 
-async fn publisher(node: &Node) -> SimulcastPublisher {
+pub(crate) async fn publisher(node: &Node) -> SimulcastPublisher {
     let media = node.media.clone();
     SimulcastPublisher::start(async move |offer: String| media.publish("lamp", &offer).await.unwrap().sdp).await
 }
 
 /// `via` is a proxy that replaces the node's port in the answer.
-async fn viewer(node: &Node, via: Option<SocketAddr>) -> SimulcastViewer {
+pub(crate) async fn viewer(node: &Node, via: Option<SocketAddr>) -> SimulcastViewer {
     let media = node.media.clone();
     let port = media.udp_addr().port().to_string();
     SimulcastViewer::start(async move |offer: String| {
@@ -32,7 +32,7 @@ async fn viewer(node: &Node, via: Option<SocketAddr>) -> SimulcastViewer {
 }
 
 /// A link with the given bandwidth, 20 ms of delay and a 500 ms queue.
-fn link(bits_per_s: u64) -> LinkProfile {
+pub(crate) fn link(bits_per_s: u64) -> LinkProfile {
     LinkProfile {
         delay: Duration::from_millis(20),
         rate: Some(Rate {
@@ -57,10 +57,9 @@ async fn viewer_switches_up_without_discontinuities() {
     }
     let viewer = viewer(&nodes[0], None).await;
     let seen = viewer.until("the highest layer", |seen| seen.height == 720).await;
-    // The bandwidth estimator reads scheduling delay as congestion, and may step down in between.
-    assert!(seen.steps.starts_with(&[180, 360]), "{seen:?}");
+    assert_eq!(seen.steps[0], 180, "{seen:?}");
     if timing::enforced() {
-        assert_eq!(seen.steps, [180, 360, 720], "one layer per successful probe");
+        assert_eq!(seen.steps, [180, 720], "a chain of probes skips the middle layer");
     }
     let from = seen.frames;
     let seen = viewer.until("40 more frames", |seen| seen.frames >= from + 40).await;

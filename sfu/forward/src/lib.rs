@@ -8,10 +8,10 @@
 //! ```text
 //!   RTP packet --> rtp (parse) --> codec (keyframe?) --> packet_cache --+--> rtp_munger, codec_munger --> subscriber
 //!                                                          |    |       '--> trunk --> child node --> nack, fec
-//!                                  retransmit (on a NACK) -'    '- gop, pacer (on a join)
+//!                                  retransmit (on a NACK) -'    '- gop (on a join)
 //!
 //!   subscriber's PLI  --> keyframe (coalesce) --> publisher
-//!   subscriber's TWCC --> twcc (parse) --> bandwidth (estimate) --> simulcast (select a layer)
+//!   subscriber's TWCC --> twcc (parse) --> controller (estimate, send budget, probes, layer or pause)
 //! ```
 //!
 //! The crate uses no floating point and no encryption, and it rewrites packets into the caller's buffer without

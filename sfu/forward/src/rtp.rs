@@ -254,6 +254,16 @@ pub fn rewrite_rtx(raw: &[u8], header: &Header, rewritten: HeaderRewrite, origin
     length
 }
 
+/// The most padding that one packet can carry.
+pub const PADDING_MAX: u8 = 255;
+
+/// Turns the header at `begin`, which ends `out`, into a padding-only packet.
+pub fn append_padding(begin: usize, out: &mut Vec<u8>) {
+    out.resize(out.len() + usize::from(PADDING_MAX) - 1, 0);
+    out.push(PADDING_MAX);
+    out[begin] |= 0x20;
+}
+
 /// Pads the packet at `begin` to a multiple of `PAD_MULTIPLE`.
 fn pad(begin: usize, out: &mut Vec<u8>) {
     let end = begin + (out.len() - begin).next_multiple_of(PAD_MULTIPLE);

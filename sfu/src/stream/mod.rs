@@ -33,6 +33,7 @@ use forward::stream::gop::GopTracker;
 use forward::stream::keyframe::KeyframeThrottle;
 use forward::stream::packet_cache::{InsertOutcome, PacketCache};
 use forward::subscriber::playout::RepairHistory;
+use forward::subscriber::temporal::TemporalMeter;
 use parking_lot::Mutex;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
@@ -76,6 +77,7 @@ pub(crate) struct TrackState {
     pub(crate) encoder: EncoderMonitor,
     /// How late holes in a video ring were filled, which covers every link before this node.
     pub(crate) repairs: RepairHistory,
+    pub(crate) temporal: TemporalMeter,
     throttle: KeyframeThrottle,
     meter: BitrateMeter,
 }
@@ -127,6 +129,7 @@ impl Track {
             gop: GopTracker::default(),
             encoder: EncoderMonitor::default(),
             repairs: RepairHistory::default(),
+            temporal: TemporalMeter::default(),
             throttle: KeyframeThrottle::new(keyframe_gap_ms),
             meter: BitrateMeter::default(),
         };
@@ -243,7 +246,7 @@ impl Track {
         let payload_len = payload.len();
         let has_video = self.codec.is_video() && payload_len > 0;
         let mut state = self.state.lock();
-        if state.ring.insert(sequence, stored) != InsertOutcome::Stored {
+        if state.ring.insert(sequence, stored.clone()) != InsertOutcome::Stored {
             return (false, false);
         }
         // A GOP from the parent arrives behind live packets without having been lost.
@@ -257,6 +260,7 @@ impl Track {
         if has_video {
             state.encoder.on_packet(sequence, timestamp, keyframe, now);
             state.encoder.on_payload(payload_len);
+            state.temporal.on_packet(self.codec, timestamp, payload);
         }
         if keyframe {
             state.gop.keyframe(sequence, timestamp, now);

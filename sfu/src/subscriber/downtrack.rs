@@ -12,25 +12,26 @@
 //! ```
 
 pub(crate) mod audio;
+mod congestion;
 mod playout;
 
-use crate::metrics;
+use crate::metrics::{self, PausedViewer};
 use crate::net::send_batch::SendBatch;
 use crate::signaling::subscriber_answer::NegotiatedMedia;
 use crate::stream::{LiveStream, MediaClock, StoredPacket, StreamHub, Track, TrackGuard};
 use crate::subscriber::downtrack::audio::AudioBatching;
-use crate::subscriber::layer_allocator::LayerAllocator;
 use crate::subscriber::{ReadCache, SendOutcome};
 use crate::transport::{OutgoingPacket, ViewerTransport};
 use forward::Codec;
+use forward::congestion::controller::{CongestionController, PacketKind};
 use forward::rtp::{Header, HeaderRewrite};
 use forward::stream::gop::ReplayPlan;
 use forward::subscriber::codec_munger::CodecMunger;
-use forward::subscriber::pacer::Pacer;
 use forward::subscriber::playout::PlayoutController;
 use forward::subscriber::red::RedundancyPolicy;
 use forward::subscriber::retransmit::RetransmitLimiter;
 use forward::subscriber::rtp_munger::RtpMunger;
+use forward::subscriber::temporal::TemporalFilter;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -54,6 +55,8 @@ enum Position {
     Waiting(u64),
     /// Forwarding. Holds the next sequence number to send.
     Forwarding(u64),
+    /// No video fits the viewer's bandwidth. A switch to a target layer ends the pause.
+    Paused { is_on_timeline: bool, _gauge: PausedViewer },
 }
 
 /// The layer that a downtrack is switching to.
@@ -78,7 +81,12 @@ pub(crate) struct DownTrack {
     rtx_sequence: u64,
     pub(crate) resend_limiter: RetransmitLimiter,
     position: Position,
-    pace: Pacer,
+    /// The first sequence number after the replayed GOP.
+    live_from: u64,
+    /// Arrival time of the packet that is waiting for the send budget.
+    held_since: Option<Instant>,
+    pub(crate) temporal: TemporalFilter,
+    last_timestamp: u32,
     missing: Vec<u64>,
     /// While it asks for redundancy, audio is not merged, even for a viewer without RED.
     redundancy: RedundancyPolicy,
@@ -93,9 +101,10 @@ pub(crate) struct DownTrack {
 /// The parts of a viewer that a downtrack needs in order to send.
 pub(crate) struct SendContext<'a> {
     pub(crate) transport: &'a mut dyn ViewerTransport,
-    pub(crate) allocator: &'a mut LayerAllocator,
+    pub(crate) congestion: &'a mut CongestionController,
+    /// Whether the packets respond to a NACK.
+    pub(crate) is_retransmission: bool,
     pub(crate) out: &'a mut SendBatch,
-    pub(crate) clock: MediaClock,
     /// `None` if audio is sent as it arrives.
     pub(crate) audio_batching: Option<AudioBatching>,
 }
@@ -113,7 +122,10 @@ impl DownTrack {
             rtx_sequence: u64::from(rand::random::<u16>()),
             resend_limiter: RetransmitLimiter::default(),
             position: Position::Unbound,
-            pace: Pacer::default(),
+            live_from: 0,
+            held_since: None,
+            temporal: TemporalFilter::default(),
+            last_timestamp: 0,
             missing: Vec::new(),
             redundancy: RedundancyPolicy::default(),
             playout: PlayoutController::default(),
@@ -130,13 +142,12 @@ impl DownTrack {
     }
 
     /// The track to request a keyframe for: the target layer during a switch, otherwise the current one.
+    /// Browsers keep requesting keyframes during a pause, when they would get none.
     pub(crate) fn keyframe_track(&self) -> Option<&Arc<Track>> {
-        self.target.as_ref().map(|target| &target.track.track).or(self.track())
-    }
-
-    /// Whether a switch to a lower layer is pending.
-    pub(crate) fn is_switching_down(&self) -> bool {
-        self.target.as_ref().is_some_and(|target| !target.higher)
+        self.target
+            .as_ref()
+            .map(|target| &target.track.track)
+            .or(self.track().filter(|_| !self.is_paused()))
     }
 
     pub(crate) fn is_forwarding(&self) -> bool {
@@ -199,7 +210,7 @@ impl DownTrack {
             Some((start, newest, first, plan))
         });
         if let Some((start, newest, first, plan)) = begin {
-            self.pace = Pacer::begin(newest);
+            self.live_from = newest + 1;
             let step = self.splice_step(track.codec.clock_rate(), now);
             self.picture_ids.splice(track.codec, payload(&first));
             self.offsets.splice(start, first.header.timestamp, step, plan);
@@ -224,11 +235,16 @@ impl DownTrack {
         higher: bool,
         clock: MediaClock,
     ) {
-        if self.track().is_some_and(|current| Arc::ptr_eq(current, track)) {
+        let now = clock.ms();
+        let has_recent_keyframe =
+            || track.read(|state| state.gop.replay_from(now, UPSWITCH_KEYFRAME_WAIT_MS, 0).is_some());
+        if !self.is_paused() && self.track().is_some_and(|current| Arc::ptr_eq(current, track)) {
             self.target = None;
+            if self.temporal.awaits_keyframe() && !has_recent_keyframe() {
+                hub.request_keyframe(live, track);
+            }
             return;
         }
-        let now = clock.ms();
         if self
             .target
             .as_ref()
@@ -245,15 +261,16 @@ impl DownTrack {
             });
             self.target = Some(TargetLayer { track, from, higher });
         }
-        let recent = track.read(|state| state.gop.replay_from(now, UPSWITCH_KEYFRAME_WAIT_MS, 0).is_some());
-        if !(higher && recent) {
+        if !(higher && has_recent_keyframe()) {
             hub.request_keyframe(live, track);
         }
     }
 
     /// Switches to the target layer if its keyframe has arrived. Returns whether it did.
     fn switch(&mut self, now: Instant) -> bool {
-        let late = self.sent_at.is_none_or(|at| now >= at + FRAME_END_TIMEOUT);
+        // Paced video seldom stops at the end of a frame, and the keyframe makes the rest unnecessary.
+        let is_held = self.held_since.is_some_and(|at| now >= at + FRAME_END_TIMEOUT);
+        let late = is_held || self.sent_at.is_none_or(|at| now >= at + FRAME_END_TIMEOUT);
         let (Some(target), Some(current), true) = (&self.target, &self.track, self.at_frame_end || late) else {
             return false;
         };
@@ -273,19 +290,14 @@ impl DownTrack {
         let Some((start, newest, first, plan)) = begin else {
             return false;
         };
-        self.pace = Pacer::begin(newest);
+        self.live_from = newest + 1;
         let timestamp = first.header.timestamp;
-        // Both layers map to the publisher's clock, which gives the timestamp offset between them.
-        let shift = current
-            .capture
-            .mapping()
-            .zip(target.track.capture.mapping())
-            .map(|(old, new)| {
-                let same = old.rtp(new.at(timestamp));
-                self.offsets.timestamp(same).wrapping_sub(timestamp)
-            });
-        let kept = self.is_forwarding()
-            && shift.is_some_and(|shift| self.offsets.switch(start, timestamp, shift, plan.clone()));
+        let is_new_layer = !Arc::ptr_eq(&current.track, &target.track.track);
+        let shift = self.offset_for(&target.track, timestamp);
+        if is_held {
+            self.offsets.interrupt(self.offsets.timestamp_offset());
+        }
+        let kept = shift.is_some_and(|shift| self.offsets.switch(start, timestamp, shift, plan.clone()));
         if !kept {
             let step = self.splice_step(target.track.codec.clock_rate(), now);
             self.offsets.splice(start, timestamp, step, plan);
@@ -295,7 +307,9 @@ impl DownTrack {
         self.missing.clear();
         self.position = Position::Forwarding(start);
         self.track = self.target.take().map(|target| {
-            metrics::layer_changed(target.higher);
+            if is_new_layer {
+                metrics::layer_changed(target.higher);
+            }
             target.track
         });
         true
@@ -310,10 +324,14 @@ impl DownTrack {
     ) -> bool {
         let waited = !self.is_forwarding();
         self.start(Instant::now());
-        let lost = self.forward_packets(reads, ctx, outcome, waited);
+        let mut lost = self.forward_packets(reads, ctx, outcome, waited);
         if self.target.is_some() && self.switch(Instant::now()) {
-            ctx.allocator.on_switched(ctx.clock);
-            return self.forward_packets(reads, ctx, outcome, true);
+            lost = self.forward_packets(reads, ctx, outcome, true);
+        }
+        if self.negotiated.video {
+            ctx.congestion
+                .set_backlog(self.held_since.map_or(0, |at| at.elapsed().as_micros() as i64));
+            outcome.has_more |= self.held_since.is_some();
         }
         lost
     }
@@ -325,6 +343,7 @@ impl DownTrack {
         outcome: &mut SendOutcome,
         waited: bool,
     ) -> bool {
+        let was_held = self.held_since.take().is_some();
         let (Some(track), Position::Forwarding(cursor)) = (self.track().cloned(), &self.position) else {
             return false;
         };
@@ -340,47 +359,45 @@ impl DownTrack {
             return true;
         }
         self.send_late_packets(&track, ctx);
-        let was_past = self.pace.is_replay(cursor);
+        let was_past = was_held || cursor < self.live_from;
         if let (Some(batching), Codec::Opus, false) = (ctx.audio_batching, track.codec, waited || was_past) {
             self.forward_batched(&track, batch, batching, ctx, outcome);
             return false;
         }
-        let now = if was_past { ctx.clock.ms() } else { 0 };
         let (mut next, mut end) = (cursor, batch.until);
         for (number, stored) in &batch.packets {
-            if !self.pace.try_send(*number, stored.raw.len(), now) {
-                (end, outcome.has_more) = (*number, true);
+            if self.negotiated.video && !ctx.congestion.allows_video(*number < self.live_from) {
+                // Stopping at `next` keeps a gap before this packet for the next round.
+                end = next;
+                self.held_since = Some(stored.at);
                 break;
             }
             self.missing.extend(next..*number);
             next = number + 1;
+            if self
+                .temporal
+                .drops(track.codec, stored.header.timestamp, payload(stored))
+            {
+                self.offsets.drop_packet(*number);
+                continue;
+            }
             outcome.sent += u64::from(self.send(&track, *number, stored, ctx));
             // The publisher's padding-only probe packets may fall between two frames.
             if !stored.header.payload.is_empty() {
                 self.at_frame_end = stored.header.marker;
             }
         }
-        // Replayed packets were cached on purpose, so they do not count towards residence time.
+        // Replayed and paced packets waited on purpose, so they do not count towards residence time.
         if let (false, Some((_, first))) = (waited || was_past, batch.packets.first()) {
             outcome.note_arrival(first.at);
         }
         let excess = self.missing.len().saturating_sub(MISSING_MAX);
         self.missing.drain(..excess);
-        if !batch.packets.is_empty() {
+        if next > cursor {
             self.sent_at = Some(Instant::now());
         }
         self.position = Position::Forwarding(end);
         false
-    }
-
-    /// Assigns a TWCC sequence number, but only for simulcast tracks with RTX. Without RTX, a retransmission reuses its
-    /// SRTP index and must be byte-identical, or the transport refuses it.
-    fn twcc_sequence(&self, track: &Track, bytes: usize, ctx: &mut SendContext<'_>) -> Option<(u8, u16)> {
-        let id = self
-            .negotiated
-            .twcc_id
-            .filter(|_| self.rtx_payload_type.is_some() && !track.layer.is_empty())?;
-        Some((id, ctx.allocator.on_packet_sent(bytes, ctx.clock)))
     }
 
     fn send(&mut self, track: &Track, number: u64, stored: &StoredPacket, ctx: &mut SendContext<'_>) -> bool {
@@ -400,12 +417,18 @@ impl DownTrack {
         let Some((index, timestamp)) = self.offsets.rewrite(number, header.timestamp) else {
             return false;
         };
+        self.last_timestamp = timestamp;
+        let kind = match (self.negotiated.video, ctx.is_retransmission) {
+            (false, _) => PacketKind::Audio,
+            (true, false) => PacketKind::Video,
+            (true, true) => PacketKind::Retransmission,
+        };
         let stamp = HeaderRewrite {
             payload_type,
             sequence: index as u16,
             timestamp,
             ssrc: self.negotiated.ssrc,
-            twcc: self.twcc_sequence(track, raw.len(), ctx),
+            twcc: self.charge(kind, header.payload.len(), ctx),
             playout_delay: self.playout_delay(),
         };
         let payload = raw.get(header.payload.clone()).unwrap_or(&[]);
@@ -415,6 +438,7 @@ impl DownTrack {
             stamp,
             index,
             rtx_sequence: None,
+            is_padding: false,
             codec: track.codec,
             picture_ids: self.picture_ids.on_packet(track.codec, payload),
         };
@@ -447,7 +471,7 @@ impl DownTrack {
             sequence: index as u16,
             timestamp,
             ssrc: self.negotiated.rtx_ssrc,
-            twcc: self.twcc_sequence(track, stored.raw.len(), ctx),
+            twcc: self.charge(PacketKind::Retransmission, stored.header.payload.len(), ctx),
             playout_delay: self.playout_delay(),
         };
         let packet = OutgoingPacket {
@@ -456,39 +480,11 @@ impl DownTrack {
             stamp,
             index,
             rtx_sequence: Some(first as u16),
+            is_padding: false,
             codec: track.codec,
             picture_ids: self.picture_ids.on_packet(track.codec, payload(stored)),
         };
         ctx.transport.send_rtp(packet, ctx.out)
-    }
-
-    /// During a bandwidth probe, sends duplicate packets on the RTX stream until the probe's rate is reached.
-    pub(crate) fn pad(&mut self, ctx: &mut SendContext<'_>) {
-        let (Some(track), Position::Forwarding(cursor), Some(_)) =
-            (self.track().cloned(), &self.position, self.rtx_payload_type)
-        else {
-            return;
-        };
-        // Without simulcast no packet reduces the probe's budget, so a probe left over from the previous stream would
-        // loop forever.
-        if track.layer.is_empty() {
-            return;
-        }
-        let newest = cursor.saturating_sub(1);
-        while let Some(budget) = ctx.allocator.probe_budget(ctx.clock) {
-            // Use the largest recent packet, since a frame's last one is short.
-            let found = track.read(|state| {
-                let recent =
-                    (newest.saturating_sub(8)..=newest).filter_map(|n| state.ring.get(n).map(|p| (n, p.clone())));
-                recent.max_by_key(|(_, stored)| stored.raw.len())
-            });
-            let Some((number, stored)) = found.filter(|(_, stored)| stored.raw.len() <= budget) else {
-                return;
-            };
-            if !self.retransmit(&track, number, &stored, ctx) {
-                return;
-            }
-        }
     }
 
     /// Sends skipped packets that have since arrived.

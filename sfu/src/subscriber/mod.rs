@@ -18,13 +18,13 @@ use crate::subscriber::downtrack::{DownTrack, SendContext};
 use crate::subscriber::layer_allocator::{LayerAllocator, LayerPreference};
 use crate::subscriber::rtcp::{NackList, RtcpMessage, SenderInfo, sender_report};
 use crate::transport::ViewerTransport;
-use forward::congestion::simulcast::Layer;
+use forward::congestion::ladder::Quality;
 use forward::congestion::twcc::TwccFeedback;
 use forward::subscriber::retransmit::{RTT_DEFAULT_MS, RetransmitDecision, round_trip};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Maximum retransmissions per viewer and report interval, which limits amplification by NACKs.
+/// Maximum retransmissions per viewer and report interval, which limits the CPU that NACKs can cost.
 const RETRANSMITS_MAX: u32 = 1_000;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Seconds from the NTP epoch (1900) to the Unix epoch (1970).
@@ -99,7 +99,7 @@ pub(crate) struct SendOutcome {
     pub(crate) sent: u64,
     /// Arrival time of the oldest live packet sent.
     pub(crate) oldest: Option<Instant>,
-    /// Whether a paced GOP replay has more to send.
+    /// Whether video or a probe is waiting for this viewer's send budget.
     pub(crate) has_more: bool,
     /// When the audio that is still waiting for video must be sent.
     pub(crate) audio_due: Option<Instant>,
@@ -114,7 +114,6 @@ impl SendOutcome {
     pub(crate) fn include(&mut self, other: SendOutcome) {
         self.sent += other.sent;
         self.oldest = self.oldest.into_iter().chain(other.oldest).min();
-        self.has_more |= other.has_more;
         self.audio_due = self.audio_due.into_iter().chain(other.audio_due).min();
     }
 }
@@ -181,7 +180,6 @@ impl Viewer {
     ) -> Viewer {
         // Video goes first, because only the last datagram of a GSO batch may be shorter.
         negotiated.sort_by_key(|media| !media.video);
-        let has_twcc = negotiated.iter().any(NegotiatedMedia::has_twcc);
         Viewer {
             number,
             transport,
@@ -189,7 +187,7 @@ impl Viewer {
             guard,
             live: None,
             downtracks: negotiated.into_iter().map(DownTrack::new).collect(),
-            allocator: LayerAllocator::new(has_twcc),
+            allocator: LayerAllocator::default(),
             retransmits: 0,
             rtt_ms: RTT_DEFAULT_MS,
             reported_at: now,
@@ -224,29 +222,27 @@ impl Viewer {
             .iter_mut()
             .filter(|downtrack| downtrack.track().is_none())
         {
-            let layers = if downtrack.negotiated.video {
-                live.layers(clock.ms())
-            } else {
-                Vec::new()
-            };
-            let first = match layers.is_empty() {
-                true => None,
-                false => self.allocator.target(live, &layers, clock.ms()),
-            };
-            let tracks = live.tracks.load();
-            let fits = |t: &&Arc<Track>| match first {
-                Some(number) => t.number == number,
-                None => t.codec.is_video() == downtrack.negotiated.video,
-            };
-            let Some(track) = tracks.iter().find(fits) else {
+            let hub = &self.guard.hub;
+            if !downtrack.negotiated.video {
+                if let Some(track) = live.tracks.load().iter().find(|track| !track.codec.is_video()) {
+                    downtrack.bind(hub, track, clock);
+                }
+                continue;
+            }
+            let Some(first) = self.allocator.allocate(live, &live.layers(clock.ms()), clock) else {
                 continue;
             };
-            let hub = &self.guard.hub;
-            if downtrack.bind(hub, track, clock) && track.codec.is_video() {
-                downtrack.start(Instant::now());
-                if !downtrack.is_forwarding() {
-                    hub.request_keyframe(live, track);
-                }
+            if !downtrack.bind(hub, &first.track, clock) {
+                continue;
+            }
+            self.allocator.congestion.set_twcc(downtrack.has_twcc());
+            if first.quality == Quality::Paused {
+                downtrack.pause(hub, &first.track);
+                continue;
+            }
+            downtrack.start(Instant::now());
+            if !downtrack.is_forwarding() {
+                hub.request_keyframe(live, &first.track);
             }
         }
     }
@@ -269,23 +265,29 @@ impl Viewer {
             allocator,
             ..
         } = self;
+        allocator.congestion.advance(clock.us());
         let mut ctx = SendContext {
             transport: transport.as_mut(),
-            allocator,
+            congestion: &mut allocator.congestion,
+            is_retransmission: false,
             out,
-            clock,
             audio_batching,
         };
         let mut outcome = SendOutcome::default();
         for downtrack in downtracks {
+            if downtrack.negotiated.video && ctx.congestion.is_behind() {
+                downtrack.skip_backlog(&guard.hub);
+            }
             let lost = downtrack.send_pending(reads, &mut ctx, &mut outcome);
             let Some(track) = downtrack.track() else { continue };
             if let (true, Some(live)) = (lost, &live) {
                 guard.hub.request_keyframe(live, track);
             }
-            if downtrack.negotiated.video && downtrack.is_forwarding() {
+            if downtrack.negotiated.video && (downtrack.is_forwarding() || downtrack.is_paused()) {
                 timeline.set(track, downtrack.offsets.timestamp(0));
+                timeline.set_video_paused(downtrack.is_paused());
                 downtrack.pad(&mut ctx);
+                outcome.has_more |= ctx.congestion.is_probing();
             }
         }
         outcome
@@ -308,6 +310,7 @@ impl Viewer {
         if !self.transport.receive_rtcp(Instant::now(), datagram, compound) {
             return false;
         }
+        self.allocator.congestion.advance(clock.us());
         let mut is_leaving = false;
         for message in rtcp::read(compound) {
             match message {
@@ -319,8 +322,8 @@ impl Viewer {
                     dlsr,
                 } => self.on_reception_report(ssrc, fraction_lost, lsr, dlsr, clock),
                 RtcpMessage::Twcc(body) => {
-                    if twcc.parse(body) {
-                        self.on_twcc(twcc, clock);
+                    if twcc.parse(body) && self.allocator.congestion.on_feedback(twcc) {
+                        self.update_target(clock);
                     }
                 }
                 RtcpMessage::Keyframe { ssrc } => self.on_keyframe_request(ssrc),
@@ -328,20 +331,6 @@ impl Viewer {
             }
         }
         is_leaving
-    }
-
-    /// Updates the bandwidth estimate and reconsiders the layer.
-    fn on_twcc(&mut self, feedback: &TwccFeedback, clock: MediaClock) {
-        let Some(estimate) = self.allocator.on_twcc(feedback) else {
-            return;
-        };
-        // While a downswitch is pending, overuse is caused by the old layer and must not trigger another one.
-        let is_switching_down = estimate.overuse && self.downtracks.iter().any(DownTrack::is_switching_down);
-        let layers = self.layers(clock);
-        if !is_switching_down {
-            self.allocator.on_estimate(estimate, &layers, clock.ms());
-        }
-        self.update_target(&layers, clock);
     }
 
     /// Sets the number of layers to drop because the worker is overloaded.
@@ -355,33 +344,34 @@ impl Viewer {
         if let Some(live) = self.live.as_ref().filter(|_| has_video) {
             self.guard.set_height(self.allocator.wanted_height(live, clock.ms()));
         }
-        self.update_target(&self.layers(clock), clock);
+        self.update_target(clock);
     }
 
-    fn layers(&self, clock: MediaClock) -> Vec<Layer> {
-        let live = self.live.as_ref();
-        live.map(|live| live.layers(clock.ms())).unwrap_or_default()
-    }
-
-    fn update_target(&mut self, layers: &[Layer], clock: MediaClock) {
+    fn update_target(&mut self, clock: MediaClock) {
         let Some(live) = &self.live else { return };
         let Some(downtrack) = self.downtracks.iter_mut().find(|downtrack| downtrack.negotiated.video) else {
             return;
         };
-        let Some(current) = downtrack.track().filter(|track| !track.layer.is_empty()).cloned() else {
+        let Some(current) = downtrack.track().map(|track| track.number) else {
             return;
         };
-        let target_track = self.allocator.target(live, layers, clock.ms());
-        if let Some(track) = target_track.and_then(|number| live.track(number)) {
-            let rank = |number| layers.iter().position(|layer| layer.track == number);
-            // Leaving an inactive layer is not an upswitch: the viewer has no video, so the keyframe is requested at
-            // once.
-            let higher = rank(current.number).is_some_and(|current| rank(track.number) > Some(current));
-            downtrack.set_target(&self.guard.hub, live, &track, higher, clock);
+        let layers = live.layers(clock.ms());
+        let Some(target) = self.allocator.allocate(live, &layers, clock) else {
+            return;
+        };
+        if target.quality == Quality::Paused {
+            downtrack.pause(&self.guard.hub, &target.track);
+            return;
         }
+        downtrack.temporal.set_base_only(target.quality == Quality::BaseFrames);
+        let rank = |number| layers.iter().position(|layer| layer.track == number);
+        // Leaving an inactive layer is not an upswitch: the viewer has no video, so the keyframe is requested at once.
+        let higher =
+            downtrack.is_paused() || rank(current).is_some_and(|current| rank(target.track.number) > Some(current));
+        downtrack.set_target(&self.guard.hub, live, &target.track, higher, clock);
     }
 
-    /// Serves a NACK from the shared ring.
+    /// Serves a NACK for video from the shared ring.
     fn on_nack(&mut self, ssrc: u32, list: NackList<'_>, clock: MediaClock, out: &mut SendBatch) {
         let Viewer {
             downtracks,
@@ -393,9 +383,9 @@ impl Viewer {
         } = self;
         let mut ctx = SendContext {
             transport: transport.as_mut(),
-            allocator,
+            congestion: &mut allocator.congestion,
+            is_retransmission: true,
             out,
-            clock,
             audio_batching: None,
         };
         let now = clock.ms();
@@ -405,12 +395,16 @@ impl Viewer {
         else {
             return;
         };
-        let Some(track) = downtrack.track().cloned() else {
+        let Some(track) = downtrack
+            .track()
+            .filter(|_| downtrack.negotiated.video && !downtrack.is_paused())
+            .cloned()
+        else {
             return;
         };
         let mut sent = 0;
         for number in list.numbers() {
-            if *retransmits >= RETRANSMITS_MAX {
+            if *retransmits >= RETRANSMITS_MAX || !ctx.congestion.on_nack() {
                 metrics::dropped("retransmits");
                 break;
             }
@@ -441,6 +435,11 @@ impl Viewer {
         let Some(downtrack) = downtracks.find(|downtrack| downtrack.negotiated.ssrc == ssrc) else {
             return;
         };
+        let rtt_ms = ntp_now().and_then(|now| round_trip((now >> 16) as u32, lsr, dlsr));
+        self.rtt_ms = rtt_ms.unwrap_or(self.rtt_ms);
+        if downtrack.negotiated.video {
+            self.allocator.congestion.on_receiver_report(fraction_lost, rtt_ms);
+        }
         // Browsers report on video more often than on audio, so its loss protects the audio too. Loss before this node
         // does not count: every viewer reports it, and RED would not help.
         if fraction_lost > 0
@@ -448,9 +447,6 @@ impl Viewer {
             && let Some(audio) = self.downtracks.iter_mut().find(|downtrack| !downtrack.negotiated.video)
         {
             audio.on_loss_report(fraction_lost);
-        }
-        if let Some(trip) = ntp_now().and_then(|now| round_trip((now >> 16) as u32, lsr, dlsr)) {
-            self.rtt_ms = trip;
         }
     }
 

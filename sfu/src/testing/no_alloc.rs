@@ -20,7 +20,6 @@ fn allocation_counter_detects_allocations() {
 #[test]
 fn a_forwarded_packet_allocates_nothing() {
     check("");
-    // A simulcast layer also gets TWCC sequence numbers.
     check("q");
 }
 

@@ -19,7 +19,7 @@ use crate::signaling::subscriber_answer::Ssrcs;
 use crate::transport::dtls_budget::DtlsBudget;
 use crate::{MediaError, metrics};
 use bytes::BytesMut;
-use forward::rtp::{ExtensionMap, rewrite, rewrite_rtx};
+use forward::rtp::{ExtensionMap, append_padding, rewrite, rewrite_rtx};
 use rtc::crypto::RTCCryptoProvider;
 use rtc::dtls::config::{ClientAuthType, ConfigBuilder, ExtendedMasterSecretType, HandshakeConfig};
 use rtc::dtls::crypto::Certificate;
@@ -359,6 +359,7 @@ impl ViewerTransport for IceLiteTransport {
             stamp,
             index,
             rtx_sequence,
+            is_padding,
             codec,
             picture_ids,
         } = packet;
@@ -371,6 +372,9 @@ impl ViewerTransport for IceLiteTransport {
             // An RTX payload starts with the original sequence number.
             let payload = start + header + if rtx_sequence.is_some() { 2 } else { 0 };
             picture_ids.apply(codec, &mut out[payload..]);
+            if is_padding {
+                append_padding(start, out);
+            }
             let is_protected = keys.send.protect(out, start, header, index);
             if !is_protected {
                 metrics::dropped("srtp_index");

@@ -30,6 +30,8 @@ pub(crate) struct OutgoingPacket<'a> {
     pub(crate) index: u64,
     /// For an RTX packet, the original sequence number.
     pub(crate) rtx_sequence: Option<u16>,
+    /// Whether to send padding in place of the payload, which must be empty.
+    pub(crate) is_padding: bool,
     pub(crate) codec: Codec,
     /// Offsets for the picture ids in the payload.
     pub(crate) picture_ids: PictureIdOffset,

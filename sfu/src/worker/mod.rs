@@ -15,6 +15,7 @@ mod balancer;
 mod inbox;
 pub(crate) mod listeners;
 pub(crate) mod mux;
+mod pacing;
 pub(crate) mod pool;
 mod receive;
 mod route_cache;
@@ -31,6 +32,7 @@ use crate::subscriber::{AudioBatching, ReadCache, RtcpBuffers, SendOutcome, View
 use crate::transport::{IceCredentials, TransportState};
 use crate::worker::inbox::Inbox;
 use crate::worker::mux::ViewerMux;
+use crate::worker::pacing::PacedViewers;
 use crate::worker::route_cache::RouteCache;
 use bytes::Bytes;
 use forward::congestion::overload::OverloadDetector;
@@ -52,8 +54,6 @@ const FRAME_WAIT: Duration = Duration::from_micros(500);
 const BUSY_FRAME_WAIT: Duration = Duration::from_millis(10);
 /// Viewers served between two reads of the sockets, so that a long round does not overflow their buffers.
 const VIEWERS_PER_READ: usize = 128;
-/// Interval between bursts of a new viewer's GOP replay (see `forward::subscriber::pacer`).
-const REPLAY_BURST_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A message to a worker.
 pub(crate) enum Input {
@@ -115,9 +115,9 @@ struct Worker {
     hubs: HashMap<String, Vec<u64>>,
     /// The viewers of the hub being served. It is a copy, because a viewer may leave during the round.
     round: Vec<u64>,
-    /// Hubs to serve at a deadline, earliest first: for an incomplete frame, waiting audio, or the next burst of a GOP
-    /// replay.
+    /// Hubs to serve at a deadline, earliest first: for an incomplete frame or waiting audio.
     scheduled: VecDeque<(Instant, Arc<StreamHub>)>,
+    paced: PacedViewers,
     send_batch: SendBatch,
     reads: ReadCache,
     rtcp_buffers: RtcpBuffers,
@@ -157,6 +157,7 @@ impl Worker {
             hubs: HashMap::new(),
             round: Vec::new(),
             scheduled: VecDeque::new(),
+            paced: PacedViewers::default(),
             send_batch: SendBatch::default(),
             reads: ReadCache::default(),
             rtcp_buffers: RtcpBuffers::default(),
@@ -187,6 +188,7 @@ impl Worker {
         while let Some((_, hub)) = self.scheduled.pop_front_if(|(due, _)| *due <= now) {
             self.serve(&hub);
         }
+        self.serve_paced(now);
         self.tick(now);
         self.flush();
         true
@@ -198,7 +200,10 @@ impl Worker {
         let is_ticking = !self.viewers.is_empty() || self.overload.shed_level() > 0;
         let next_tick = is_ticking.then(|| self.last_tick + self.tick_interval());
         let next_round = self.scheduled.front().map(|(due, _)| *due);
-        let due = [next_tick, next_round, self.next_read].into_iter().flatten().min();
+        let due = [next_tick, next_round, self.paced.due, self.next_read]
+            .into_iter()
+            .flatten()
+            .min();
         let timeout = due.map(|due| due.saturating_duration_since(Instant::now()));
         let is_polling = !self.is_handshaker && self.next_read.is_none();
         let is_readable = self.inbox.wait(self.egress.sockets().filter(|_| is_polling), timeout);
@@ -275,7 +280,7 @@ impl Worker {
             let outcome = viewer.send_pending(self.clock, None, &mut self.reads, &mut self.send_batch);
             self.reads.clear();
             if outcome.has_more {
-                self.serve_at(Instant::now() + REPLAY_BURST_INTERVAL, &hub);
+                self.paced.add(viewer.number);
             }
         }
         self.viewers.insert(viewer.number, viewer);
@@ -312,6 +317,9 @@ impl Worker {
             if let Some(arrived) = outcome.oldest {
                 self.residence.observe(arrived);
             }
+            if outcome.has_more {
+                self.paced.add(self.round[place]);
+            }
             total.include(outcome);
         }
         // The time until the last viewer was served is the overload signal.
@@ -320,8 +328,7 @@ impl Worker {
         }
         self.reads.clear();
         self.sent.increment(total.sent);
-        let next_burst = total.has_more.then(|| Instant::now() + REPLAY_BURST_INTERVAL);
-        if let Some(due) = next_burst.into_iter().chain(total.audio_due).min() {
+        if let Some(due) = total.audio_due {
             self.serve_at(due, hub);
         }
     }

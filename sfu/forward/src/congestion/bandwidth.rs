@@ -1,239 +1,231 @@
-//! Delay-based bandwidth estimation for one subscriber, from transport-wide congestion control (TWCC) feedback.
+//! Measures a subscriber's link from transport-wide congestion control (TWCC) feedback.
 //!
-//! Unlike Google Congestion Control, it does not model link capacity. Each window yields the measured throughput and
-//! whether the link was overused. Overuse means a standing queue, as in CoDel: the minimum one-way delay of the window
-//! is well above the base delay, which is the minimum of the recent past. Only differences are used, so the two clocks
-//! need not be synchronised. A keyframe or a radio link also delays packets, but briefly, which leaves the minimum
-//! unchanged:
+//! While the bottleneck has a standing queue, the received rate is its capacity. As in CoDel, a queue stands if the
+//! *minimum* one-way delay of a window is above the base delay. It must also grow, which tells it from a longer path:
 //!
 //! ```text
-//!   delay  |    /\      /\             |      ____/\__/\___/\        ms above the base delay
-//!          |___/  \____/  \__          |  ___/
-//!            bursts: the minimum is 0     standing queue: the minimum is far above 0
+//!   delay |   /\     |\        |      ________     |        __/
+//!         |__/  \____| \__     |_____|             |____/\_/
+//!          keyframe, stall      a new base delay    congestion
 //! ```
 //!
-//! A shallow buffer drops packets instead of delaying them, so heavy loss is overuse too. Light loss is taken to be
-//! wireless noise.
+//! A full or shallow queue drops packets instead, so lasting heavy loss is congestion too.
 
-use alloc::vec::Vec;
+use super::history::PacketReport;
 
-/// Size of the send history. A power of two that covers over a second of a high-bitrate stream.
-const HISTORY_LEN: usize = 1_024;
-/// Minimum span of one estimate: several frames and a few feedback packets.
-const SAMPLE_WINDOW_US: i64 = 250_000;
-/// Queuing delay above which the link is overused.
-const OVERUSE_DELAY_US: i64 = 40_000;
-/// The base delay is the minimum over the current and the previous period of this length.
-const BASE_DELAY_PERIOD_US: i64 = 10_000_000;
-/// Loss is overuse if it exceeds one in `LOSS_ONE_IN` among at least `LOSS_MIN_SAMPLE` packets.
-const LOSS_ONE_IN: u32 = 8;
-const LOSS_MIN_SAMPLE: u32 = 16;
+/// Span of one window, in arrival time.
+const WINDOW_US: i64 = 200_000;
+/// Delay above the base that counts as a queue, and the growth that makes it congestion.
+const QUEUE_US: i64 = 30_000;
+/// A delay that has not grown for this many windows is the new base.
+const REBASE_WINDOWS: u32 = 6;
+/// A rise in delay between two packets that may be a stall of the sender, the receiver or the radio.
+const STALL_US: i64 = 40_000;
+/// Stalls do not explain a minimum delay this far above the base.
+const STALL_QUEUE_MAX_US: i64 = 600_000;
+/// Consecutive windows of heavy loss that are congestion. An outage spoils at most two.
+const LOSSY_WINDOWS: u32 = 3;
+/// A burst measures the link if it has this many packets, at most this far apart, and its delay rises this much.
+const BURST_PACKETS: u32 = 16;
+const BURST_GAP_US: i64 = 12_000;
+const BURST_RISE_US: i64 = 40_000;
 
-#[derive(Clone, Copy, Debug, Default)]
-struct SentPacket {
-    /// Low 32 bits of the send time (µs).
-    at: u32,
-    number: u16,
-    /// 0 marks an empty slot.
-    bytes: u16,
-}
-
-/// The result of one measurement window.
+/// A conclusion about the link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Estimate {
-    /// Received throughput in bit/s.
-    pub rate: u64,
-    /// Whether the link was overused.
-    pub overuse: bool,
+pub(super) enum LinkSignal {
+    /// There is neither a standing queue nor heavy loss.
+    Clear,
+    /// A burst left the bottleneck at this rate.
+    Burst { bps: i64 },
+    /// The link is overused, and delivers this rate.
+    Congested { bps: i64, queue_us: i64 },
 }
 
+pub(super) fn rate_bps(bytes: i64, span_us: i64) -> i64 {
+    bytes.saturating_mul(8_000_000) / span_us.max(1)
+}
+
+/// Consecutive received packets. Delays include the unknown offset between the two clocks.
+#[derive(Clone, Copy, Debug)]
+struct PacketRun {
+    start_us: i64,
+    /// Excludes the first packet, which crossed the link before `start_us`.
+    bytes: i64,
+    packets: u32,
+    min_delay_us: i64,
+    max_step_us: i64,
+}
+
+impl PacketRun {
+    fn new(start_us: i64, delay_us: i64) -> PacketRun {
+        PacketRun {
+            start_us,
+            bytes: 0,
+            packets: 0,
+            min_delay_us: delay_us,
+            max_step_us: 0,
+        }
+    }
+
+    fn add(&mut self, bytes: i64, step_us: i64) {
+        self.bytes += bytes;
+        self.packets += 1;
+        self.max_step_us = self.max_step_us.max(step_us);
+    }
+}
+
+/// Totals of consecutive windows with heavy loss.
 #[derive(Clone, Copy, Debug, Default)]
-struct SampleWindow {
-    /// First and last arrival time (µs on the receiver's clock).
-    span: Option<(i64, i64)>,
-    bytes: u64,
-    received: u32,
+struct LossStreak {
+    windows: u32,
     lost: u32,
-    /// Minimum one-way delay, including an unknown clock offset.
-    min_delay: Option<i64>,
+    packets: u32,
 }
 
-/// Bandwidth estimator for one subscriber. Allocates on the first packet.
+/// Turns packet reports into [`LinkSignal`]s.
 #[derive(Clone, Debug, Default)]
-pub struct BandwidthEstimator {
-    sent: Vec<SentPacket>,
-    next: u16,
-    /// The first packet's arrival time minus its send time. Delays are relative to it, so they do not wrap.
-    clock_offset: Option<u32>,
-    window: SampleWindow,
-    /// Minimum delay of the previous period, that of the current one, and its start (µs on the receiver's clock).
-    base_delay: Option<(i64, i64, i64)>,
+pub(super) struct LinkMonitor {
+    window: Option<PacketRun>,
+    burst: Option<PacketRun>,
+    lost: u32,
+    last_sent_us: i64,
+    last_delay_us: i64,
+    base_delay_us: Option<i64>,
+    /// The delay from which a standing queue's growth is measured.
+    growth_from_us: Option<i64>,
+    steady_windows: u32,
+    was_stalled: bool,
+    /// Whether a burst built the current queue, which therefore is not a longer path.
+    is_burst_queued: bool,
+    loss_streak: LossStreak,
+    random_loss_permille: i64,
 }
 
-impl BandwidthEstimator {
-    /// Records a packet sent at `now` (µs) and returns its transport-wide sequence number.
-    pub fn on_sent(&mut self, bytes: usize, now: i64) -> u16 {
-        if self.sent.is_empty() {
-            self.sent.resize(HISTORY_LEN, SentPacket::default());
-        }
-        let number = self.next;
-        self.next = number.wrapping_add(1);
-        self.sent[usize::from(number) % HISTORY_LEN] = SentPacket {
-            at: now as u32,
-            number,
-            bytes: bytes.clamp(1, usize::from(u16::MAX)) as u16,
+impl LinkMonitor {
+    /// The share of packets that the link loses without being congested.
+    pub(super) fn random_loss_permille(&self) -> i64 {
+        self.random_loss_permille
+    }
+
+    /// Whether the latest packet waited in a queue.
+    pub(super) fn is_delayed(&self) -> bool {
+        self.base_delay_us
+            .is_some_and(|base| self.last_delay_us > base + QUEUE_US)
+    }
+
+    pub(super) fn on_packet(&mut self, packet: PacketReport) -> Option<LinkSignal> {
+        let Some(arrived_us) = packet.arrived_us else {
+            self.lost = self.lost.saturating_add(1).min(u16::MAX.into());
+            return None;
         };
-        number
-    }
-
-    /// Removes a packet from the send history, so that repeated feedback counts once.
-    fn take(&mut self, number: u16) -> Option<SentPacket> {
-        let slot = self.sent.get_mut(usize::from(number) % HISTORY_LEN)?;
-        (slot.bytes != 0 && slot.number == number).then(|| core::mem::take(slot))
-    }
-
-    /// Applies the arrival times (µs on the receiver's clock) of the packets numbered from `first`. Returns an estimate
-    /// when a window completes.
-    pub fn on_feedback(&mut self, first: u16, arrivals: &[Option<i64>]) -> Option<Estimate> {
-        for (number, arrival) in (0..).map(|n| first.wrapping_add(n)).zip(arrivals) {
-            let Some(sent) = self.take(number) else { continue };
-            let Some(at) = *arrival else {
-                self.window.lost += 1;
-                continue;
-            };
-            let window = &mut self.window;
-            let (begin, end) = window.span.unwrap_or((at, at));
-            window.span = Some((begin.min(at), end.max(at)));
-            window.bytes += u64::from(sent.bytes);
-            window.received += 1;
-            let delay = (at as u32).wrapping_sub(sent.at);
-            let delay = i64::from(delay.wrapping_sub(*self.clock_offset.get_or_insert(delay)) as i32);
-            window.min_delay = Some(window.min_delay.map_or(delay, |min| min.min(delay)));
+        let delay_us = arrived_us - packet.sent_us;
+        let step_us = delay_us - core::mem::replace(&mut self.last_delay_us, delay_us);
+        let gap_us = packet.sent_us - core::mem::replace(&mut self.last_sent_us, packet.sent_us);
+        let fresh = PacketRun::new(arrived_us, delay_us);
+        if gap_us > BURST_GAP_US {
+            self.burst = None;
         }
-        let (begin, end) = self.window.span?;
-        if end - begin < SAMPLE_WINDOW_US {
+        let burst = self.extend_burst(fresh, packet.bytes, step_us);
+        // An idle period, an outage or a wrap of the receiver's clock says nothing about capacity.
+        let is_continuous = (-WINDOW_US..2 * WINDOW_US).contains(&(gap_us + step_us));
+        let Some(mut window) = self.window.replace(fresh).filter(|_| is_continuous) else {
+            self.lost = 0;
+            self.growth_from_us = None;
+            return None;
+        };
+        window.add(packet.bytes, step_us);
+        window.min_delay_us = window.min_delay_us.min(delay_us);
+        let span_us = arrived_us - window.start_us;
+        if span_us < WINDOW_US && window.packets < u16::MAX.into() {
+            self.window = Some(window);
+            return burst;
+        }
+        match self.close_window(window, span_us) {
+            Some(LinkSignal::Clear) | None if burst.is_some() => burst,
+            signal => signal,
+        }
+    }
+
+    /// A bottleneck spreads a burst evenly, whereas a stall or jitter delays it in a few steps.
+    fn extend_burst(&mut self, packet: PacketRun, bytes: i64, step_us: i64) -> Option<LinkSignal> {
+        let mut burst = self.burst.replace(packet)?;
+        let rise_us = packet.min_delay_us - burst.min_delay_us;
+        let span_us = packet.start_us - burst.start_us;
+        burst.add(bytes, step_us);
+        if burst.packets >= BURST_PACKETS && rise_us >= BURST_RISE_US.max(4 * burst.max_step_us) {
+            self.is_burst_queued = true;
+            return Some(LinkSignal::Burst {
+                bps: rate_bps(burst.bytes, span_us),
+            });
+        }
+        if rise_us > 0 && burst.packets < u16::MAX.into() {
+            self.burst = Some(burst);
+        }
+        None
+    }
+
+    fn close_window(&mut self, window: PacketRun, span_us: i64) -> Option<LinkSignal> {
+        let delay_us = window.min_delay_us;
+        let base_us = self.base_delay_us.map_or(delay_us, |base| base.min(delay_us));
+        self.base_delay_us = Some(base_us);
+        let queue_us = delay_us - base_us;
+        // On a slow link every packet adds a long step, so a stall must also stand out from the others.
+        let has_stall = window.max_step_us > STALL_US.max(3 * span_us / i64::from(window.packets));
+        let follows_stall = core::mem::replace(&mut self.was_stalled, has_stall);
+        if (has_stall || follows_stall) && queue_us < STALL_QUEUE_MAX_US {
+            self.growth_from_us = None;
+        }
+        let lost = core::mem::take(&mut self.lost);
+        let is_lossy = self.track_loss(lost, lost + window.packets);
+        self.is_burst_queued &= self.is_delayed() && !has_stall;
+        let is_full = self.is_burst_queued && queue_us > 2 * QUEUE_US && lost > 0;
+        if self.track_queue(delay_us, queue_us) || is_lossy || is_full {
+            self.steady_windows = 0;
+            return Some(LinkSignal::Congested {
+                bps: rate_bps(window.bytes, span_us),
+                queue_us,
+            });
+        }
+        if queue_us > QUEUE_US || self.loss_streak.windows > 0 {
             return None;
         }
-        let SampleWindow {
-            bytes,
-            received,
-            lost,
-            min_delay,
-            ..
-        } = core::mem::take(&mut self.window);
-        if end - begin > BASE_DELAY_PERIOD_US {
-            // Feedback paused for a long time, or the receiver's clock wrapped.
-            return None;
-        }
-        let queuing_delay = min_delay.map_or(0, |min_delay| self.queuing_delay(min_delay, end));
-        let heavy_loss = received + lost >= LOSS_MIN_SAMPLE && lost * LOSS_ONE_IN > received + lost;
-        Some(Estimate {
-            rate: bytes * 8_000_000 / (end - begin) as u64,
-            overuse: heavy_loss || queuing_delay > OVERUSE_DELAY_US,
-        })
+        let permille = i64::from(lost * 1_000 / (lost + window.packets));
+        self.random_loss_permille = (self.random_loss_permille * 7 + permille) / 8;
+        Some(LinkSignal::Clear)
     }
 
-    /// Updates the base delay and returns how far `min_delay` is above it (µs).
-    fn queuing_delay(&mut self, min_delay: i64, now: i64) -> i64 {
-        let (mut previous, mut current, mut since) = self.base_delay.unwrap_or((min_delay, min_delay, now));
-        // The period ended, or the clock wrapped.
-        if !(0..BASE_DELAY_PERIOD_US).contains(&(now - since)) {
-            (previous, current, since) = (current, min_delay, now);
-        }
-        current = current.min(min_delay);
-        self.base_delay = Some((previous, current, since));
-        min_delay - previous.min(current)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use alloc::vec;
-
-    /// Simulates a link of `bits` bit/s with a `buffer_us` queue that is offered `offered` bit/s of video (30 fps,
-    /// every 30th frame three times as large). Returns the estimates.
-    fn simulate(
-        estimator: &mut BandwidthEstimator,
-        start: i64,
-        bits: i64,
-        buffer_us: i64,
-        offered: i64,
-        seconds: i64,
-    ) -> Vec<Estimate> {
-        let mut estimates = Vec::new();
-        let (mut free, mut report) = (0, (0, vec![]));
-        for frame in 0..seconds * 30 {
-            let now = start + frame * 33_333;
-            let large = if frame % 30 == 0 { 3 } else { 1 };
-            for _ in 0..(offered * large / 30 / 8 / 1_000).max(1) {
-                let number = estimator.on_sent(1_000, now);
-                if report.1.is_empty() {
-                    report.0 = number;
-                }
-                free = now.max(free) + 8_000_000_000 / bits;
-                let lost = free - now > buffer_us;
-                if lost {
-                    free -= 8_000_000_000 / bits;
-                }
-                // The receiver has a different clock and is 20 ms away.
-                report.1.push((!lost).then_some(free + 7_000_000_000 + 20_000));
+    /// Returns whether a standing queue has grown.
+    fn track_queue(&mut self, delay_us: i64, queue_us: i64) -> bool {
+        self.steady_windows += 1;
+        if queue_us > QUEUE_US {
+            if delay_us > *self.growth_from_us.get_or_insert(delay_us) + QUEUE_US {
+                self.growth_from_us = Some(delay_us);
+                return true;
             }
-            if frame % 3 == 2 {
-                estimates.extend(estimator.on_feedback(report.0, &report.1));
-                report.1.clear();
+            if self.steady_windows < REBASE_WINDOWS || self.was_stalled {
+                return false;
             }
+            self.base_delay_us = Some(delay_us);
         }
-        estimates
+        self.growth_from_us = None;
+        self.steady_windows = 0;
+        false
     }
 
-    #[track_caller]
-    fn check(bits: i64, buffer_us: i64, offered: i64, expect_overuse: bool) {
-        let estimates = simulate(&mut BandwidthEstimator::default(), 0, bits, buffer_us, offered, 4);
-        assert!(estimates.len() >= 8, "{estimates:?}");
-        assert_eq!(estimates.iter().any(|s| s.overuse), expect_overuse, "{estimates:?}");
-        let peak = estimates.iter().map(|s| s.rate as i64).max().unwrap_or(0);
-        assert!(peak <= bits * 11 / 10, "estimate exceeds capacity: {peak}");
-    }
-
-    #[test]
-    fn standing_queue_or_heavy_loss_is_overuse() {
-        check(2_000_000, 1_000_000, 1_000_000, false);
-        check(1_200_000, 1_000_000, 1_000_000, false);
-        check(1_000_000, 1_000_000, 1_500_000, true);
-        // A buffer so shallow that it drops packets before delay builds up.
-        check(1_000_000, 30_000, 1_500_000, true);
-    }
-
-    #[test]
-    fn overuse_clears_when_the_rate_drops() {
-        let mut estimator = BandwidthEstimator::default();
-        assert!(
-            simulate(&mut estimator, 0, 1_000_000, 500_000, 1_500_000, 3)
-                .iter()
-                .any(|s| s.overuse)
-        );
-        let recovered = simulate(&mut estimator, 4_000_000, 1_000_000, 500_000, 300_000, 3);
-        // The first window started during the overuse.
-        assert!(recovered[1..].iter().all(|s| !s.overuse), "{recovered:?}");
-    }
-
-    #[test]
-    fn ignores_duplicate_and_unknown_feedback() {
-        let mut estimator = BandwidthEstimator::default();
-        assert_eq!(estimator.on_feedback(0, &[Some(0), Some(300_000)]), None);
-        assert_eq!((estimator.on_sent(1_000, 0), estimator.on_sent(1_000, 250_000)), (0, 1));
-        let twice = [Some(0), Some(250_000)];
-        assert_eq!(
-            estimator.on_feedback(0, &twice),
-            Some(Estimate {
-                rate: 64_000,
-                overuse: false
-            })
-        );
-        assert_eq!(
-            (estimator.on_feedback(0, &twice), estimator.on_feedback(65_000, &twice)),
-            (None, None)
-        );
+    /// Returns whether over a fifth of the packets keep being lost, by a margin that chance does not explain.
+    fn track_loss(&mut self, lost: u32, packets: u32) -> bool {
+        const MARGIN_PACKETS: u32 = 8;
+        let mut streak = core::mem::take(&mut self.loss_streak);
+        if lost * 5 <= packets {
+            return false;
+        }
+        streak.windows += 1;
+        streak.lost += lost;
+        streak.packets += packets;
+        let is_congested = streak.windows >= LOSSY_WINDOWS && streak.lost > streak.packets / 5 + MARGIN_PACKETS;
+        if !is_congested {
+            self.loss_streak = streak;
+        }
+        is_congested
     }
 }

@@ -1,33 +1,5 @@
-//! Simulcast layer selection for one subscriber.
-//!
-//! A subscriber starts on the lowest layer. Before each upgrade the path is probed: the sender briefly pads up to the
-//! next layer's bitrate with packets that the subscriber already has, so a failed probe loses no video. On overuse the
-//! subscriber drops immediately to a layer that fits the measured throughput.
-//!
-//! ```text
-//!        interval passes          probe succeeds                keyframe arrives
-//!   layer 0 --------------> probe --------------> target layer 1 ----------------> layer 1 ...
-//!      ^                      | overuse: double the interval                          |
-//!      '----------------------+-------------------------------------------------------' overuse: downgrade
-//! ```
-//!
-//! The subscriber can cap the layer, for example because its viewport is small or its data is metered. A subscriber
-//! that sends no TWCC feedback gets the highest layer within that cap.
+//! A stream's simulcast layers: their bitrates, their order, and a subscriber's cap on them.
 
-use crate::congestion::bandwidth::Estimate;
-
-/// Initial time without overuse or a layer switch before a probe starts.
-pub const PROBE_INTERVAL_MIN_MS: u64 = 500;
-/// Upper bound of the probe interval, which doubles after each failed probe.
-pub const PROBE_INTERVAL_MAX_MS: u64 = 60_000;
-/// A probe that has not reached its target bitrate after this long has failed.
-const PROBE_TIMEOUT_MS: u64 = 1_500;
-/// Overuse is ignored for this long after a switch or a failed probe, while the queue drains.
-const SETTLE_MS: u64 = 800;
-/// How long to wait for the first feedback from a subscriber that negotiated TWCC.
-const FEEDBACK_TIMEOUT_MS: u64 = 5_000;
-/// An upgrade that is reverted within this time counts as a failed probe.
-const UPGRADE_TRIAL_MS: u64 = 10_000;
 /// A layer whose last packet is this much older than another layer's is inactive.
 const INACTIVE_AFTER_MS: u64 = 1_500;
 
@@ -115,7 +87,7 @@ impl MaxLayer {
     }
 
     /// Index of the highest allowed layer. `layers` must not be empty.
-    fn max_index(self, layers: &[Layer]) -> usize {
+    pub(super) fn max_index(self, layers: &[Layer]) -> usize {
         let last = layers.len() - 1;
         match self {
             MaxLayer::Unlimited => last,
@@ -125,160 +97,11 @@ impl MaxLayer {
     }
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Probe {
-    /// Throughput in bit/s that the probe must reach.
-    rate: u64,
-    started_at: u64,
-}
-
-/// Selects the simulcast layer for one subscriber.
-#[derive(Clone, Copy, Debug)]
-pub struct LayerSelector {
-    target: Option<u8>,
-    /// How long after `started` to wait for the first feedback. `None` once it has arrived: every upgrade then needs a
-    /// probe.
-    feedback_timeout: Option<u64>,
-    started: u64,
-    /// Time of the last overuse or layer switch.
-    stable_since: u64,
-    /// How long after `stable_since` the next probe starts.
-    probe_interval: u64,
-    switched_at: u64,
-    /// Overuse before this time is attributed to the previous layer or probe.
-    settled_at: u64,
-    /// Whether the last switch was an upgrade.
-    upgraded: bool,
-    probe: Option<Probe>,
-}
-
-impl LayerSelector {
-    /// Starts at the lowest layer. `has_twcc` says whether the subscriber negotiated TWCC feedback.
-    pub fn new(has_twcc: bool) -> LayerSelector {
-        LayerSelector {
-            target: None,
-            feedback_timeout: Some(if has_twcc {
-                FEEDBACK_TIMEOUT_MS
-            } else {
-                PROBE_INTERVAL_MIN_MS
-            }),
-            started: 0,
-            stable_since: 0,
-            probe_interval: PROBE_INTERVAL_MIN_MS,
-            switched_at: 0,
-            settled_at: 0,
-            upgraded: false,
-            probe: None,
-        }
-    }
-
-    /// Returns the track that the subscriber should receive, and starts a probe if one is due. `layers` must be sorted.
-    /// `None` until there has been a layer.
-    pub fn select(&mut self, layers: &[Layer], cap: MaxLayer, now: u64) -> Option<u8> {
-        if layers.is_empty() {
-            return self.target;
-        }
-        let max_index = cap.max_index(layers);
-        let Some(at) = self.target_index(layers) else {
-            // The subscriber just joined, or its layer became inactive.
-            if self.target.is_none() {
-                self.started = now;
-            }
-            self.switch_to(layers[0].track, now);
-            return self.target;
-        };
-        let no_feedback = self.feedback_timeout.is_some_and(|after| now >= self.started + after);
-        if at > max_index || (no_feedback && at < max_index) {
-            self.switch_to(layers[max_index].track, now);
-        } else if at == max_index {
-            self.probe = None;
-        } else if self.probe.is_none()
-            && self.feedback_timeout.is_none()
-            && now >= self.stable_since + self.probe_interval
-        {
-            let rate = layers[at + 1].rate;
-            self.probe = (rate > 0).then_some(Probe { rate, started_at: now });
-        }
-        self.target
-    }
-
-    /// Applies a bandwidth estimate. `layers` must be sorted.
-    pub fn on_estimate(&mut self, estimate: Estimate, layers: &[Layer], now: u64) {
-        if self.feedback_timeout.take().is_some() {
-            self.stable_since = now;
-        }
-        let Some(at) = self.target_index(layers) else { return };
-        if estimate.overuse {
-            self.on_overuse(estimate.rate, layers, at, now);
-            return;
-        }
-        let Some(Probe { rate, started_at }) = self.probe else {
-            return;
-        };
-        if estimate.rate >= rate {
-            if let Some(next) = layers.get(at + 1) {
-                self.switch_to(next.track, now);
-                self.upgraded = true;
-            }
-        } else if now >= started_at + PROBE_TIMEOUT_MS {
-            self.fail_probe(now);
-        }
-    }
-
-    /// Records that the switch to the target layer took effect, which restarts the settling time.
-    pub fn on_switched(&mut self, now: u64) {
-        self.settled_at = now + SETTLE_MS;
-    }
-
-    fn on_overuse(&mut self, rate: u64, layers: &[Layer], at: usize, now: u64) {
-        if self.probe.is_some() {
-            self.fail_probe(now);
-            return;
-        }
-        self.stable_since = now;
-        if now < self.settled_at || at == 0 {
-            return;
-        }
-        if self.upgraded && now < self.switched_at + UPGRADE_TRIAL_MS {
-            self.probe_interval = (self.probe_interval * 2).min(PROBE_INTERVAL_MAX_MS);
-        }
-        // Leave an eighth of the measured throughput free, so that the queue drains.
-        let budget = rate - rate / 8;
-        let fits = layers[..at].iter().rposition(|layer| layer.rate <= budget).unwrap_or(0);
-        self.switch_to(layers[fits].track, now);
-    }
-
-    fn fail_probe(&mut self, now: u64) {
-        (self.probe, self.stable_since, self.settled_at) = (None, now, now + SETTLE_MS);
-        self.probe_interval = (self.probe_interval * 2).min(PROBE_INTERVAL_MAX_MS);
-    }
-
-    fn target_index(&self, layers: &[Layer]) -> Option<usize> {
-        layers.iter().position(|layer| Some(layer.track) == self.target)
-    }
-
-    fn switch_to(&mut self, track: u8, now: u64) {
-        // A lasting upgrade resets the probe backoff.
-        if self.upgraded && now >= self.switched_at + UPGRADE_TRIAL_MS {
-            self.probe_interval = PROBE_INTERVAL_MIN_MS;
-        }
-        (self.target, self.switched_at, self.stable_since, self.settled_at) = (Some(track), now, now, now + SETTLE_MS);
-        (self.upgraded, self.probe) = (false, None);
-    }
-
-    /// While a probe runs, the bitrate (bit/s) to send at. The caller makes up the difference with padding.
-    pub fn probe_bitrate(&self) -> Option<u64> {
-        // Send an eighth above the target, because frame sizes vary.
-        self.probe.map(|probe| probe.rate + probe.rate / 8)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use alloc::vec;
     use alloc::vec::Vec;
-    use proptest::prelude::*;
 
     fn three_layers() -> Vec<Layer> {
         let layer = |track, rate, height| Layer {
@@ -288,54 +111,6 @@ mod tests {
             last_packet_at: 0,
         };
         vec![layer(4, 150_000, 180), layer(2, 500_000, 360), layer(3, 1_500_000, 720)]
-    }
-
-    /// Simulates a subscriber on a link whose capacity at time t is `bits(t)`. Returns each layer switch as (ms,
-    /// track).
-    fn simulate(bits: impl Fn(u64) -> u64, cap: MaxLayer, until: u64) -> Vec<(u64, u8)> {
-        let (mut selector, layers, mut switches) = (LayerSelector::new(true), three_layers(), Vec::<(u64, u8)>::new());
-        for now in (0..until).step_by(250) {
-            let Some(selected) = selector.select(&layers, cap, now) else {
-                continue;
-            };
-            if switches.last().is_none_or(|(_, last)| *last != selected) {
-                switches.push((now, selected));
-            }
-            let own = layers.iter().find(|l| l.track == selected).map_or(0, |l| l.rate);
-            let sent = selector.probe_bitrate().unwrap_or(0).max(own);
-            let estimate = Estimate {
-                rate: sent.min(bits(now)),
-                overuse: sent > bits(now),
-            };
-            selector.on_estimate(estimate, &layers, now);
-        }
-        switches
-    }
-
-    #[track_caller]
-    fn check(bits: u64, cap: MaxLayer, expect: &[u8]) {
-        let switches: Vec<u8> = simulate(|_| bits, cap, 30_000)
-            .iter()
-            .map(|(_, track)| *track)
-            .collect();
-        assert_eq!(switches, expect, "{bits} {cap:?}");
-    }
-
-    #[test]
-    fn upgrades_to_the_highest_layer_that_fits() {
-        check(5_000_000, MaxLayer::Unlimited, &[4, 2, 3]);
-        check(1_000_000, MaxLayer::Unlimited, &[4, 2]);
-        check(400_000, MaxLayer::Unlimited, &[4]);
-        check(50_000, MaxLayer::Unlimited, &[4]);
-    }
-
-    #[test]
-    fn respects_the_subscribers_cap() {
-        check(5_000_000, MaxLayer::Height(180), &[4]);
-        check(5_000_000, MaxLayer::Height(181), &[4, 2]);
-        check(5_000_000, MaxLayer::Height(2_160), &[4, 2, 3]);
-        check(5_000_000, MaxLayer::Track(2), &[4, 2]);
-        check(400_000, MaxLayer::Track(3), &[4]);
     }
 
     #[test]
@@ -349,67 +124,6 @@ mod tests {
             assert_eq!(cap.lowered(steps, &three_layers()), expect, "{cap:?} less {steps}");
         }
         assert_eq!(MaxLayer::Unlimited.lowered(1, &[]), MaxLayer::Unlimited);
-    }
-
-    #[test]
-    fn reaches_the_top_layer_within_seconds() {
-        let switches = simulate(|_| 5_000_000, MaxLayer::Unlimited, 10_000);
-        assert!(switches[2].0 <= 3_000, "{switches:?}");
-    }
-
-    #[test]
-    fn downgrades_on_congestion_and_recovers() {
-        let switches = simulate(
-            |now| {
-                if (10_000..20_000).contains(&now) {
-                    700_000
-                } else {
-                    5_000_000
-                }
-            },
-            MaxLayer::Unlimited,
-            60_000,
-        );
-        let tracks: Vec<u8> = switches.iter().map(|(_, track)| *track).collect();
-        assert_eq!(tracks, [4, 2, 3, 2, 3], "{switches:?}");
-        assert!(switches[3].0 <= 10_500, "immediate downgrade: {switches:?}");
-        assert!(
-            (20_000..40_000).contains(&switches[4].0),
-            "upgrade after recovery: {switches:?}"
-        );
-    }
-
-    #[test]
-    fn failed_probes_back_off() {
-        let (mut selector, layers, mut tries, mut probe) = (LayerSelector::new(true), three_layers(), 0, false);
-        for now in (0..600_000).step_by(100) {
-            selector.select(&layers, MaxLayer::Unlimited, now);
-            tries += u64::from(selector.probe_bitrate().is_some() && !probe);
-            probe = selector.probe_bitrate().is_some();
-            let estimate = Estimate {
-                rate: 160_000,
-                overuse: probe,
-            };
-            selector.on_estimate(estimate, &layers, now);
-        }
-        assert!((10..20).contains(&tries), "{tries} in ten minutes");
-    }
-
-    #[test]
-    fn subscriber_without_feedback_gets_its_cap() {
-        for (has_twcc, after) in [(false, PROBE_INTERVAL_MIN_MS), (true, FEEDBACK_TIMEOUT_MS)] {
-            let (mut selector, layers) = (LayerSelector::new(has_twcc), three_layers());
-            // The stream starts late. The feedback timeout counts from its start.
-            for (now, cap, expect) in [
-                (60_000, MaxLayer::Unlimited, 4),
-                (59_999 + after, MaxLayer::Unlimited, 4),
-                (60_000 + after, MaxLayer::Unlimited, 3),
-                (60_001 + after, MaxLayer::Height(300), 2),
-            ] {
-                assert_eq!(selector.select(&layers, cap, now), Some(expect), "at {now}");
-            }
-            assert_eq!(selector.probe_bitrate(), None);
-        }
     }
 
     #[test]
@@ -431,10 +145,6 @@ mod tests {
         ) = (5_000, 3_000, 4_000);
         sort(&mut layers);
         assert_eq!(layers.iter().map(|l| l.track).collect::<Vec<_>>(), [2, 4]);
-        // A subscriber leaves an inactive layer immediately.
-        let mut selector = LayerSelector::new(true);
-        selector.select(&three_layers()[2..], MaxLayer::Unlimited, 0);
-        assert_eq!(selector.select(&layers, MaxLayer::Unlimited, 1), Some(2));
     }
 
     #[test]
@@ -459,21 +169,6 @@ mod tests {
                 "{} at frame {frame}",
                 meter.rate()
             );
-        }
-    }
-
-    proptest! {
-        /// For any estimates, the target is an existing layer within the cap.
-        #[test]
-        fn target_is_a_layer_within_the_cap(estimates in proptest::collection::vec((0u64..3_000_000, any::<bool>(), 0u16..900), 1..200)) {
-            let (mut selector, layers) = (LayerSelector::new(true), three_layers());
-            for (i, (rate, overuse, height)) in estimates.into_iter().enumerate() {
-                let now = i as u64 * 300;
-                let selected = selector.select(&layers, MaxLayer::Height(height), now);
-                let at = layers.iter().position(|l| Some(l.track) == selected);
-                prop_assert!(at.is_some_and(|at| at <= MaxLayer::Height(height).max_index(&layers)));
-                selector.on_estimate(Estimate { rate, overuse }, &layers, now);
-            }
         }
     }
 }

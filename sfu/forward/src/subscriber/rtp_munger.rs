@@ -15,6 +15,8 @@
 
 use crate::sequence::nearest;
 use crate::stream::gop::ReplayPlan;
+use alloc::collections::VecDeque;
+use core::ops::Range;
 
 /// Outgoing sequence numbers start in the second cycle, so that earlier packets do not underflow.
 const CYCLE: u64 = 1 << 16;
@@ -34,8 +36,14 @@ pub struct RtpMunger {
     plan: Option<ReplayPlan>,
     /// After a switch to a layer that lags: its first unadjusted timestamp and the lag in ticks.
     lag: Option<(u32, u32)>,
+    /// Recent runs of source packets that took no outgoing number, oldest first. Allocates on the first.
+    dropped: VecDeque<Range<u64>>,
+    /// Whether the subscriber has missed the source's latest packets, so that timestamps may jump ahead.
+    is_interrupted: bool,
 }
 
+/// Packets before this many runs of dropped ones can no longer be retransmitted.
+const DROPPED_RUNS_MAX: usize = 32;
 /// Minimum timestamp step across a layer switch: 1 ms at 90 kHz.
 const SWITCH_STEP_MIN: u32 = 90;
 /// Layers further apart than this (1 s) do not share a timeline.
@@ -60,6 +68,8 @@ impl RtpMunger {
         }
         self.sequence_offset = self.source_start.wrapping_sub(sequence);
         (self.plan, self.lag) = (plan, None);
+        self.dropped.clear();
+        self.is_interrupted = false;
     }
 
     /// Switches to another simulcast layer of the same publisher, whose first packet has `sequence` and `timestamp`.
@@ -76,13 +86,45 @@ impl RtpMunger {
             .map_or(timestamp, |p| p.timestamp(timestamp))
             .wrapping_add(timestamp_offset);
         let lag = last.wrapping_add(SWITCH_STEP_MIN).wrapping_sub(first) as i32;
-        if lag.unsigned_abs() > LAYER_SKEW_MAX {
+        if lag.unsigned_abs() > LAYER_SKEW_MAX && !(self.is_interrupted && lag < 0) {
             return false;
         }
+        self.dropped.clear();
+        self.is_interrupted = false;
         (self.source_start, self.sequence_offset) = (newest + 1, (newest + 1).wrapping_sub(sequence));
         (self.timestamp_offset, self.plan) = (timestamp_offset, plan);
         self.lag = (lag > 0).then_some((first, lag.unsigned_abs()));
         true
+    }
+
+    /// Stops following the source. The next `switch` may then be any time ahead. Until then, `timestamp_offset` applies.
+    pub fn interrupt(&mut self, timestamp_offset: u32) {
+        self.timestamp_offset = timestamp_offset;
+        self.is_interrupted = true;
+    }
+
+    /// Leaves out a source packet without a gap in the outgoing numbers. It must be newer than all packets so far.
+    pub fn drop_packet(&mut self, sequence: u64) {
+        if let Some(run) = self.dropped.back_mut().filter(|run| run.end == sequence) {
+            run.end += 1;
+        } else {
+            if self.dropped.len() == DROPPED_RUNS_MAX
+                && let Some(oldest) = self.dropped.pop_front()
+            {
+                self.source_start = self.outgoing_number(oldest.end).unwrap_or(self.source_start);
+            }
+            self.dropped.reserve(DROPPED_RUNS_MAX - self.dropped.len());
+            self.dropped.push_back(sequence..sequence + 1);
+        }
+        self.sequence_offset = self.sequence_offset.wrapping_sub(1);
+    }
+
+    /// `None` for a dropped packet.
+    fn outgoing_number(&self, sequence: u64) -> Option<u64> {
+        let mut later_runs = self.dropped.iter().rev().take_while(|run| sequence < run.end);
+        later_runs.try_fold(sequence.wrapping_add(self.sequence_offset), |number, run| {
+            (sequence < run.start).then(|| number.wrapping_add(run.end - run.start))
+        })
     }
 
     /// Absorbs the lag after a switch: timestamps start `lag` ticks ahead and advance at half speed for `2 * lag`
@@ -104,7 +146,7 @@ impl RtpMunger {
     /// Returns a source packet's outgoing sequence number and timestamp, or `None` if it precedes the last switch. The
     /// number is the SRTP packet index: it includes the rollover count, which is 0 for the first packet.
     pub fn rewrite(&mut self, sequence: u64, timestamp: u32) -> Option<(u64, u32)> {
-        let number = sequence.wrapping_add(self.sequence_offset);
+        let number = self.outgoing_number(sequence)?;
         if number < self.source_start || number > self.source_start.wrapping_add(u64::MAX >> 1) {
             return None;
         }
@@ -133,7 +175,13 @@ impl RtpMunger {
     pub fn source_sequence(&self, number: u16) -> Option<u64> {
         let (newest, _) = self.newest?;
         let number = nearest(newest, number);
-        (number >= self.source_start && number <= newest).then(|| number.wrapping_sub(self.sequence_offset))
+        let mut sequence = number.wrapping_sub(self.sequence_offset);
+        for run in self.dropped.iter().rev() {
+            if sequence < run.end {
+                sequence = sequence.wrapping_sub(run.end - run.start);
+            }
+        }
+        (number >= self.source_start && number <= newest).then_some(sequence)
     }
 
     /// Outgoing minus source timestamp.
@@ -152,6 +200,46 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use std::vec::Vec;
+
+    #[test]
+    fn dropped_packets_leave_no_gap_and_nacks_still_map_back() {
+        let mut munger = RtpMunger::starting_at(0);
+        munger.splice(100, 0, 0, None);
+        let mut kept = alloc::vec::Vec::new();
+        for sequence in 100..600 {
+            if sequence % 5 < 2 {
+                assert_eq!(munger.rewrite(sequence, 0), Some((kept.len() as u64, 0)));
+                kept.push(sequence);
+            } else {
+                munger.drop_packet(sequence);
+            }
+        }
+        let remembered = kept.len() - 2 * DROPPED_RUNS_MAX;
+        for sequence in 100..600 {
+            let number = kept
+                .binary_search(&sequence)
+                .ok()
+                .filter(|number| *number >= remembered);
+            assert_eq!(munger.rewrite(sequence, 0), number.map(|number| (number as u64, 0)));
+        }
+        for (number, sequence) in kept.into_iter().enumerate() {
+            assert_eq!(
+                munger.source_sequence(number as u16),
+                (number >= remembered).then_some(sequence)
+            );
+        }
+    }
+
+    #[test]
+    fn timestamps_stay_on_the_timeline_across_a_pause() {
+        let mut munger = RtpMunger::starting_at(0);
+        munger.splice(100, 0, 0, None);
+        munger.rewrite(100, 0);
+        assert!(!munger.switch(900, 900_000, 0, None));
+        munger.interrupt(0);
+        assert!(munger.switch(900, 900_000, 0, None));
+        assert_eq!(munger.rewrite(900, 900_000), Some((1, 900_000)));
+    }
 
     #[test]
     fn merged_packets_leave_no_gap_and_are_never_rewritten_again() {

@@ -14,7 +14,7 @@ impl DownTrack {
     /// Notes that a packet was resent in response to a NACK.
     pub(crate) fn on_nack_served(&mut self, number: u64, stored: &StoredPacket, clock: MediaClock) {
         // A replayed packet was already old when it was first sent.
-        if !self.pace.is_replay(number) {
+        if number >= self.live_from {
             self.playout
                 .on_retransmission(stored.at.elapsed().as_millis() as u64, clock.ms());
         }

@@ -43,9 +43,9 @@ impl Simulcast {
         let mut out = SendBatch::default();
         let mut ctx = SendContext {
             transport: &mut self.transport,
-            allocator: &mut LayerAllocator::new(false),
+            congestion: &mut CongestionController::default(),
+            is_retransmission: false,
             out: &mut out,
-            clock: self.clock,
             audio_batching: None,
         };
         send(&mut self.downtrack, &mut ctx);
@@ -94,7 +94,7 @@ fn packets_are_reported_as_large_when_they_exceed_the_minimum_ipv6_mtu() {
     const UDP_PAYLOAD_MAX: usize = 1_280 - 40 - 8;
     for (length, is_large) in [(1_200, false), (1_214, false), (1_215, true), (1_400, true)] {
         let mut stream = Simulcast::new();
-        // RTX without TWCC, as for a stream that has one layer.
+        // RTX without TWCC.
         (stream.downtrack.rtx_payload_type, stream.downtrack.negotiated.twcc_id) = (Some(97), None);
         let track = stream.layers[0].clone();
         stream
@@ -108,4 +108,20 @@ fn packets_are_reported_as_large_when_they_exceed_the_minimum_ipv6_mtu() {
             "{length}"
         );
     }
+}
+
+#[test]
+fn paused_video_resumes_at_a_keyframe_without_a_sequence_gap() {
+    let sequence = |datagram: &[u8]| u16::from_be_bytes([datagram[2], datagram[3]]);
+    let mut stream = Simulcast::new();
+    let last = stream.forward(0, 0);
+    stream.downtrack.pause(&stream.hub, &stream.layers[0]);
+    assert!(stream.forward(0, 1).is_empty());
+    assert!(stream.downtrack.keyframe_track().is_none());
+    stream
+        .downtrack
+        .set_target(&stream.hub, &stream.live, &stream.layers[1], true, stream.clock);
+    assert!(stream.forward(0, 2).is_empty() && stream.downtrack.is_paused());
+    assert_eq!(sequence(&stream.forward(1, 0)), sequence(&last).wrapping_add(1));
+    assert!(stream.downtrack.is_forwarding());
 }
