@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 
 /// Most packets that wait behind a missing one.
 const REORDER_WINDOW: usize = 1_024;
-/// Covers the NACK retries to the publisher and one round trip.
-const VIDEO_REORDER_US: u64 = 400_000;
+/// Covers two retransmissions from a publisher with a round trip of 300 ms.
+const VIDEO_REORDER_US: u64 = 700_000;
 /// Audio is not retransmitted.
 const AUDIO_REORDER_US: u64 = 60_000;
 /// The track follows its capture time mapping once that has moved by more than this.
