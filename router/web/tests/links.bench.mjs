@@ -13,7 +13,7 @@ import { livekitFiles, startLivekit } from './links/livekit.mjs';
 import { measure } from './links/measure.mjs';
 import { createMedia, emulateLargeCamera, startEncoder } from './links/media.mjs';
 import { SERVER_ADDRESS, startPhone, stopPainting } from './links/phone.mjs';
-import { installProbe } from './links/probe.mjs';
+import { installProbe, startBidder } from './links/probe.mjs';
 import { withCleanup } from './links/processes.mjs';
 import { openAuction, rushroom, startNode } from './links/rushroom.mjs';
 
@@ -71,6 +71,7 @@ async function runCase(spec, { server, node, phones, media, seconds, savePath },
   await installProbe(page);
   await server.watch(page, auction);
   await stopPainting(page);
+  await startBidder(page, auction.socket);
   const figures = await measure(spec, { page, link, auction, seconds, savePath });
   encoder?.check();
   return figures;

@@ -1,7 +1,8 @@
 // Computes the figures from a viewer's recording (probe.mjs). Pure. A span is `{ from, to }`, in milliseconds.
 
-/** Fixed, because WebRTC's threshold grows with the recent frame interval, and so stops counting a slide show. */
-const FREEZE_MS = 250;
+/** WebRTC's threshold for a freeze grows with the frame interval. Without a limit, a slide show would never count. */
+const MAX_THRESHOLD_MS = 500;
+const RECENT_FRAMES = 30;
 /** The top layer is back once it has played for this long. */
 const STEADY_MS = 2_000;
 
@@ -13,10 +14,21 @@ export const round = (value) => Math.round(value * 100) / 100;
 
 /** The time that each frame stayed on screen. The last one stays until the recording ends. */
 function displays({ frames, endedAt }) {
-  return [{ at: 0 }, ...frames].map((frame, index) => ({ ...frame, from: frame.at, to: frames[index]?.at ?? endedAt }));
+  const recentMs = [];
+  return [{ at: 0 }, ...frames].map((frame, index) => {
+    const to = frames[index]?.at ?? endedAt;
+    const usualMs = recentMs.toSorted((a, b) => a - b)[recentMs.length >> 1] ?? 0;
+    if (recentMs.push(to - frame.at) > RECENT_FRAMES) recentMs.shift();
+    return {
+      ...frame,
+      from: frame.at,
+      to,
+      thresholdMs: Math.min(MAX_THRESHOLD_MS, Math.max(3 * usualMs, usualMs + 150)),
+    };
+  });
 }
 
-const isStill = ({ from, to }) => to - from >= FREEZE_MS;
+const isStill = ({ from, to, thresholdMs }) => to - from >= thresholdMs;
 const isTop = (display, topHeight) => display.height >= topHeight && !display.isHls && !isStill(display);
 
 /** A receiver that plays no samples conceals none, but its viewer hears nothing. HLS is silent while it stalls. */

@@ -17,6 +17,12 @@ test('a freeze counts at both ends of the span, even if it never ends', () => {
   assert.equal(figuresOf([]).frozen_percent, 100);
 });
 
+test('a low frame rate is no freeze, but a short stall and a slide show are', () => {
+  assert.equal(figuresOf(play(1_000, 21_000).filter(({ at }) => at % 250 === 0)).frozen_percent, 0);
+  assert.equal(figuresOf([...play(1_000, 12_000), ...play(12_250, 21_000)]).frozen_percent, 2.5);
+  assert.equal(figuresOf(play(1_000, 21_000).filter(({ at }) => at % 1_000 === 0)).frozen_percent, 100);
+});
+
 test('a pause is frozen time until the viewer is told, and stays in the total', () => {
   const figures = figuresOf(play(9_000, 12_000), [{ from: 15_000, to: 21_000, isPaused: true }]);
   assert.deepEqual([figures.frozen_percent, figures.paused_percent, figures.frozen_or_paused_percent], [30, 50, 80]);

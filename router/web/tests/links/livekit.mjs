@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { accessToken, API_KEY } from '../../../../chaos/peers/livekit/token.mjs';
 import { eventually } from '../lib/eventually.mjs';
-import { NODE_ORIGIN, PEER_PAGE_ORIGIN, SERVER_ADDRESS } from './phone.mjs';
+import { PEER_PAGE_ORIGIN, SERVER_ADDRESS } from './phone.mjs';
 import { supervise } from './processes.mjs';
 
 const HOST = `${SERVER_ADDRESS}:7880`;
@@ -32,14 +33,16 @@ async function joinRoom({ url, token, isSeller }) {
   if (isSeller) await room.localParticipant.enableCameraAndMicrophone();
 }
 
-/** Runs in the page: keeps a socket to the auction open, on which the probe bids. */
-function joinAuction(settings) {
-  const socket = new WebSocket(settings.url);
-  socket.addEventListener('open', () => {
-    socket.send(JSON.stringify({ t: 'hello', token: settings.token }));
-    socket.send(JSON.stringify({ t: 'join', a: settings.id }));
+/** Forwards a WHIP offer, and removes the answer's TCP candidates, because ffmpeg fails if one of them comes first. */
+async function forwardOffer(request, response) {
+  const headers = { 'content-type': 'application/sdp' };
+  const answer = await fetch(`http://${HOST}/whip/v1`, {
+    method: 'POST',
+    headers: { ...headers, authorization: request.headers.authorization },
+    body: await text(request),
   });
-  socket.addEventListener('close', () => setTimeout(joinAuction, 250, settings));
+  const sdp = (await answer.text()).replaceAll(/^a=candidate:\S+ \d+ tcp .*\r\n/gm, '');
+  response.writeHead(answer.status, { ...headers, 'content-length': Buffer.byteLength(sdp) }).end(sdp);
 }
 
 /** Returns an object like `rushroom`. */
@@ -55,7 +58,11 @@ export async function startLivekit(dir, defer) {
     },
   );
   defer(server.stop);
-  const pages = createServer((request, response) => response.end(request.url === '/sdk.js' ? sdk : PAGE));
+  const pages = createServer((request, response) => {
+    if (request.url === '/whip')
+      forwardOffer(request, response).catch((error) => response.writeHead(502).end(String(error)));
+    else response.end(request.url === '/sdk.js' ? sdk : PAGE);
+  });
   await once(pages.listen(Number(new URL(PEER_PAGE_ORIGIN).port), SERVER_ADDRESS), 'listening');
   defer(() => pages.close().closeAllConnections());
   await eventually('LiveKit listens', () => {
@@ -69,11 +76,8 @@ export async function startLivekit(dir, defer) {
     await page.evaluate(joinRoom, { url: `ws://${HOST}`, token: token(room, isSeller), isSeller });
   };
   return {
-    whip: ({ id }) => ({ url: `http://${HOST}/whip/v1`, token: token(id, true) }),
+    whip: ({ id }) => ({ url: `${PEER_PAGE_ORIGIN}/whip`, token: token(id, true) }),
     publish: (page, { id }) => enter(page, id, true),
-    async watch(page, { id, bidder }) {
-      await enter(page, id, false);
-      await page.evaluate(joinAuction, { url: `${NODE_ORIGIN.replace('http', 'ws')}/ws`, token: bidder.token, id });
-    },
+    watch: (page, { id }) => enter(page, id, false),
   };
 }

@@ -79,4 +79,6 @@ export async function startPhone(role, media, defer) {
 export const stopPainting = (page) =>
   page.addStyleTag({ content: 'body { visibility: hidden } [data-testid=hls-video] { visibility: visible }' });
 
-export const saveScreenshot = (page, path) => page.screenshot({ path, style: 'html body { visibility: visible }' });
+/** A transition would delay the change of visibility. */
+export const saveScreenshot = (page, path) =>
+  page.screenshot({ path, style: 'html body { visibility: visible } * { transition: none !important }' });

@@ -85,33 +85,66 @@ function recordStats() {
   void sample(Date.now());
 }
 
-/** Bids on the page's own WebSocket, and notes when the node says that it has paused the video. */
-function tapSocket() {
-  const { probe } = window;
-  let current;
-  const receive = (socket, frame) => {
-    if (frame.t === 'capture') probe.isPaused = frame.line?.paused === true;
-    if (frame.t === 'snap' && socket !== current) {
-      current = socket;
-      for (const bid of probe.bids) if (!bid.answeredAt) socket.send(bid.frame);
-    }
-    // A problem is no decision, so that bid stays unanswered.
-    const answered = frame.t === 'verdict' && frame.verdict && probe.bids.find(({ id }) => id === frame.id);
-    if (answered) answered.answeredAt ??= Date.now();
-  };
+/** Notes when the node tells the room page that it has paused the video. */
+function recordPauses() {
   window.WebSocket = class extends window.WebSocket {
     constructor(...options) {
       super(...options);
       if (new URL(this.url).pathname !== '/ws') return;
-      this.addEventListener('message', ({ data }) => receive(this, JSON.parse(data)));
+      this.addEventListener('message', ({ data }) => {
+        const frame = JSON.parse(data);
+        if (frame.t === 'capture') window.probe.isPaused = frame.line?.paused === true;
+      });
     }
   };
-  probe.bid = (auction, amount) => {
-    const id = `probe-${amount}`;
-    const frame = JSON.stringify({ t: 'bid', a: auction, id, amount });
-    probe.bids.push({ id, frame, at: Date.now() });
-    if (current?.readyState === WebSocket.OPEN) current.send(frame);
+}
+
+/** Runs in a worker: bids each amount that it is sent, and reports the bid when it is placed and when it is answered. */
+function placeBids({ url, token, lot }) {
+  const pending = new Map();
+  let joined;
+  const send = ({ id, amount }) => joined?.send(JSON.stringify({ t: 'bid', a: lot, id, amount }));
+  const connect = () => {
+    const socket = new WebSocket(url);
+    socket.addEventListener('open', () => {
+      socket.send(JSON.stringify({ t: 'hello', token }));
+      socket.send(JSON.stringify({ t: 'join', a: lot }));
+    });
+    socket.addEventListener('close', () => setTimeout(connect, 250));
+    socket.addEventListener('message', ({ data }) => {
+      const frame = JSON.parse(data);
+      if (frame.t === 'snap') {
+        joined = socket;
+        pending.forEach(send);
+      }
+      // A problem is no decision, so that bid stays unanswered.
+      if (!frame.verdict || !pending.has(frame.id)) return;
+      postMessage({ ...pending.get(frame.id), answeredAt: Date.now() });
+      pending.delete(frame.id);
+    });
   };
+  connect();
+  addEventListener('message', ({ data: amount }) => {
+    const bid = { id: `probe-${amount}`, amount, at: Date.now() };
+    pending.set(bid.id, bid);
+    send(bid);
+    postMessage(bid);
+  });
+}
+
+/** Defines `probe.bid(amount)`. A worker times the bids, because a busy page would inflate the control. */
+export async function startBidder(page, settings) {
+  await page.evaluate(
+    (source) => {
+      const { probe } = window;
+      const worker = new Worker(URL.createObjectURL(new Blob([source])));
+      worker.addEventListener('message', ({ data: bid }) => {
+        probe.bids = [...probe.bids.filter(({ id }) => id !== bid.id), bid];
+      });
+      probe.bid = (amount) => worker.postMessage(amount, []);
+    },
+    `(${placeBids})(${JSON.stringify(settings)})`,
+  );
 }
 
 export async function installProbe(page) {
@@ -119,7 +152,7 @@ export async function installProbe(page) {
     window.probe = { frames: [], samples: [], bids: [], isPaused: false };
     (${recordFrames})(${JSON.stringify(`onmessage = ${timeFrames}`)});
     (${recordStats})();
-    (${tapSocket})();`);
+    (${recordPauses})();`);
 }
 
 /** Returns what the page has recorded so far. As one string, it blocks the page far less than Playwright's serializer. */

@@ -16,27 +16,28 @@ export function startNode() {
   return startEmptyNode('links', settings, 'direct', [new URL(NODE_ORIGIN).host, '127.0.0.1:8081']);
 }
 
+/** Opens the auction that has the stream, and another lot for the timed bids, so that they cause no work in the pages. */
 export async function openAuction(node) {
   const guest = (name, role) => post(node, '/auth/guest', { name, role });
   const seller = await guest('Seller', 'seller');
   const bidder = await guest('Viewer', 'bidder');
   const rivals = [await guest('Ann', 'bidder'), await guest('Ben', 'bidder')];
   const id = randomUUID();
+  const lot = randomUUID();
   let amount = 1_000_000;
   const terms = { currency: 'USD', start_price: amount, increments: [[0, 1]], duration_ms: 3_600_000, guests: true };
-  await post(node, '/auctions', { id, title: 'Desk lamp', ...terms }, seller.token);
-  await post(node, `/auctions/${id}/start`, {}, seller.token);
-  // Two rivals take turns, because a leader cannot bid, and the viewer's bid may not have arrived.
-  const outbid = () => {
-    rivals.reverse();
-    return post(node, `/auctions/${id}/bids`, { amount: (amount += 10) }, rivals[0].token);
-  };
-  /** A rival bids first, so that the viewer's bid can be accepted. It does not wait for the viewer's verdict. */
+  for (const auction of [id, lot]) {
+    await post(node, '/auctions', { id: auction, title: 'Desk lamp', ...terms }, seller.token);
+    await post(node, `/auctions/${auction}/start`, {}, seller.token);
+  }
+  /** A leader cannot bid, so a rival bids first. Two take turns, because the viewer's last bid may not have arrived. */
   const bidFrom = async (page) => {
-    await outbid();
-    await page.evaluate((bid) => window.probe.bid(...bid), [id, (amount += 10)]);
+    rivals.reverse();
+    await post(node, `/auctions/${lot}/bids`, { amount: (amount += 10) }, rivals[0].token);
+    await page.evaluate((next) => window.probe.bid(next), (amount += 10));
   };
-  return { id, seller, bidder, bidFrom };
+  const socket = { url: `${NODE_ORIGIN.replace('http', 'ws')}/ws`, token: bidder.token, lot };
+  return { id, seller, bidder, socket, bidFrom };
 }
 
 const signIn = (page, role, session) =>
