@@ -310,6 +310,10 @@ impl ViewerTransport for IceLiteTransport {
         false
     }
 
+    fn challenge(&self) -> Option<[u8; 12]> {
+        self.validator.challenge()
+    }
+
     fn timeout(&mut self, now: Instant, out: &mut SendBatch) {
         if self.dtls.get_connection_state(DTLS_PEER).is_some()
             && self.dtls.handle_timeout(DTLS_PEER, now).is_err()

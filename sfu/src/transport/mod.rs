@@ -64,6 +64,8 @@ pub(crate) fn is_srtcp(datagram: &[u8]) -> bool {
 pub(crate) trait ViewerTransport: Send {
     /// Handles a STUN or DTLS datagram. Returns true if it authenticated `from` as a path to this viewer.
     fn receive(&mut self, now: Instant, from: Path, bytes: &[u8], out: &mut SendBatch) -> bool;
+    /// The transaction id of the pending path challenge.
+    fn challenge(&self) -> Option<[u8; 12]>;
     /// Runs the timers. Call it when `deadline` has passed.
     fn timeout(&mut self, now: Instant, out: &mut SendBatch);
     /// When `timeout` is next due.

@@ -28,6 +28,11 @@ impl PathValidator {
         self.selected
     }
 
+    /// The transaction id of the pending challenge.
+    pub(crate) fn challenge(&self) -> Option<[u8; 12]> {
+        self.challenge.map(|(_, transaction)| transaction)
+    }
+
     /// Handles an authenticated check. Returns the transaction id of the challenge to send, if one is needed: the
     /// pending one for this path, or else `transaction`.
     pub(crate) fn on_check(&mut self, from: Path, nominated: bool, transaction: [u8; 12]) -> Option<[u8; 12]> {

@@ -38,9 +38,14 @@ pub(crate) fn is_stun(bytes: &[u8]) -> bool {
     bytes.len() >= HEADER_LEN && bytes[0] < 4 && bytes[4..8] == COOKIE
 }
 
-/// Whether this is a binding success response. It has no username, so it must be routed by its source address.
+/// Whether this is a binding success response. It has no username, so it must be routed by its transaction id.
 pub(crate) fn is_response(bytes: &[u8]) -> bool {
     bytes.starts_with(&BINDING_SUCCESS.to_be_bytes())
+}
+
+/// A message's transaction id.
+pub(crate) fn transaction_id(bytes: &[u8]) -> Option<[u8; 12]> {
+    bytes.get(8..HEADER_LEN)?.try_into().ok()
 }
 
 /// Encodes a binding request to the agent `theirs`. `PRIORITY` is mandatory but unused, as the remote agent is

@@ -41,6 +41,8 @@ struct Slot {
     /// The viewer's username fragment.
     peer_ufrag: String,
     paths: Vec<Path>,
+    /// The transaction id of the latest path challenge.
+    challenge: Option<[u8; 12]>,
 }
 
 struct Table {
@@ -48,6 +50,7 @@ struct Table {
     slots: HashMap<u64, Slot>,
     ufrags: HashMap<String, u64>,
     paths: HashMap<Path, u64>,
+    challenges: HashMap<[u8; 12], u64>,
     sessions: HashMap<String, u64>,
     next: u64,
 }
@@ -88,6 +91,7 @@ impl ViewerMux {
             slots: HashMap::new(),
             ufrags: HashMap::new(),
             paths: HashMap::new(),
+            challenges: HashMap::new(),
             sessions: HashMap::new(),
             next: 0,
         };
@@ -131,6 +135,7 @@ impl ViewerMux {
             ufrags: vec![ufrag.into()],
             peer_ufrag: peer_ufrag.into(),
             paths: Vec::new(),
+            challenge: None,
         };
         table.slots.insert(viewer, slot);
         table.ufrags.insert(ufrag.into(), viewer);
@@ -187,6 +192,18 @@ impl ViewerMux {
         true
     }
 
+    /// Routes the response to a path challenge. Its path has no route until that response has validated it.
+    pub(crate) fn expect_response(&self, viewer: u64, transaction: [u8; 12]) {
+        let mut table = self.table.lock();
+        let Some(slot) = table.slots.get_mut(&viewer) else {
+            return;
+        };
+        if let Some(previous) = slot.challenge.replace(transaction) {
+            table.challenges.remove(&previous);
+        }
+        table.challenges.insert(transaction, viewer);
+    }
+
     /// Routes an authenticated path to the viewer.
     pub(crate) fn add_path(&self, viewer: u64, path: Path) {
         let mut table = self.table.lock();
@@ -240,6 +257,9 @@ impl ViewerMux {
             table.balancer.release(auction, *worker);
         }
         table.sessions.remove(&slot.session);
+        if let Some(transaction) = slot.challenge {
+            table.challenges.remove(&transaction);
+        }
         for ufrag in slot.ufrags {
             table.ufrags.remove(&ufrag);
         }
@@ -295,6 +315,7 @@ impl ViewerMux {
         let table = self.table.lock();
         let viewer = match request {
             Some(request) => table.ufrags.get(request.local_ufrag())?,
+            None if stun::is_response(bytes) => table.challenges.get(&stun::transaction_id(bytes)?)?,
             None => table.paths.get(&from)?,
         };
         Some((*viewer, table.slots.get(viewer)?.worker))

@@ -89,6 +89,9 @@ impl Worker {
         {
             self.mux.add_path(number, from);
         }
+        if let Some(transaction) = viewer.transport.challenge() {
+            self.mux.expect_response(number, transaction);
+        }
         match viewer.transport.state() {
             TransportState::Closed => self.close_viewer(number, "transport closed"),
             TransportState::Open if before == TransportState::Handshaking => self.on_connected(number, reader),
