@@ -97,7 +97,7 @@ impl RtpMunger {
         true
     }
 
-    /// Stops following the source. The next `switch` may then be any time ahead. Until then, `timestamp_offset` applies.
+    /// Stops following the source. The next `switch` may be any time ahead. Until then, `timestamp_offset` applies.
     pub fn interrupt(&mut self, timestamp_offset: u32) {
         self.timestamp_offset = timestamp_offset;
         self.is_interrupted = true;

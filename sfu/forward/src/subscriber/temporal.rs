@@ -1,6 +1,6 @@
 //! Reduces a video track to its base temporal layer: VP8 and VP9 frames with TID 0, or H.264 reference frames.
 //!
-//! Picture ids keep their gaps, because receivers chain base frames by TL0PICIDX. The other frames return at a keyframe,
+//! Picture ids keep their gaps, because receivers chain base frames by TL0PICIDX. Other frames return at a keyframe,
 //! since they may refer to dropped ones.
 
 use crate::Codec;

@@ -25,6 +25,7 @@ const LIMIT_EXPIRY_US: i64 = 30 * SECOND_US;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct UpgradeSchedule {
     due_us: i64,
+    measured_bps: Option<i64>,
     probe_interval_us: i64,
     trial_interval_us: i64,
     upgraded_us: Option<i64>,
@@ -126,8 +127,12 @@ impl CongestionController {
             return current;
         };
         let measured_bps = probe.measured_bps();
-        // Jitter makes a probe fall short of its rate, but on a free link it still beats the estimate.
-        if measured_bps > Some(self.estimate_bps * 17 / 16) {
+        // A bottleneck gives the same result each time. Results that differ come from jitter or a changing link.
+        let previous_bps = core::mem::replace(&mut self.schedule.measured_bps, measured_bps);
+        if measured_bps
+            .zip(previous_bps)
+            .is_some_and(|(bps, previous)| (bps - previous).abs() > previous / 8)
+        {
             self.schedule.probe_interval_us = 0;
         }
         if let Some(bps) = measured_bps.filter(|bps| *bps >= probe.bps * 7 / 8) {

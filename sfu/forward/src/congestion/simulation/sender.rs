@@ -212,7 +212,7 @@ impl Sender {
                 }
             }
             Feedback::Report { fraction_lost, rtt_ms } => {
-                self.controller.on_receiver_report(fraction_lost, Some(rtt_ms))
+                self.controller.on_receiver_report(fraction_lost, Some(rtt_ms));
             }
         }
     }

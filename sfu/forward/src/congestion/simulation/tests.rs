@@ -316,7 +316,10 @@ fn a_silent_subscriber_gets_its_cap_and_leaves_an_inactive_layer() {
 proptest! {
     #[test]
     fn no_feedback_exceeds_the_cap_or_buys_unbounded_padding(
-        steps in proptest::collection::vec((prop_oneof![9 => -2_000i64..60_000, 1 => -8_000_000i64..8_000_000], 1usize..9), 1..200),
+        steps in proptest::collection::vec(
+            (prop_oneof![9 => -2_000i64..60_000, 1 => -8_000_000i64..8_000_000], 1usize..9),
+            1..200,
+        ),
     ) {
         let ladder = Ladder { layers: &layers(), cap: MaxLayer::Track(1), base_percent: Some(50) };
         let mut controller = CongestionController::default();
