@@ -350,3 +350,45 @@ impl Recorder {
         Ok(segments)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stream::StoredPacket;
+    use crate::testing::fixtures::{hub, packet_of};
+    use forward::rtp::Header;
+    use std::time::{Duration, Instant};
+
+    /// Counts the frames that come out of keyframes of one packet each, which arrive `interval` apart.
+    fn count_frames(sequences: impl Iterator<Item = u16>, interval: Duration) -> usize {
+        let (_, _, track, _) = hub();
+        let mut recorded = RecordedTrack::new(track, 0);
+        let mut at = Instant::now();
+        let clock = MediaClock(at);
+        let mut frames = 0;
+        for sequence in sequences {
+            at += interval;
+            let raw = packet_of(sequence, true, true, 100);
+            let mut header = Header::parse(&raw).unwrap();
+            header.timestamp = u32::from(sequence) * 3_000;
+            let packet = TappedPacket {
+                track: 0,
+                sequence: sequence.into(),
+                stored: Arc::new(StoredPacket { raw, header, at }),
+            };
+            frames += recorded.push(&packet, clock).len();
+        }
+        frames
+    }
+
+    #[test]
+    fn a_fast_track_waits_for_a_second_retransmission() {
+        let sequences = (0..1).chain(2..700).chain([1]);
+        assert_eq!(count_frames(sequences, Duration::from_millis(1)), 700);
+    }
+
+    #[test]
+    fn a_slow_track_stops_waiting_before_the_window_is_full() {
+        assert_eq!(count_frames((0..1).chain(2..100), Duration::from_millis(33)), 99);
+    }
+}

@@ -11,7 +11,7 @@ use forward::rtp::Header;
 use rtc::srtp::context::Context;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// One viewer of a stream with audio and video.
 struct Session {
@@ -23,6 +23,11 @@ struct Session {
     incoming: Context,
     outgoing: Context,
     out: SendBatch,
+    elapsed: Duration,
+}
+
+fn clock_at(elapsed: Duration) -> MediaClock {
+    MediaClock(Instant::now().checked_sub(elapsed).unwrap())
 }
 
 impl Session {
@@ -41,17 +46,14 @@ impl Session {
             incoming: srtp_peer(),
             outgoing: srtp_peer(),
             out: SendBatch::default(),
+            elapsed: Duration::ZERO,
         }
     }
 
     /// Sends what is pending, and returns the decrypted packets.
     fn receive(&mut self) -> Vec<Vec<u8>> {
-        self.viewer.send_pending(
-            MediaClock(Instant::now()),
-            None,
-            &mut ReadCache::default(),
-            &mut self.out,
-        );
+        self.viewer
+            .send_pending(clock_at(self.elapsed), None, &mut ReadCache::default(), &mut self.out);
         let datagrams = self.out.gso_batches(1);
         let packets = datagrams
             .map(|batch| self.incoming.decrypt_rtp(batch.bytes).unwrap().to_vec())
@@ -90,7 +92,7 @@ impl Session {
         self.viewer.on_srtcp(
             &protected,
             &mut RtcpBuffers::default(),
-            MediaClock(Instant::now()),
+            clock_at(self.elapsed),
             &mut self.out,
         );
     }
@@ -127,6 +129,19 @@ fn audio_is_repeated_for_ten_seconds_after_loss_on_either_track() {
         let first_plain = (5..600).find(|sequence| session.forward_audio(*sequence).len() == 1);
         assert_eq!(first_plain, Some(502));
     }
+}
+
+#[test]
+fn audio_is_not_repeated_on_a_link_too_narrow_for_the_copies() {
+    let mut session = Session::new(&offer_with_loss_protection());
+    session.forward_audio(0);
+    let mut half_lost = [0; 20];
+    half_lost[0] = 128;
+    for _ in 0..3 {
+        session.elapsed += Duration::from_secs(2);
+        session.send_rtcp([0x81, 201, 0, 7], ssrcs(1).video, &half_lost);
+    }
+    assert_eq!(session.forward_audio(1), [1]);
 }
 
 #[test]
