@@ -23,13 +23,15 @@ use crate::record::segment::{FrameTime, Limits, Mark, Segment, Segmenter};
 use crate::record::setup::{AuctionClock, RecordingOptions, RecordingSource};
 use crate::stream::tap::TappedPacket;
 use crate::stream::{LiveStream, MediaClock, Track};
+use forward::publisher::nack::WINDOW_PACKETS;
+use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// Reorder window in packets, long enough to outlast the NACK retries to the publisher.
-const REORDER_WINDOW: usize = 256;
+/// How long packets wait behind a missing one. It outlasts the NACK retries to the publisher.
+const REORDER_US: i64 = 2_500_000;
 /// Interval between samples of the auction's clock, and minimum interval between keyframe requests.
 const INTERVAL_US: i64 = 1_000_000;
 /// How long to wait for further simulcast layers after the first. A browser starts all within a few hundred
@@ -42,6 +44,8 @@ const SILENT_US: i64 = 1_500_000;
 struct RecordedTrack {
     track: Arc<Track>,
     depacketizer: Depacketizer,
+    /// Sequence number and deadline of each packet that arrived while another was missing.
+    deadlines: VecDeque<(u64, i64)>,
     /// Arrival time of the latest packet, on the media clock.
     last_packet_us: i64,
 }
@@ -49,7 +53,8 @@ struct RecordedTrack {
 impl RecordedTrack {
     fn new(track: Arc<Track>, now: i64) -> RecordedTrack {
         RecordedTrack {
-            depacketizer: Depacketizer::new(track.codec, REORDER_WINDOW),
+            depacketizer: Depacketizer::new(track.codec, WINDOW_PACKETS),
+            deadlines: VecDeque::new(),
             last_packet_us: now,
             track,
         }
@@ -58,13 +63,22 @@ impl RecordedTrack {
     /// Returns the frames that this packet completes, each with its capture time on the media clock.
     fn push(&mut self, packet: &TappedPacket, clock: MediaClock) -> Vec<(Frame, i64)> {
         let header = &packet.stored.header;
-        let frames = self.depacketizer.push(Packet {
+        let mut frames = self.depacketizer.push(Packet {
             sequence: packet.sequence,
             timestamp: header.timestamp,
             marker: header.marker,
             payload: packet.stored.raw.slice(header.payload.clone()),
         });
         self.last_packet_us = clock.us_at(packet.stored.at);
+        if !self.depacketizer.is_waiting() {
+            self.deadlines.clear();
+        } else if self.deadlines.len() < WINDOW_PACKETS {
+            self.deadlines
+                .push_back((packet.sequence, self.last_packet_us + REORDER_US));
+        }
+        while let Some((sequence, _)) = self.deadlines.pop_front_if(|(_, at_us)| *at_us <= self.last_packet_us) {
+            frames.extend(self.depacketizer.skip_to(sequence));
+        }
         let mapping = self.track.capture.mapping();
         let place = |frame: Frame| {
             let at = mapping.map_or(self.last_packet_us, |mapping| mapping.at(frame.ticks as u32));
