@@ -135,6 +135,17 @@ impl CongestionController {
         self.quality != Some(Quality::Paused) && self.budget.allows_repair(self.is_paced())
     }
 
+    /// How many earlier payloads an audio packet of 20 ms may repeat. Copies must not take audio beyond half of a
+    /// limited link: audio never waits, so they would cause the loss that keeps them on.
+    pub fn audio_copies_max(&self, payload_bytes: usize) -> usize {
+        const PACKET_US: i64 = 20_000;
+        if self.limited_us.is_none() {
+            return usize::MAX;
+        }
+        let free_bytes = (bytes_in(self.estimate_bps / 2, PACKET_US) - PACKET_OVERHEAD_BYTES).max(0) as usize;
+        (free_bytes / payload_bytes.max(1)).saturating_sub(1)
+    }
+
     /// Whether a probe has more to send, now or in a few milliseconds.
     pub fn is_probing(&self) -> bool {
         self.probe.as_ref().is_some_and(Probe::is_sending)

@@ -58,7 +58,8 @@ impl DownTrack {
         ctx: &mut SendContext<'_>,
     ) -> Option<bool> {
         let red_payload_type = self.negotiated.red_payload_type?;
-        let depth = self.redundancy.depth(number);
+        let copies_max = ctx.congestion.audio_copies_max(stored.header.payload.len());
+        let depth = self.redundancy.depth(number).min(copies_max);
         if depth == 0 {
             return None;
         }
