@@ -1,6 +1,7 @@
 //! A stream whose video frames stop is down, although its audio and its session continue.
 
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, poll_json, publish};
+use client::NewShow;
 use client::media::{CLIP, HttpSignaling, Viewer, ViewerOptions};
 use serde_json::Value;
 use std::sync::Arc;
@@ -53,5 +54,39 @@ async fn a_dead_camera_pauses_the_auction_until_its_frames_return() {
 
     publisher.stop().await;
     poll_json(&cluster, 1, "lamp", is_paused).await;
+    cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dead_camera_pauses_a_shows_lot_and_keeps_its_session() {
+    let cluster = Cluster::start("").await;
+    let (seller, _) = create_users(&cluster.api(1), 0).await;
+    let selling = cluster.api(1).with_token(&seller.token);
+    let details = NewShow {
+        title: "Lamps".into(),
+        ..NewShow::default()
+    };
+    let show = selling.create_show(&details).await.unwrap().id;
+    let mut lamp = auction("lamp", 600_000);
+    lamp.pause_without_stream = Some(true);
+    selling.create(&lamp).await.unwrap();
+    selling.add_lot(&show, "lamp", None).await.unwrap();
+    let publisher = publish(&cluster, 0, &show, &seller.token);
+    let show_path = format!("../shows/{show}");
+    let has_stream = |show: &Value| show["stream"].is_object();
+    let before = poll_json(&cluster, 1, &show_path, has_stream).await;
+    selling.next_lot(&show, None).await.unwrap();
+    poll_json(&cluster, 1, "lamp", |lot| lot["phase"] == "live").await;
+
+    publisher.play(&stalling_clip().into()).unwrap();
+    poll_json(&cluster, 1, "lamp", |lot| lot["phase"] == "paused").await;
+
+    publisher.play(&CLIP.into()).unwrap();
+    let same_session = format!("r1-{}", before["stream"]["id"].as_str().unwrap());
+    poll_json(&cluster, 1, &show_path, |show| show["stream"]["id"] == same_session).await;
+    poll_json(&cluster, 1, "lamp", |lot| lot["phase"] == "live").await;
+
+    publisher.stop().await;
+    poll_json(&cluster, 1, "lamp", |lot| lot["phase"] == "paused").await;
     cluster.assert_no_panic();
 }

@@ -5,6 +5,7 @@ use auction::{Action, Id, Outcome, Phase, Rights};
 use marketplace::account::{AccountOp, DEFAULT_RIGHTS, RELATED_AUCTIONS_MAX, Relations};
 use reqwest::Method;
 use router::Options;
+use router_core::util::time::wall_ms;
 use router_testkit::{
     fake::{Fake, accounts::sign_in},
     harness::{TestEdge, TestUser, options, send_json},
@@ -190,4 +191,56 @@ async fn a_ban_and_an_erasure_cancel_auctions_that_the_account_does_not_list() {
     let cancelled = Phase::Closed(Outcome::Cancelled);
     let phases = ["tea", "pot", "cup"].map(|auction| edge.fake.view(auction).unwrap().phase);
     assert_eq!(phases, [cancelled, cancelled, Phase::Live]);
+}
+
+async fn may_resume(edge: &TestEdge, auction: &str) -> Option<bool> {
+    edge.fake.finish_jobs().await;
+    edge.edge.may_resume_stream(id(auction), Duration::from_secs(60)).await
+}
+
+#[tokio::test]
+async fn a_stream_that_is_down_resumes_only_with_the_right_to_publish() {
+    let edge = edge_of(&Fake::new()).await;
+    let [sue, tom, una] = ["sue", "tom", "una"].map(|name| account(&edge, name, DEFAULT_RIGHTS));
+    let guest = edge.guest("seller").await;
+    let sellers = [(&sue, "tea"), (&tom, "pot"), (&una, "cup"), (&guest, "jar")];
+    for (seller, auction) in sellers {
+        edge.live(seller, auction).await;
+        assert_eq!(may_resume(&edge, auction).await, Some(true), "{auction}");
+    }
+    change(&edge, &sue, super::ban());
+    change(&edge, &tom, AccountOp::SetRights { rights: Rights::BIDDER });
+    assert_eq!(sign_out_everywhere(&edge, &una, None).await, 204);
+    let signed_in_again = edge.fake.accounts.apply_at(&id(&una.id), sign_in("una"), wall_ms());
+    signed_in_again.unwrap();
+    let mo = staff(&edge, "mo", Rights::MODERATOR);
+    let path = format!("admin/guests/{}/ban", guest.id);
+    let banned = call(&edge, Method::PUT, &path, &mo, json!({"reason": "spam"})).await;
+    assert_eq!(banned.0, 200);
+    for (_, auction) in sellers {
+        assert_eq!(may_resume(&edge, auction).await, Some(false), "{auction}");
+    }
+}
+
+#[tokio::test]
+async fn a_stream_resumes_after_its_seller_signs_out_of_their_only_browser() {
+    let edge = edge_of(&Fake::new()).await;
+    let [sue, tom] = ["sue", "tom"].map(|name| account(&edge, name, DEFAULT_RIGHTS));
+    edge.live(&sue, "tea").await;
+    change(&edge, &sue, AccountOp::SignOut { session: Some(id("s")) });
+    assert_eq!(sign_out_everywhere(&edge, &tom, None).await, 204);
+    assert_eq!(may_resume(&edge, "tea").await, Some(true));
+}
+
+#[tokio::test]
+async fn a_stream_does_not_resume_over_another_or_after_the_close() {
+    let edge = edge_of(&Fake::new()).await;
+    let sue = account(&edge, "sue", DEFAULT_RIGHTS);
+    start_streaming(&edge, &sue, "tea").await;
+    edge.live(&sue, "pot").await;
+    let reason = "broken".into();
+    edge.fake.act("pot", "op", Action::Cancel { reason }).outcome.unwrap();
+    for auction in ["tea", "pot"] {
+        assert_eq!(may_resume(&edge, auction).await, Some(false), "{auction}");
+    }
 }
