@@ -7,6 +7,7 @@ use commerce::{Context, Result, bidders::guest_bans, ids::is_registered, ports::
 use marketplace::account::AccountOp;
 use router_auth::granted_rights;
 use router_core::options::Options;
+use router_users::revocations::has_revoked_tokens;
 use std::time::Duration;
 
 pub(crate) async fn may_resume(cx: &Context, options: &Options, auction: &AuctionId, age: Duration) -> Result<bool> {
@@ -19,9 +20,14 @@ pub(crate) async fn may_resume(cx: &Context, options: &Options, auction: &Auctio
     if !is_registered(seller) {
         return Ok(!guest_bans::list(cx).await?.contains(seller));
     }
-    let account = cx.ports.cluster.account(seller, AccountOp::Read).await?;
-    Ok(account.is_ok_and(|account| {
-        let is_signed_in = account.sessions.values().any(|login| login.created_ms <= started_ms);
-        is_signed_in && account.ban_reason.is_none() && granted_rights(options, &account).has(Rights::SELLER)
-    }))
+    let Ok(account) = cx.ports.cluster.account(seller, AccountOp::Read).await? else {
+        return Ok(false);
+    };
+    let is_erased = account.issuer.is_empty();
+    if is_erased || account.ban_reason.is_some() || !granted_rights(options, &account).has(Rights::SELLER) {
+        return Ok(false);
+    }
+    let is_signed_in = account.sessions.values().any(|login| login.created_ms <= started_ms);
+    // Unlike a global logout, signing out of the only browser revokes no token and does not end a stream.
+    Ok(is_signed_in || !has_revoked_tokens(cx, seller, started_ms).await?)
 }

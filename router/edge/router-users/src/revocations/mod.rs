@@ -12,7 +12,7 @@
 mod streams;
 mod token_log;
 
-pub use token_log::poll;
+pub use token_log::{has_revoked_tokens, poll};
 
 use async_trait::async_trait;
 use auction::Id;

@@ -77,6 +77,17 @@ impl Operation for AppendRevocation {
     }
 }
 
+/// Whether the log revokes any of the user's tokens that expire after `after_ms`. It reads the whole log.
+#[erased::boxed]
+pub async fn has_revoked_tokens(cx: &Context, user: &Id, after_ms: u64) -> Result<bool> {
+    let records = cx.records.with_consistency(Consistency::Leader);
+    let page = Page::first(usize::MAX);
+    let entries = records.list::<TokenRevocation>(&partition()?, page).await?;
+    Ok(entries
+        .iter()
+        .any(|entry| entry.value.user == *user && entry.value.until_ms > after_ms))
+}
+
 /// Applies the entries after `cursor`, and advances it.
 async fn catch_up(cx: &Context, tokens: &Tokens, cursor: &mut Option<String>) -> Result<()> {
     let records = cx.records.with_consistency(Consistency::Leader);
