@@ -254,28 +254,32 @@ impl PublisherTask {
 
     async fn send_video(&self, video: &mut OutgoingTrack) -> Result<(), MediaClientError> {
         let mut clips = self.clip.clone();
+        // One schedule for all clips. Time lost at a change would add up, and the node would report it as a lag.
+        let mut due = tokio::time::Instant::now();
         loop {
             let clip = clips.borrow_and_update().clone();
             // A dropped `Publisher` keeps playing.
             let is_replaced = || clips.has_changed().unwrap_or(false);
-            self.loop_clip(video, &clip, is_replaced).await?;
+            due = self.loop_clip(video, &clip, due, is_replaced).await?;
         }
     }
 
+    /// Returns the time at which the next clip's first frame is due.
     async fn loop_clip(
         &self,
         video: &mut OutgoingTrack,
         clip: &Clip,
+        start: tokio::time::Instant,
         is_replaced: impl Fn() -> bool,
-    ) -> Result<(), MediaClientError> {
+    ) -> Result<tokio::time::Instant, MediaClientError> {
         let (rate, scale) = clip.rate;
-        let mut ticker = tokio::time::interval(Duration::from_secs_f64(f64::from(scale) / f64::from(rate)));
+        let mut ticker = tokio::time::interval_at(start, Duration::from_secs_f64(f64::from(scale) / f64::from(rate)));
         let ticks = 90_000 * scale / rate;
         loop {
             for frame in &clip.frames {
-                ticker.tick().await;
+                let due = ticker.tick().await;
                 if is_replaced() {
-                    return Ok(());
+                    return Ok(due);
                 }
                 let picture_id = *self.counter.borrow() as u16;
                 let payloads = packetise(frame, picture_id);
