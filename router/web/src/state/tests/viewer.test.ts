@@ -211,3 +211,17 @@ it('ends a silent session when the viewer leaves', async () => {
   watcher.end();
   expect(await run(5_000, { isOnline: true })).toBe('idle');
 });
+
+it('dates the old frame that reappears when a stream returns', async () => {
+  await run(5_000);
+  await run(5_000, { isFrozen: true });
+  screen = { stream: undefined, element: null, hls: undefined };
+  watcher.expect(false);
+  await run(20_000);
+  screen = { stream: 'r1-s1', element: { paused: false }, hls: undefined };
+  watcher.expect(true);
+  expect(await run(5_000, { isPaused: true })).toBe('limited v-1');
+  expect(delayS.value).toBe(30);
+  await run(1_000, { isPaused: false, isFrozen: false });
+  expect(isLive.value).toBe(true);
+});
