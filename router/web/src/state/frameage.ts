@@ -32,6 +32,8 @@ export class FrameAgeMonitor {
   #schedule = new MappingSchedule();
   /** On the page's clock, so that it outlives the socket. */
   #mapping: { session: string; table: Table } | undefined;
+  /** The WebRTC element keeps its last frame under the cover, and shows it again when the stream returns. */
+  #lastWebrtcAge: FrameAge | undefined;
   #subscriber: Subscriber = { opened() {}, closed() {}, message: (message) => this.#receive(message) };
   #timer = window.setInterval(() => this.#sample(), SAMPLE_MS);
 
@@ -61,10 +63,12 @@ export class FrameAgeMonitor {
   #sample(): void {
     const now = performance.now();
     const { stream, element, hls } = this.#screen();
-    const before = frameAge.peek();
+    const hasWebrtcFrame = !hls && this.#watcher.stats.peek().frames > 0;
+    const before = frameAge.peek() ?? (hasWebrtcFrame ? this.#lastWebrtcAge : undefined);
     // A player that is paused, or has no new frame, still shows the previous one.
     const frame = element?.paused && before ? before : ((hls ? hls.frame : this.#webrtcFrame(before)) ?? before);
     frameAge.value = element && frame ? sampleAge(before, frame, now) : undefined;
+    if (element && hasWebrtcFrame) this.#lastWebrtcAge = frameAge.peek();
     if (stream !== undefined) this.#requestMapping(stream, now);
   }
 
