@@ -18,9 +18,20 @@ use std::sync::Arc;
 
 /// Maximum bytes per system call: the largest UDP payload over IPv4.
 const GSO_BYTES_MAX: usize = 65_507;
+/// The smallest path MTU that is expected, which is the minimum of IPv6.
+const PATH_MTU_MIN: usize = 1_280;
+
 /// Larger datagrams are sent individually and may be fragmented. The kernel rejects segments above the path MTU, and
-/// one rejected call would disable GSO for all viewers. This size fits the minimum IPv6 MTU, and browsers send less.
-const SEGMENT_MAX: usize = 1_232;
+/// one rejected call would disable GSO for all viewers. Over IPv4, OBS's payloads of 1,200 bytes fit with any extension.
+fn segment_max(to: Path) -> usize {
+    const UDP_HEADER_LEN: usize = 8;
+    let ip_header_len = if to.peer().ip().to_canonical().is_ipv4() {
+        20
+    } else {
+        40
+    };
+    PATH_MTU_MIN - ip_header_len - UDP_HEADER_LEN
+}
 
 /// Datagrams waiting to be sent, in order.
 #[derive(Debug, Default)]
@@ -70,7 +81,7 @@ impl SendBatch {
         std::iter::from_fn(move || {
             let (to, mut end) = *self.datagrams.get(index)?;
             let (begin, segment, mut count) = (start, end - start, 1);
-            let segments_max = if segment > SEGMENT_MAX { 1 } else { segments_max };
+            let segments_max = if segment > segment_max(to) { 1 } else { segments_max };
             while let Some((next_to, next_end)) = self.datagrams.get(index + count) {
                 let length = next_end - end;
                 let full = count >= segments_max || next_end - begin > GSO_BYTES_MAX;
@@ -95,7 +106,8 @@ impl SendBatch {
     /// The size of the largest datagram that could join the last GSO batch, and so needs no system call of its own.
     pub(crate) fn gso_room(&self) -> usize {
         let last = self.gso_batches(usize::MAX).last();
-        let open = last.filter(|batch| batch.segment <= SEGMENT_MAX && batch.bytes.len().is_multiple_of(batch.segment));
+        let open = last
+            .filter(|batch| batch.segment <= segment_max(batch.to) && batch.bytes.len().is_multiple_of(batch.segment));
         open.map_or(0, |batch| batch.segment)
     }
 
@@ -235,10 +247,25 @@ mod tests {
     fn gso_batch_respects_kernel_limits() {
         check(&[(1, 100); 65], &[(1, 100, 6_400), (1, 100, 100)]);
         check(&[(1, 1_200); 60], &[(1, 1_200, 64_800), (1, 1_200, 7_200)]);
-        check(&[(1, 1_233); 2], &[(1, 1_233, 1_233), (1, 1_233, 1_233)]);
+        check(&[(1, 1_253); 2], &[(1, 1_253, 1_253), (1, 1_253, 1_253)]);
         let mut send_batch = SendBatch::default();
         (0..3).for_each(|_| send_batch.push(address(1), &[0; 9]));
         assert_eq!(send_batch.gso_batches(1).count(), 3, "without GSO");
+    }
+
+    #[test]
+    fn the_largest_segment_depends_on_the_ip_version() {
+        for (to, largest) in [
+            ("127.0.0.1:9", 1_252),
+            ("[::ffff:127.0.0.1]:9", 1_252),
+            ("[::1]:9", 1_232),
+        ] {
+            for (length, batches) in [(largest, 1), (largest + 1, 2)] {
+                let mut send_batch = SendBatch::default();
+                (0..2).for_each(|_| send_batch.push(to.parse::<SocketAddr>().unwrap(), &vec![0; length]));
+                assert_eq!(send_batch.gso_batches(64).count(), batches, "{length} bytes to {to}");
+            }
+        }
     }
 
     #[test]
@@ -248,7 +275,7 @@ mod tests {
             (vec![900, 900], 900),
             (vec![900, 300], 0),
             (vec![300, 900], 900),
-            (vec![1_233], 0),
+            (vec![1_253], 0),
         ] {
             let mut send_batch = SendBatch::default();
             lengths
