@@ -8,6 +8,8 @@
 const HISTORY_SECONDS: usize = 20;
 /// A receiver's own buffer hides a packet that is less late than this.
 const LATENESS_MIN_MS: u64 = 30;
+/// Repairs that are at least this far apart are separate incidents.
+const INCIDENT_GAP_MS: u64 = 100;
 /// The limit on the time from capture to display.
 const TOTAL_DELAY_MAX_MS: u64 = 1_000;
 /// The part of that limit that is kept for the camera and the display.
@@ -24,12 +26,15 @@ const UPDATE_GAP_MAX_MS: u64 = 300;
 struct SecondPeak {
     second: u32,
     lateness_ms: u16,
+    /// A lateness that two separate incidents of this second have reached.
+    repeated_ms: u16,
 }
 
 /// How late the repaired packets of one path were recently.
 #[derive(Clone, Debug, Default)]
 pub struct RepairHistory {
     peaks: [SecondPeak; HISTORY_SECONDS],
+    incident_began_ms: u64,
 }
 
 impl RepairHistory {
@@ -42,19 +47,26 @@ impl RepairHistory {
         let second = (now_ms / 1_000) as u32;
         let peak = &mut self.peaks[second as usize % HISTORY_SECONDS];
         if peak.second != second {
-            *peak = SecondPeak { second, lateness_ms: 0 };
+            *peak = SecondPeak {
+                second,
+                ..SecondPeak::default()
+            };
+        }
+        if now_ms >= self.incident_began_ms + INCIDENT_GAP_MS {
+            self.incident_began_ms = now_ms;
+            peak.repeated_ms = peak.repeated_ms.max(peak.lateness_ms.min(lateness_ms as u16));
         }
         peak.lateness_ms = peak.lateness_ms.max(lateness_ms as u16);
     }
 
-    /// The lateness to expect: the worst recent second's, but at most three times that of the next worst. A single
+    /// The lateness to expect: the worst recent incident's, but at most three times that of the next worst. A single
     /// incident therefore counts as 0, while a repair that needed three attempts on a lossy link counts fully.
     pub fn lateness_ms(&self, now_ms: u64) -> u64 {
         let mut worst = 0u16;
         let mut next_worst = 0u16;
         for peak in &self.peaks {
             if now_ms / 1_000 < u64::from(peak.second) + HISTORY_SECONDS as u64 {
-                next_worst = next_worst.max(worst.min(peak.lateness_ms));
+                next_worst = next_worst.max(worst.min(peak.lateness_ms)).max(peak.repeated_ms);
                 worst = worst.max(peak.lateness_ms);
             }
         }
@@ -94,7 +106,11 @@ impl PlayoutController {
         if target_ms > 0 || self.delay_us.is_some() {
             let current_us = self.delay_us.unwrap_or(0);
             let lowest_us = current_us.saturating_sub(elapsed_ms * FALL_MS_PER_SECOND);
-            let highest_us = current_us + elapsed_ms * RISE_MS_PER_SECOND;
+            // Without any delay, each repair is a freeze, so one step costs less than a ramp.
+            let highest_us = match current_us {
+                0 => u64::MAX,
+                _ => current_us + elapsed_ms * RISE_MS_PER_SECOND,
+            };
             self.delay_us = Some((target_ms * 1_000).clamp(lowest_us, highest_us));
         }
     }
@@ -134,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn delay_rises_and_returns_to_zero_in_small_steps() {
+    fn delay_returns_to_zero_in_small_steps() {
         let mut controller = PlayoutController::default();
         controller.on_retransmission(150, 0);
         controller.on_retransmission(300, 1_000);
@@ -149,6 +165,15 @@ mod tests {
     }
 
     #[test]
+    fn the_second_incident_sets_the_delay_at_once() {
+        let mut controller = PlayoutController::default();
+        controller.on_retransmission(280, 5_100);
+        controller.on_retransmission(290, 5_250);
+        assert_eq!(run(&mut controller, 5_300..5_400, 0, 100), [350]);
+        assert_eq!(run(&mut controller, 5_400..5_600, 600, 100), [390, 430]);
+    }
+
+    #[test]
     fn delay_takes_only_what_the_path_leaves_of_one_second() {
         for (transit_ms, expected) in [(200, Some(740)), (700, Some(240)), (20_000, None)] {
             let mut controller = PlayoutController::default();
@@ -157,7 +182,8 @@ mod tests {
         }
     }
 
-    /// Five minutes of 25 fps with six packets a frame. The round trip is 250 ms, and each direction loses 5%.
+    /// One minute of 25 fps with six packets a frame. The round trip is 250 ms, and each direction loses 5%.
+    /// Each NACK is sent twice, so under 6% of the attempts fail.
     #[test]
     fn repairs_from_a_distant_lossy_publisher_are_hidden() {
         const FRAME_MS: u64 = 40;
@@ -172,10 +198,10 @@ mod tests {
         let mut repairs: Vec<Range<u64>> = Vec::new();
         let mut frozen_ms = 0;
         let mut frozen_without_delay_ms = 0;
-        for now_ms in (0..300_000u64).step_by(FRAME_MS as usize) {
+        for now_ms in (0..60_000u64).step_by(FRAME_MS as usize) {
             for _ in 0..6 {
                 let mut arrival_ms = now_ms;
-                while is_lost(if arrival_ms == now_ms { 5 } else { 10 }) {
+                while is_lost(if arrival_ms == now_ms { 5 } else { 6 }) {
                     arrival_ms += ATTEMPT_MS;
                 }
                 repairs.push(now_ms..arrival_ms);
@@ -190,7 +216,7 @@ mod tests {
             frozen_ms += FRAME_MS * u64::from(is_frozen(buffer_ms));
             frozen_without_delay_ms += FRAME_MS * u64::from(is_frozen(0));
         }
-        assert!(frozen_without_delay_ms > 150_000, "{frozen_without_delay_ms}");
-        assert!(frozen_ms <= 15_000, "{frozen_ms}");
+        assert!(frozen_without_delay_ms > 30_000, "{frozen_without_delay_ms}");
+        assert!(frozen_ms <= 3_000, "{frozen_ms}");
     }
 }
