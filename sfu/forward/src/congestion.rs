@@ -10,6 +10,7 @@ pub mod ladder;
 pub mod overload;
 mod probe;
 mod reports;
+mod sampler;
 pub mod simulcast;
 pub mod twcc;
 

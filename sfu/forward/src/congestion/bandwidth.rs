@@ -29,6 +29,9 @@ const LOSSY_WINDOWS: u32 = 3;
 const BURST_PACKETS: u32 = 16;
 const BURST_GAP_US: i64 = 12_000;
 const BURST_RISE_US: i64 = 40_000;
+/// An ordinary frame that is spread out this much, behind a queue this long, shows that the link has collapsed.
+const COLLAPSE_RISE_US: i64 = 50_000;
+const COLLAPSE_QUEUE_US: i64 = 150_000;
 
 /// A conclusion about the link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -156,6 +159,13 @@ impl LinkMonitor {
             self.is_burst_queued = true;
             return Some(LinkSignal::Burst {
                 bps: rate_bps(burst.bytes, span_us),
+            });
+        }
+        let queue_us = self.base_delay_us.map_or(0, |base| packet.min_delay_us - base);
+        if rise_us >= COLLAPSE_RISE_US.max(burst.max_step_us * 5 / 2) && queue_us > COLLAPSE_QUEUE_US {
+            return Some(LinkSignal::Congested {
+                bps: rate_bps(burst.bytes, span_us),
+                queue_us,
             });
         }
         if rise_us > 0 && burst.packets < u16::MAX.into() {

@@ -17,6 +17,7 @@ use super::history::SendHistory;
 use super::ladder::Quality;
 use super::probe::Probe;
 use super::reports::ReportMonitor;
+use super::sampler::FrameSampler;
 use super::simulcast::BitrateMeter;
 use super::twcc::TwccFeedback;
 use allocation::UpgradeSchedule;
@@ -36,11 +37,10 @@ const CATCH_UP_US: i64 = 250_000;
 const SATURATED_BACKLOG_US: i64 = 60_000;
 /// Video that waited this long is abandoned for a newer keyframe.
 const BEHIND_US: i64 = 400_000;
+/// A typical round trip plus the interval of TWCC reports.
+const FEEDBACK_LAG_US: i64 = 100_000;
 /// How long congestion counts as recent.
 const RECENT_US: i64 = 3 * SECOND_US;
-/// On a calm link, only the packets in this part of each period get TWCC numbers, because feedback costs CPU.
-const SAMPLED_US: i64 = 70_000;
-const SAMPLE_PERIOD_US: i64 = 500_000;
 
 /// The purpose of an outgoing packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,6 +76,7 @@ pub struct CongestionController {
     drained_us: i64,
     /// Until this time, every video packet gets a TWCC number.
     watchful_until_us: i64,
+    sampler: FrameSampler,
     /// Age of the oldest video that is waiting for the budget, and its peak since the last signal.
     backlog_us: i64,
     peak_backlog_us: i64,
@@ -176,12 +177,17 @@ impl CongestionController {
         }
         let is_sampled = self.limited_us.is_some()
             || self.now_us < self.watchful_until_us
-            || (self.now_us - self.started_us) % SAMPLE_PERIOD_US < SAMPLED_US;
+            || self.sampler.on_packet(bytes, self.needed_bps, self.now_us);
         (self.has_twcc && is_sampled).then(|| self.history.record(bytes, self.now_us))
     }
 
     /// Applies TWCC feedback. Returns whether [`Self::allocate`] should run now, ahead of its timer.
     pub fn on_feedback(&mut self, feedback: &TwccFeedback) -> bool {
+        if let Some(probe) = &mut self.probe {
+            let unreported =
+                (1..).map_while(|back| self.history.take(feedback.first.wrapping_sub(back), None, self.now_us));
+            unreported.for_each(|packet| probe.on_unreported(packet));
+        }
         for (index, arrived_us) in feedback.arrivals.iter().enumerate() {
             let number = feedback.first.wrapping_add(index as u16);
             let Some(packet) = self.history.take(number, *arrived_us, self.now_us) else {
@@ -226,11 +232,14 @@ impl CongestionController {
                 self.limit_gently(bps);
                 self.limited_us = Some(self.now_us);
             }
-            LinkSignal::Congested { bps, queue_us } => {
+            LinkSignal::Congested { bps, mut queue_us } => {
                 self.set_estimate(bps);
                 if !self.is_within(self.congested_us, SECOND_US) {
                     self.budget.clear();
                     self.drained_us = 0;
+                    // The queue kept growing while the reported packet waited in it, and while the report returned.
+                    let excess_bps = (self.needed_bps - self.estimate_bps).max(0);
+                    queue_us += (queue_us.clamp(0, SECOND_US) + FEEDBACK_LAG_US) * excess_bps / self.estimate_bps;
                 }
                 // Video waits until the queue has drained. Feedback lags, so later signals include the same queue.
                 self.budget.spend(bytes_in(

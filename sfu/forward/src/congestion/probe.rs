@@ -62,6 +62,13 @@ impl Probe {
         self.sent_bytes += bytes;
     }
 
+    /// Counts a packet whose feedback was lost. Otherwise the slower packets after the train would take its place.
+    pub(super) fn on_unreported(&mut self, packet: PacketReport) {
+        if packet.sent_us > self.started_us {
+            self.reported_bytes += packet.bytes;
+        }
+    }
+
     pub(super) fn on_packet(&mut self, packet: PacketReport) {
         if packet.sent_us <= self.started_us || self.reported_bytes >= self.bytes {
             return;
