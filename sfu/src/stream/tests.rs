@@ -235,3 +235,22 @@ fn a_filled_hole_is_as_late_as_its_successor_implies() {
     assert_eq!(arrive(30, 330), 330);
     assert_eq!(arrive(30, 600), 330, "a duplicate fills no hole");
 }
+
+#[test]
+fn retransmissions_do_not_keep_a_stopped_layer_active() {
+    let (_, live, low, counts) = crate::testing::fixtures::hub_with_layer("q");
+    let high = Arc::new(Track::new(1, Codec::Vp8, String::new(), 64, 0).with_layer("f"));
+    live.add(high.clone());
+    let push = |track: &Track, sequence: u16, now_ms: u64| {
+        let hub = hub_at(now_ms, &counts, Duration::ZERO);
+        hub.push(&live, track, sequence.into(), packet(sequence, false));
+    };
+    push(&high, 1, 0);
+    push(&high, 3, 0);
+    push(&low, 1, 30_000);
+    push(&high, 2, 30_000);
+    let is_active = || live.layers(30_000).iter().any(|layer| layer.track == high.number);
+    assert!(!is_active());
+    push(&high, 4, 60_000);
+    assert!(is_active());
+}

@@ -125,3 +125,21 @@ fn paused_video_resumes_at_a_keyframe_without_a_sequence_gap() {
     assert_eq!(sequence(&stream.forward(1, 0)), sequence(&last).wrapping_add(1));
     assert!(stream.downtrack.is_forwarding());
 }
+
+#[test]
+fn leaving_a_stalled_layer_keeps_the_publishers_timeline() {
+    const STALL_TICKS: u32 = 4 * 90_000;
+    let timestamp = |datagram: &[u8]| u32::from_be_bytes(datagram[4..8].try_into().unwrap());
+    let mut stream = Simulcast::new();
+    let last = stream.forward(0, 0);
+    stream
+        .downtrack
+        .set_target(&stream.hub, &stream.live, &stream.layers[1], false, stream.clock);
+    let mut keyframe = packet_of(0, true, true, 100).to_vec();
+    keyframe[4..8].copy_from_slice(&STALL_TICKS.to_be_bytes());
+    stream.hub.push(&stream.live, &stream.layers[1], 0, keyframe.into());
+    let first = stream.capture(|downtrack, ctx| {
+        downtrack.send_pending(&mut ReadCache::default(), ctx, &mut SendOutcome::default());
+    });
+    assert_eq!(timestamp(&first).wrapping_sub(timestamp(&last)), STALL_TICKS);
+}
