@@ -161,3 +161,17 @@ fn an_outage_is_reported_with_the_first_packet_after_it() {
     uplink.receive(packet(1, 96, 200, b"b", &[]));
     assert_eq!(*uplink.session.damaged_ssrcs.lock(), [1]);
 }
+
+#[test]
+fn a_stopped_layer_gets_no_nacks_until_it_resumes() {
+    let mut uplink = Uplink::new("video/VP8", &[1, 2]);
+    uplink.receive(packet(2, 96, 7, b"a", &[]));
+    uplink.receive(packet(2, 96, 9, b"c", &[]));
+    uplink.now += Duration::from_millis(500);
+    uplink.receive(packet(1, 96, 7, b"a", &[]));
+    uplink.chain.handle_timeout(uplink.now).unwrap();
+    assert!(uplink.chain.poll_write().is_none());
+    uplink.receive(packet(2, 96, 10, b"d", &[]));
+    let nack: TransportLayerNack = uplink.next_feedback();
+    assert_eq!((nack.media_ssrc, nack.nacks[0].packet_id), (2, 8));
+}
