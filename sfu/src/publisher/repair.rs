@@ -222,10 +222,14 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for RepairInterceptor {
     fn handle_timeout(&mut self, now: Instant) -> Result<(), Error> {
         let now_ms = self.elapsed_ms(now);
         let rtt_ms = self.context.round_trip().as_millis() as u64;
+        let layers = self.streams.iter().filter(|stream| stream.is_video);
+        let advanced_at_ms = layers.map(|stream| stream.loss.newest_at_ms()).max().unwrap_or(0);
         for stream in &mut self.streams {
             let mut due = Vec::new();
             stream.loss.due(now_ms, rtt_ms, &mut due);
-            if stream.accepts_nacks && !due.is_empty() {
+            // Repairs of a stopped layer would take a narrow uplink from the layers that remain.
+            let has_stopped = stream.is_video && stream.loss.has_stopped(advanced_at_ms);
+            if stream.accepts_nacks && !has_stopped && !due.is_empty() {
                 let nack = TransportLayerNack {
                     sender_ssrc: self.rtcp_ssrc,
                     media_ssrc: stream.ssrc,

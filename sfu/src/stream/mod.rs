@@ -256,7 +256,11 @@ impl Track {
         {
             state.repairs.record(lateness_ms, now);
         }
-        state.meter.packet(length, now);
+        if state.ring.newest() == Some(sequence) {
+            state.meter.packet(length, now);
+        } else {
+            state.meter.late_packet(length);
+        }
         if has_video {
             state.encoder.on_packet(sequence, timestamp, keyframe, now);
             state.encoder.on_payload(payload_len);

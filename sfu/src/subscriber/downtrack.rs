@@ -294,7 +294,9 @@ impl DownTrack {
         let timestamp = first.header.timestamp;
         let is_new_layer = !Arc::ptr_eq(&current.track, &target.track.track);
         let shift = self.offset_for(&target.track, timestamp);
-        if is_held {
+        // A layer that the publisher has stopped may be seconds behind. Closing that gap would make every later frame
+        // look late, which libwebrtc takes for clock drift.
+        if is_held || !target.higher {
             self.offsets.interrupt(self.offsets.timestamp_offset());
         }
         let kept = shift.is_some_and(|shift| self.offsets.switch(start, timestamp, shift, plan.clone()));

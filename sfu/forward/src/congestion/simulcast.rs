@@ -33,6 +33,11 @@ impl BitrateMeter {
         self.last_packet_at = now;
     }
 
+    /// Records a packet that fills a gap, which does not show that the track is still being encoded.
+    pub fn late_packet(&mut self, bytes: usize) {
+        self.bytes += bytes as u64;
+    }
+
     /// Bitrate in bit/s, or 0 if not yet known.
     pub fn rate(&self) -> u64 {
         self.rate

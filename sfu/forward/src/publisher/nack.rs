@@ -23,6 +23,8 @@ const COPY_PENDING_MAX: usize = 32;
 const GIVE_UP_MS: u64 = 2_000;
 /// A gap after this much silence is an outage, whose packets the sender may have discarded.
 const OUTAGE_MS: u64 = 1_500;
+/// A simulcast layer that has been silent for this much longer than another has been stopped.
+const STOPPED_AFTER_MS: u64 = 500;
 
 #[derive(Clone, Debug)]
 struct MissingPacket {
@@ -98,6 +100,16 @@ impl LossTracker {
                 out.push(packet.sequence as u16);
             }
         }
+    }
+
+    /// When the highest sequence number arrived.
+    pub fn newest_at_ms(&self) -> u64 {
+        self.newest_at
+    }
+
+    /// Whether the publisher has stopped this layer, given when any of its layers last advanced.
+    pub fn has_stopped(&self, advanced_at_ms: u64) -> bool {
+        advanced_at_ms >= self.newest_at + STOPPED_AFTER_MS
     }
 
     /// When [`Self::due`] next has work to do.
