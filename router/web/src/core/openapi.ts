@@ -5191,6 +5191,8 @@ export interface components {
         /** @description Maps a viewer's RTP timestamps to capture time. */
         Capture: {
             legs_ms: number[];
+            /** @description `true` while video is paused for lack of bandwidth and audio continues. Absent otherwise. */
+            paused?: boolean;
             /** Format: int32 */
             rate: number;
             /**
@@ -5783,6 +5785,11 @@ export interface components {
              * @description The time between the last two keyframes, or since the last one if that is longer. 0 without video.
              */
             keyframe_interval_ms: number;
+            /**
+             * Format: int64
+             * @description How far the video has fallen behind real time before it reaches the server. 0 if it keeps up.
+             */
+            lag_ms: number;
             problem?: components["schemas"]["EncoderProblem"] | null;
             /**
              * Format: int32
@@ -5796,7 +5803,7 @@ export interface components {
          * @description An encoder setting that the seller should change.
          * @enum {string}
          */
-        EncoderWarning: "b_frames" | "long_keyframe_interval" | "large_packets" | "unsupported_audio";
+        EncoderWarning: "b_frames" | "long_keyframe_interval" | "large_packets" | "unsupported_audio" | "source_lagging";
         /** @description An auction whose watermark was behind the shard's clock when a leader epoch began. */
         EpochBacklog: {
             /** @description Auction id. */
