@@ -153,7 +153,11 @@ async fn read_row(
     };
     let sold = view.phase == Phase::Closed(Outcome::Sold);
     let order = if sold {
-        state.orders.first_api_order(id, user).await.ok()
+        match state.orders.first_api_order(id, user).await {
+            // A row without its order would tell the buyer that somebody else has won.
+            Err(problem) if problem.status >= 500 => return Err(Some(String::from(id))),
+            read => read.ok(),
+        }
     } else {
         None
     };

@@ -5,6 +5,7 @@ use marketplace::account::DEFAULT_RIGHTS;
 use reqwest::Method;
 use router::Options;
 use router_testkit::harness::{TestEdge, TestUser, item, options, send_json};
+use router_testkit::shop::Shop;
 use serde_json::json;
 
 #[tokio::test]
@@ -58,4 +59,17 @@ async fn a_creation_is_acknowledged_only_once_the_sellers_account_lists_it() {
     let path = "/api/v1/me/auctions";
     let (_, page) = kit.call(Method::GET, path, Some(&sue), json!({})).await;
     assert_eq!(page["items"][0]["auction"]["id"], "tea", "{page}");
+}
+
+#[tokio::test]
+async fn a_sale_whose_order_is_unreadable_is_reported_as_missing() {
+    let shop = Shop::at_version(7).await.with_registered_seller();
+    shop.sell("tea", &shop.edge.guest("ann").await).await;
+    let page = shop.get("/api/v1/me/auctions", &shop.seller).await;
+    assert_eq!(page["items"][0]["order"]["auction"], "tea", "{page}");
+
+    let corrupt = json!("not a sale");
+    shop.edge.fake.put_record("sale", &shop.seller.id, "tea", &corrupt);
+    let page = shop.get("/api/v1/me/auctions", &shop.seller).await;
+    assert_eq!(page, json!({"items": [], "next": null, "missing": ["tea"]}));
 }
