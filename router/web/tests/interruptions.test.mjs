@@ -93,6 +93,7 @@ async function cameraDies(page) {
   await page.waitForSelector('[data-air=noFrames] [data-stopped=video]');
   assert.equal(await page.textContent('.air-state'), 'No video');
   await streamIs(page, 'down');
+  assert.match(await page.textContent(b.at('audience')), /your microphone is still on/);
   await b.shot(page, 'interruptions-dead-camera');
   await page.click(b.at('reopen'));
   await page.waitForFunction(() => window.phone.refusals >= 2);

@@ -148,6 +148,7 @@ export const studio = {
   'studio.audience.closed': 'The auction has ended, so shoppers no longer see your live video.',
   'studio.audience.upcoming': 'Anyone with the link can wait in the lobby. They’ll see you once you go live.',
   'studio.audience.noVideo': 'Shoppers can join, but they can’t see or hear you.',
+  'studio.audience.audioOnly': 'Shoppers can’t see you, but your microphone is still on.',
   'studio.air.off': 'Camera off',
   'studio.air.preparing': 'Starting video…',
   'studio.air.preview': 'Preview: only you can see this',

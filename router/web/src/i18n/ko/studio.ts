@@ -149,6 +149,7 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.audience.closed': '경매가 끝나 시청자에게 영상이 나가지 않아요.',
   'studio.audience.upcoming': '링크가 있으면 누구나 대기실에 들어올 수 있어요. 영상은 방송을 시작해야 보여요.',
   'studio.audience.noVideo': '시청자는 입장할 수 있지만 영상과 소리는 나가지 않아요.',
+  'studio.audience.audioOnly': '영상은 나가지 않지만 마이크는 켜져 있어요.',
   'studio.air.off': '카메라 꺼짐',
   'studio.air.preparing': '영상 준비 중…',
   'studio.air.preview': '미리보기: 나만 볼 수 있어요',

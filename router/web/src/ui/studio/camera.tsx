@@ -75,6 +75,8 @@ export function CameraStage(props: CameraProps): VNode {
   const isSending = isPublishing(state) || state === 'preparing';
   const hasAudio = stream?.getAudioTracks()[0] !== undefined;
   const isExternal = hasStream && !isSending && !isOver;
+  // A stream without frames is down, but its origin still forwards and records the audio.
+  const isAudioOnly = state === 'noFrames' && hasAudio && !broadcaster.isMuted.value && !isPrivate && !isOver;
   return (
     <section class="camera preview" data-theme="dark" aria-label={t('studio.air')} data-testid="air" data-air={state}>
       <video ref={video} autoPlay playsInline muted aria-label={t('studio.air')} />
@@ -88,7 +90,7 @@ export function CameraStage(props: CameraProps): VNode {
         />
         {state !== 'preview' && (
           <p class="camera-note" data-testid="audience">
-            {audience}
+            {isAudioOnly ? t('studio.audience.audioOnly') : audience}
           </p>
         )}
         {hasAudio && broadcaster.isMuted.value && (
