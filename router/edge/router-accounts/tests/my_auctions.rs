@@ -64,12 +64,12 @@ async fn a_creation_is_acknowledged_only_once_the_sellers_account_lists_it() {
 #[tokio::test]
 async fn a_sale_whose_order_is_unreadable_is_reported_as_missing() {
     let shop = Shop::at_version(7).await.with_registered_seller();
-    shop.sell("tea", &shop.edge.guest("ann").await).await;
-    let page = shop.get("/api/v1/me/auctions", &shop.seller).await;
+    shop.sell("tea", &shop.edge.guest("bidder").await).await;
+    let page = shop.get("me/auctions", &shop.seller).await;
     assert_eq!(page["items"][0]["order"]["auction"], "tea", "{page}");
 
     let corrupt = json!("not a sale");
     shop.edge.fake.put_record("sale", &shop.seller.id, "tea", &corrupt);
-    let page = shop.get("/api/v1/me/auctions", &shop.seller).await;
+    let page = shop.get("me/auctions", &shop.seller).await;
     assert_eq!(page, json!({"items": [], "next": null, "missing": ["tea"]}));
 }
