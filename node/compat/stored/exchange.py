@@ -22,6 +22,8 @@ Source = Literal["shard", "replica", "archive", "files", "map"]
 EVENTUALLY_CONSISTENT: set[Source] = {"replica", "archive", "map"}
 # A node omits these fields if their lookup takes over 500 ms (`best_effort.rs`). A later response must have them.
 BEST_EFFORT = tuple(f".{name} is missing" for name in ("show", "seller_name", "winner_name", "cover"))
+# A list names the rows that it could not read in `missing`, and its client asks again. A later response must be whole.
+PARTIAL_PAGE = "the page reports missing rows"
 
 # The shard's clock at the time of the request.
 VOLATILE = {"now"}
@@ -60,6 +62,8 @@ class Exchange:
         label = f"{url}{self.path} as {self.user or 'anonymous'}"
         if actual.status != self.status:
             return [f"{label}: status was {self.status}, is {actual.status}: {actual.value}"]
+        if self.path == "/api/v1/me/auctions" and actual.value.get("missing"):
+            return [f"{label}: {actual.value['missing']}: {PARTIAL_PAGE}"]
         return [f"{label}: {difference}" for difference in compare(self.value, actual.value)]
 
 
@@ -121,7 +125,8 @@ def served_by(node_id: int, exchanges: list[Exchange]) -> list[Exchange]:
 
 
 def _may_catch_up(exchange: Exchange, differences: list[str]) -> bool:
-    return exchange.source in EVENTUALLY_CONSISTENT or all(each.endswith(BEST_EFFORT) for each in differences)
+    temporary = (*BEST_EFFORT, PARTIAL_PAGE)
+    return exchange.source in EVENTUALLY_CONSISTENT or all(each.endswith(temporary) for each in differences)
 
 
 def check(exchanges: list[Exchange], url: str, tokens: dict[str, str], timeout_s: float = TIMEOUT_S) -> list[str]:
