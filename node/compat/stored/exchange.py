@@ -22,7 +22,7 @@ Source = Literal["shard", "replica", "archive", "files", "map"]
 EVENTUALLY_CONSISTENT: set[Source] = {"replica", "archive", "map"}
 # A node omits these fields if their lookup takes over 500 ms (`best_effort.rs`). A later response must have them.
 BEST_EFFORT = tuple(f".{name} is missing" for name in ("show", "seller_name", "winner_name", "cover"))
-# A list names the rows that it could not read in `missing`, and its client asks again. A later response must be whole.
+# A list names the rows that it could not read in `missing`, and its client retries. A later response must be whole.
 PARTIAL_PAGE = "the page reports missing rows"
 
 # The shard's clock at the time of the request.

@@ -75,7 +75,7 @@ pub struct CongestionController {
     /// The queue that video has already made way for during this congestion.
     drained_us: i64,
     /// Until this time, every video packet gets a TWCC number.
-    watchful_until_us: i64,
+    full_feedback_until_us: i64,
     sampler: FrameSampler,
     /// Age of the oldest video that is waiting for the budget, and its peak since the last signal.
     backlog_us: i64,
@@ -132,7 +132,7 @@ impl CongestionController {
 
     /// Notes a NACK for one packet, and returns whether the budget allows a retransmission.
     pub fn on_nack(&mut self) -> bool {
-        self.watch();
+        self.request_full_feedback();
         self.quality != Some(Quality::Paused) && self.budget.allows_repair(self.is_paced())
     }
 
@@ -176,7 +176,7 @@ impl CongestionController {
             PacketKind::Padding => {}
         }
         let is_sampled = self.limited_us.is_some()
-            || self.now_us < self.watchful_until_us
+            || self.now_us < self.full_feedback_until_us
             || self.sampler.on_packet(bytes, self.needed_bps, self.now_us);
         (self.has_twcc && is_sampled).then(|| self.history.record(bytes, self.now_us))
     }
@@ -202,7 +202,7 @@ impl CongestionController {
             }
         }
         if self.link.is_delayed() {
-            self.watch();
+            self.request_full_feedback();
         }
         self.congested_us == Some(self.now_us) || self.probe.is_some_and(|probe| probe.is_finished(self.now_us))
     }
@@ -229,7 +229,7 @@ impl CongestionController {
             }
             LinkSignal::Clear => {}
             LinkSignal::Burst { bps } => {
-                self.limit_gently(bps);
+                self.apply_brief_measurement(bps);
                 self.limited_us = Some(self.now_us);
             }
             LinkSignal::Congested { bps, mut queue_us } => {
@@ -255,7 +255,7 @@ impl CongestionController {
     }
 
     /// Applies a brief measurement, which is too uncertain to take the current quality away.
-    fn limit_gently(&mut self, bps: i64) {
+    fn apply_brief_measurement(&mut self, bps: i64) {
         let mut floor_bps = self.needed_bps * 6 / 5;
         if self.limited_us.is_some() {
             floor_bps = floor_bps.min(self.estimate_bps);
@@ -272,8 +272,8 @@ impl CongestionController {
         self.estimate_bps = bps.clamp(ESTIMATE_MIN_BPS, ESTIMATE_MAX_BPS);
     }
 
-    fn watch(&mut self) {
-        self.watchful_until_us = self.now_us + RECENT_US;
+    fn request_full_feedback(&mut self) {
+        self.full_feedback_until_us = self.now_us + RECENT_US;
     }
 
     fn is_paced(&self) -> bool {

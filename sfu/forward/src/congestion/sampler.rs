@@ -1,4 +1,4 @@
-//! Chooses the packets that get TWCC numbers on a calm link, where feedback on all of them would waste CPU time.
+//! Chooses the packets that get TWCC numbers on an uncongested link, where feedback on all of them would waste CPU.
 //!
 //! A sample is one frame. A frame that turns out to be large is sampled too, because it is the first to queue.
 

@@ -43,7 +43,7 @@ impl CongestionController {
         if self.quality.is_none() {
             self.started_us = self.now_us;
             self.schedule.due_us = self.now_us + PROBE_INTERVAL_MIN_US;
-            self.watch();
+            self.request_full_feedback();
         }
         let known = self.quality.and_then(|quality| ladder.rung(quality));
         let current = known.unwrap_or(ladder.lowest_full()).min(ladder.top());
@@ -84,13 +84,13 @@ impl CongestionController {
         }
         let usable_bps = self.usable_bps();
         let is_short = self.is_within(self.congested_us, RECENT_US) && usable_bps < self.needed_bps;
-        let patience_us = if current == 1 {
+        let backlog_limit_us = if current == 1 {
             PAUSE_BACKLOG_US
         } else {
             STEP_DOWN_BACKLOG_US
         };
         let is_stuck = self.backlog_us > BACKLOG_MAX_US && !self.is_within(self.schedule.downgraded_us, BACKLOG_MAX_US);
-        if !(is_stuck || (is_short && self.backlog_us > patience_us)) {
+        if !(is_stuck || (is_short && self.backlog_us > backlog_limit_us)) {
             return None;
         }
         let least_us = if self.has_feedback {
@@ -144,7 +144,7 @@ impl CongestionController {
             }
         } else if let Some(bps) = measured_bps {
             // One disturbed probe must not undo a whole chain.
-            self.limit_gently(bps.max(probe.bps / 3));
+            self.apply_brief_measurement(bps.max(probe.bps / 3));
             self.limited_us = Some(self.now_us);
         }
         let schedule = &mut self.schedule;
@@ -159,7 +159,7 @@ impl CongestionController {
         self.probe = Some(Probe::new(bps, self.estimate_bps, self.now_us));
         self.budget.clear();
         self.history.forget_audio();
-        self.watch();
+        self.request_full_feedback();
     }
 
     /// Without TWCC, the only test of a quality is to send it.
