@@ -8,17 +8,17 @@ use rustix::io::Errno;
 use std::{io, ops::Range, path::Path};
 
 /// The unit in which a disk loses data.
-pub(crate) const SECTOR_BYTES: usize = 4096;
+pub const SECTOR_BYTES: usize = 4096;
 /// A file with more is given up, because a drive can take seconds to fail one read.
 const MAX_BAD_SECTORS: usize = 16;
 
 /// Whether a read failed because the stored data is damaged.
-pub(crate) fn is_bad_sector(error: &io::Error) -> bool {
+pub fn is_bad_sector(error: &io::Error) -> bool {
     error.raw_os_error() == Some(Errno::IO.raw_os_error())
 }
 
 /// Converts EIO from reading `path` to `InvalidData`, and leaves other errors unchanged.
-pub(crate) fn classify(path: &Path, error: io::Error) -> io::Error {
+pub fn classify(path: &Path, error: io::Error) -> io::Error {
     if !is_bad_sector(&error) {
         return error;
     }
@@ -27,13 +27,15 @@ pub(crate) fn classify(path: &Path, error: io::Error) -> io::Error {
 }
 
 /// A file's contents, with zeros in place of its bad sectors.
-pub(crate) struct SalvagedFile {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) bad_sectors: Vec<Range<usize>>,
+pub struct SalvagedFile {
+    /// As long as the file.
+    pub bytes: Vec<u8>,
+    /// The unreadable byte ranges, in order.
+    pub bad_sectors: Vec<Range<usize>>,
 }
 
 /// Reads a whole file, skipping bad sectors. Fails with EIO if the file is unreadable as a whole.
-pub(crate) fn salvage(disk: &impl Disk, path: &Path) -> io::Result<SalvagedFile> {
+pub fn salvage(disk: &impl Disk, path: &Path) -> io::Result<SalvagedFile> {
     let mut bad_sectors = Vec::new();
     let file = match disk.read(path) {
         Ok(bytes) => return Ok(SalvagedFile { bytes, bad_sectors }),
@@ -72,7 +74,7 @@ fn text_damage(disk: &impl Disk, path: &Path) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::disk::faulty::{FaultyDisk, SectorFault};
+    use crate::faulty::{FaultyDisk, SectorFault};
 
     #[test]
     fn a_file_is_salvaged_until_it_has_too_many_bad_sectors() {

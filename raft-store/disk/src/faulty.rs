@@ -8,7 +8,7 @@
 //! For tests and simulations (`slow`) only: it panics if one of its own files is missing.
 #![allow(clippy::unwrap_used)]
 
-use crate::storage::disk::{Disk, DiskFile, bad_sector::SECTOR_BYTES};
+use crate::{Disk, DiskFile, bad_sector::SECTOR_BYTES};
 use parking_lot::{Condvar, Mutex};
 use rand::{Rng, RngExt};
 use std::{
@@ -58,15 +58,18 @@ impl Inode {
 
 /// How a sector goes bad.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum SectorFault {
+pub enum SectorFault {
+    /// Reads return zeros.
     Zeroed,
+    /// Reads return other bytes.
     Overwritten,
     /// Reads fail with EIO.
     Unreadable,
 }
 
 impl SectorFault {
-    pub(crate) const ALL: [SectorFault; 3] = [SectorFault::Zeroed, SectorFault::Overwritten, SectorFault::Unreadable];
+    /// Every variant.
+    pub const ALL: [SectorFault; 3] = [SectorFault::Zeroed, SectorFault::Overwritten, SectorFault::Unreadable];
 }
 
 #[derive(Clone)]
@@ -77,19 +80,19 @@ enum DirOp {
 
 /// The faults to inject.
 #[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct DiskFaults {
+pub struct DiskFaults {
     /// The power fails after this many more bytes are written.
-    pub(crate) power_loss_after: Option<u64>,
+    pub power_loss_after: Option<u64>,
     /// The nth fsync from now fails.
-    pub(crate) sync_fails_at: Option<u64>,
+    pub sync_fails_at: Option<u64>,
     /// Limit on the total size of all files.
-    pub(crate) capacity: Option<u64>,
+    pub capacity: Option<u64>,
     /// Overrides the result of `free`, which otherwise follows from `capacity`.
-    pub(crate) free: Option<u64>,
+    pub free: Option<u64>,
     /// The first fsync of each `.tmp` file fails, which breaks only preallocation.
-    pub(crate) preallocation_fails: bool,
+    pub preallocation_fails: bool,
     /// Fsyncs block until this is cleared.
-    pub(crate) sync_hangs: bool,
+    pub sync_hangs: bool,
 }
 
 #[derive(Default)]
@@ -110,9 +113,10 @@ struct FaultyDiskState {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct FaultyDisk(Arc<(Mutex<FaultyDiskState>, Condvar)>);
+pub struct FaultyDisk(Arc<(Mutex<FaultyDiskState>, Condvar)>);
 
-pub(crate) struct FaultyFile(FaultyDisk, u64);
+/// An open file of a `FaultyDisk`.
+pub struct FaultyFile(FaultyDisk, u64);
 
 fn power_loss_error() -> io::Error {
     io::Error::other("simulated power loss")
@@ -142,25 +146,26 @@ impl FaultyDisk {
         }
     }
 
-    pub(crate) fn set_faults(&self, faults: DiskFaults) {
+    /// Replaces the injected faults.
+    pub fn set_faults(&self, faults: DiskFaults) {
         let mut state = self.0.0.lock();
         state.faults = faults;
         state.syncs = 0;
         self.0.1.notify_all();
     }
 
-    pub(crate) fn retried_syncs(&self) -> u64 {
+    /// The number of fsyncs that followed a failed one, which callers must never attempt.
+    pub fn retried_syncs(&self) -> u64 {
         self.0.0.lock().retried_syncs
     }
 
     /// The number of writes refused because the disk was full.
-    #[cfg(test)]
-    pub(crate) fn refused_writes(&self) -> u64 {
+    pub fn refused_writes(&self) -> u64 {
         self.0.0.lock().refused_writes
     }
 
     /// Returns the disk after a power loss: synced data, random dirty sectors and a prefix of the directory journal.
-    pub(crate) fn after_power_loss(&self, rng: &mut impl Rng) -> FaultyDisk {
+    pub fn after_power_loss(&self, rng: &mut impl Rng) -> FaultyDisk {
         let state = self.0.0.lock();
         let mut names = state.durable_names.clone();
         let kept = rng.random_range(0..=state.journal.len());
@@ -188,7 +193,7 @@ impl FaultyDisk {
     }
 
     /// Returns the disk after a process crash, which loses nothing.
-    pub(crate) fn after_process_crash(&self) -> FaultyDisk {
+    pub fn after_process_crash(&self) -> FaultyDisk {
         let state = self.0.0.lock();
         let inodes = state.inodes.iter();
         let inodes = inodes
@@ -220,25 +225,24 @@ impl FaultyDisk {
     }
 
     /// The number of files.
-    pub(crate) fn file_count(&self) -> usize {
+    pub fn file_count(&self) -> usize {
         self.0.0.lock().names.len()
     }
 
     /// The total size of all files.
-    pub(crate) fn total_bytes(&self) -> usize {
+    pub fn total_bytes(&self) -> usize {
         let state = self.0.0.lock();
         state.names.values().map(|id| state.inodes[id].cache.len()).sum()
     }
 
     /// The total size of all files, counting only synced data.
-    pub(crate) fn durable_bytes(&self) -> usize {
+    pub fn durable_bytes(&self) -> usize {
         let state = self.0.0.lock();
         state.names.values().map(|id| state.inodes[id].durable.len()).sum()
     }
 
     /// The paths and sizes of all files with extension `extension`.
-    #[cfg(feature = "sim")]
-    pub(crate) fn files_with_extension(&self, extension: &str) -> Vec<(PathBuf, usize)> {
+    pub fn files_with_extension(&self, extension: &str) -> Vec<(PathBuf, usize)> {
         let state = self.0.0.lock();
         let files = state
             .names
@@ -249,8 +253,7 @@ impl FaultyDisk {
     }
 
     /// Simulates bit rot: flips one bit in both the cached and the durable contents.
-    #[cfg(feature = "sim")]
-    pub(crate) fn flip_bit(&self, path: &Path, at: usize, bit: u8) {
+    pub fn flip_bit(&self, path: &Path, at: usize, bit: u8) {
         let mut state = self.0.0.lock();
         let id = state.names[path];
         let inode = state.inodes.get_mut(&id).unwrap();
@@ -262,7 +265,7 @@ impl FaultyDisk {
     }
 
     /// Damages the sector that holds byte `at`.
-    pub(crate) fn damage_sector(&self, path: &Path, at: usize, fault: SectorFault) {
+    pub fn damage_sector(&self, path: &Path, at: usize, fault: SectorFault) {
         let mut state = self.0.0.lock();
         let id = state.names[path];
         let inode = state.inodes.get_mut(&id).unwrap();
@@ -282,7 +285,7 @@ impl FaultyDisk {
     }
 
     /// Damages the last used sector of the WAL. Returns false if there is no WAL.
-    pub(crate) fn damage_last_wal_sector(&self, fault: SectorFault) -> bool {
+    pub fn damage_last_wal_sector(&self, fault: SectorFault) -> bool {
         let Some((path, bytes)) = self.segments().pop() else {
             return false;
         };
@@ -291,7 +294,7 @@ impl FaultyDisk {
     }
 
     /// The paths and contents of all WAL segments, sorted by name.
-    pub(crate) fn segments(&self) -> Vec<(PathBuf, Vec<u8>)> {
+    pub fn segments(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let state = self.0.0.lock();
         let files = state
             .names
@@ -303,7 +306,7 @@ impl FaultyDisk {
     }
 
     /// Creates or overwrites a file durably, bypassing the injected faults.
-    pub(crate) fn overwrite(&self, path: &Path, bytes: Vec<u8>) {
+    pub fn overwrite(&self, path: &Path, bytes: Vec<u8>) {
         let mut state = self.0.0.lock();
         let id = match state.names.get(path) {
             Some(id) => *id,
@@ -318,7 +321,8 @@ impl FaultyDisk {
         state.inodes.insert(id, FaultyDisk::synced_inode(bytes));
     }
 
-    pub(crate) fn delete_file(&self, path: &Path) {
+    /// Deletes a file durably, bypassing the injected faults.
+    pub fn delete_file(&self, path: &Path) {
         let mut state = self.0.0.lock();
         state.names.remove(path);
         state.durable_names.remove(path);

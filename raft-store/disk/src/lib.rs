@@ -1,7 +1,7 @@
-//! The file system abstraction under the WAL and the snapshots. Tests use it to inject disk faults.
+//! The file system abstraction under a shard node's storage. Tests use it to inject disk faults.
 //!
 //! ```text
-//!   WAL, snapshots and cold store   --> Disk --> OsDisk      real files (production)
+//!   WAL, snapshots, packs and cold  --> Disk --> OsDisk      real files (production)
 //!                                           |--> FaultyDisk  in memory, can crash at any byte (tests)
 //!                                           '--> SlowDisk    FaultyDisk with fsync latency (simulation)
 //! ```
@@ -10,14 +10,13 @@
 //! `fdatasync` persists both a file's data and its length. Creating, renaming or deleting a file also needs a directory
 //! sync.
 //!
-//! There are no retries and no buffering. A segment is read once, in full, at startup; snapshots are read in chunks.
+//! There are no retries and no buffering.
 
-pub(crate) mod bad_sector;
+pub mod bad_sector;
 #[cfg(any(test, feature = "sim"))]
-#[cfg_attr(not(test), allow(dead_code))]
-pub(crate) mod faulty;
+pub mod faulty;
 #[cfg(feature = "sim")]
-pub(crate) mod slow;
+pub mod slow;
 
 use rustix::{fs::FallocateFlags, io::Errno};
 use std::{
@@ -28,18 +27,22 @@ use std::{
 };
 
 /// A real or simulated file system.
-pub(crate) trait Disk: Clone + Send + Sync + 'static {
+pub trait Disk: Clone + Send + Sync + 'static {
     /// An open file.
     type File: DiskFile;
+    /// Creates a directory and its missing parents.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
     /// Lists the file names in `dir`, unordered.
     fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>>;
+    /// Reads a whole file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
     /// Creates a file, truncating any existing one.
     fn create(&self, path: &Path) -> io::Result<Self::File>;
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Self::File>;
+    /// Renames a file atomically, replacing `to`.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Unlinks a file. Open handles stay valid.
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Fsyncs the directory, which makes its entries durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
@@ -48,12 +51,15 @@ pub(crate) trait Disk: Clone + Send + Sync + 'static {
 }
 
 /// An open file with positional I/O.
-pub(crate) trait DiskFile: Send + 'static {
+#[expect(clippy::len_without_is_empty, reason = "mirrors `std::fs::Metadata::len`")]
+pub trait DiskFile: Send + 'static {
     /// Reads up to `out.len()` bytes at offset `at`. Returns 0 at the end of the file.
     fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize>;
     /// The file size in bytes.
     fn len(&self) -> io::Result<u64>;
+    /// Writes all of `bytes` at offset `at`.
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()>;
+    /// Truncates the file, or extends it with zeros.
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// Grows the file to `len` with zeros, and reserves their blocks, so that writing there needs no free space. The
     /// default suits a simulated disk, which has no sparse files.
@@ -65,7 +71,7 @@ pub(crate) trait DiskFile: Send + 'static {
 }
 
 /// Fills `out` from offset `at`, like `read_exact_at`.
-pub(crate) fn read_exact_at(file: &impl DiskFile, out: &mut [u8], at: u64) -> io::Result<()> {
+pub fn read_exact_at(file: &impl DiskFile, out: &mut [u8], at: u64) -> io::Result<()> {
     let mut done = 0;
     while done < out.len() {
         match file.read_at(&mut out[done..], at + done as u64)? {
@@ -77,7 +83,7 @@ pub(crate) fn read_exact_at(file: &impl DiskFile, out: &mut [u8], at: u64) -> io
 }
 
 /// Replaces `dir/name` atomically and durably.
-pub(crate) fn replace_file(disk: &impl Disk, dir: &Path, name: &str, contents: &[u8]) -> io::Result<()> {
+pub fn replace_file(disk: &impl Disk, dir: &Path, name: &str, contents: &[u8]) -> io::Result<()> {
     let temporary = dir.join(format!("{name}.tmp"));
     let file = disk.create(&temporary)?;
     file.write_at(contents, 0)?;
@@ -87,7 +93,7 @@ pub(crate) fn replace_file(disk: &impl Disk, dir: &Path, name: &str, contents: &
 }
 
 /// Durably deletes the files in `dir` whose names match.
-pub(crate) fn remove_matching(disk: &impl Disk, dir: &Path, matches: impl Fn(&str) -> bool) -> io::Result<()> {
+pub fn remove_matching(disk: &impl Disk, dir: &Path, matches: impl Fn(&str) -> bool) -> io::Result<()> {
     let mut names = disk.list_dir(dir)?;
     names.retain(|name| matches(name));
     for name in &names {
@@ -101,26 +107,38 @@ pub(crate) fn remove_matching(disk: &impl Disk, dir: &Path, matches: impl Fn(&st
 
 /// A node's disk: the real file system, unless the node runs in a simulation.
 #[derive(Clone)]
-pub(crate) enum AnyDisk {
+pub enum AnyDisk {
+    /// The real file system.
     Os,
+    /// The disk of a simulated node.
     #[cfg(feature = "sim")]
     Sim(slow::SlowDisk),
+    /// The disk of a unit test.
+    #[cfg(feature = "sim")]
+    Faulty(faulty::FaultyDisk),
 }
 
 /// An open file of an `AnyDisk`.
-pub(crate) enum AnyFile {
+pub enum AnyFile {
+    /// A real file.
     Os(File),
+    /// A file of a simulated node.
     #[cfg(feature = "sim")]
     Sim(slow::SlowFile),
+    /// A file of a unit test.
+    #[cfg(feature = "sim")]
+    Faulty(faulty::FaultyFile),
 }
 
 impl AnyDisk {
     /// A handle to this disk whose syncs are durable on return. Only a simulated disk ever defers them.
-    pub(crate) fn with_immediate_sync(&self) -> AnyDisk {
+    pub fn with_immediate_sync(&self) -> AnyDisk {
         match self {
             AnyDisk::Os => AnyDisk::Os,
             #[cfg(feature = "sim")]
             AnyDisk::Sim(disk) => AnyDisk::Sim(disk.with_immediate_sync()),
+            #[cfg(feature = "sim")]
+            AnyDisk::Faulty(disk) => AnyDisk::Faulty(disk.clone()),
         }
     }
 }
@@ -132,6 +150,8 @@ macro_rules! delegate {
             AnyDisk::Os => OsDisk.$call($($arg),*),
             #[cfg(feature = "sim")]
             AnyDisk::Sim(sim) => sim.$call($($arg),*),
+            #[cfg(feature = "sim")]
+            AnyDisk::Faulty(disk) => disk.$call($($arg),*),
         }
     };
 }
@@ -156,6 +176,8 @@ impl Disk for AnyDisk {
             AnyDisk::Os => OsDisk.create(path).map(AnyFile::Os),
             #[cfg(feature = "sim")]
             AnyDisk::Sim(sim) => sim.create(path).map(AnyFile::Sim),
+            #[cfg(feature = "sim")]
+            AnyDisk::Faulty(disk) => disk.create(path).map(AnyFile::Faulty),
         }
     }
 
@@ -164,6 +186,8 @@ impl Disk for AnyDisk {
             AnyDisk::Os => OsDisk.open(path).map(AnyFile::Os),
             #[cfg(feature = "sim")]
             AnyDisk::Sim(sim) => sim.open(path).map(AnyFile::Sim),
+            #[cfg(feature = "sim")]
+            AnyDisk::Faulty(disk) => disk.open(path).map(AnyFile::Faulty),
         }
     }
 
@@ -184,59 +208,48 @@ impl Disk for AnyDisk {
     }
 }
 
+/// Forwards a call to the underlying file.
+macro_rules! delegate_to_file {
+    ($file:expr, $call:ident($($arg:expr),*)) => {
+        match $file {
+            AnyFile::Os(file) => DiskFile::$call(file, $($arg),*),
+            #[cfg(feature = "sim")]
+            AnyFile::Sim(file) => file.$call($($arg),*),
+            #[cfg(feature = "sim")]
+            AnyFile::Faulty(file) => file.$call($($arg),*),
+        }
+    };
+}
+
 impl DiskFile for AnyFile {
     fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize> {
-        match self {
-            AnyFile::Os(file) => DiskFile::read_at(file, out, at),
-            #[cfg(feature = "sim")]
-            AnyFile::Sim(file) => file.read_at(out, at),
-        }
+        delegate_to_file!(self, read_at(out, at))
     }
 
     fn len(&self) -> io::Result<u64> {
-        match self {
-            AnyFile::Os(file) => DiskFile::len(file),
-            #[cfg(feature = "sim")]
-            AnyFile::Sim(file) => file.len(),
-        }
+        delegate_to_file!(self, len())
     }
 
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
-        match self {
-            AnyFile::Os(file) => DiskFile::write_at(file, bytes, at),
-            #[cfg(feature = "sim")]
-            AnyFile::Sim(file) => file.write_at(bytes, at),
-        }
+        delegate_to_file!(self, write_at(bytes, at))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        match self {
-            AnyFile::Os(file) => DiskFile::set_len(file, len),
-            #[cfg(feature = "sim")]
-            AnyFile::Sim(file) => file.set_len(len),
-        }
+        delegate_to_file!(self, set_len(len))
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        match self {
-            AnyFile::Os(file) => file.allocate(len),
-            #[cfg(feature = "sim")]
-            AnyFile::Sim(file) => file.allocate(len),
-        }
+        delegate_to_file!(self, allocate(len))
     }
 
     fn sync(&self) -> io::Result<()> {
-        match self {
-            AnyFile::Os(file) => DiskFile::sync(file),
-            #[cfg(feature = "sim")]
-            AnyFile::Sim(file) => file.sync(),
-        }
+        delegate_to_file!(self, sync())
     }
 }
 
 /// The operating system's file system.
 #[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct OsDisk;
+pub struct OsDisk;
 
 impl Disk for OsDisk {
     type File = File;

@@ -51,20 +51,21 @@ struct SlowDiskState {
 
 /// A simulated disk. Clones share its state.
 #[derive(Clone)]
-pub(crate) struct SlowDisk {
+pub struct SlowDisk {
     state: Arc<Mutex<SlowDiskState>>,
     immediate_sync: bool,
 }
 
 /// An open file of a `SlowDisk`.
-pub(crate) struct SlowFile {
+pub struct SlowFile {
     disk: SlowDisk,
     file: FaultyFile,
     handle: u64,
 }
 
 impl SlowDisk {
-    pub(crate) fn new(seed: u64) -> SlowDisk {
+    /// An empty disk, whose latencies and faults follow from `seed`.
+    pub fn new(seed: u64) -> SlowDisk {
         SlowDisk::from_disks(FaultyDisk::default(), FaultyDisk::default(), seed)
     }
 
@@ -85,7 +86,7 @@ impl SlowDisk {
     }
 
     /// A handle to this disk whose syncs are durable on return.
-    pub(crate) fn with_immediate_sync(&self) -> SlowDisk {
+    pub fn with_immediate_sync(&self) -> SlowDisk {
         SlowDisk {
             state: self.state.clone(),
             immediate_sync: true,
@@ -93,20 +94,20 @@ impl SlowDisk {
     }
 
     /// Sets the range of fsync latencies.
-    pub(crate) fn set_sync_latency(&self, min: Duration, max: Duration) {
+    pub fn set_sync_latency(&self, min: Duration, max: Duration) {
         let us = |d: Duration| u64::try_from(d.as_micros()).unwrap_or(u64::MAX);
         self.state.lock().latency_us = (us(min), us(max).max(us(min)));
     }
 
     /// Draws the latency of the next fsync.
-    pub(crate) fn sample_sync_latency(&self) -> Duration {
+    pub fn sample_sync_latency(&self) -> Duration {
         let mut state = self.state.lock();
         let (min, max) = state.latency_us;
         Duration::from_micros(state.rng.random_range(min..=max))
     }
 
     /// Makes the next fsync fail.
-    pub(crate) fn fail_next_sync(&self) {
+    pub fn fail_next_sync(&self) {
         self.state.lock().cache.set_faults(DiskFaults {
             sync_fails_at: Some(1),
             ..DiskFaults::default()
@@ -115,7 +116,7 @@ impl SlowDisk {
 
     /// Flips a random bit after the first `header_len` bytes of a file with extension `extension`. False if there is no
     /// such file.
-    pub(crate) fn flip_random_bit(&self, extension: &str, header_len: usize) -> bool {
+    pub fn flip_random_bit(&self, extension: &str, header_len: usize) -> bool {
         let mut state = self.state.lock();
         // Bit rot affects the backing disk, so apply all pending operations first.
         let all = state.journal.len();
@@ -134,14 +135,14 @@ impl SlowDisk {
     }
 
     /// Damages the last used sector of the WAL. Returns false if there is no WAL.
-    pub(crate) fn damage_last_wal_sector(&self, fault: SectorFault) -> bool {
+    pub fn damage_last_wal_sector(&self, fault: SectorFault) -> bool {
         self.complete_pending();
         let state = self.state.lock();
         state.cache.damage_last_wal_sector(fault) && state.backing.damage_last_wal_sector(fault)
     }
 
     /// Completes all pending operations, which makes earlier syncs durable.
-    pub(crate) fn complete_pending(&self) {
+    pub fn complete_pending(&self) {
         let mut state = self.state.lock();
         let all = state.journal.len();
         state.replay(all);
@@ -149,7 +150,7 @@ impl SlowDisk {
 
     /// Returns the disk after a power loss or, without `power_loss`, after a process crash, which keeps unsynced
     /// writes.
-    pub(crate) fn crash(&self, power_loss: bool) -> SlowDisk {
+    pub fn crash(&self, power_loss: bool) -> SlowDisk {
         let mut state = self.state.lock();
         let all = state.journal.len();
         let upto = state.rng.random_range(0..=all);

@@ -177,6 +177,11 @@ async fn open_wal(
             let (wal, recovered) = recover_wal(open)?;
             Ok((None, wal, recovered))
         }
+        #[allow(
+            unreachable_patterns,
+            reason = "tests of other crates can enable the in-memory disks"
+        )]
+        _ => Err(OpenError::Raft("a node cannot run on a unit test's disk".into())),
     }
 }
 

@@ -46,10 +46,10 @@ use std::{
 impl GroupContext {
     /// Temporary files go to the data directory, because a container's `/tmp` is often small or in memory.
     pub(crate) fn scratch_dir(&self) -> ScratchDir {
-        match self.snapshots.disk {
-            AnyDisk::Os => ScratchDir::in_data_dir(self.snapshots.dir.clone(), self.low_water_bytes),
-            #[cfg(feature = "sim")]
-            AnyDisk::Sim(_) => ScratchDir::system(),
+        if matches!(self.snapshots.disk, AnyDisk::Os) {
+            ScratchDir::in_data_dir(self.snapshots.dir.clone(), self.low_water_bytes)
+        } else {
+            ScratchDir::system()
         }
     }
 

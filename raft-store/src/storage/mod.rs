@@ -8,7 +8,6 @@
 
 pub(crate) mod cold;
 pub(crate) mod compression;
-pub(crate) mod disk;
 #[cfg(feature = "sim")]
 mod disk_image;
 pub(crate) mod env;
@@ -19,6 +18,7 @@ mod simulated_disk;
 pub(crate) mod snapshot;
 pub mod wal;
 
+pub(crate) use ::disk;
 pub use disk::bad_sector::state_file_damage;
 #[cfg(feature = "sim")]
 pub use simulated_disk::SimulatedDisk;
