@@ -112,6 +112,7 @@ struct FaultyDiskState {
     refused_writes: u64,
 }
 
+/// An in-memory disk with injected faults. Clones share its files.
 #[derive(Clone, Default)]
 pub struct FaultyDisk(Arc<(Mutex<FaultyDiskState>, Condvar)>);
 
