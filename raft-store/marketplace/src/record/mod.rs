@@ -9,7 +9,7 @@
 //!
 //! A write may name another partition of the same shard ([`RecordWrite::in_partition`]).
 //!
-//! A table holds all its records, unless its owner pages them out to a snapshot (`paging`).
+//! A table holds all its records, unless its owner pages them out to a tree (`paging`).
 
 mod paging;
 mod scan;
@@ -59,7 +59,9 @@ impl Record {
         (&self.kind, self.partition.as_str(), &self.name)
     }
 
-    fn digest(&self) -> [u8; 32] {
+    /// The record's term in the table's digest.
+    #[must_use]
+    pub fn digest(&self) -> [u8; 32] {
         let mut key = FieldHasher::default();
         for part in [&self.kind, self.partition.as_str(), &self.name] {
             key.part(part, self.version);
@@ -235,9 +237,11 @@ pub struct RecordTable {
     sum: DigestSum,
     jobs: JobIndex,
     job_writes: u64,
-    /// The outdated records of the snapshot that holds the paged-out records.
+    /// The size of the records in memory that are not resident.
+    pageable_bytes: u64,
+    /// The outdated records of the tree that holds the paged-out records.
     superseded: Superseded,
-    /// The same for a snapshot that is being written.
+    /// The same for a tree that is being written.
     superseded_in_next: Option<Superseded>,
 }
 
@@ -379,10 +383,13 @@ impl RecordTable {
     fn link(&mut self, record: Arc<Record>) -> Option<Arc<Record>> {
         let partitions = self.by_kind.entry(record.kind.clone()).or_default();
         let all = partitions.entry(record.partition.clone()).or_default();
-        all.insert(record.name.clone(), record)
+        self.pageable_bytes += record.pageable_bytes();
+        let replaced = all.insert(record.name.clone(), record)?;
+        self.pageable_bytes -= replaced.pageable_bytes();
+        Some(replaced)
     }
 
-    /// Takes a record that was replaced or removed out of the digest, the job index and the snapshots.
+    /// Takes a record that was replaced or removed out of the digest, the job index and the trees.
     fn forget(&mut self, record: &Record) {
         self.sum = self.sum.minus(&record.digest());
         self.superseded.note(record);
@@ -409,13 +416,14 @@ impl RecordTable {
         let Some(all) = partitions.get_mut(partition) else {
             return Vec::new();
         };
-        let removed = match name {
+        let removed: Vec<Arc<Record>> = match name {
             Some(name) => all.remove(name).into_iter().collect(),
             None => core::mem::take(all).into_values().collect(),
         };
         if all.is_empty() {
             partitions.remove(partition);
         }
+        self.pageable_bytes -= removed.iter().map(|record| record.pageable_bytes()).sum::<u64>();
         removed
     }
 }
@@ -472,8 +480,8 @@ mod tests {
             let (partition, writes) = (Id::parse("s").unwrap(), vec![put]);
             assert!(table.apply(&RecordCommit { partition, writes }));
         }
-        table.begin_snapshot();
-        table.finish_snapshot(table.revision).unwrap();
+        table.begin_merge();
+        table.finish_merge(table.revision).unwrap();
         assert_eq!(
             ["show", ACTIVE_SHOW_KIND].map(|kind| table.of_kind(kind).count()),
             [0, 1]

@@ -1,11 +1,11 @@
-//! Paging: a table can leave its records in an immutable snapshot, like an LSM tree's memtable over one sorted run.
+//! Paging: a table can leave its records in an immutable tree, like an LSM tree's memtable over one sorted run.
 //!
-//! The table then holds the records written since, and the names of the snapshot's records that they replaced or
-//! deleted. A snapshot at revision R has exactly the live records with versions up to R, so a version tells where a
-//! record is. The digest still covers all records.
+//! The table then holds an overlay: the records written since the last merge, and the names of the tree's records that
+//! they replaced or deleted. A tree merged at revision R has exactly the live records with versions up to R, so a
+//! version tells where a record is. The digest still covers all records.
 //!
 //! The table's owner does the I/O. It pages in what a commit refers to, applies the commit and pages the rest out
-//! again. For a query it merges the table's reply with the snapshot's.
+//! again. For a query it merges the table's reply with the tree's.
 
 use super::{Change, Record, RecordCommit, RecordTable, RecordWrite};
 use crate::job::{JOB_KIND, MARKER_KIND};
@@ -15,7 +15,7 @@ use alloc::{
     sync::Arc,
     vec::Vec,
 };
-use auction::Id;
+use auction::{DigestSum, Id};
 
 /// Marks a show whose changes write jobs.
 pub(crate) const ACTIVE_SHOW_KIND: &str = "active_show";
@@ -36,25 +36,31 @@ pub fn is_resident(kind: &str) -> bool {
 
 type Names = Arc<BTreeSet<String>>;
 
-/// The tombstones of one snapshot: its records that were replaced or deleted later.
+/// The tombstones of one tree: its records that were replaced or deleted later.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Superseded {
-    /// The snapshot's revision.
+    /// The tree's revision.
     revision: u64,
     by_kind: BTreeMap<String, BTreeMap<Id, Names>>,
+    key_bytes: u64,
 }
 
 impl Superseded {
     fn at(revision: u64) -> Superseded {
-        let by_kind = BTreeMap::new();
-        Superseded { revision, by_kind }
+        Superseded {
+            revision,
+            ..Superseded::default()
+        }
     }
 
-    /// Adds a record that is no longer current, if the snapshot has it.
+    /// Adds a record that is no longer current, if the tree has it.
     pub(super) fn note(&mut self, record: &Record) {
         if record.version <= self.revision && !is_resident(&record.kind) {
             let partitions = self.by_kind.entry(record.kind.clone()).or_default();
-            Arc::make_mut(partitions.entry(record.partition.clone()).or_default()).insert(record.name.clone());
+            let names = partitions.entry(record.partition.clone()).or_default();
+            if Arc::make_mut(names).insert(record.name.clone()) {
+                self.key_bytes += record.key_bytes();
+            }
         }
     }
 
@@ -63,7 +69,60 @@ impl Superseded {
     }
 }
 
+impl Record {
+    fn key_bytes(&self) -> u64 {
+        (self.kind.len() + self.partition.as_str().len() + self.name.len()) as u64
+    }
+
+    /// What the record adds to an overlay's size.
+    pub(super) fn pageable_bytes(&self) -> u64 {
+        if is_resident(&self.kind) {
+            return 0;
+        }
+        self.key_bytes() + self.value.len() as u64
+    }
+}
+
 impl RecordTable {
+    /// Makes the records in memory an overlay of a tree. The arguments are what `merged_revision`, `superseded_keys`
+    /// (as records of version 0) and `digest_sum` returned when the overlay was saved.
+    #[must_use]
+    pub fn into_overlay(mut self, merged_revision: u64, superseded: &[Record], digest_sum: DigestSum) -> RecordTable {
+        self.sum = digest_sum;
+        self.superseded = Superseded::at(merged_revision);
+        for key in superseded {
+            self.superseded.note(key);
+        }
+        self
+    }
+
+    /// The revision of the last merge.
+    #[must_use]
+    pub fn merged_revision(&self) -> u64 {
+        self.superseded.revision
+    }
+
+    /// The sum of the digests of all current records, including those in the tree.
+    #[must_use]
+    pub fn digest_sum(&self) -> DigestSum {
+        self.sum
+    }
+
+    /// The kinds, partitions and names of the tree's outdated records, in order.
+    pub fn superseded_keys(&self) -> impl Iterator<Item = (&str, &Id, &str)> {
+        self.superseded.by_kind.iter().flat_map(|(kind, partitions)| {
+            partitions.iter().flat_map(move |(partition, names)| {
+                names.iter().map(move |name| (kind.as_str(), partition, name.as_str()))
+            })
+        })
+    }
+
+    /// The size of the keys and values that the next merge takes out of memory.
+    #[must_use]
+    pub fn overlay_bytes(&self) -> u64 {
+        self.pageable_bytes + self.superseded.key_bytes
+    }
+
     /// Adds a record of the snapshot that is being loaded. Only a resident one is kept in memory.
     pub fn load_stored(&mut self, record: Record) {
         if is_resident(&record.kind) {
@@ -78,14 +137,14 @@ impl RecordTable {
         (self.revision, self.superseded) = (revision, Superseded::at(revision));
     }
 
-    /// Declares that a snapshot of the current records is being written.
-    pub fn begin_snapshot(&mut self) {
+    /// Declares that the current overlay is being merged into a new tree.
+    pub fn begin_merge(&mut self) {
         self.superseded_in_next = Some(Superseded::at(self.revision));
     }
 
-    /// Switches to the snapshot that was begun at `revision`, and pages out what it holds. Returns the freed memory,
-    /// for the caller to drop outside its lock, or `None` if no such snapshot was begun.
-    pub fn finish_snapshot(&mut self, revision: u64) -> Option<RecordTable> {
+    /// Switches to the tree whose merge began at `revision`, and pages out what it holds. Returns the freed memory,
+    /// for the caller to drop outside its lock, or `None` if no such merge began.
+    pub fn finish_merge(&mut self, revision: u64) -> Option<RecordTable> {
         let next = self.superseded_in_next.take_if(|next| next.revision == revision)?;
         let mut freed = RecordTable {
             superseded: core::mem::replace(&mut self.superseded, next),
@@ -95,6 +154,7 @@ impl RecordTable {
         freed.by_kind = paged_out
             .map(|(kind, all)| (kind.clone(), core::mem::take(all)))
             .collect();
+        self.pageable_bytes = 0;
         let all = freed
             .by_kind
             .values()
@@ -106,13 +166,13 @@ impl RecordTable {
         Some(freed)
     }
 
-    /// The names of one kind and partition whose records in the snapshot are outdated.
+    /// The names of one kind and partition whose records in the tree are outdated.
     #[must_use]
     pub fn superseded_names(&self, kind: &str, partition: &Id) -> Arc<BTreeSet<String>> {
         self.superseded.names(kind, partition).cloned().unwrap_or_default()
     }
 
-    /// Whether the snapshot's record with this key is outdated.
+    /// Whether the tree's record with this key is outdated.
     #[must_use]
     pub fn is_superseded(&self, kind: &str, partition: &Id, name: &str) -> bool {
         let names = self.superseded.names(kind, partition);
@@ -130,7 +190,7 @@ impl RecordTable {
         })
     }
 
-    /// Runs `apply` with the snapshot's records `stored` in memory, except those that are outdated.
+    /// Runs `apply` with the tree's records `stored` in memory, except those that are outdated.
     pub fn with_paged_in<T>(&mut self, stored: Vec<Record>, apply: impl FnOnce(&mut RecordTable) -> T) -> T {
         let is_current = |record: &Record| !self.is_superseded(&record.kind, &record.partition, &record.name);
         let paged_in: Vec<_> = stored.into_iter().filter(is_current).map(Arc::new).collect();
@@ -159,7 +219,9 @@ impl RecordTable {
         copy
     }
 
-    fn get(&self, kind: &str, partition: &Id, name: &str) -> Option<&Arc<Record>> {
+    /// The record with this key, if it is in memory.
+    #[must_use]
+    pub fn get(&self, kind: &str, partition: &Id, name: &str) -> Option<&Arc<Record>> {
         self.partition(kind, partition)?.get(name)
     }
 }

@@ -11,7 +11,7 @@ pub type ScanKey = (Id, String);
 /// What a scan lists.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeySource {
-    /// The records of this kind. The scan may include some that were deleted since the last snapshot.
+    /// The records of this kind. The scan may include some that were deleted since the last merge.
     Records(String),
     /// The auctions that are not closed.
     UnclosedAuctions,
