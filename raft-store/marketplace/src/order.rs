@@ -163,6 +163,12 @@ impl Order {
         actor.id == self.seller || actor.id == self.buyer || actor.rights.has(Rights::OPERATOR)
     }
 
+    /// The order's term in its shard's digest sum.
+    #[must_use]
+    pub fn digest(&self, auction: &AuctionId) -> [u8; 32] {
+        self.entry_digest(auction)
+    }
+
     /// Whether the offer has ended without a sale or is overdue.
     fn has_lapsed(&self, now_ms: u64) -> bool {
         let late = self.due_ms.is_some_and(|due| due <= now_ms);
@@ -243,7 +249,19 @@ impl Digestible for Order {
     }
 }
 
-/// A shard's orders that have received at least one command.
+impl OrderCommand {
+    /// Applies the command to the stored order, and returns the one to store. `sale_of` supplies the sale if the order
+    /// is not stored yet.
+    pub fn apply_to(&self, stored: Option<&Order>, sale_of: impl Fn(&AuctionId) -> Option<Sale>) -> OrderResult {
+        let order = stored.cloned().or_else(|| sale_of(&self.auction).map(Order::from_sale));
+        let mut order = order.ok_or(Reason::NotFound)?;
+        order.apply(&self.actor, self.now_ms, &self.action)?;
+        Ok(Arc::new(order))
+    }
+}
+
+/// A shard's orders that have received at least one command, in memory. It is the reference for a replica's table,
+/// which pages them out.
 #[derive(Clone, Debug, Default)]
 pub struct Orders {
     all: DigestMap<Order>,
@@ -281,16 +299,12 @@ impl Orders {
 
     /// Applies an order command. `sale_of` supplies the sale if the order is not stored yet.
     pub fn apply(&mut self, command: &OrderCommand, sale_of: impl Fn(&AuctionId) -> Option<Sale>) -> OrderResult {
-        let stored = self.all.get(&command.auction).map(|order| (**order).clone());
-        let stored = stored.or_else(|| sale_of(&command.auction).map(Order::from_sale));
-        let mut order = stored.ok_or(Reason::NotFound)?;
-        order.apply(&command.actor, command.now_ms, &command.action)?;
+        let order = command.apply_to(self.all.get(&command.auction).map(Arc::as_ref), sale_of)?;
         if order.uncleared {
             self.uncleared.insert(command.auction.clone());
         } else {
             self.uncleared.remove(&command.auction);
         }
-        let order = Arc::new(order);
         self.all.insert(command.auction.clone(), order.clone());
         Ok(order)
     }

@@ -2,7 +2,7 @@
 //!
 //! An account's id is derived from its identity provider and subject (`issuer`, `subject`) and selects its shard, so
 //! sign-in needs no directory. An account that is created in a market has one of its identity's [`home_ids`] instead.
-//! `Accounts::apply` is deterministic: the time is an argument.
+//! `AccountCommand::apply_to` is deterministic: the time is an argument.
 //!
 //! Sessions use refresh token rotation with reuse detection. Each rotation starts a new token generation:
 //!
@@ -26,16 +26,11 @@ mod session;
 pub use home::{home_ids, is_home_id, is_home_of};
 pub use link::{LINKS_MAX, LinkOp, LinkedIdentity};
 pub use push::{ENDPOINT_MAX, PushSubscription};
-pub use push_changes::{PushChanges, PushChangesByShard, PushCursor, PushCursors};
+pub use push_changes::{PushChanges, PushChangesByShard, PushCursor, PushCursors, PushSubscribers};
 pub use session::{REFRESH_GRACE_MS, SESSIONS_MAX, Session};
 
 use crate::digest_map::{DigestMap, Digestible};
-use alloc::{
-    collections::{BTreeMap, BTreeSet},
-    string::String,
-    sync::Arc,
-    vec::Vec,
-};
+use alloc::{collections::BTreeMap, string::String, sync::Arc, vec::Vec};
 use auction::{Id, Rights};
 use sha2::{Digest, Sha256};
 
@@ -331,12 +326,19 @@ impl Account {
     }
 
     /// The display name, if the user sells in an auction.
-    fn seller_name(&self) -> Option<&String> {
+    #[must_use]
+    pub fn seller_name(&self) -> Option<&String> {
         let sells = self
             .auctions
             .values()
             .any(|related| related.relations.any(Relations::SELLS));
         (sells && !self.name.is_empty()).then_some(&self.name)
+    }
+
+    /// The account's term in its shard's digest sum.
+    #[must_use]
+    pub fn digest(&self) -> [u8; 32] {
+        self.entry_digest(&self.id)
     }
 
     /// Whether the record holds nothing worth keeping.
@@ -424,37 +426,44 @@ impl AccountOp {
     }
 }
 
+impl AccountCommand {
+    /// Applies the command to the stored account, where `None` means that it does not exist. The caller must store
+    /// the outcome even after a rejection, which may have revoked a session.
+    pub fn apply_to(&self, stored: &mut Option<Arc<Account>>) -> AccountResult {
+        if !self.op.is_within_limits() {
+            return Err(AccountError::TooLong);
+        }
+        let mut account = match (stored.as_deref(), &self.op) {
+            (Some(known), _) => known.clone(),
+            (None, AccountOp::SignIn { .. } | AccountOp::Link(LinkOp::SetAlias { .. })) => {
+                Account::new(&self.account, self.now_ms)
+            }
+            (None, _) => return Err(AccountError::NotFound),
+        };
+        let result = account.apply(&self.op, self.now_ms);
+        let account = Arc::new(account);
+        *stored = (!account.is_empty()).then(|| account.clone());
+        result.map(|()| account)
+    }
+}
+
 /// Display names by account id.
 pub type SellerNames = BTreeMap<Id, String>;
 
-/// All accounts of a shard.
+/// All accounts of a shard, in memory. It is the reference for a replica's table, which pages them out.
 #[derive(Clone, Debug, Default)]
 pub struct Accounts {
     all: DigestMap<Account>,
-    /// An index of the accounts in `all` that have a push subscription.
-    push_subscribers: BTreeSet<Id>,
-    push_log: push_changes::PushLog,
-    /// An index of the accounts in `all` that sell in an auction.
-    sellers: Arc<SellerNames>,
+    push_subscribers: PushSubscribers,
 }
 
 impl Accounts {
     /// Restores the accounts from a snapshot.
     #[must_use]
     pub fn from_snapshot(accounts: Vec<Account>) -> Accounts {
-        let push_subscribers = accounts.iter().filter(|account| account.has_push_subscription());
-        let push_subscribers = push_subscribers.map(|account| account.id.clone()).collect();
-        let sellers = accounts
-            .iter()
-            .filter_map(|account| Some((account.id.clone(), account.seller_name()?.clone())));
-        let sellers = Arc::new(sellers.collect());
         let all = DigestMap::from_entries(accounts.into_iter().map(|account| (account.id.clone(), account)));
-        Accounts {
-            all,
-            push_subscribers,
-            push_log: push_changes::PushLog::default(),
-            sellers,
-        }
+        let push_subscribers = PushSubscribers::new(0, all.iter().map(|(_, account)| account.clone()));
+        Accounts { all, push_subscribers }
     }
 
     /// Looks up an account.
@@ -468,52 +477,22 @@ impl Accounts {
         self.all.iter().map(|(_, account)| account)
     }
 
-    /// The accounts that have a push subscription.
-    pub fn push_subscribers(&self) -> impl Iterator<Item = &Arc<Account>> {
-        self.push_subscribers.iter().filter_map(|id| self.all.get(id))
-    }
-
-    /// The names of the accounts that sell in an auction. While the caller keeps the `Arc`, a change replaces it.
+    /// See [`PushSubscribers::changes`].
     #[must_use]
-    pub fn sellers(&self) -> &Arc<SellerNames> {
-        &self.sellers
+    pub fn push_changes(&self, term: u64, after: Option<&PushCursor>) -> PushChanges {
+        self.push_subscribers.changes(term, after)
     }
 
     /// Applies an account command.
     pub fn apply(&mut self, command: &AccountCommand) -> AccountResult {
-        if !command.op.is_within_limits() {
-            return Err(AccountError::TooLong);
+        let mut stored = self.all.get(&command.account).cloned();
+        let result = command.apply_to(&mut stored);
+        self.push_subscribers.update(&command.account, stored.as_ref());
+        match stored {
+            Some(account) => self.all.insert(command.account.clone(), account),
+            None => self.all.remove(&command.account),
         }
-        let mut account = match (self.all.get(&command.account), &command.op) {
-            (Some(known), _) => (**known).clone(),
-            (None, AccountOp::SignIn { .. } | AccountOp::Link(LinkOp::SetAlias { .. })) => {
-                Account::new(&command.account, command.now_ms)
-            }
-            (None, _) => return Err(AccountError::NotFound),
-        };
-        let result = account.apply(&command.op, command.now_ms);
-        let account = Arc::new(account);
-        if account.has_push_subscription() {
-            self.push_subscribers.insert(account.id.clone());
-            self.push_log.record(&account.id);
-        } else if self.push_subscribers.remove(&account.id) {
-            self.push_log.record(&account.id);
-        }
-        let seller_name = account.seller_name();
-        if self.sellers.get(&account.id) != seller_name {
-            let sellers = Arc::make_mut(&mut self.sellers);
-            match seller_name {
-                Some(name) => sellers.insert(account.id.clone(), name.clone()),
-                None => sellers.remove(&account.id),
-            };
-        }
-        if account.is_empty() {
-            self.all.remove(&command.account);
-        } else {
-            // Stored even after a rejection, which may have revoked a session.
-            self.all.insert(command.account.clone(), account.clone());
-        }
-        result.map(|()| account)
+        result
     }
 
     /// The checksum of all accounts. Zero if there are none.

@@ -62,7 +62,7 @@ mod tests {
                 now_ms: 1,
                 op,
             });
-            (result.map(|_| ()), accounts.push_subscribers().count())
+            (result.map(|_| ()), accounts.push_changes(1, None).accounts.len())
         };
         let sign_in = AccountOp::SignIn {
             issuer: "https://id.example".into(),

@@ -2,7 +2,7 @@
 //!
 //! The log is local to a replica, and is in neither snapshots nor digests.
 
-use super::{Account, Accounts};
+use super::Account;
 use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
@@ -16,6 +16,7 @@ const LOG_MAX: usize = 4_096;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PushCursor {
     term: u64,
+    generation: u64,
     revision: usize,
 }
 
@@ -36,13 +37,13 @@ pub type PushCursors = BTreeMap<u32, PushCursor>;
 pub type PushChangesByShard = BTreeMap<u32, PushChanges>;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct PushLog {
+struct PushLog {
     revision: usize,
     newest_first: VecDeque<Id>,
 }
 
 impl PushLog {
-    pub(super) fn record(&mut self, account: &Id) {
+    fn record(&mut self, account: &Id) {
         self.revision += 1;
         self.newest_first.truncate(LOG_MAX - 1);
         self.newest_first.push_front(account.clone());
@@ -54,19 +55,52 @@ impl PushLog {
     }
 }
 
-impl Accounts {
+/// A shard's accounts that have a push subscription, and the log of their changes.
+#[derive(Clone, Debug, Default)]
+pub struct PushSubscribers {
+    generation: u64,
+    accounts: BTreeMap<Id, Arc<Account>>,
+    log: PushLog,
+}
+
+impl PushSubscribers {
+    /// Indexes the subscribers among `accounts`. The cursors of another `generation` of the index are not valid for it.
+    pub fn new(generation: u64, accounts: impl IntoIterator<Item = Arc<Account>>) -> PushSubscribers {
+        let subscribers = accounts.into_iter().filter(|account| account.has_push_subscription());
+        PushSubscribers {
+            generation,
+            accounts: subscribers.map(|account| (account.id.clone(), account)).collect(),
+            log: PushLog::default(),
+        }
+    }
+
+    /// Records an account's new state, which is `None` if it was deleted.
+    pub fn update(&mut self, id: &Id, account: Option<&Arc<Account>>) {
+        if let Some(subscriber) = account.filter(|account| account.has_push_subscription()) {
+            self.accounts.insert(id.clone(), subscriber.clone());
+            self.log.record(id);
+        } else if self.accounts.remove(id).is_some() {
+            self.log.record(id);
+        }
+    }
+
     /// The subscribers that have changed since `after`, on the leader of `term`.
     #[must_use]
-    pub fn push_changes(&self, term: u64, after: Option<&PushCursor>) -> PushChanges {
-        let after = after.filter(|after| after.term == term);
-        let changed = after.and_then(|after| self.push_log.after(after.revision));
-        let ids = changed.as_ref().unwrap_or(&self.push_subscribers);
-        let subscriber = |id: &Id| self.get(id).filter(|account| account.has_push_subscription()).cloned();
-        let revision = self.push_log.revision;
+    pub fn changes(&self, term: u64, after: Option<&PushCursor>) -> PushChanges {
+        let after = after.filter(|after| after.term == term && after.generation == self.generation);
+        let changed = after.and_then(|after| self.log.after(after.revision));
+        let with_account = |id: &Id| (id.clone(), self.accounts.get(id).cloned());
         PushChanges {
-            cursor: PushCursor { term, revision },
+            cursor: PushCursor {
+                term,
+                generation: self.generation,
+                revision: self.log.revision,
+            },
             is_complete: changed.is_none(),
-            accounts: ids.iter().map(|id| (id.clone(), subscriber(id))).collect(),
+            accounts: match changed {
+                Some(ids) => ids.iter().map(with_account).collect(),
+                None => self.accounts.keys().map(with_account).collect(),
+            },
         }
     }
 }
@@ -77,15 +111,16 @@ mod tests {
 
     #[test]
     fn a_cursor_of_another_term_or_beyond_the_log_gets_all_subscribers() {
-        let mut accounts = Accounts::default();
-        let cursor = accounts.push_changes(1, None).cursor;
-        assert!(accounts.push_changes(2, Some(&cursor)).is_complete);
+        let mut subscribers = PushSubscribers::default();
+        let cursor = subscribers.changes(1, None).cursor;
+        assert!(subscribers.changes(2, Some(&cursor)).is_complete);
+        assert!(PushSubscribers::new(1, []).changes(1, Some(&cursor)).is_complete);
         for _ in 0..=LOG_MAX {
-            assert!(accounts.push_log.newest_first.len() <= LOG_MAX);
-            accounts.push_log.record(&Id::parse("ann").unwrap());
+            assert!(subscribers.log.newest_first.len() <= LOG_MAX);
+            subscribers.log.record(&Id::parse("ann").unwrap());
         }
-        let caught_up = accounts.push_changes(1, Some(&cursor));
+        let caught_up = subscribers.changes(1, Some(&cursor));
         assert!(caught_up.is_complete);
-        assert!(!accounts.push_changes(1, Some(&caught_up.cursor)).is_complete);
+        assert!(!subscribers.changes(1, Some(&caught_up.cursor)).is_complete);
     }
 }
