@@ -3,7 +3,7 @@
 //! Drives, ZFS and btrfs report damage as EIO instead of returning wrong bytes. The error recurs after every restart,
 //! so callers treat it like a failed checksum.
 
-use super::{Disk, DiskFile, OsDisk, read_exact_at};
+use super::{Disk, DiskFile, OsDisk, read_exact_at, sparse::SparseFile};
 use rustix::io::Errno;
 use std::{io, ops::Range, path::Path};
 
@@ -30,6 +30,8 @@ pub fn classify(path: &Path, error: io::Error) -> io::Error {
 pub struct SalvagedFile {
     /// As long as the file.
     pub bytes: Vec<u8>,
+    /// All bytes from this offset on are readable and zero.
+    pub data_end: usize,
     /// The unreadable byte ranges, in order.
     pub bad_sectors: Vec<Range<usize>>,
 }
@@ -37,8 +39,14 @@ pub struct SalvagedFile {
 /// Reads a whole file, skipping bad sectors. Fails with EIO if the file is unreadable as a whole.
 pub fn salvage(disk: &impl Disk, path: &Path) -> io::Result<SalvagedFile> {
     let mut bad_sectors = Vec::new();
-    let file = match disk.read(path) {
-        Ok(bytes) => return Ok(SalvagedFile { bytes, bad_sectors }),
+    let file = match disk.read_sparse(path) {
+        Ok(SparseFile { bytes, data_end }) => {
+            return Ok(SalvagedFile {
+                bytes,
+                data_end,
+                bad_sectors,
+            });
+        }
         Err(error) if is_bad_sector(&error) => disk.open(path).map_err(|_| error)?,
         Err(error) => return Err(error),
     };
@@ -53,7 +61,11 @@ pub fn salvage(disk: &impl Disk, path: &Path) -> io::Result<SalvagedFile> {
             result => result?,
         }
     }
-    Ok(SalvagedFile { bytes, bad_sectors })
+    Ok(SalvagedFile {
+        data_end: bytes.len(),
+        bytes,
+        bad_sectors,
+    })
 }
 
 /// Describes the damage to a small text file, if reading it gives EIO or anything but text. Blocks.

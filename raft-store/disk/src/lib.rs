@@ -17,6 +17,7 @@ pub mod bad_sector;
 pub mod faulty;
 #[cfg(feature = "sim")]
 pub mod slow;
+pub mod sparse;
 
 use rustix::{fs::FallocateFlags, io::Errno};
 use std::{
@@ -36,6 +37,10 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn list_dir(&self, dir: &Path) -> io::Result<Vec<String>>;
     /// Reads a whole file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
+    /// Like `read`, for a file that is mostly preallocated space.
+    fn read_sparse(&self, path: &Path) -> io::Result<sparse::SparseFile> {
+        self.read(path).map(Into::into)
+    }
     /// Creates a file, truncating any existing one.
     fn create(&self, path: &Path) -> io::Result<Self::File>;
     /// Opens an existing file for reading and writing.
@@ -171,6 +176,10 @@ impl Disk for AnyDisk {
         delegate!(self, read(path))
     }
 
+    fn read_sparse(&self, path: &Path) -> io::Result<sparse::SparseFile> {
+        delegate!(self, read_sparse(path))
+    }
+
     fn create(&self, path: &Path) -> io::Result<AnyFile> {
         match self {
             AnyDisk::Os => OsDisk.create(path).map(AnyFile::Os),
@@ -265,6 +274,11 @@ impl Disk for OsDisk {
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         std::fs::read(path)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn read_sparse(&self, path: &Path) -> io::Result<sparse::SparseFile> {
+        sparse::read(path)
     }
 
     fn create(&self, path: &Path) -> io::Result<File> {

@@ -413,6 +413,12 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     tasks.spawn_boxed(compaction::run(inner.context.wal.clone(), options.raft.clone(), groups));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
+    let wal = inner.context.wal.clone();
+    tasks.spawn_boxed(compaction::segments::run(
+        wal,
+        options.wal.segment_bytes,
+        groups.clone(),
+    ));
     tasks.spawn_boxed(pager::run(options.raft.cold_after, groups));
     let weak = Arc::downgrade(inner);
     tasks.spawn_boxed(liveness::run(inner.liveness.clone(), move |seen| {

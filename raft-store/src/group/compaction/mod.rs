@@ -19,6 +19,7 @@
 
 mod budget;
 pub(crate) mod scrub;
+pub(crate) mod segments;
 
 use crate::{config::RaftOptions, group::Group, metrics, storage::wal::Wal};
 use budget::{Compaction, LogSize};

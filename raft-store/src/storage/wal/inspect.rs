@@ -328,7 +328,7 @@ fn list(segment_dir: &Path) -> Result<Vec<(u64, PathBuf)>, WalError> {
 /// The position of the tail segment: the last one, or the one before it if the last is blank.
 fn tail_position(segments: &[(u64, PathBuf)]) -> Result<usize, WalError> {
     let blank = match segments {
-        [.., _, (_, last)] => recover::is_blank(&load(last)?),
+        [.., _, (_, last)] => recover::is_blank_file(&OsDisk, last)?,
         _ => false,
     };
     Ok(segments.len().saturating_sub(1 + usize::from(blank)))
@@ -369,7 +369,7 @@ fn for_each_segment(
             continue;
         };
         let mut shards = BTreeSet::new();
-        let Ok(end) = scanner.scan(&file, &header, is_tail, |item| {
+        let Ok(end) = scanner.scan(&file, file.len(), &header, is_tail, |item| {
             match item {
                 ScanItem::Record(found) => {
                     line.records += 1;
@@ -420,7 +420,7 @@ pub fn dump(dir: &Path, shard: Option<u32>, emit: &mut dyn FnMut(RecordSummary) 
             }
             continue;
         };
-        let walked = scanner.scan(&file, &header, i >= tail, |item| {
+        let walked = scanner.scan(&file, file.len(), &header, i >= tail, |item| {
             let line = match item {
                 ScanItem::Corrupt { from, to } => summarize_corruption(*seq, from, to),
                 ScanItem::Record(found)

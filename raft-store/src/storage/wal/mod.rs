@@ -157,6 +157,17 @@ struct WriteQueue {
     closed: bool,
 }
 
+/// What a start would have to read.
+#[derive(Clone, Debug)]
+pub(crate) struct WalUsage {
+    /// The number of segments before the current one.
+    pub(crate) sealed: usize,
+    /// The groups with live entries in the oldest of those.
+    pub(crate) pinning_oldest: Vec<u32>,
+    /// The used part of the current segment.
+    pub(crate) current_bytes: u64,
+}
+
 struct WalShared {
     queue: Mutex<WriteQueue>,
     wake: Condvar,
@@ -165,8 +176,8 @@ struct WalShared {
     wake_task: tokio::sync::Notify,
     permits: Arc<Semaphore>,
     failed: watch::Sender<Option<String>>,
-    /// Groups with live entries in the oldest segment, if there are more segments than `segments_soft`.
-    pinning_groups: Mutex<Vec<u32>>,
+    usage: Mutex<WalUsage>,
+    segments_soft: usize,
     /// Personal data may have been written since `take_erasable`.
     has_erasable: AtomicBool,
     disk_status: Arc<DiskStatus>,
@@ -255,7 +266,8 @@ impl Wal {
             wake_task: tokio::sync::Notify::new(),
             permits: Arc::new(Semaphore::new(options.queue.max(1))),
             failed: watch::channel(None).0,
-            pinning_groups: Mutex::new(Vec::new()),
+            usage: Mutex::new(writer.usage()),
+            segments_soft: options.segments_soft,
             // Recovered segments may hold some.
             has_erasable: AtomicBool::new(true),
             disk_status,
@@ -382,7 +394,17 @@ impl Wal {
 
     /// The groups that pin the oldest segment while there are more than `segments_soft`.
     pub(crate) fn pinning_groups(&self) -> Vec<u32> {
-        self.shared.pinning_groups.lock().clone()
+        let usage = self.usage();
+        if usage.sealed >= self.shared.segments_soft {
+            usage.pinning_oldest
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// The segments as of the last batch.
+    pub(crate) fn usage(&self) -> WalUsage {
+        self.shared.usage.lock().clone()
     }
 
     /// Flushes the queue and stops the writer. Blocks on disk I/O.

@@ -27,7 +27,9 @@ use super::{
     group_index::{self, GroupIndex},
     integrity::IntegrityCheck,
     mutants::{self, WalMutant},
-    record::{MAX_COUNTER, ParsedRecord, RecordKind, RecordMeta, SegmentFormat, SegmentHeader, WalRecord},
+    record::{
+        MAX_COUNTER, ParsedRecord, RecordKind, RecordMeta, SEGMENT_HEADER_LEN, SegmentFormat, SegmentHeader, WalRecord,
+    },
     scan::{ScanItem, SegmentScanner},
     segment::{
         self, Segment,
@@ -88,6 +90,8 @@ pub(super) struct TailSegment {
     pub(super) offset: usize,
     pub(super) torn: bool,
     pub(super) len: usize,
+    /// The file has only zeros from here on.
+    data_end: usize,
 }
 
 impl TailSegment {
@@ -201,7 +205,7 @@ impl<F: DiskFile> RecoveredWal<F> {
             meta,
         );
         if !mutants::is_enabled(WalMutant::TornTailNotZeroed) {
-            file.write_at(&vec![0; tail.len.saturating_sub(tail.offset)], tail.offset as u64)?;
+            file.write_at(&vec![0; tail.data_end.saturating_sub(tail.offset)], tail.offset as u64)?;
             file.sync()?;
         }
         file.write_at(&bytes, tail.offset as u64)?;
@@ -292,7 +296,7 @@ fn replay(
         },
     };
     let blank = match segments {
-        [.., _, (_, last)] => is_blank(&load(disk, last)?.bytes).then(|| last.clone()),
+        [.., _, (_, last)] => is_blank_file(disk, last)?.then(|| last.clone()),
         _ => None,
     };
     let tail = segments.len().saturating_sub(1 + usize::from(blank.is_some()));
@@ -302,11 +306,15 @@ fn replay(
             replay.integrity.note_loss(path, 0);
             replay.previous_format = None;
         }
-        let SalvagedFile { bytes, bad_sectors } = load(disk, path)?;
+        let SalvagedFile {
+            bytes,
+            data_end,
+            bad_sectors,
+        } = load(disk, path)?;
         if !bad_sectors.is_empty() {
             tracing::error!(path = %path.display(), ?bad_sectors, "a WAL segment has unreadable sectors (EIO); check the disk");
         }
-        let has_footer = replay.segment(*seq, path, bytes, i >= tail)?;
+        let has_footer = replay.segment(*seq, path, bytes, data_end, i >= tail)?;
         if let Some(tail) = &mut replay.out.tail {
             tail.check_bad_sectors(&bad_sectors)?;
         }
@@ -328,6 +336,12 @@ fn replay(
     replay.out.has_tally = replay.integrity.has_baseline;
     replay.out.corrupt = replay.integrity.finish(&replay.out.group_index)?;
     Ok(replay.out)
+}
+
+pub(super) fn is_blank_file(disk: &impl Disk, path: &Path) -> Result<bool, WalError> {
+    let file = load(disk, path)?;
+    let used = file.data_end.max(SEGMENT_HEADER_LEN).min(file.bytes.len());
+    Ok(is_blank(&file.bytes[..used]))
 }
 
 /// Whether the segment has a valid header and only zeros after it.
@@ -366,7 +380,14 @@ struct Replay<'a, 'b> {
 
 impl Replay<'_, '_> {
     /// Replays one segment. Returns whether it has a footer.
-    fn segment(&mut self, seq: u64, path: &Path, file: Vec<u8>, is_tail: bool) -> Result<bool, WalError> {
+    fn segment(
+        &mut self,
+        seq: u64,
+        path: &Path,
+        file: Vec<u8>,
+        data_end: usize,
+        is_tail: bool,
+    ) -> Result<bool, WalError> {
         let file = Bytes::from(file);
         let header = match SegmentHeader::parse(&file) {
             Ok(header) => header,
@@ -395,7 +416,7 @@ impl Replay<'_, '_> {
         }
         self.out.group_index.pins.entry(seq).or_default();
         let mut scanner = self.out.scanner;
-        let end = scanner.scan(&file, &header, is_tail, |item| match item {
+        let end = scanner.scan(&file, data_end, &header, is_tail, |item| match item {
             ScanItem::Record(found) => self.record(seq, path, &file, found),
             ScanItem::Corrupt { from, .. } => {
                 self.integrity.note_loss(path, from);
@@ -430,6 +451,7 @@ impl Replay<'_, '_> {
                 offset: end.offset,
                 torn: end.torn,
                 len: file.len(),
+                data_end,
             });
         }
         Ok(end.has_footer)

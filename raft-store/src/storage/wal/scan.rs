@@ -20,6 +20,7 @@ use super::{
     mutants::{self, WalMutant},
     record::{self, ParsedRecord, RecordKind, SegmentHeader},
 };
+use std::ops::Range;
 
 /// One item of a scan: a record or a corrupt range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,10 +58,12 @@ impl SegmentScanner {
         self.last.map_or(1, |(batch, _)| batch.saturating_add(1))
     }
 
-    /// Scans one segment into `sink`. Only the last segment (`is_tail`) can have a torn end.
+    /// Scans one segment into `sink`. Only the last segment (`is_tail`) can have a torn end. The caller knows that
+    /// `file` has only zeros from `data_end` on, so no record starts there.
     pub(super) fn scan<E>(
         &mut self,
         file: &[u8],
+        data_end: usize,
         header: &SegmentHeader,
         is_tail: bool,
         mut sink: impl FnMut(ScanItem) -> Result<(), E>,
@@ -82,7 +85,7 @@ impl SegmentScanner {
                 }
                 sink(ScanItem::Record(found))?;
             }
-            match self.end_of_corruption(file, header, end.offset, is_tail) {
+            match self.end_of_corruption(file, header, end.offset..data_end, is_tail) {
                 Some(to) => {
                     sink(ScanItem::Corrupt { from: end.offset, to })?;
                     end.offset = to;
@@ -90,13 +93,19 @@ impl SegmentScanner {
                 None => break,
             }
         }
-        let rest = file.get(end.offset..).unwrap_or_default();
+        let rest = file.get(end.offset..data_end).unwrap_or_default();
         end.torn = self.last.is_some_and(|(_, last)| !last) || rest.iter().any(|byte| *byte != 0);
         Ok(end)
     }
 
-    /// If the unreadable range at `at` is corruption, returns the offset of the next valid record.
-    fn end_of_corruption(&self, file: &[u8], header: &SegmentHeader, at: usize, is_tail: bool) -> Option<usize> {
+    /// If the unreadable range that `rest` begins with is corruption, returns the offset of the next valid record.
+    fn end_of_corruption(
+        &self,
+        file: &[u8],
+        header: &SegmentHeader,
+        rest: Range<usize>,
+        is_tail: bool,
+    ) -> Option<usize> {
         let durable = match self.last {
             _ if is_tail && mutants::is_enabled(WalMutant::CorruptionTreatedAsTorn) => return None,
             _ if !is_tail => 0,
@@ -105,7 +114,7 @@ impl SegmentScanner {
             None => header.batch.max(1).saturating_add(1),
         };
         let valid_records = || {
-            let offsets = (at..file.len()).step_by(8);
+            let offsets = rest.clone().step_by(8);
             offsets.filter_map(|at| record::parse(file, at, header.format))
         };
         let first = valid_records().next()?;

@@ -9,7 +9,7 @@
 //! I/O errors are never retried; see `wal`.
 
 use super::{
-    WalError, WalOptions, WalShared, WriteCallback, WriteOp, WriteQueue,
+    WalError, WalOptions, WalShared, WalUsage, WriteCallback, WriteOp, WriteQueue,
     disk_status::DiskStatus,
     group_index::GroupIndex,
     mutants::{self, WalMutant},
@@ -152,7 +152,7 @@ impl<D: Disk> WalWriter<D> {
                 self.fail(shared, &error);
                 return;
             }
-            *shared.pinning_groups.lock() = self.pinning_groups();
+            *shared.usage.lock() = self.usage();
             crate::metrics::wal_segments(self.group_index.pins.len());
         }
     }
@@ -409,12 +409,13 @@ impl<D: Disk> WalWriter<D> {
         Ok(())
     }
 
-    fn pinning_groups(&self) -> Vec<u32> {
-        match self.group_index.pins.first_key_value() {
-            Some((_, groups)) if self.group_index.pins.len() > self.options.segments_soft => {
-                groups.keys().copied().collect()
-            }
-            _ => Vec::new(),
+    pub(super) fn usage(&self) -> WalUsage {
+        let sealed = self.group_index.pins.range(..self.current.header.seq);
+        let oldest = sealed.clone().next();
+        WalUsage {
+            sealed: sealed.count(),
+            pinning_oldest: oldest.map_or_else(Vec::new, |(_, groups)| groups.keys().copied().collect()),
+            current_bytes: self.offset,
         }
     }
 
@@ -448,7 +449,7 @@ impl WalWriter<SlowDisk> {
                 self.fail(&shared, &error);
                 return;
             }
-            *shared.pinning_groups.lock() = self.pinning_groups();
+            *shared.usage.lock() = self.usage();
         }
     }
 
