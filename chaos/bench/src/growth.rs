@@ -12,14 +12,20 @@ mod push_sink;
 mod reads;
 mod report;
 mod site;
+mod targets;
 mod user;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
+use cache::CachedSite;
 use footprint::Footprint;
+use harness::cluster;
 use report::Measurement;
 use serde_json::{Value, json};
-use site::Site;
-use std::time::Duration;
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+use targets::Targets;
 
 pub(crate) use cache::SiteOptions;
 
@@ -37,11 +43,40 @@ pub(crate) struct GrowthOptions {
     /// Accounts that are added to find the disk and memory of one.
     #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u32).range(1..))]
     extra_accounts: u32,
+    /// Run only these parts, separated by commas.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Part>,
+    /// A build of release 0.4.0, with which the CPU time of a restore is compared.
+    #[arg(long, value_name = "FILE")]
+    release_binary: Option<PathBuf>,
+    /// An earlier build, with which the CPU time of a bid and of a sale is compared.
+    #[arg(long, value_name = "FILE")]
+    earlier_binary: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Part {
+    /// CPU time and bytes read at a start, and memory when idle.
+    Start,
+    /// CPU time and peak memory of a restore.
+    Restore,
+    /// Bytes written and backed up in a quiet hour.
+    QuietHour,
+    /// CPU time of a bid and of a sale.
+    Trade,
+    /// The cost of each request, and the size of an order and of an account.
+    Reads,
+}
+
+impl GrowthOptions {
+    fn has(&self, part: Part) -> bool {
+        self.only.is_empty() || self.only.contains(&part)
+    }
 }
 
 /// Fills a site unless it is cached, and returns where it is.
 pub(crate) async fn aged_site(options: &SiteOptions) -> Result<Value> {
-    let cached = Box::pin(cache::get_or_fill(options)).await?;
+    let cached = Box::pin(cache::get_or_fill(options, &cluster::binary()?)).await?;
     Ok(json!({
         "bench": "aged-site", "sales": options.sales, "seed": options.seed, "nodes": options.nodes,
         "accounts": cached.manifest.contents.accounts, "dir": cached.dir,
@@ -54,36 +89,80 @@ pub(crate) async fn growth(options: &GrowthOptions) -> Result<Value> {
         sales: options.site.sales * options.factor,
         ..options.site.clone()
     };
-    let duration = Duration::from_secs(options.seconds);
-    let small = Box::pin(measure(&options.site, duration))
-        .await
-        .context("measuring the smaller site")?;
-    let large = Box::pin(measure(&larger, duration))
-        .await
-        .context("measuring the larger site")?;
-    let cached = Box::pin(cache::get_or_fill(&options.site)).await?;
-    let copy = cached.copy()?;
-    let mut site = Site::create(copy.path(), &cached.manifest.layout).await?;
-    let account = Box::pin(Footprint::of_account(&mut site, options.extra_accounts as usize)).await?;
+    let binary = cluster::binary()?;
+    let release_binary = options.release_binary.as_deref().filter(|_| options.has(Part::Restore));
+    let earlier_binary = options.earlier_binary.as_deref().filter(|_| options.has(Part::Trade));
+    ensure!(
+        earlier_binary.is_some() || !options.only.contains(&Part::Trade),
+        "--only trade needs --earlier-binary"
+    );
+    let (small, large, release, earlier) = tokio::try_join!(
+        Box::pin(cache::get_or_fill(&options.site, &binary)),
+        Box::pin(cache::get_or_fill(&larger, &binary)),
+        baseline(&larger, release_binary),
+        baseline(&larger, earlier_binary),
+    )?;
     let mut results = json!({"bench": "growth", "seed": larger.seed, "nodes": larger.nodes});
-    report::add_sizes(&mut results, &small, &large, &account);
-    report::add_costs(&mut results, &small, &large);
+    for (size, site) in [("small", &small), ("large", &large)] {
+        results[format!("sales_{size}")] = json!(site.sales);
+        results[format!("accounts_{size}")] = json!(site.manifest.contents.accounts);
+    }
+    let mut targets = Targets::new(&mut results);
+    if options.has(Part::Start) {
+        Box::pin(targets.measure_starts(&small, &large)).await?;
+    }
+    if options.has(Part::Restore) {
+        targets.measure_restores(&small, &large, release.as_ref()).await?;
+    }
+    if options.has(Part::QuietHour) {
+        targets.measure_quiet_hours(&small, &large).await?;
+    }
+    match &earlier {
+        Some(earlier) => targets.measure_trade(earlier, &large).await?,
+        None if options.has(Part::Trade) => eprintln!("bids and sales are not compared without --earlier-binary"),
+        None => {}
+    }
+    if options.has(Part::Reads) {
+        Box::pin(compare_reads(&mut results, options, &small, &large)).await?;
+    }
     Ok(results)
 }
 
-async fn measure(options: &SiteOptions, duration: Duration) -> Result<Measurement> {
-    let cached = Box::pin(cache::get_or_fill(options)).await?;
+async fn baseline(options: &SiteOptions, binary: Option<&Path>) -> Result<Option<CachedSite>> {
+    let Some(binary) = binary else { return Ok(None) };
+    Box::pin(cache::get_or_fill(options, binary)).await.map(Some)
+}
+
+async fn compare_reads(
+    results: &mut Value,
+    options: &GrowthOptions,
+    small: &CachedSite,
+    large: &CachedSite,
+) -> Result<()> {
+    let duration = Duration::from_secs(options.seconds);
+    let of_small = Box::pin(measure(small, duration))
+        .await
+        .context("measuring the smaller site")?;
+    let of_large = Box::pin(measure(large, duration))
+        .await
+        .context("measuring the larger site")?;
+    report::add_costs(results, &of_small, &of_large);
+    let (_dir, mut site) = small.open_copy().await?;
+    let account = Box::pin(Footprint::of_account(&mut site, options.extra_accounts as usize)).await?;
+    report::add_sizes(results, &of_small, &of_large, &account);
+    Ok(())
+}
+
+async fn measure(cached: &CachedSite, duration: Duration) -> Result<Measurement> {
     let contents = &cached.manifest.contents;
-    let copy = cached.copy()?;
-    eprintln!("measuring the site with {} sales", options.sales);
-    let mut site = Site::create(copy.path(), &cached.manifest.layout).await?;
-    site.operator.clone_from(&contents.operator);
+    eprintln!("measuring the reads of the site with {} sales", cached.sales);
+    let (_dir, mut site) = cached.open_copy().await?;
     let footprint = Footprint::after_start(&mut site).await?;
     let reads = Box::pin(reads::measure(&site, contents, duration)).await?;
     site.stop().await?;
     let rebuild_mib = footprint::rebuild_extra_mib(&mut site).await?;
     Ok(Measurement {
-        sales: options.sales,
+        sales: cached.sales,
         accounts: contents.accounts,
         footprint,
         rebuild_mib,

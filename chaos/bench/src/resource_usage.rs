@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     fs,
+    process::{Output, Stdio},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -134,6 +135,22 @@ pub(crate) fn peak_rss_mib(pid: u32) -> Result<f64> {
     status_mib(pid, "VmHWM:")
 }
 
+/// Runs a command, and returns its standard output and its largest resident set.
+pub(crate) async fn output_and_peak_mib(command: &mut tokio::process::Command) -> Result<(Output, f64)> {
+    const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
+    let child = command.stdout(Stdio::piped()).spawn()?;
+    let pid = child.id().context("the command has exited")?;
+    let mut peak_mib = 0.0;
+    let mut output = std::pin::pin!(child.wait_with_output());
+    // The kernel keeps the peak, but only while the process lives.
+    loop {
+        match tokio::time::timeout(SAMPLE_INTERVAL, &mut output).await {
+            Ok(output) => return Ok((output?, peak_mib)),
+            Err(_) => peak_mib = peak_rss_mib(pid).unwrap_or(peak_mib),
+        }
+    }
+}
+
 /// The resident set without mapped files, which the kernel can reclaim.
 pub(crate) fn anonymous_mib(pid: u32) -> Result<f64> {
     status_mib(pid, "RssAnon:")
@@ -177,7 +194,7 @@ pub(crate) fn round1(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
 }
 
-fn ticks(pid: u32) -> Result<u64> {
+pub(crate) fn ticks(pid: u32) -> Result<u64> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat")).with_context(|| format!("process {pid} is gone"))?;
     parse_ticks(&text).with_context(|| format!("/proc/{pid}/stat"))
 }

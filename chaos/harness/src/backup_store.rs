@@ -40,6 +40,13 @@ fn text_of(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8(output_of(command, &[])?)?)
 }
 
+/// Writes a new age secret key to `file`, and returns its public key.
+pub fn generate_identity(file: &Path) -> Result<String> {
+    local_cluster::write_private(file, &text_of(&mut Command::new("age-keygen"))?)?;
+    let recipient = text_of(Command::new("age-keygen").arg("-y").arg(file))?;
+    Ok(recipient.trim().into())
+}
+
 impl BackupStore {
     /// Downloads the server, unless it is installed.
     pub fn install(dir: &Path) -> Result<()> {
@@ -50,8 +57,7 @@ impl BackupStore {
     pub fn start(dir: &Path) -> Result<BackupStore> {
         let (service, identity) = (Service::new("s3", dir), dir.join("identity.txt"));
         text_of(&mut service.script("wipe"))?;
-        local_cluster::write_private(&identity, &text_of(&mut Command::new("age-keygen"))?)?;
-        let recipient = text_of(Command::new("age-keygen").arg("-y").arg(&identity))?;
+        let recipient = generate_identity(&identity)?;
         let exports = text_of(&mut service.script("start"))?;
         let exports = exports.lines().filter_map(|line| line.split_once('='));
         let exports: BTreeMap<_, _> = exports.collect();
@@ -66,7 +72,7 @@ impl BackupStore {
             region: export("REGION")?,
             key: export("KEY")?,
             secret: export("SECRET")?,
-            recipient: recipient.trim().into(),
+            recipient,
             identity,
             service,
         })

@@ -2,10 +2,10 @@
 
 use super::{
     fill::{Contents, fill},
-    site::{Layout, Site},
+    site::{Layout, Site, wait_for},
 };
 use anyhow::{Context as _, Result, ensure};
-use harness::{clock::wall_ms, cluster};
+use harness::clock::wall_ms;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::{
@@ -53,10 +53,20 @@ pub(super) struct Manifest {
 pub(super) struct CachedSite {
     pub(super) dir: PathBuf,
     pub(super) manifest: Manifest,
+    pub(super) binary: PathBuf,
+    pub(super) sales: u32,
 }
 
 impl CachedSite {
-    pub(super) fn copy(&self) -> Result<TempDir> {
+    /// Configures the site's nodes in `dir`, with whatever data that has.
+    pub(super) async fn open_in(&self, dir: &Path) -> Result<Site> {
+        let mut site = Site::create(dir, &self.manifest.layout, &self.binary).await?;
+        site.operator.clone_from(&self.manifest.contents.operator);
+        Ok(site)
+    }
+
+    /// A stopped copy. Copies share their ports, so only one can exist at a time.
+    pub(super) async fn open_copy(&self) -> Result<(TempDir, Site)> {
         let copy = tempfile::tempdir_in(self.dir.parent().context("the cache has no directory")?)?;
         let status = Command::new("cp")
             .arg("-a")
@@ -64,13 +74,13 @@ impl CachedSite {
             .arg(copy.path())
             .status()?;
         ensure!(status.success(), "copying {} failed", self.dir.display());
-        Ok(copy)
+        let site = self.open_in(copy.path()).await?;
+        Ok((copy, site))
     }
 }
 
-fn site_name(options: &SiteOptions) -> Result<String> {
-    let binary = cluster::binary()?;
-    let mut file = fs::File::open(&binary).with_context(|| format!("opening {}", binary.display()))?;
+fn site_name(options: &SiteOptions, binary: &Path) -> Result<String> {
+    let mut file = fs::File::open(binary).with_context(|| format!("opening {}", binary.display()))?;
     let mut hash = Sha256::new_with_prefix(SOURCES.concat());
     std::io::copy(&mut file, &mut hash)?;
     let build = u64::from_be_bytes(hash.finalize()[..8].try_into()?);
@@ -84,18 +94,24 @@ fn read_fresh_manifest(dir: &Path) -> Option<Manifest> {
 }
 
 /// The manifest is written last, so an interrupted fill starts over.
-pub(super) async fn get_or_fill(options: &SiteOptions) -> Result<CachedSite> {
-    let dir = std::path::absolute(options.cache.join(site_name(options)?))?;
+pub(super) async fn get_or_fill(options: &SiteOptions, binary: &Path) -> Result<CachedSite> {
+    let dir = std::path::absolute(options.cache.join(site_name(options, binary)?))?;
     fs::create_dir_all(&dir).with_context(|| format!("creating {}", dir.display()))?;
     let lock = fs::File::create(dir.with_extension("lock"))?;
-    lock.try_lock()
-        .with_context(|| format!("another run is filling {}", dir.display()))?;
+    let other_fill = format!("another run to fill {}", dir.display());
+    wait_for(&other_fill, async || Ok(lock.try_lock().is_ok())).await?;
+    let cached = |manifest| CachedSite {
+        dir: dir.clone(),
+        manifest,
+        binary: binary.into(),
+        sales: options.sales,
+    };
     if let Some(manifest) = read_fresh_manifest(&dir) {
-        return Ok(CachedSite { dir, manifest });
+        return Ok(cached(manifest));
     }
     fs::remove_dir_all(&dir)?;
     let layout = Layout::random(options.nodes.into())?;
-    let mut site = Site::create(&dir, &layout).await?;
+    let mut site = Site::create(&dir, &layout, binary).await?;
     let contents = Box::pin(fill(&mut site, options.seed, options.sales as usize)).await;
     let manifest = Manifest {
         filled_at_ms: wall_ms(),
@@ -103,5 +119,5 @@ pub(super) async fn get_or_fill(options: &SiteOptions) -> Result<CachedSite> {
         contents: contents.with_context(|| format!("filling {}", dir.display()))?,
     };
     local_cluster::write_private(&dir.join(MANIFEST), &serde_json::to_string(&manifest)?)?;
-    Ok(CachedSite { dir, manifest })
+    Ok(cached(manifest))
 }

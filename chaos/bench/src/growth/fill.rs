@@ -36,7 +36,8 @@ pub(super) async fn fill(site: &mut Site, seed: u64, sales: usize) -> Result<Con
     let tracked = plan.iter().find(|sale| sale.month == TRACKED_MONTH);
     site.start_in_past(history::days_ago(0)).await?;
     let mut users = User::sign_in_all(site, 0..history::account_count(sales)).await?;
-    let profiles = (0..users.len()).map(|account| set_up_account(&users, account, &site.push.origin));
+    let profiles =
+        (0..history::active_accounts(sales)).map(|account| set_up_account(&users, account, &site.push.origin));
     run_all(profiles).await?;
     let oldest_show = sell_in_show(&users, &plan[0]).await?;
     let order = users[BEST_BUYER].get(&format!("orders/{}", plan[0].lot)).await?;
@@ -93,7 +94,11 @@ async fn play_month(users: &mut [User], sales: &[Sale]) -> Result<()> {
     run_all(returning.map(|(_, user)| user.refresh())).await?;
     let users = &*users;
     sell_in_show(users, &sales[0]).await?;
-    run_all(sales[1..].iter().map(|sale| sell(users, sale))).await
+    sell_all(users, &sales[1..]).await
+}
+
+pub(super) async fn sell_all(users: &[User], sales: &[Sale]) -> Result<()> {
+    run_all(sales.iter().map(|sale| sell(users, sale))).await
 }
 
 async fn sell(users: &[User], sale: &Sale) -> Result<()> {

@@ -10,7 +10,7 @@ const FIRST_EXTRA_ACCOUNT: usize = 1_000_000_000;
 
 pub(super) struct Footprint {
     pub(super) archive_bytes: f64,
-    /// The archive, the snapshots and the cold store. The WAL is bounded, so it is left out.
+    /// The archive, the snapshots, the packs and the cold store. The WAL is bounded, so it is left out.
     pub(super) disk_bytes: f64,
     pub(super) memory_bytes: f64,
 }
@@ -24,22 +24,18 @@ fn allocated_bytes(path: &Path) -> Result<f64> {
     Ok(512.0 * metadata.blocks() as f64)
 }
 
-fn first_pid(site: &Site) -> Result<u32> {
-    site.nodes[0].pid().context("the node is not running")
-}
-
 impl Footprint {
     /// Starts a stopped site, and leaves it running.
     pub(super) async fn after_start(site: &mut Site) -> Result<Footprint> {
         let data = site.nodes[0].home.join("data");
         let size = |name: &str| allocated_bytes(&data.join(name));
         let archive_bytes = size("archive")?;
-        let disk_bytes = archive_bytes + size("raft/snapshots")? + size("raft/cold")?;
+        let disk_bytes = archive_bytes + size("raft")? - size("raft/wal")?;
         site.start().await?;
         Ok(Footprint {
             archive_bytes,
             disk_bytes,
-            memory_bytes: anonymous_mib(first_pid(site)?)? * 1_048_576.0,
+            memory_bytes: anonymous_mib(site.first_pid()?)? * 1_048_576.0,
         })
     }
 
@@ -63,12 +59,12 @@ impl Footprint {
 /// How much higher a stopped node's resident set peaks in a start without its archive than in a normal one.
 pub(super) async fn rebuild_extra_mib(site: &mut Site) -> Result<f64> {
     site.start().await?;
-    let normal_mib = peak_rss_mib(first_pid(site)?)?;
+    let normal_mib = peak_rss_mib(site.first_pid()?)?;
     site.stop().await?;
     fs::remove_dir_all(site.nodes[0].home.join("data/archive"))?;
     site.start().await?;
     site.wait_until_quiet().await?;
-    let rebuild_mib = peak_rss_mib(first_pid(site)?)?;
+    let rebuild_mib = peak_rss_mib(site.first_pid()?)?;
     let visitor = User::sign_in(site, "visitor", 0).await?;
     let found = visitor.get("search?q=astrolabe").await?;
     ensure!(

@@ -9,6 +9,7 @@ pub(super) const REGULARS: usize = 100;
 pub(super) const LARGE_SELLER: usize = 0;
 pub(super) const BEST_BUYER: usize = SELLERS;
 const SALES_PER_OCCASIONAL_BUYER: usize = 5;
+const SALES_PER_ACCOUNT: usize = 2;
 
 /// No other title has its rare words.
 const OLDEST_TITLE: &str = "Vintage brass astrolabe 조선 혼천의";
@@ -40,7 +41,13 @@ pub(super) struct Sale {
     pub(super) is_rated: bool,
 }
 
+/// Members who never buy make the number proportional to the sales, from 400 sales on.
 pub(super) fn account_count(sales: usize) -> usize {
+    active_accounts(sales).max(sales / SALES_PER_ACCOUNT)
+}
+
+/// The number of sellers and buyers.
+pub(super) fn active_accounts(sales: usize) -> usize {
     SELLERS + REGULARS + sales.div_ceil(SALES_PER_OCCASIONAL_BUYER)
 }
 
@@ -85,6 +92,17 @@ pub(super) fn plan(seed: u64, sales: usize) -> Vec<Sale> {
         is_rated: rng.chance(30),
     };
     (0..sales).map(sale).collect()
+}
+
+/// Sales that follow the year, and are the same on a site of any size.
+pub(super) fn later_sales(count: usize) -> Vec<Sale> {
+    let mut sales = plan(0, count);
+    for (n, sale) in sales.iter_mut().enumerate() {
+        // Generated ids do not sort after the existing ones, so neither do these.
+        sale.lot = format!("lot-{}-later", n * 7_919 % 10_007);
+        sale.tracking = format!("7889{n:09}");
+    }
+    sales
 }
 
 #[cfg(test)]

@@ -35,7 +35,6 @@ pub(super) fn add_sizes(results: &mut Value, small: &Measurement, large: &Measur
     results["memory_bytes_per_account"] = json!(account.memory_bytes.round());
     let mut missed = 0;
     for (size, site) in [("small", small), ("large", large)] {
-        results[format!("sales_{size}")] = json!(site.sales);
         results[format!("rebuild_extra_mib_{size}")] = json!(round1(site.rebuild_mib));
         results[format!("joins_per_s_{size}")] = json!(site.reads.page_load.per_s.round());
         for &(kind, is_found) in &site.reads.finds_oldest {

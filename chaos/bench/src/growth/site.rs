@@ -2,12 +2,9 @@
 
 use super::{cost::ThreadTimes, push_sink::PushSink};
 use crate::overload::metrics::Metrics;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use fake_login::FakeLogin;
-use harness::{
-    clock::find_faketime,
-    cluster::{self, PORT_RANGE},
-};
+use harness::{clock::find_faketime, cluster::PORT_RANGE};
 use local_cluster::{INITIAL_MEMBERS, Node, NodeConfig, Ports, Signal};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -18,7 +15,7 @@ use std::{
 };
 use tokio::time::sleep;
 
-const SHARDS: u32 = 4;
+pub(super) const SHARDS: u32 = 4;
 const TIMEOUT: Duration = Duration::from_secs(600);
 const PORT_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -26,6 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const QUIET_PERIOD: Duration = Duration::from_millis(1_200);
 /// The most that a node without work uses in that period. Indexing has no counter, so this detects it.
 const QUIET_CPU: Duration = Duration::from_millis(200);
+/// What a node logs at the end of a scrub round.
+const SCRUBBED: &str = "scrubbed erased data";
 const WORK_COUNTERS: [&str; 3] = [
     "rushroom_commerce_jobs_total",
     "rushroom_node_archived_events_total",
@@ -82,12 +81,16 @@ pub(super) struct Site {
     pub(super) http: reqwest::Client,
     /// The operator's account id, from the next start on.
     pub(super) operator: String,
+    /// More environment variables, from the next start on.
+    pub(super) variables: Vec<(&'static str, String)>,
     binary: PathBuf,
+    /// The scrub rounds of all nodes before their latest start.
+    earlier_scrub_rounds: usize,
 }
 
 impl Site {
     /// Configures the nodes in `dir` without starting them. Their data is kept.
-    pub(super) async fn create(dir: &Path, layout: &Layout) -> Result<Site> {
+    pub(super) async fn create(dir: &Path, layout: &Layout, binary: &Path) -> Result<Site> {
         layout.wait_for_free_ports().await?;
         let to_ports = |&[http, grpc, media, trunk]: &[u16; 4]| Ports {
             http,
@@ -115,7 +118,9 @@ impl Site {
             push: PushSink::start(layout.push_port).await?,
             http: client::tls::http().no_proxy().timeout(TIMEOUT).build()?,
             operator: String::new(),
-            binary: cluster::binary()?,
+            variables: Vec::new(),
+            binary: binary.into(),
+            earlier_scrub_rounds: 0,
         })
     }
 
@@ -139,10 +144,12 @@ impl Site {
     }
 
     async fn start_with(&mut self, variables: &[(&str, &str)]) -> Result<()> {
+        self.earlier_scrub_rounds = self.scrub_rounds();
         for node in &mut self.nodes {
             let mut command = Command::new(&self.binary);
             command
                 .envs(self.login.node_variables())
+                .envs(self.variables.iter().cloned())
                 .envs(variables.iter().copied());
             command.env("RUSHROOM_PUSH_SERVICES", &self.push.origin);
             command.env("RUSHROOM_AUTH_OPERATORS", &self.operator);
@@ -161,7 +168,7 @@ impl Site {
         Ok(())
     }
 
-    /// Moves a stopped site's records into snapshots, by running it briefly with a short snapshot interval.
+    /// Covers a stopped site's logs with snapshots, by running it briefly with a short snapshot interval.
     pub(super) async fn take_snapshots(&mut self) -> Result<()> {
         let started_at = SystemTime::now();
         self.start_with(&[("RUSHROOM_RAFT_SNAPSHOT_AFTER_S", "1")]).await?;
@@ -182,7 +189,30 @@ impl Site {
         self.stop().await
     }
 
+    fn scrub_rounds(&self) -> usize {
+        self.nodes
+            .iter()
+            .map(|node| node.read_log().matches(SCRUBBED).count())
+            .sum()
+    }
+
+    /// Waits for the round that each node begins a minute after its start. It must cover all writes so far.
+    pub(super) async fn wait_for_scrub_round(&self) -> Result<()> {
+        ensure!(
+            self.scrub_rounds() == self.earlier_scrub_rounds,
+            "the load did not finish before the first scrub round; use a machine that is less busy"
+        );
+        let expected = self.earlier_scrub_rounds + self.nodes.len();
+        wait_for("a scrub round", async || Ok(self.scrub_rounds() >= expected)).await
+    }
+
     pub(super) async fn wait_until_quiet(&self) -> Result<()> {
+        self.wait_until_quiet_for(1).await
+    }
+
+    /// Waits for this many consecutive periods without work.
+    pub(super) async fn wait_until_quiet_for(&self, periods: usize) -> Result<()> {
+        let mut quiet_periods = 0;
         let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
             let before = self.metrics().await?;
@@ -190,11 +220,17 @@ impl Site {
             sleep(QUIET_PERIOD).await;
             let is_idle = cpu.elapsed()? < QUIET_CPU * self.nodes.len() as u32;
             let work = self.metrics().await?.since(&before);
-            if is_idle && WORK_COUNTERS.iter().all(|name| work.sum(name).unwrap_or(0.0) == 0.0) {
+            let is_quiet = is_idle && WORK_COUNTERS.iter().all(|name| work.sum(name).unwrap_or(0.0) == 0.0);
+            quiet_periods = if is_quiet { quiet_periods + 1 } else { 0 };
+            if quiet_periods == periods {
                 return Ok(());
             }
         }
         bail!("the nodes are still busy after {TIMEOUT:?} without requests")
+    }
+
+    pub(super) fn first_pid(&self) -> Result<u32> {
+        self.nodes[0].pid().context("the node is not running")
     }
 
     pub(super) fn pids(&self) -> Vec<u32> {
@@ -209,4 +245,13 @@ impl Site {
         }
         Ok(metrics)
     }
+}
+
+pub(super) async fn wait_for(what: &str, is_done: impl AsyncFn() -> Result<bool>) -> Result<()> {
+    let deadline = Instant::now() + TIMEOUT;
+    while !is_done().await? {
+        ensure!(Instant::now() < deadline, "waited {TIMEOUT:?} for {what}");
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }

@@ -6,18 +6,15 @@
 
 use super::{round2, wait_until_backed_up};
 use crate::{
-    resource_usage::peak_rss_mib,
+    resource_usage::{output_and_peak_mib, peak_rss_mib},
     setup::{SETUP_CONCURRENCY, start_cluster_with_variables},
 };
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use client::{Api, Role, wire::NewAuction};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
 use harness::{backup_store::BackupStore, process::supervised_command};
 use serde_json::{Value, json};
-use std::{
-    process::Stdio,
-    time::{Duration, Instant, UNIX_EPOCH},
-};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// Options of `chaos bench restore`.
 #[derive(Clone, Debug, clap::Args)]
@@ -35,7 +32,6 @@ pub(crate) struct RestoreOptions {
 
 const PREFIX: &str = "backup";
 const PRICE: u64 = 1_000;
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn restore(options: &RestoreOptions) -> Result<Value> {
@@ -137,16 +133,8 @@ async fn measure(
     command.args(["--allow-running-source", "the benchmark has killed it"]);
     command.args(["--from", &store.url(PREFIX), "--at", &at, "--identity"]);
     command.arg(&store.identity).envs(store.credentials());
-    let (began, child) = (Instant::now(), command.stdout(Stdio::piped()).spawn()?);
-    let (pid, mut cli_mib) = (child.id().context("the command has exited")?, 0.0);
-    let mut output = std::pin::pin!(child.wait_with_output());
-    // The kernel keeps the peak, but only while the process lives.
-    let output = loop {
-        match tokio::time::timeout(SAMPLE_INTERVAL, &mut output).await {
-            Ok(output) => break output?,
-            Err(_) => cli_mib = peak_rss_mib(pid).unwrap_or(cli_mib),
-        }
-    };
+    let began = Instant::now();
+    let (output, cli_mib) = output_and_peak_mib(&mut command).await?;
     let seconds = began.elapsed().as_secs_f64();
     ensure!(output.status.success(), "`admin restore` failed");
     let mut peaks = cluster.pids().into_iter().map(peak_rss_mib);
