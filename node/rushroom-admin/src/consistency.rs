@@ -17,7 +17,7 @@ fn to_status(error: ConsistencyError) -> Status {
     }
 }
 
-fn encode(page: ConsistencyPage) -> Response<pb::ConsistencyReply> {
+fn encode(page: ConsistencyPage, skips_history: bool) -> Response<pb::ConsistencyReply> {
     let encode = |violation: ConsistencyViolation| pb::ConsistencyViolation {
         code: violation.code,
         object: violation.object,
@@ -31,6 +31,7 @@ fn encode(page: ConsistencyPage) -> Response<pb::ConsistencyReply> {
         violations: page.violations.into_iter().map(encode).collect(),
         is_waiting: page.is_waiting,
         next: page.next,
+        skips_history,
     })
 }
 
@@ -38,12 +39,17 @@ fn encode(page: ConsistencyPage) -> Response<pb::ConsistencyReply> {
 impl consistency_server::Consistency for ConsistencyService {
     async fn check(&self, request: Request<pb::ConsistencyRequest>) -> Result<Response<pb::ConsistencyReply>, Status> {
         let page = self.0.page(request.get_ref().cursor.as_deref(), None).await;
-        page.map(encode).map_err(to_status)
+        page.map(|page| encode(page, false)).map_err(to_status)
     }
 
     async fn repair(&self, request: Request<pb::ConsistencyRequest>) -> Result<Response<pb::ConsistencyReply>, Status> {
         let who = audit_name(caller(&request).as_ref(), &request.get_ref().who);
-        let page = self.0.page(request.get_ref().cursor.as_deref(), Some(&who)).await;
-        page.map(encode).map_err(to_status)
+        let cursor = request.get_ref().cursor.as_deref();
+        if request.get_ref().may_skip_history {
+            let (page, skips_history) = self.0.page_after_restore(cursor, &who).await.map_err(to_status)?;
+            return Ok(encode(page, skips_history));
+        }
+        let page = self.0.page(cursor, Some(&who)).await;
+        page.map(|page| encode(page, false)).map_err(to_status)
     }
 }

@@ -33,11 +33,15 @@ struct Summary {
     remaining: u64,
     /// Why the run ended before its last page.
     incomplete: Option<String>,
+    /// Sales and ended shows were left out, because all shards are from one moment.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    skips_history: bool,
 }
 
 impl Summary {
     fn add(&mut self, page: &pb::ConsistencyReply) {
         let repaired = page.violations.iter().filter(|one| is_repaired(one)).count();
+        self.skips_history |= page.skips_history;
         self.checked += page.checked;
         self.in_flight += page.in_flight;
         self.repaired += repaired as u64;
@@ -51,6 +55,11 @@ impl Summary {
         );
         match &self.incomplete {
             Some(why) => format!("the check is incomplete: {why}\n{counts}"),
+            None if self.skips_history => {
+                format!(
+                    "all shards are from one moment, so past sales were skipped; `admin check` reads them\n{counts}"
+                )
+            }
             None => counts,
         }
     }
@@ -83,13 +92,19 @@ struct CheckRun<'a> {
     /// The operator's name, if the run repairs.
     repair_as: Option<&'a str>,
     retry_time: Duration,
+    may_skip_history: bool,
 }
 
 impl CheckRun<'_> {
     /// The inner error says why the cluster could not serve the page in time.
     async fn read_page(&self, cursor: Option<String>) -> Result<Result<pb::ConsistencyReply, String>> {
         let (started, who) = (Instant::now(), self.repair_as.unwrap_or_default().to_owned());
-        let (request, mut last_reason) = (pb::ConsistencyRequest { cursor, who }, String::new());
+        let request = pb::ConsistencyRequest {
+            cursor,
+            who,
+            may_skip_history: self.may_skip_history,
+        };
+        let mut last_reason = String::new();
         for attempt in 0_u32.. {
             let mut service = self.client.consistency();
             let response = match self.repair_as {
@@ -153,6 +168,7 @@ pub(super) async fn run(client: &NodeClient, repair: bool, who: &str, as_json: b
         client,
         repair_as: repair.then_some(who),
         retry_time: RETRY_TIME,
+        may_skip_history: false,
     };
     let print = |violation: &pb::ConsistencyViolation| {
         let line = if as_json {
@@ -176,7 +192,7 @@ pub(super) async fn run(client: &NodeClient, repair: bool, who: &str, as_json: b
 
 /// Waits until the shards serve and have scanned their sales, and then repairs and verifies. Returns whether nothing is
 /// left unrepaired, and the report. Prints only on stderr.
-pub(super) async fn after_restore(client: &NodeClient, who: &str) -> Result<(bool, Value)> {
+pub(super) async fn after_restore(client: &NodeClient, who: &str, may_skip_history: bool) -> Result<(bool, Value)> {
     if client.overview().await?.map.cluster_version() < OUTBOX_VERSION {
         let why = format!("it needs cluster version {OUTBOX_VERSION}");
         print_stderr(&format!(
@@ -189,6 +205,7 @@ pub(super) async fn after_restore(client: &NodeClient, who: &str) -> Result<(boo
         client,
         repair_as: Some(who),
         retry_time: RETRY_TIME_AFTER_RESTORE,
+        may_skip_history,
     };
     let (mut summary, mut repairs, mut unrepaired) = (Summary::default(), Vec::new(), Vec::new());
     for round in 1..=MAX_ROUNDS {

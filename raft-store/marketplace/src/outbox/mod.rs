@@ -7,7 +7,10 @@
 mod restores;
 
 pub use crate::job::{JOB_KIND, MARKER_KIND, due_and_body, job_name, job_value, queue_and_type};
-pub use restores::{RESTORE_KIND, RESTORE_QUEUE, SHARD_RESTORED, latest_start_ms, record_restore, record_rewind};
+pub use restores::{
+    CUT_VERSION, ConsistentCut, LatestSales, RESTORE_KIND, RESTORE_QUEUE, SHARD_RESTORED, VERIFY_CUT, latest_start_ms,
+    record_cut, record_restore, record_rewind,
+};
 
 use crate::{
     account::{AccountCommand, AccountOp, AccountResult},

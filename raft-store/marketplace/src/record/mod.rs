@@ -14,7 +14,7 @@
 mod paging;
 mod scan;
 
-pub use paging::{BACKUP_FENCE_KIND, is_resident};
+pub use paging::{ACTIVE_SHOW_KIND, BACKUP_FENCE_KIND, is_resident};
 pub use scan::{KeyScan, KeySource, ScanKey};
 
 use crate::{
@@ -24,7 +24,6 @@ use crate::{
 use alloc::{collections::BTreeMap, string::String, sync::Arc, vec::Vec};
 use auction::{DigestSum, Id};
 use core::ops::Bound;
-pub(crate) use paging::ACTIVE_SHOW_KIND;
 use paging::Superseded;
 use sha2::{Digest, Sha256};
 

@@ -18,7 +18,7 @@ use alloc::{
 use auction::{DigestSum, Id};
 
 /// Marks a show whose changes write jobs.
-pub(crate) const ACTIVE_SHOW_KIND: &str = "active_show";
+pub const ACTIVE_SHOW_KIND: &str = "active_show";
 /// An auction's pending webhooks below cluster version 6.
 const WEBHOOK_OUTBOX_KIND: &str = "webhook_outbox";
 /// Marks where a log has yet to be compared with the continuous backup.

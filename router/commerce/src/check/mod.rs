@@ -61,6 +61,20 @@ pub struct Cursor {
     /// The users whose running sums are partly audited.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     audits: Vec<Audit>,
+    /// Set only until the shards are ready.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_after_restore: bool,
+}
+
+impl Cursor {
+    /// The start of a check that skips sales and ended shows if all shards were restored to one moment.
+    #[must_use]
+    pub fn after_restore() -> Cursor {
+        Cursor {
+            is_after_restore: true,
+            ..Cursor::default()
+        }
+    }
 }
 
 /// The results of some steps.
@@ -74,6 +88,8 @@ pub struct Report {
     pub violations: Vec<Violation>,
     /// The check has not begun, because the shards are still scanning their sales. Pause before the next step.
     pub is_waiting: bool,
+    /// The check leaves out sales and ended shows. See [`Cursor::after_restore`].
+    pub skips_history: bool,
 }
 
 /// Does a bounded amount of work, and adds its results to `report`. Returns `None` after the last step. It repairs only
@@ -92,16 +108,12 @@ pub async fn step(
         position,
         mut tallies,
         mut audits,
+        is_after_restore,
     } = cursor;
     let Some(mut position) = position else {
-        report.is_waiting = readiness::is_scanning(cx).await?;
-        let position = (!report.is_waiting).then(Position::first);
-        return Ok(Some(Cursor {
-            position,
-            tallies,
-            audits,
-        }));
+        return begin(cx, is_after_restore, report).await.map(Some);
     };
+    report.skips_history = position.skips_history;
     let needs_keys = tallies.is_empty() && audits.is_empty();
     if needs_keys && !position.next_pass_if_done(cx) {
         return Ok(None);
@@ -131,7 +143,21 @@ pub async fn step(
         position,
         tallies,
         audits,
+        is_after_restore: false,
     }))
+}
+
+/// Returns the cursor of the first pass, or the same one as before if the shards are not ready.
+async fn begin(cx: &Context, is_after_restore: bool, report: &mut Report) -> Result<Cursor> {
+    let mut cursor = Cursor::default();
+    report.is_waiting = readiness::is_scanning(cx).await?;
+    if report.is_waiting {
+        cursor.is_after_restore = is_after_restore;
+    } else {
+        let skips_history = is_after_restore && readiness::is_consistent_cut(cx).await?;
+        cursor.position = Some(Position::first(skips_history));
+    }
+    Ok(cursor)
 }
 
 async fn check_page(

@@ -2,7 +2,7 @@
 
 use auction::Id;
 use commerce_core::context::Context;
-use commerce_orders::migration::scan;
+use commerce_orders::migration::{cut, scan};
 use commerce_types::error::{Error, Result};
 use futures_util::future::join_all;
 use marketplace::outbox::{MARKER_KIND, shard_partition};
@@ -43,6 +43,11 @@ async fn probe(cx: &Context) -> Result<bool> {
 /// Whether a scan of the sales is due or running. Until it ends, orders are missing that it will create.
 pub(super) async fn is_scanning(cx: &Context) -> Result<bool> {
     Ok(!probe(cx).await? || scan::is_running(cx, &shard_partitions(cx)).await?)
+}
+
+/// Whether all shards were last restored to one moment.
+pub(super) async fn is_consistent_cut(cx: &Context) -> Result<bool> {
+    cut::is_intact(cx, &shard_partitions(cx)).await
 }
 
 /// Replaces a step's error with one that names the unavailable shards, if there are any.

@@ -47,6 +47,8 @@ pub(super) enum Pass {
     ClaimedGuests,
     GuestOwners,
     Shows,
+    /// Takes the place of `Shows` in a check that skips history, which needs cluster version 8.
+    ActiveShows,
     Listings,
     UnclosedAuctions,
     ClosedAuctions,
@@ -76,6 +78,7 @@ impl Pass {
             Pass::ClaimedGuests => ClaimedGuest::KIND,
             Pass::GuestOwners => GuestOwner::KIND,
             Pass::Shows => marketplace::outbox::SHOW_KIND,
+            Pass::ActiveShows => marketplace::record::ACTIVE_SHOW_KIND,
             Pass::Listings => Listing::KIND,
             Pass::PaidOrders => PaidOrders::KIND,
             Pass::Strikes => Strikes::KIND,
@@ -93,10 +96,30 @@ impl Pass {
         })
     }
 
+    /// The passes that grow with past sales compare only what one transaction, or a job that it wrote, keeps in
+    /// agreement. A consistent cut preserves that, but can interrupt a request between two shards.
+    fn is_wanted(self, skips_history: bool) -> bool {
+        match self {
+            Pass::ActiveShows => skips_history,
+            Pass::Shows
+            | Pass::ClosedAuctions
+            | Pass::PaidOrders
+            | Pass::Strikes
+            | Pass::Orders
+            | Pass::Purchases
+            | Pass::Threads
+            | Pass::Totals
+            | Pass::Claims
+            | Pass::Outlooks
+            | Pass::Exposures => !skips_history,
+            _ => true,
+        }
+    }
+
     /// Smaller for objects that take many reads, and for the sellers that a cursor has to carry.
     fn page_size(self) -> usize {
         match self {
-            Pass::Shows | Pass::Totals | Pass::Outlooks | Pass::Exposures => 8,
+            Pass::Shows | Pass::ActiveShows | Pass::Totals | Pass::Outlooks | Pass::Exposures => 8,
             Pass::PaidOrders | Pass::Strikes => 32,
             _ => 128,
         }
@@ -108,7 +131,7 @@ impl Pass {
         let examine: BoxFuture<'_, Result<Vec<Suspect<'a>>>> = match self {
             Pass::ClaimedGuests => Box::pin(users::claimed_guest(reader, id, name)),
             Pass::GuestOwners => Box::pin(users::guest_owner(reader, id, name)),
-            Pass::Shows => Box::pin(shows::show(reader, id)),
+            Pass::Shows | Pass::ActiveShows => Box::pin(shows::show(reader, id)),
             Pass::Listings => Box::pin(shows::listing(reader, name)),
             Pass::UnclosedAuctions => Box::pin(auctions::unclosed(reader, id)),
             Pass::ClosedAuctions => Box::pin(auctions::closed(reader, id)),
@@ -150,18 +173,21 @@ pub(super) struct Position {
     finished_shards: u32,
     /// The last key that was read in the next shard.
     after: Option<ScanKey>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) skips_history: bool,
 }
 
 impl Position {
-    pub(super) fn first() -> Position {
-        Position::start_of(Pass::VARIANTS[0])
+    pub(super) fn first(skips_history: bool) -> Position {
+        Position::start_of(Pass::VARIANTS[0], skips_history)
     }
 
-    fn start_of(pass: Pass) -> Position {
+    fn start_of(pass: Pass, skips_history: bool) -> Position {
         Position {
             pass,
             finished_shards: 0,
             after: None,
+            skips_history,
         }
     }
 
@@ -174,9 +200,11 @@ impl Position {
             .iter()
             .copied()
             .skip_while(|pass| *pass != self.pass)
-            .nth(1)
+            .skip(1)
+            .find(|pass| pass.is_wanted(self.skips_history))
             .filter(|pass| *pass != Pass::Claims || has_batches(cx));
-        next.map(|pass| *self = Position::start_of(pass)).is_some()
+        next.map(|pass| *self = Position::start_of(pass, self.skips_history))
+            .is_some()
     }
 
     /// Reads up to a page of keys, and moves past them.

@@ -497,17 +497,25 @@ impl World {
     }
 
     /// Replaces a shard with its backup.
-    pub(crate) fn restore(&self, shard: usize, mut backup: Replica) {
+    pub(crate) fn restore(&self, shard: usize, backup: Replica) {
+        self.restore_as_part_of(None, shard, backup);
+    }
+
+    /// `cut` identifies a restore of all shards to one moment.
+    pub(crate) fn restore_as_part_of(&self, cut: Option<u64>, shard: usize, mut backup: Replica) {
         let open = backup.auctions.unclosed_views().map(|view| (view.id, view.seq));
         backup.rewound = (self.now_ms(), open.collect());
-        outbox::after_recovery(&mut backup.records, shard as u32 + 1);
-        outbox::record_restore(
-            &mut backup.records,
-            &backup.auctions,
-            0,
-            shard as u32 + 1,
-            self.now_ms(),
-        );
+        let number = shard as u32 + 1;
+        if let Some(id) = cut {
+            let cut = outbox::ConsistentCut {
+                id,
+                ..outbox::ConsistentCut::default()
+            };
+            outbox::record_cut(&mut backup.records, &backup.auctions, cut, number, self.now_ms());
+        } else {
+            outbox::after_recovery(&mut backup.records, number);
+            outbox::record_restore(&mut backup.records, &backup.auctions, 0, number, self.now_ms());
+        }
         let mut state = self.state();
         (state.shards[shard].replica, state.shards[shard].deposed) = (backup, None);
         let position = state.log.len();

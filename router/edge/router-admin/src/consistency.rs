@@ -102,11 +102,30 @@ impl ConsistencyCheck {
         self.read_page(cursor, repair_as).await.map_err(ConsistencyError)
     }
 
+    /// Repairs one page of the check that ends a restore. Also returns whether the check skips sales and ended shows.
+    #[erased::boxed]
+    pub async fn page_after_restore(
+        &self,
+        cursor: Option<&str>,
+        who: &str,
+    ) -> Result<(ConsistencyPage, bool), ConsistencyError> {
+        let start = match cursor {
+            Some(_) => decode_cursor(cursor).map_err(ConsistencyError)?,
+            None => Cursor::after_restore(),
+        };
+        self.run_steps(start, Some(who)).await.map_err(ConsistencyError)
+    }
+
     async fn read_page(&self, cursor: Option<&str>, repair_as: Option<&str>) -> Result<ConsistencyPage, Problem> {
+        let start = decode_cursor(cursor)?;
+        self.run_steps(start, repair_as).await.map(|(page, _)| page)
+    }
+
+    async fn run_steps(&self, start: Cursor, repair_as: Option<&str>) -> Result<(ConsistencyPage, bool), Problem> {
         let audit = &self.audit;
         let log = repair_as.map(|who| OperatorLog { audit, who });
         let log = log.as_ref().map(|log| log as &dyn RepairLog);
-        let (started, mut report, mut next) = (Instant::now(), Report::default(), Some(decode_cursor(cursor)?));
+        let (started, mut report, mut next) = (Instant::now(), Report::default(), Some(start));
         while let Some(cursor) = next.clone() {
             match Box::pin(check::step(&self.commerce, cursor, log, &mut report)).await {
                 Ok(cursor) => next = cursor,
@@ -118,13 +137,14 @@ impl ConsistencyCheck {
                 break;
             }
         }
-        Ok(ConsistencyPage {
+        let page = ConsistencyPage {
             checked: report.checked,
             in_flight: report.in_flight,
             violations: report.violations.into_iter().map(describe).collect(),
             is_waiting: report.is_waiting,
             next: next.map(|cursor| URL_SAFE_NO_PAD.encode(serde_json::to_vec(&cursor).unwrap_or_default())),
-        })
+        };
+        Ok((page, report.skips_history))
     }
 }
 

@@ -16,7 +16,7 @@ use crate::admin::client::NodeClient;
 use crate::admin::timestamps::{ago, format_time};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Result, anyhow, ensure};
-use marketplace::outbox::OUTBOX_VERSION;
+use marketplace::outbox::{CUT_VERSION, OUTBOX_VERSION};
 use placement::ShardId;
 use rushroom_admin::rejection;
 use rushroom_storage::backup::shard_ranges;
@@ -34,6 +34,8 @@ struct Restore<'a> {
     request: &'a RestoreArgs,
     args: &'a AdminArgs,
     prepared: PreparedRestore,
+    /// Identifies this run in each shard, if their states are a consistent cut.
+    cut: Option<u64>,
 }
 
 pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args: &AdminArgs) -> Result<ExitCode> {
@@ -48,6 +50,7 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
         client,
         request,
         args,
+        cut: (prepared.is_consistent_cut && map.cluster_version() >= CUT_VERSION).then(wall_ms),
         prepared,
     };
     // An older node would take a request to fence for an unsafe recovery.
@@ -78,7 +81,9 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     } else {
         mode::finish(client, &args.who).await?;
         let oldest_ms = restore.prepared.shards.iter().map(|shard| shard.taken_ms).min();
-        follow_up(client, oldest_ms.unwrap_or(0), args).await
+        // In a cluster that was serving, a request from before the restore can still write to a restored shard.
+        let may_skip_history = request.force.is_none();
+        follow_up(client, oldest_ms.unwrap_or(0), may_skip_history, args).await
     };
     output["media"] = media;
     restore.print_outcome(&failures, output)?;
@@ -130,7 +135,8 @@ impl Restore<'_> {
         // Each restore changes the cluster map.
         let overview = self.client.overview().await?;
         let node = target_node(&overview, prepared.shard, None)?;
-        let head = request_header(prepared.shard, self.request.force.as_deref(), self.args);
+        let mut head = request_header(prepared.shard, self.request.force.as_deref(), self.args);
+        head.cut = self.cut;
         let reply = send(self.client, &overview, node, head, Some(prepared.body.clone())).await?;
         ensure!(reply.refused.is_empty(), "{}", reply.refused);
         Ok(())

@@ -63,7 +63,7 @@ pub(crate) async fn one_shard(
         return report(shard, node, &reply, Value::Null, args);
     }
     mode::finish(client, &args.who).await?;
-    let (code, follow_up) = follow_up(client, backup.taken_ms, args).await;
+    let (code, follow_up) = follow_up(client, backup.taken_ms, false, args).await;
     report(shard, node, &reply, follow_up, args)?;
     Ok(code)
 }

@@ -19,14 +19,19 @@ const EXIT_NEEDS_ATTENTION: u8 = 5;
 
 /// Checks and repairs the restored cluster, and looks for the payments made after `restored_to_ms`. The restore stands
 /// whatever happens here, so a failure only names the command to repeat.
-pub(super) async fn follow_up(client: &NodeClient, restored_to_ms: u64, args: &AdminArgs) -> (ExitCode, Value) {
+pub(super) async fn follow_up(
+    client: &NodeClient,
+    restored_to_ms: u64,
+    may_skip_history: bool,
+    args: &AdminArgs,
+) -> (ExitCode, Value) {
     let failed = |command: &str, error: anyhow::Error| {
         print_stderr(&format!(
             "the restore has finished, but run `{command}` again: {error:#}"
         ));
         json!({"error": format!("{error:#}")})
     };
-    let checked = check::after_restore(client, &args.who).await;
+    let checked = check::after_restore(client, &args.who, may_skip_history).await;
     let (is_clean, check) = checked.unwrap_or_else(|error| (false, failed("admin check --repair", error)));
     let reconciled = payments::after_restore(client, restored_to_ms).await;
     let code = if is_clean && reconciled.is_ok() {

@@ -39,6 +39,8 @@ pub(super) struct PreparedRestore {
     pub(super) shards: Vec<PreparedShard>,
     /// The moment of all shards. `None` if they were backed up one after another.
     pub(super) at_ms: Option<u64>,
+    /// There is such a moment, and no step of the clock casts doubt on it.
+    pub(super) is_consistent_cut: bool,
     /// The cluster whose continuous backup they come from.
     pub(super) source: Option<rushroom_storage::backup::ClusterId>,
     /// Differs from `source` if two histories wrote under that id. Neither then obeys its media tombstones.
@@ -58,9 +60,12 @@ impl PreparedRestore {
         let store = BackupStore::open(&request.from)?.decrypt_with(identities.clone());
         let catalog = Catalog::read(&store, shards, target).await?;
         let source = catalog.choose(&store, request).await?;
+        let at_ms = moment_of(&store, &source).await?;
+        let has_clock_step = matches!(&source, Source::Continuous { store, .. } if store.has_unordered_times);
         let mut prepared = PreparedRestore {
             shards: Vec::new(),
-            at_ms: moment_of(&store, &source).await?,
+            at_ms,
+            is_consistent_cut: at_ms.is_some() && !has_clock_step,
             source: match &source {
                 Source::Continuous { store, .. } => Some(store.cluster),
                 Source::Manual(_) => None,

@@ -58,6 +58,7 @@ pub(super) fn request_header(shard: ShardId, force: Option<&str>, args: &AdminAr
         drop_unreadable: false,
         dry_run: false,
         fence_only: false,
+        cut: None,
     }
 }
 

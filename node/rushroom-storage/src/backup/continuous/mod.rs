@@ -69,7 +69,7 @@ pub struct ContinuousStore {
     pub history: ClusterId,
     lineage: Lineage,
     /// Whether its times go backwards, which a clock step causes below cluster version 7.
-    has_unordered_times: bool,
+    pub has_unordered_times: bool,
     location: BackupStore,
 }
 

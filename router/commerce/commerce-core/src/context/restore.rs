@@ -26,6 +26,9 @@ pub struct Restore {
     /// When the shard's jobs first ran again, which a pause delays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed_ms: Option<u64>,
+    /// Equal in all shards that were restored together to one moment. Since cluster version 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut: Option<u64>,
 }
 
 impl RecordKind for Restore {

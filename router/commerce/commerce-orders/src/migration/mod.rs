@@ -7,8 +7,10 @@
 //! ```text
 //!   privacy   the export, erasure and expiry of the old records
 //!   scan      the jobs that find every sale after an upgrade or a restore
+//!   cut       the job that replaces them after a restore of all shards to one moment
 //! ```
 
+pub mod cut;
 pub mod ledgers;
 pub mod privacy;
 pub mod scan;
@@ -21,5 +23,6 @@ pub(super) fn register(registry: &mut Registry) {
     registry.kind::<Fulfillment>().kind::<AddressPointer>();
     privacy::register(registry);
     ledgers::register(registry);
+    cut::register(registry);
     scan::register(registry);
 }

@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 const SCAN_DELAY_MS: u64 = 5_000;
 const AUCTIONS_PER_JOB: usize = 100;
 /// Most sales need only reads, and concurrent reads of a shard share one confirmation of its leader.
-const CONCURRENT_REPAIRS: usize = 8;
+pub(super) const CONCURRENT_REPAIRS: usize = 8;
 /// The partition of the job that starts the scans of all shards.
 const CLUSTER_PARTITION: &str = "migration";
 const RETRY_SUFFIX: &str = ".retry";
@@ -79,19 +79,28 @@ impl Job for ShardUpgraded {
 impl RunJob for ShardUpgraded {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if !is_new_shard(cx, attempt.partition).await? {
-            let partition = fixed_id(CLUSTER_PARTITION);
-            cx.call(&ScheduleScan { partition, shard: None }).await?;
+            request_full_scan(cx).await?;
         }
-        // A restore may have gone back to before the upgrade.
-        if balances::is_enabled(cx) {
-            super::ledgers::start(cx, attempt.partition).await?;
-            crate::reviews::history::start(cx, attempt.partition).await?;
-            commerce_core::order_keys::start_backfill(cx, attempt.partition).await?;
-            cx.call(&RescanClaims::first_page(attempt.partition)).await?;
-            provider::start_sweep(cx).await?;
-        }
+        start_migrations(cx, attempt.partition).await?;
         Ok(JobOutcome::Done)
     }
+}
+
+pub(super) async fn request_full_scan(cx: &Context) -> Result<()> {
+    let partition = fixed_id(CLUSTER_PARTITION);
+    cx.call(&ScheduleScan { partition, shard: None }).await
+}
+
+/// Starts what a shard lacks of the later cluster versions, because a restore may have gone back to before an upgrade.
+pub(super) async fn start_migrations(cx: &Context, shard: &Id) -> Result<()> {
+    if balances::is_enabled(cx) {
+        super::ledgers::start(cx, shard).await?;
+        crate::reviews::history::start(cx, shard).await?;
+        commerce_core::order_keys::start_backfill(cx, shard).await?;
+        cx.call(&RescanClaims::first_page(shard)).await?;
+        provider::start_sweep(cx).await?;
+    }
+    Ok(())
 }
 
 /// Whether the marker's commit was the shard's first, and the shard has no closed auction.
@@ -156,7 +165,7 @@ impl RunJob for ScanCluster {
 }
 
 /// Hands an auction over, and lists its offers among their buyers' purchases, which a restore may have lost too.
-async fn repair(cx: &Context, auction: &AuctionId) -> Result<()> {
+pub(super) async fn repair(cx: &Context, auction: &AuctionId) -> Result<()> {
     if !hand_over(cx, auction).await? {
         return Ok(());
     }

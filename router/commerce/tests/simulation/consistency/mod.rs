@@ -1,5 +1,6 @@
 //! The consistency check: on a busy cluster, after restores, and against each kind of damage.
 
+mod cuts;
 mod identities;
 mod invariants;
 mod restores;
@@ -52,7 +53,11 @@ where
 
 /// Does what the CLI does. Each step goes to any node, and is repeated after a transient error.
 async fn try_check(world: &World, log: Option<Arc<AuditLog>>) -> commerce::Result<Report> {
-    let (mut next, mut report, mut failures) = (Some(Cursor::default()), Report::default(), 0);
+    try_check_from(world, Cursor::default(), log).await
+}
+
+async fn try_check_from(world: &World, start: Cursor, log: Option<Arc<AuditLog>>) -> commerce::Result<Report> {
+    let (mut next, mut report, mut failures) = (Some(start), Report::default(), 0);
     while let Some(cursor) = &next {
         let (cursor, log) = (serde_json::from_str(&json!(cursor).to_string()).unwrap(), log.clone());
         let step = |cx: Arc<Commerce>| async move {

@@ -66,6 +66,14 @@ pub(crate) fn restore(world: &World, backup: &[Replica], shards: &[usize]) {
     shards.iter().for_each(|at| world.restore(*at, backup[*at].clone()));
 }
 
+/// Restores all shards as `admin restore --all` does.
+pub(crate) fn restore_cut(world: &World, backup: &[Replica], id: u64) {
+    let cut = Some(id).filter(|_| world.config.version >= marketplace::outbox::CUT_VERSION);
+    for shard in ALL {
+        world.restore_as_part_of(cut, shard, backup[shard].clone());
+    }
+}
+
 /// Closes the lots, with another closing hash than they get if nothing happens after the backup.
 async fn close_differently(world: &World, lots: &[Id]) {
     for lot in lots {
@@ -176,6 +184,27 @@ fn lots_that_close_again_for_the_same_buyer_and_price_keep_their_charges() {
             assert_settled(world).await;
         });
     }
+}
+
+#[test]
+fn a_restore_to_one_moment_still_finds_the_lost_charges() {
+    let config = Config {
+        has_provider: true,
+        has_cards: true,
+        version: marketplace::outbox::CUT_VERSION,
+        ..Config::scripted(20)
+    };
+    simulate(config, async |world| {
+        let lots = open(world, 1, Some(BUYER), "good").await;
+        let backup = back_up(world);
+        close_differently(world, &lots).await;
+        restore_cut(world, &backup, 1);
+        resume(world, &ALL).await;
+        assert_eq!(
+            (line(world, &lots[0]).state(), charges(world).len()),
+            (LineState::Paid, 1)
+        );
+    });
 }
 
 #[test]
@@ -399,7 +428,7 @@ pub(crate) async fn write_formats(world: &World) {
     restore(world, &backup, &ALL);
     world.close_lots().await;
     sleep_ms(10_000).await;
-    restore(world, &backup, &ALL);
+    restore_cut(world, &backup, 1);
     world.close_lots().await;
     sleep_ms(60_000).await;
 }
