@@ -122,6 +122,12 @@ metric_table::declare! {
     COLD_FAILURES: Counter = "rushroom_cold_failures_total", "Failed page-outs; the auctions stay in memory";
     COLD_CORRUPT: Counter = "rushroom_cold_corrupt_records_total" or "rushroom_cold_damaged_records_total",
         "Corrupt cold records found; they are never served";
+    COLD_REBUILDS: Counter = "rushroom_cold_lookup_rebuilds_total",
+        "Rebuilds of the stale or corrupt lookup trees of cold auctions; no data is lost";
+    VERIFIED_BYTES: Counter = "rushroom_verifier_read_bytes_total", "Bytes that the background verifier has checked";
+    VERIFIER_FAILURES: Counter = "rushroom_verifier_failures_total",
+        "Snapshots, trees and cold files that the background verifier found corrupt or could not read";
+    VERIFIER_PASSES: Counter = "rushroom_verifier_passes_total", "Completed passes of the background verifier";
     FSYNC_TIME: Histogram = "rushroom_wal_fsync_seconds", "Duration of a WAL fdatasync";
     FSYNC_BYTES: Counter = "rushroom_wal_fsynced_bytes_total", "Bytes made durable in the WAL";
     FSYNC_BATCH: Histogram = "rushroom_wal_fsync_batch_records", "WAL records per fdatasync (group commit size)";
@@ -467,7 +473,7 @@ pub fn cold_size(auctions: u64, bytes: u64) {
     gauge!(COLD_AUCTIONS).set(auctions as f64);
     gauge!(COLD_BYTES).set(bytes as f64);
     // Initialize the counters, so that dashboards show zero instead of no data.
-    for name in [COLD_PAGED_OUT, COLD_READS, COLD_FAILURES, COLD_CORRUPT] {
+    for name in [COLD_PAGED_OUT, COLD_READS, COLD_FAILURES, COLD_CORRUPT, COLD_REBUILDS] {
         counter!(name).increment(0);
     }
 }
@@ -490,6 +496,22 @@ pub fn cold_failed() {
 /// Counts a corrupt cold record.
 pub fn cold_corrupt() {
     counter!(COLD_CORRUPT).increment(1);
+}
+
+/// Counts a rebuild of a cold store's lookup trees.
+pub fn cold_trees_rebuilt() {
+    counter!(COLD_REBUILDS).increment(1);
+}
+
+/// Counts one slice of the background verifier.
+pub fn verified_slice(bytes: u64, has_failed: bool) {
+    counter!(VERIFIED_BYTES).increment(bytes);
+    counter!(VERIFIER_FAILURES).increment(u64::from(has_failed));
+}
+
+/// Counts completed passes of the background verifier.
+pub fn verifier_passes(passes: u64) {
+    counter!(VERIFIER_PASSES).increment(passes);
 }
 
 /// Records the duration and batch size of one WAL fdatasync.

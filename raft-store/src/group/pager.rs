@@ -13,7 +13,7 @@
 use crate::{
     group::Group,
     metrics,
-    storage::{disk::Disk, run_blocking},
+    storage::{disk::Disk, run_blocking, snapshot::SnapshotDir},
 };
 use auction::FinalizedAuction;
 use std::{
@@ -41,6 +41,8 @@ struct AgeTracker {
     /// Auctions numbered below this are old enough to page out.
     eligible: u64,
     not_before: Option<Instant>,
+    /// When a failed merge is tried again.
+    merge_not_before: Option<Instant>,
 }
 
 impl AgeTracker {
@@ -75,6 +77,7 @@ pub(crate) async fn run(after: Duration, groups: impl Fn() -> Vec<Arc<Group>> + 
         for group in groups {
             let ages = ages.entry((group.shard.0, group.id)).or_default();
             page_out_group(&group, ages, after).await;
+            merge_lookup_trees(&group, ages).await;
             auctions += group.replica.state.read().shard.cold().count;
             bytes += group.replica.cold.bytes();
         }
@@ -113,6 +116,33 @@ async fn page_out_group(group: &Arc<Group>, ages: &mut AgeTracker, after: Durati
     ages.not_before = None;
 }
 
+/// Moves the ids of cold auctions out of memory too, once a snapshot refers to enough of them.
+async fn merge_lookup_trees(group: &Group, ages: &mut AgeTracker) {
+    let store = group.replica.cold.clone();
+    let must_wait = ages.merge_not_before.is_some_and(|at| Instant::now() < at);
+    if must_wait || group.stopping.is_cancelled() || !store.is_merge_due() {
+        return;
+    }
+    let dir = group.snapshots.clone();
+    let low_water = group.low_water_bytes;
+    let merged = run_blocking(move || check_space(&dir, low_water).and_then(|()| store.merge())).await;
+    if let Err(error) = &merged {
+        metrics::cold_failed();
+        if ages.merge_not_before.is_none() {
+            tracing::warn!(shard = group.shard.0, %error, "cannot write the lookup trees of finished auctions; their ids stay in memory");
+        }
+    }
+    ages.merge_not_before = merged.is_err().then(|| Instant::now() + RETRY_DELAY);
+}
+
+/// Leaves the last free space to the WAL. Blocks.
+fn check_space(dir: &SnapshotDir, low_water: u64) -> io::Result<()> {
+    if dir.disk.free_space(&dir.dir).unwrap_or(u64::MAX) < low_water.saturating_mul(2) {
+        return Err(io::Error::new(io::ErrorKind::StorageFull, "not enough free disk space"));
+    }
+    Ok(())
+}
+
 /// Pages out one batch of auctions numbered below `eligible`, and returns its size.
 async fn page_out(group: &Arc<Group>, eligible: u64) -> io::Result<u64> {
     let batch = batch(group, eligible);
@@ -122,11 +152,7 @@ async fn page_out(group: &Arc<Group>, eligible: u64) -> io::Result<u64> {
         group.low_water_bytes,
     );
     let (durable, batch) = run_blocking(move || {
-        let free = dir.disk.free_space(&dir.dir).unwrap_or(u64::MAX);
-        if free < low_water.saturating_mul(2) {
-            let message = "not enough free disk space";
-            return Err(io::Error::new(io::ErrorKind::StorageFull, message));
-        }
+        check_space(&dir, low_water)?;
         for finalized in &batch {
             store.append(finalized)?;
         }

@@ -123,12 +123,13 @@ impl Host {
     ///
     /// # Errors
     /// If this node has no replica of the shard, or one that lacks some of them.
-    pub fn cold_ids(&self, shard: ShardId, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError> {
+    #[erased::boxed]
+    pub async fn cold_ids(&self, shard: ShardId, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError> {
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
         let replica = &local.group.replica;
         if numbers.end > replica.state.read().shard.cold().count {
             return Err(ReadError::Unavailable);
         }
-        Ok(replica.cold.ids_numbered(numbers))
+        replica.with_cold(move |store| store.ids_numbered(numbers)).await
     }
 }

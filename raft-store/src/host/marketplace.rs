@@ -107,20 +107,23 @@ impl Host {
         all
     }
 
-    /// Local read of a room's chat moderation settings.
-    ///
-    /// # Errors
-    /// `NotFound` if the replica has no such auction. `Closed` if the auction is cold, which also ends its chat.
-    pub fn chat_moderation(&self, shard: ShardId, auction: &AuctionId) -> Result<Arc<ChatModeration>, Reason> {
-        let local = self.inner.replica(shard).ok_or(Reason::NotFound)?;
-        let found = local.group.replica.locate(auction, |state| {
-            let seller = state.shard.seller_in_memory(auction)?;
-            Some(state.moderation.get(auction, seller))
-        });
-        match found {
-            AuctionLocation::Memory(moderation) => Ok(moderation),
-            AuctionLocation::Cold(_) | AuctionLocation::Lost => Err(Reason::Closed),
-            AuctionLocation::Absent => Err(Reason::NotFound),
+    /// Local read of a room's chat moderation settings. `None` if the auction is unknown, or cold, which ends its chat.
+    #[must_use]
+    pub fn chat_moderation(&self, shard: ShardId, auction: &AuctionId) -> Option<Arc<ChatModeration>> {
+        let local = self.inner.replica(shard)?;
+        let state = local.group.replica.state.read();
+        Some(state.moderation.get(auction, state.shard.seller_in_memory(auction)?))
+    }
+
+    /// Why `chat_moderation` has found nothing: `NotFound` if the replica has no such auction, and otherwise `Closed`.
+    #[erased::boxed]
+    pub async fn chat_refusal(&self, shard: ShardId, auction: &AuctionId) -> Reason {
+        let Some(local) = self.inner.replica(shard) else {
+            return Reason::NotFound;
+        };
+        match local.group.replica.locate(auction, |_| None::<()>).await {
+            Ok(AuctionLocation::Absent) => Reason::NotFound,
+            _ => Reason::Closed,
         }
     }
 

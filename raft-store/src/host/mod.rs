@@ -53,6 +53,7 @@ use crate::{
 };
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, Verdict};
 use futures_util::{
+    FutureExt as _,
     future::{BoxFuture, join_all},
     stream::BoxStream,
 };
@@ -74,6 +75,8 @@ use tracing::Instrument as _;
 
 /// How long a read waits for the requested version, on a LAN.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// The most commands that a replica has in flight for auctions that are not in memory.
+const MAX_PINNED_LOOKUPS: usize = 16_384;
 
 /// This node's replicas. Cheap to clone.
 #[derive(Clone)]
@@ -273,9 +276,16 @@ impl Host {
             return Reply::WrongEpoch { epoch: map.epoch };
         }
         let local = self.inner.replica(shard);
-        if let Some(local) = &local
+        let auction = &command.command().auction;
+        let unresolved = local.as_ref().filter(|local| local.group.replica.needs_lookup(auction));
+        // The pin lasts until the command is applied, so the bids behind it never wait for this lookup.
+        let _pin = unresolved.map(|local| local.group.replica.cold.pin(auction));
+        if let Some(local) = unresolved
             && !mutant_skips_dedup()
         {
+            if local.group.replica.cold.pin_count() > MAX_PINNED_LOOKUPS {
+                return Reply::Busy { retry_after_ms: 100 };
+            }
             match local.group.replica.cold_verdict(command.command()).await {
                 // The auction is final, so the leader would return the same verdict.
                 Ok(Some(verdict)) => return Reply::Verdict(verdict),
@@ -316,7 +326,7 @@ impl Host {
         if is_current
             && let Some(local) = self.inner.replica(shard)
             && let Some(proposer) = &local.proposer
-            && !local.group.replica.is_cold_or_lost(&command.command().auction)
+            && !local.group.replica.needs_lookup(&command.command().auction)
             && !shard_upgrade::needs_newer_rules(&local.group, &command.command().action)
         {
             proposer.send(command, reply_to);
@@ -324,7 +334,11 @@ impl Host {
         }
         let host = self.clone();
         let submission = async move { reply_to.send(host.submit(shard, epoch, command).await) };
-        tokio::spawn(submission.in_current_span());
+        let mut submission = Box::pin(submission.in_current_span());
+        // If its lookup is cached, the command reaches the proposer now, and keeps its place among the sender's.
+        if submission.as_mut().now_or_never().is_none() {
+            tokio::spawn(submission);
+        }
     }
 
     /// A command's verdict, if the local replica can determine it without the leader. See `Shard::final_verdict`.
@@ -412,8 +426,9 @@ impl Host {
     /// With a `seller`, it skips those that are known to be another seller's.
     ///
     /// # Errors
-    /// If this node has no replica of the shard.
-    pub fn list_finished(
+    /// If this node has no replica of the shard, or cannot read the cold store.
+    #[erased::boxed]
+    pub async fn list_finished(
         &self,
         shard: ShardId,
         seller: Option<&Id>,
@@ -421,7 +436,7 @@ impl Host {
         limit: usize,
     ) -> Result<Vec<AuctionId>, ReadError> {
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
-        Ok(local.group.replica.closed_ids(seller, after, limit))
+        local.group.replica.closed_ids(seller, after, limit).await
     }
 
     /// Local read of up to `limit` of an auction's events after version `after`.

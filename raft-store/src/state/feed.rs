@@ -213,14 +213,14 @@ impl EventFeed {
                     Ok(self.new_subscriber(&log, view, from, |after| events_after(&state.shard, auction, after)))
                 }
                 None if state.lost_auctions.auctions.contains_key(auction) => return Err(ReadError::Lost),
-                // Use the same lock, or the auction could be paged out between the two lookups.
-                None => Err(log.find_cold(auction, state.shard.cold().count)),
+                // Read the count under the same lock, or the auction could be paged out between the two lookups.
+                None => Err(state.shard.cold().count),
             }
         };
         let subscriber = match in_memory {
             Ok(subscriber) => subscriber,
-            Err(number) => {
-                let finalized = log.load_cold(number.ok_or(ReadError::NotFound)?).await?;
+            Err(cold_count) => {
+                let finalized = log.load_cold(auction, cold_count).await?;
                 self.new_subscriber(&log, finalized.view(), from, |after| {
                     cold_events_after(&finalized, after)
                 })
@@ -356,13 +356,13 @@ impl Subscriber {
             let state = log.state().read();
             match state.shard.view(&self.auction) {
                 Some(view) => Ok((events_after(&state.shard, &self.auction, self.last), view)),
-                None => Err(log.find_cold(&self.auction, state.shard.cold().count)),
+                None => Err(state.shard.cold().count),
             }
         };
         let (events, view) = match in_memory {
             Ok(in_memory) => in_memory,
-            Err(number) => {
-                let finalized = log.load_cold(number?).await.ok()?;
+            Err(cold_count) => {
+                let finalized = log.load_cold(&self.auction, cold_count).await.ok()?;
                 (cold_events_after(&finalized, self.last), finalized.view())
             }
         };

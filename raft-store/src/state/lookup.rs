@@ -7,7 +7,10 @@ use crate::{
     error::ReadError,
     metrics,
     state::{ReplicatedState, machine::AppliedReplica},
-    storage::{cold::ColdStore, run_blocking},
+    storage::{
+        cold::{ColdStore, LookupPin},
+        run_blocking,
+    },
     types::Payload,
 };
 use auction::{AuctionId, AuctionView, Command, Event, FinalizedAuction, Id, Phase, Reason, Shard, ShardTime, Verdict};
@@ -52,35 +55,67 @@ fn count_cold_read(kind: &'static str) {
 }
 
 impl AppliedReplica {
-    /// Locates an auction in memory or in the cold store, under one lock so that a page-out cannot come between.
-    pub(crate) fn locate<T>(
+    /// Locates an auction in memory or in the cold store. The cold count is read under the same lock as the memory, so
+    /// a page-out cannot come between.
+    pub(crate) async fn locate<T>(
         &self,
         auction: &AuctionId,
         in_memory: impl FnOnce(&ReplicatedState) -> Option<T>,
-    ) -> AuctionLocation<T> {
-        let state = self.state.read();
-        if let Some(in_memory) = in_memory(&state) {
-            return AuctionLocation::Memory(in_memory);
-        }
+    ) -> Result<AuctionLocation<T>, ReadError> {
+        let (cold_count, is_lost) = {
+            let state = self.state.read();
+            if let Some(in_memory) = in_memory(&state) {
+                return Ok(AuctionLocation::Memory(in_memory));
+            }
+            (
+                state.shard.cold().count,
+                state.lost_auctions.auctions.contains_key(auction),
+            )
+        };
         #[cfg(feature = "sim")]
         if crate::testing::is_enabled(crate::testing::Mutant::ColdNotFound) {
-            return AuctionLocation::Absent;
+            return Ok(AuctionLocation::Absent);
         }
-        match self.cold.find(auction, state.shard.cold().count) {
+        Ok(match self.find_cold(auction, cold_count).await? {
             Some(number) => AuctionLocation::Cold(number),
-            None if state.lost_auctions.auctions.contains_key(auction) => AuctionLocation::Lost,
+            None if is_lost => AuctionLocation::Lost,
             None => AuctionLocation::Absent,
-        }
+        })
     }
 
-    /// Reads the cold store on a blocking thread. A failure is an error, not "not found": another replica may succeed.
+    /// An auction's record number, among the first `below`. Only a cache miss goes to a blocking thread.
+    pub(crate) async fn find_cold(&self, auction: &AuctionId, below: u64) -> Result<Option<u64>, ReadError> {
+        if let Ok(number) = self.cold.find_cached(auction, below) {
+            return Ok(number);
+        }
+        let auction = auction.clone();
+        self.with_cold(move |store| store.find(&auction, below)).await
+    }
+
+    /// Looks up the auctions that `cold_dependencies` could not. It can while the pins exist.
+    pub(crate) async fn pin_lookups(&self, auctions: Vec<AuctionId>) -> io::Result<Vec<LookupPin>> {
+        let store = self.cold.clone();
+        run_blocking(move || pin_lookups(&store, &auctions))
+            .await
+            .inspect_err(|error| self.note_corruption(error))
+    }
+
+    /// Like `with_cold`, and counts the read of a record.
     async fn read_cold<T: Send + 'static>(
         &self,
         kind: &'static str,
         read: impl FnOnce(&ColdStore) -> io::Result<T> + Send + 'static,
     ) -> Result<T, ReadError> {
-        let store = self.cold.clone();
         count_cold_read(kind);
+        self.with_cold(read).await
+    }
+
+    /// Reads the cold store on a blocking thread. A failure is an error, not "not found": another replica may succeed.
+    pub(crate) async fn with_cold<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&ColdStore) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let store = self.cold.clone();
         run_blocking(move || read(&store))
             .await
             .map_err(|error| match error.kind() {
@@ -103,7 +138,7 @@ impl AppliedReplica {
                 .map(Some)
                 .or_else(|| state.shard.is_in_memory(auction).then_some(None))
         };
-        match self.locate(auction, in_memory) {
+        match self.locate(auction, in_memory).await? {
             AuctionLocation::Memory(order) => Ok(order),
             AuctionLocation::Lost => Err(ReadError::Lost),
             AuctionLocation::Absent => Ok(None),
@@ -114,17 +149,17 @@ impl AppliedReplica {
         }
     }
 
-    /// Whether an auction is cold or lost, so that `cold_verdict` decides its commands.
-    pub(crate) fn is_cold_or_lost(&self, auction: &AuctionId) -> bool {
-        let location = self.locate(auction, |state| state.shard.is_in_memory(auction).then_some(()));
-        matches!(location, AuctionLocation::Cold(_) | AuctionLocation::Lost)
+    /// Whether a command for an auction must pass `cold_verdict`, because the auction may be cold or lost.
+    pub(crate) fn needs_lookup(&self, auction: &AuctionId) -> bool {
+        let state = self.state.read();
+        !state.shard.is_in_memory(auction)
+            && (state.shard.cold().count > 0 || state.lost_auctions.auctions.contains_key(auction))
     }
 
     /// Returns the verdict for a command on a cold or lost auction. It is final, so any replica can respond.
     pub(crate) async fn cold_verdict(&self, command: &Command) -> Result<Option<Verdict>, ReadError> {
-        // Every bid passes through here, so do the cheap hash lookup first.
         let in_memory = |state: &ReplicatedState| state.shard.is_in_memory(&command.auction).then_some(());
-        let number = match self.locate(&command.auction, in_memory) {
+        let number = match self.locate(&command.auction, in_memory).await? {
             AuctionLocation::Memory(()) | AuctionLocation::Absent => return Ok(None),
             AuctionLocation::Lost => return Ok(Some(lost_verdict(self.state.read().shard.time()))),
             AuctionLocation::Cold(number) => number,
@@ -146,7 +181,7 @@ impl AppliedReplica {
     /// Returns an auction's view, and whether the auction is in memory and so may still get events.
     pub(crate) async fn view(&self, auction: &AuctionId) -> Result<Option<(AuctionView, bool)>, ReadError> {
         let in_memory = |state: &ReplicatedState| Some(state.with_history_gaps(state.shard.view(auction)?));
-        match self.locate(auction, in_memory) {
+        match self.locate(auction, in_memory).await? {
             AuctionLocation::Memory(view) => Ok(Some((view, true))),
             AuctionLocation::Lost => Err(ReadError::Lost),
             AuctionLocation::Absent => Ok(None),
@@ -156,9 +191,16 @@ impl AppliedReplica {
 
     /// Returns the view of an auction that is finalized on this replica. It is final, so it needs no consistent read.
     pub(crate) async fn final_view(&self, auction: &AuctionId) -> Option<AuctionView> {
-        let in_memory = |state: &ReplicatedState| Some(state.with_history_gaps(state.shard.finalized_view(auction)?));
-        match self.locate(auction, in_memory) {
-            AuctionLocation::Memory(view) => Some(view),
+        // A live auction counts as found, so that reading it needs no lookup.
+        let in_memory = |state: &ReplicatedState| {
+            let view = state
+                .shard
+                .finalized_view(auction)
+                .map(|view| state.with_history_gaps(view));
+            state.shard.is_in_memory(auction).then_some(view)
+        };
+        match self.locate(auction, in_memory).await.ok()? {
+            AuctionLocation::Memory(view) => view,
             // If the read fails here, another replica may have the record.
             AuctionLocation::Cold(number) => self.cold_view(number).await.ok(),
             AuctionLocation::Lost | AuctionLocation::Absent => None,
@@ -178,7 +220,7 @@ impl AppliedReplica {
         limit: usize,
     ) -> Result<Option<Vec<Arc<Event>>>, ReadError> {
         let in_memory = |state: &ReplicatedState| state.shard.events(auction, after, limit).map(<[_]>::to_vec);
-        match self.locate(auction, in_memory) {
+        match self.locate(auction, in_memory).await? {
             AuctionLocation::Memory(events) => Ok(Some(events)),
             AuctionLocation::Lost => Err(ReadError::Lost),
             AuctionLocation::Absent => Ok(None),
@@ -189,8 +231,13 @@ impl AppliedReplica {
         }
     }
 
-    /// Returns up to `limit` ids of closed auctions after `after`, sorted, including cold ones. Does no disk I/O.
-    pub(crate) fn closed_ids(&self, seller: Option<&Id>, after: Option<&AuctionId>, limit: usize) -> Vec<AuctionId> {
+    /// Returns up to `limit` ids of closed auctions after `after`, sorted, including cold ones.
+    pub(crate) async fn closed_ids(
+        &self,
+        seller: Option<&Id>,
+        after: Option<&AuctionId>,
+        limit: usize,
+    ) -> Result<Vec<AuctionId>, ReadError> {
         let (mut ids, count) = {
             let state = self.state.read();
             (
@@ -198,18 +245,57 @@ impl AppliedReplica {
                 state.shard.cold().count,
             )
         };
-        match seller {
-            Some(seller) => ids.extend(self.cold.ids_of_seller(seller, after, limit, count)),
-            None => ids.extend(self.cold.ids(after, limit, count).into_iter().map(|(id, _)| id)),
+        if count > 0 {
+            let seller = seller.cloned();
+            let after = after.cloned();
+            let list = move |store: &ColdStore| match seller {
+                Some(seller) => store.ids_of_seller(&seller, after.as_ref(), limit, count),
+                None => Ok(store
+                    .ids(after.as_ref(), limit, count)?
+                    .into_iter()
+                    .map(|(id, _)| id)
+                    .collect()),
+            };
+            ids.extend(self.with_cold(list).await?);
         }
         ids.sort_unstable();
+        // A cold auction that is paged in is listed twice.
+        ids.dedup();
         ids.truncate(limit);
-        ids
+        Ok(ids)
     }
 }
 
-/// The record numbers of the cold auctions that must be paged in before `payload` is applied.
-pub(crate) fn cold_dependencies(cold: &ColdStore, state: &ReplicatedState, payload: &Payload) -> Vec<u64> {
+fn pin_lookups(cold: &ColdStore, auctions: &[AuctionId]) -> io::Result<Vec<LookupPin>> {
+    let pin = |auction: &AuctionId| {
+        let pin = cold.pin(auction);
+        cold.find(auction, u64::MAX).map(|_| pin)
+    };
+    auctions.iter().map(pin).collect()
+}
+
+/// Like `cold_dependencies`, for a state that no replica shares. Blocks.
+pub(crate) fn read_cold_dependencies(
+    cold: &ColdStore,
+    state: &ReplicatedState,
+    payload: &Payload,
+) -> io::Result<Vec<u64>> {
+    let mut pins = Vec::new();
+    loop {
+        match cold_dependencies(cold, state, payload) {
+            Ok(numbers) => return Ok(numbers),
+            Err(auctions) => pins.extend(pin_lookups(cold, &auctions)?),
+        }
+    }
+}
+
+/// The record numbers of the cold auctions that must be paged in before `payload` is applied. Does no I/O, and
+/// fails with the auctions whose lookup needs some.
+pub(crate) fn cold_dependencies(
+    cold: &ColdStore,
+    state: &ReplicatedState,
+    payload: &Payload,
+) -> Result<Vec<u64>, Vec<AuctionId>> {
     let shard = &state.shard;
     match payload {
         Payload::Entry { entry, .. } => cold_numbers(
@@ -218,20 +304,34 @@ pub(crate) fn cold_dependencies(cold: &ColdStore, state: &ReplicatedState, paylo
             entry.commands.iter().map(|stamped| &stamped.command.auction),
         ),
         // An existing order already has everything that it needs from its auction.
-        Payload::Order(command) if state.orders.get(&command.auction).is_some() => Vec::new(),
+        Payload::Order(command) if state.orders.get(&command.auction).is_some() => Ok(Vec::new()),
         Payload::Order(command) => cold_numbers(cold, shard, std::iter::once(&command.auction)),
-        _ => Vec::new(),
+        _ => Ok(Vec::new()),
     }
 }
 
-fn cold_numbers<'a>(cold: &ColdStore, shard: &Shard, auctions: impl Iterator<Item = &'a AuctionId>) -> Vec<u64> {
+fn cold_numbers<'a>(
+    cold: &ColdStore,
+    shard: &Shard,
+    auctions: impl Iterator<Item = &'a AuctionId>,
+) -> Result<Vec<u64>, Vec<AuctionId>> {
     let count = shard.cold().count;
     if count == 0 {
-        return Vec::new();
+        return Ok(Vec::new());
     }
-    let not_in_memory = auctions.filter(|auction| !shard.is_in_memory(auction));
-    let mut numbers: Vec<u64> = not_in_memory.filter_map(|auction| cold.find(auction, count)).collect();
+    let mut numbers = Vec::new();
+    let mut uncached = Vec::new();
+    for auction in auctions.filter(|auction| !shard.is_in_memory(auction)) {
+        match cold.find_cached(auction, count) {
+            Ok(number) => numbers.extend(number),
+            Err(_) => uncached.push(auction.clone()),
+        }
+    }
     numbers.sort_unstable();
     numbers.dedup();
-    numbers
+    if uncached.is_empty() {
+        Ok(numbers)
+    } else {
+        Err(uncached)
+    }
 }

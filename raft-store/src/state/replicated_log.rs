@@ -90,14 +90,12 @@ pub trait ReplicatedLog: Send + Sync + 'static {
         false
     }
 
-    /// The record number of a cold auction, among the first `below` records. Must not block, because the caller may
-    /// hold the state lock.
-    fn find_cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {
-        None
-    }
-
-    /// Loads a cold auction by record number.
-    fn load_cold(&self, _number: u64) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
+    /// Loads a cold auction, if it is among the first `below` records.
+    fn load_cold(
+        &self,
+        _auction: &AuctionId,
+        _below: u64,
+    ) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
         Box::pin(std::future::ready(Err(ReadError::NotFound)))
     }
 }

@@ -235,15 +235,15 @@ impl ReplicatedLog for CorruptColdLog {
         self.log.top_received_at()
     }
 
-    fn find_cold(&self, _auction: &AuctionId, _below: u64) -> Option<u64> {
+    fn load_cold(
+        &self,
+        _auction: &AuctionId,
+        _below: u64,
+    ) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
         assert!(
-            self.log.state().try_write().is_none(),
-            "both lookups happen under one lock"
+            self.log.state().try_write().is_some(),
+            "the lookup does not hold the lock"
         );
-        Some(0)
-    }
-
-    fn load_cold(&self, _number: u64) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
         Box::pin(std::future::ready(Err(ReadError::Corrupt)))
     }
 }

@@ -91,7 +91,7 @@ async fn assert_unchanged(cluster: &TestCluster, known: &AuctionHistories) {
         assert_eq!(&all(&running.host, known.len()).await, known, "node {node}");
         let mut listed: Vec<AuctionId> = Vec::new();
         loop {
-            let page = running.host.list_finished(SHARD, None, listed.last(), 7).unwrap();
+            let page = running.host.list_finished(SHARD, None, listed.last(), 7).await.unwrap();
             assert!(page.len() <= 7);
             listed.extend_from_slice(&page);
             if page.is_empty() {
@@ -166,11 +166,14 @@ async fn cold_auctions_survive_restarts_and_leader_changes() {
     let pending = host(&cluster, 1).pending_changes(SHARD, 0, 0, 0).unwrap();
     assert_eq!(pending.cold, 0..60);
     assert!(pending.auctions.contains(&live) && !pending.auctions.contains(&name(3)));
-    let pages = [0..25, 25..60].map(|numbers| host(&cluster, 1).cold_ids(SHARD, numbers).unwrap());
-    let mut paged = pages.concat();
+    let mut paged = host(&cluster, 1).cold_ids(SHARD, 0..25).await.unwrap();
+    paged.extend(host(&cluster, 1).cold_ids(SHARD, 25..60).await.unwrap());
     paged.sort();
     assert_eq!(paged, (0..60).map(name).collect::<Vec<_>>());
-    assert_eq!(host(&cluster, 1).cold_ids(SHARD, 59..61), Err(ReadError::Unavailable));
+    assert_eq!(
+        host(&cluster, 1).cold_ids(SHARD, 59..61).await,
+        Err(ReadError::Unavailable)
+    );
     let end = known[3].1.len();
     for node in 1..=3 {
         let host = host(&cluster, node);

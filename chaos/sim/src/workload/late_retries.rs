@@ -102,7 +102,9 @@ impl ClientKnowledge {
                     let listed = !workload.is_closed(auction)
                         || host
                             .list_finished(shard, None, None, usize::MAX)
-                            .is_ok_and(|finished| finished.binary_search(auction).is_ok());
+                            .now_or_never()
+                            .and_then(Result::ok)
+                            .is_some_and(|finished| finished.binary_search(auction).is_ok());
                     if !listed {
                         missing.push(format!("node {node} does not list {auction} as finished"));
                     }

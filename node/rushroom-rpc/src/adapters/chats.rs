@@ -61,14 +61,21 @@ impl ChatAdapter {
         }
     }
 
+    async fn settings(&self, shard: ShardId, auction: &AuctionId) -> Result<Arc<ChatModeration>, Reason> {
+        match self.local.moderation_settings(shard, auction) {
+            Some(settings) => Ok(settings),
+            None => Err(self.local.chat_refusal(shard, auction).await),
+        }
+    }
+
     /// Returns the room's moderation settings if `actor` is one of its moderators.
-    fn require_moderator(
+    async fn require_moderator(
         &self,
         shard: ShardId,
         auction: &AuctionId,
         actor: &Actor,
     ) -> Result<Arc<ChatModeration>, Reason> {
-        let settings = self.local.moderation_settings(shard, auction)?;
+        let settings = self.settings(shard, auction).await?;
         if settings.may_moderate(actor) {
             Ok(settings)
         } else {
@@ -76,7 +83,7 @@ impl ChatAdapter {
         }
     }
 
-    fn delete_message(
+    async fn delete_message(
         &self,
         shard: ShardId,
         epoch: u64,
@@ -84,7 +91,7 @@ impl ChatAdapter {
         actor: &Actor,
         position: (u64, u64),
     ) -> ModerationResult {
-        let settings = self.require_moderator(shard, auction, actor)?;
+        let settings = self.require_moderator(shard, auction, actor).await?;
         let deleted = self.registry.delete(auction, epoch, position, &actor.id);
         let deleted = deleted.ok_or(Reason::Stale)?;
         self.outbox
@@ -92,7 +99,7 @@ impl ChatAdapter {
         Ok(settings)
     }
 
-    fn announce(
+    async fn announce(
         &self,
         shard: ShardId,
         epoch: u64,
@@ -100,7 +107,7 @@ impl ChatAdapter {
         actor: &Actor,
         message: &ChatMessage,
     ) -> ModerationResult {
-        let settings = self.require_moderator(shard, auction, actor)?;
+        let settings = self.require_moderator(shard, auction, actor).await?;
         let message = ChatMessage {
             at_ms: self.local.wall_ms(),
             ..message.clone()
@@ -131,7 +138,7 @@ impl ChatAdapter {
     #[erased::boxed]
     pub async fn evict_idle(self, max_bytes: usize) {
         // The chat rules of a cold auction are gone, and with them every way to add a message.
-        let is_finished = |auction: &AuctionId| self.local.moderation_settings(self.shard(auction), auction).is_err();
+        let is_finished = |auction: &AuctionId| self.local.moderation_settings(self.shard(auction), auction).is_none();
         loop {
             tokio::time::sleep(EVICTION_INTERVAL).await;
             self.registry.evict_idle(max_bytes, is_finished);
@@ -144,7 +151,7 @@ impl ChatBackend for ChatAdapter {
     async fn post(&self, shard: ShardId, auction: &AuctionId, message: ChatMessage) -> Result<ChatMessage, PortError> {
         let epoch = self.epoch(shard)?;
         self.registry.load_history(auction, epoch).await;
-        let settings = self.local.moderation_settings(shard, auction);
+        let settings = self.settings(shard, auction).await;
         // Reject messages to an unknown auction.
         let settings = settings.map_err(|reason| PortError::Refused(Refusal::Reason(reason)))?;
         let at_ms = self.local.wall_ms();
@@ -194,8 +201,8 @@ impl ChatBackend for ChatAdapter {
                 auction,
                 actor,
                 position,
-            } => self.delete_message(shard, epoch, auction, actor, *position),
-            ChatCommand::Announce { auction, actor, line } => self.announce(shard, epoch, auction, actor, line),
+            } => self.delete_message(shard, epoch, auction, actor, *position).await,
+            ChatCommand::Announce { auction, actor, line } => self.announce(shard, epoch, auction, actor, line).await,
         };
         if let Ok(settings) = &result {
             let cluster_version = self.map.borrow().cluster_version();
@@ -220,7 +227,7 @@ impl ChatBackend for ChatAdapter {
         auction: &AuctionId,
         after: Option<(u64, u64)>,
     ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
-        let (epoch, settings) = (self.epoch(shard)?, self.local.moderation_settings(shard, auction).ok());
+        let (epoch, settings) = (self.epoch(shard)?, self.local.moderation_settings(shard, auction));
         self.registry.load_history(auction, epoch).await;
         Ok(self.registry.follow(auction, epoch, after, settings))
     }

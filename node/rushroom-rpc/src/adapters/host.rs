@@ -86,14 +86,17 @@ impl ShardBackend for HostBackend {
         self.0.list_unfinished(shard).map_err(port_error)
     }
 
-    fn closed_ids(
+    async fn closed_ids(
         &self,
         shard: ShardId,
         seller: Option<&Id>,
         after: Option<&AuctionId>,
         limit: usize,
     ) -> Result<Vec<AuctionId>, PortError> {
-        self.0.list_finished(shard, seller, after, limit).map_err(port_error)
+        self.0
+            .list_finished(shard, seller, after, limit)
+            .await
+            .map_err(port_error)
     }
 
     async fn events(
@@ -202,8 +205,12 @@ impl ShardBackend for HostBackend {
             .map_err(port_error)
     }
 
-    fn moderation_settings(&self, shard: ShardId, auction: &AuctionId) -> Result<Arc<ChatModeration>, Reason> {
+    fn moderation_settings(&self, shard: ShardId, auction: &AuctionId) -> Option<Arc<ChatModeration>> {
         self.0.chat_moderation(shard, auction)
+    }
+
+    async fn chat_refusal(&self, shard: ShardId, auction: &AuctionId) -> Reason {
+        self.0.chat_refusal(shard, auction).await
     }
 
     fn is_banned(&self, shard: ShardId, auction: &AuctionId, user: &Id) -> bool {

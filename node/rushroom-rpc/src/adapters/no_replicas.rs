@@ -40,7 +40,7 @@ impl ShardBackend for NoReplicas {
         not_here()
     }
 
-    fn closed_ids(
+    async fn closed_ids(
         &self,
         _: ShardId,
         _: Option<&Id>,

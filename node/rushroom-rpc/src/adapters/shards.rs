@@ -168,7 +168,7 @@ impl Auctions for ShardAdapter {
         limit: usize,
     ) -> Result<Vec<AuctionId>, PortError> {
         if node == self.me {
-            return self.local.closed_ids(shard, seller, after, limit);
+            return self.local.closed_ids(shard, seller, after, limit).await;
         }
         self.peers.get(node)?.closed_ids(shard, seller, after, limit).await
     }

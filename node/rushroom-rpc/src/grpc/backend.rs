@@ -75,7 +75,7 @@ pub trait ShardBackend: Send + Sync + 'static {
         Ok(router_core::ports::top_auctions(views, limit))
     }
     /// Lists a page of closed auctions' ids, in order.
-    fn closed_ids(
+    async fn closed_ids(
         &self,
         shard: ShardId,
         seller: Option<&Id>,
@@ -181,8 +181,12 @@ pub trait ShardBackend: Send + Sync + 'static {
         Err(PortError::NotLeader { hint: None })
     }
     /// A room's chat moderation settings, from the local replica.
-    fn moderation_settings(&self, _shard: ShardId, _auction: &AuctionId) -> Result<Arc<ChatModeration>, Reason> {
-        Err(Reason::NotFound)
+    fn moderation_settings(&self, _shard: ShardId, _auction: &AuctionId) -> Option<Arc<ChatModeration>> {
+        None
+    }
+    /// Why a room has no such settings.
+    async fn chat_refusal(&self, _shard: ShardId, _auction: &AuctionId) -> Reason {
+        Reason::NotFound
     }
     /// Whether a user is banned from an auction.
     fn is_banned(&self, _shard: ShardId, _auction: &AuctionId, _user: &Id) -> bool {

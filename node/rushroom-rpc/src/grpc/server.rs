@@ -176,7 +176,8 @@ impl Shards for ShardsService {
         let seller = auction::Id::parse(&request.seller);
         let ids = self
             .local
-            .closed_ids(ShardId(request.shard), seller.as_ref(), after.as_ref(), limit);
+            .closed_ids(ShardId(request.shard), seller.as_ref(), after.as_ref(), limit)
+            .await;
         Ok(Response::new(pb::ListFinishedReply {
             auctions: ids.map_err(to_status)?.iter().map(Into::into).collect(),
         }))

@@ -118,7 +118,7 @@ impl ShardBackend for ScriptedBackend {
     async fn list(&self, _shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
         Ok(Vec::new())
     }
-    fn closed_ids(
+    async fn closed_ids(
         &self,
         _: ShardId,
         seller: Option<&Id>,

@@ -79,7 +79,7 @@ pub(super) trait ShardSource: Send + Sync {
     /// The auctions that may have changed since a checkpoint.
     fn pending(&self, since: Checkpoint) -> Result<PendingChanges, ReadError>;
     /// The cold auctions with these numbers.
-    fn cold_ids(&self, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError>;
+    async fn cold_ids(&self, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError>;
     /// The feed epoch and the number of cold auctions. `None` without a local replica.
     fn position(&self) -> Option<(u64, u64)>;
     /// Builds the next write, or `None` if the archive is up to date. `cached` saves reading the stored summary.
@@ -191,7 +191,7 @@ impl<'a> Pass<'a> {
         let pending = self.source.pending(since)?;
         for first in pending.cold.clone().step_by(COLD_IDS_PER_PAGE) {
             let end = pending.cold.end.min(first + COLD_IDS_PER_PAGE as u64);
-            let ids = self.source.cold_ids(first..end)?;
+            let ids = self.source.cold_ids(first..end).await?;
             self.write(ids).await?;
         }
         self.write(pending.auctions).await?;

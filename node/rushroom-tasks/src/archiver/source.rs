@@ -46,8 +46,8 @@ impl ShardSource for ReplicaSource {
             .pending_changes(self.shard, since.epoch, since.settled, since.at_ms)
     }
 
-    fn cold_ids(&self, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError> {
-        self.host.cold_ids(self.shard, numbers)
+    async fn cold_ids(&self, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError> {
+        self.host.cold_ids(self.shard, numbers).await
     }
 
     fn position(&self) -> Option<(u64, u64)> {

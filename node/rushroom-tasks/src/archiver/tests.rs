@@ -47,7 +47,7 @@ impl ShardSource for FakeShard {
         })
     }
 
-    fn cold_ids(&self, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError> {
+    async fn cold_ids(&self, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError> {
         assert!(numbers.end - numbers.start < 3, "the whole history was listed at once");
         Ok(numbers
             .map(|n| AuctionId::parse(AUCTIONS[n as usize]).unwrap())

@@ -10,10 +10,7 @@ use crate::{
 };
 use std::{io, path::PathBuf};
 
-impl<D: Disk> ColdStore<D>
-where
-    D::File: Sync,
-{
+impl ColdStore {
     /// The first corruption that a read has found.
     pub(crate) fn damage(&self) -> Option<&str> {
         self.damage.get().map(String::as_str)
@@ -56,7 +53,15 @@ where
         )))
     }
 
-    pub(super) fn report_corruption(&self, error: io::Error) -> io::Error {
+    pub(super) fn report_if_corrupt(&self, error: io::Error) -> io::Error {
+        if error.kind() == io::ErrorKind::InvalidData {
+            self.report_corruption(error)
+        } else {
+            error
+        }
+    }
+
+    fn report_corruption(&self, error: io::Error) -> io::Error {
         metrics::cold_corrupt();
         #[cfg(feature = "sim")]
         crate::testing::count_cold_access("damaged");

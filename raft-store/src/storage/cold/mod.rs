@@ -12,15 +12,15 @@
 //!
 //! **Why no database.** Records are immutable, are appended once and in order, and are deleted only with their replica.
 //! Two append-only files need no in-place updates and no repair after a crash. They confine corruption to one replica,
-//! and simulations can run them unchanged. The cost is an in-memory index by auction id (`ids`).
+//! and simulations can run them unchanged. `lookup` finds a record by its auction id or seller.
 //!
 //! **Uncommitted tail.** The state's count F defines which records are valid. Records from F on are never read: they
 //! were written ahead of a page-out, or arrived for a snapshot that is not installed yet. After a restart they may be
 //! incomplete. A replica that replays its log from an older snapshot truncates them and writes the same records again.
 //! An interrupted snapshot transfer verifies them one by one and resumes after them (`adopt_uncommitted_tail`).
 //!
-//! **Corruption.** Startup verifies every index entry below F, and that their digests add up to the sum in the
-//! snapshot. Each part of a record has a checksum that is verified on read. A corrupt record is never served
+//! **Corruption.** Startup verifies the index entries below F that `lookup` does not cover, and the snapshot's digest
+//! sum. Each part of a record has a checksum that is verified on read. A corrupt record is never served
 //! (`[cold_damaged]`). The store is marked (`damage`), and the replica is replaced under a new id when that is safe.
 //!
 //! A failed write is rolled back and retried later. After a failed fsync the contents on disk are unknown, so the store
@@ -30,24 +30,29 @@
 
 mod cache;
 mod damage;
+mod lookup;
 mod record;
 pub(crate) mod salvage;
-mod sellers;
 mod staging;
 #[cfg(test)]
 mod tests;
 mod uncommitted_tail;
 
-use crate::storage::disk::{AnyDisk, Disk, DiskFile, read_exact_at};
-use auction::{AuctionId, AuctionSnapshot, AuctionView, ColdSummary, DigestSum, Event, FinalizedAuction};
+pub(crate) use lookup::{ColdTable, LookupPin};
+
+use auction::{AuctionId, AuctionSnapshot, AuctionView, ColdSummary, Event, FinalizedAuction};
+use block_tree::{BlockCache, StoreConfig};
 use bytes::Bytes;
 use cache::AuctionCache;
+use disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at};
+use lookup::{
+    ColdLookup,
+    sellers::{self, SellerTag},
+};
 use parking_lot::Mutex;
-use sellers::{SellerIndex, SellerTag};
 use std::{
-    collections::BTreeMap,
     io,
-    ops::{Bound, Range},
+    ops::Range,
     path::{Path, PathBuf},
     sync::{Arc, OnceLock},
 };
@@ -60,12 +65,31 @@ const INDEX_ENTRY_LEN: usize = 128;
 pub(crate) const FILE_HEADER_LEN: u64 = 16;
 /// Index entries per read.
 const ENTRIES_PER_READ: usize = 2_048;
+/// The lookup trees are small, so smaller packs reclaim their replaced blocks sooner.
+const PACK_BYTES: u64 = 4 * 1024 * 1024;
+/// What a record counts for against `RaftOptions::merge_bytes`: merging it rewrites about one compressed leaf.
+pub(crate) const MERGE_BYTES_PER_RECORD: u64 = 4096;
 
 /// A node's cold store directory.
 #[derive(Clone)]
 pub(crate) struct ColdDir {
     pub(crate) disk: AnyDisk,
     pub(crate) dir: PathBuf,
+    pub(crate) cache: BlockCache,
+    /// The number of records that are worth a merge into the lookup trees.
+    pub(crate) merge_after: u64,
+}
+
+impl ColdDir {
+    /// A directory outside a running node, with a cache of its own.
+    pub(crate) fn new(disk: AnyDisk, dir: impl Into<PathBuf>) -> ColdDir {
+        ColdDir {
+            disk,
+            dir: dir.into(),
+            cache: BlockCache::default(),
+            merge_after: 64,
+        }
+    }
 }
 
 /// Builds a corruption error.
@@ -141,21 +165,19 @@ fn file_header() -> [u8; FILE_HEADER_LEN as usize] {
     header
 }
 
-struct ColdFiles<F> {
-    records: F,
-    index: F,
+struct ColdFiles {
+    records: AnyFile,
+    index: AnyFile,
 }
 
-struct ColdState<F> {
-    files: Option<Arc<ColdFiles<F>>>,
+struct ColdState {
+    files: Option<Arc<ColdFiles>>,
     /// Records written.
     count: u64,
     /// Records synced.
     durable: u64,
     /// The append offset in the record file.
     end: u64,
-    ids: BTreeMap<AuctionId, u64>,
-    sellers: SellerIndex,
     cache: AuctionCache,
     /// The files may have an unverified tail beyond `count`, from before the last restart.
     has_uncommitted_tail: bool,
@@ -164,14 +186,15 @@ struct ColdState<F> {
 }
 
 /// One replica's finalized auctions on disk.
-pub(crate) struct ColdStore<D: Disk = AnyDisk> {
-    disk: D,
+pub(crate) struct ColdStore {
+    disk: AnyDisk,
     group: u32,
     replica: u64,
     dir: PathBuf,
     records: PathBuf,
     index: PathBuf,
-    inner: Mutex<ColdState<D::File>>,
+    inner: Mutex<ColdState>,
+    lookup: ColdLookup,
     /// Serializes writers.
     writing: Mutex<()>,
     damage: OnceLock<String>,
@@ -233,24 +256,25 @@ fn remove<D: Disk>(disk: &D, dir: &Path, should_remove: impl Fn(&str) -> bool) -
 impl ColdStore {
     /// An empty store, for tests in which no auction is finalized.
     pub(crate) fn empty() -> ColdStore {
-        let dir = Path::new("/nonexistent");
-        ColdStore::open(AnyDisk::Os, dir, 1, 1, &ColdSummary::default()).unwrap_or_else(|error| panic!("{error}"))
+        let dir = ColdDir::new(AnyDisk::Os, "/nonexistent");
+        ColdStore::open(&dir, 1, 1, &ColdSummary::default()).unwrap_or_else(|error| panic!("{error}"))
     }
 }
 
-impl<D: Disk> ColdStore<D>
-where
-    D::File: Sync,
-{
+impl ColdStore {
     /// Opens the store of a replica whose snapshot refers to `cold`. Later records are not read yet. Blocks.
     ///
     /// The files of the group's earlier replicas stay until this one has caught up (`remove_other_replicas`). The
     /// replacement of a corrupt replica starts empty, and unsafe recovery may still need the old records (`salvage`).
-    pub(crate) fn open(disk: D, dir: &Path, group: u32, replica: u64, cold: &ColdSummary) -> io::Result<ColdStore<D>> {
-        let mut store = ColdStore::without_files(disk, dir, group, replica);
+    pub(crate) fn open(dir: &ColdDir, group: u32, replica: u64, cold: &ColdSummary) -> io::Result<ColdStore> {
+        let mut store = ColdStore::without_files(dir, group, replica);
         if cold.count > 0 {
             store.recover_marked(cold)?;
             store.remove_predecessors();
+            if store.is_merge_due() {
+                // The pager tries again, and reports a failure.
+                let _ = store.merge();
+            }
         } else if let Ok(files) = store.open_existing_files() {
             let mut inner = store.inner.lock();
             (inner.files, inner.has_uncommitted_tail) = (Some(Arc::new(files)), true);
@@ -262,12 +286,21 @@ where
         Ok(store)
     }
 
-    fn without_files(disk: D, dir: &Path, group: u32, replica: u64) -> ColdStore<D> {
+    fn without_files(dir: &ColdDir, group: u32, replica: u64) -> ColdStore {
+        let ColdDir {
+            disk,
+            dir,
+            cache,
+            merge_after,
+        } = dir.clone();
+        let mut trees = StoreConfig::new(disk.clone(), &dir, own_prefix(group, replica) + "ids", cache);
+        trees.pack_bytes = PACK_BYTES;
         let name = |extension: &str| dir.join(format!("{}{extension}", own_prefix(group, replica)));
         ColdStore {
             records: name("cold"),
             index: name("cidx"),
-            dir: dir.to_owned(),
+            lookup: ColdLookup::new(trees, merge_after),
+            dir,
             disk,
             group,
             replica,
@@ -276,8 +309,6 @@ where
                 count: 0,
                 durable: 0,
                 end: FILE_HEADER_LEN,
-                ids: BTreeMap::new(),
-                sellers: SellerIndex::default(),
                 cache: AuctionCache::default(),
                 has_uncommitted_tail: false,
                 sync_error: None,
@@ -290,7 +321,7 @@ where
     }
 
     /// Opens both files and checks their headers.
-    fn open_existing_files(&self) -> io::Result<ColdFiles<D::File>> {
+    fn open_existing_files(&self) -> io::Result<ColdFiles> {
         let open = |path: &Path| {
             self.disk.open(path).map_err(|error| match error.kind() {
                 io::ErrorKind::NotFound => corruption_error(format!("{} is missing", path.display())),
@@ -316,49 +347,39 @@ where
     }
 
     fn recover(&self, cold: &ColdSummary) -> io::Result<()> {
-        let files = self.open_existing_files()?;
-        let (mut sum, mut end, mut ids) = (DigestSum::default(), FILE_HEADER_LEN, BTreeMap::new());
-        let mut sellers = SellerIndex::default();
-        self.for_each_entry(&files, cold.count, |number, entry| {
-            if entry.offset != end || u64::from(entry.header_len) > entry.len {
-                return Err(corruption_error(format!(
-                    "record {number} does not start where the previous one ends"
-                )));
-            }
-            end += entry.len;
-            sum = sum.plus(&entry.digest);
-            sellers.insert(entry.seller, &entry.id);
-            ids.insert(entry.id, number);
-            Ok(())
-        })?;
-        if sum != cold.sum || ids.len() as u64 != cold.count || files.records.len()? < end {
-            return Err(corruption_error(format!(
-                "{}: the first {} records do not match the snapshot",
-                self.records.display(),
-                cold.count
-            )));
+        let files = Arc::new(self.open_existing_files()?);
+        self.inner.lock().files = Some(files.clone());
+        let end = self.open_trees(cold)?;
+        if files.records.len()? < end {
+            return Err(self.snapshot_mismatch(cold));
         }
         let mut inner = self.inner.lock();
-        (inner.count, inner.durable, inner.end, inner.ids) = (cold.count, cold.count, end, ids);
-        inner.sellers = sellers;
-        (inner.files, inner.has_uncommitted_tail) = (Some(Arc::new(files)), true);
+        (inner.count, inner.durable, inner.end) = (cold.count, cold.count, end);
+        inner.has_uncommitted_tail = true;
         Ok(())
     }
 
-    /// Calls `each` for every index entry below `upto`.
+    fn snapshot_mismatch(&self, cold: &ColdSummary) -> io::Error {
+        corruption_error(format!(
+            "{}: the first {} records do not match the snapshot",
+            self.records.display(),
+            cold.count
+        ))
+    }
+
+    /// Calls `each` for these index entries.
     fn for_each_entry(
         &self,
-        files: &ColdFiles<D::File>,
-        upto: u64,
+        numbers: Range<u64>,
         mut each: impl FnMut(u64, IndexEntry) -> io::Result<()>,
     ) -> io::Result<()> {
-        let mut number = 0;
-        let mut chunk = vec![0; INDEX_ENTRY_LEN * ENTRIES_PER_READ];
-        while number < upto {
-            let limit = usize::try_from(upto - number)
+        let mut number = numbers.start;
+        while number < numbers.end {
+            let files = self.readable_files()?;
+            let limit = usize::try_from(numbers.end - number)
                 .unwrap_or(ENTRIES_PER_READ)
                 .min(ENTRIES_PER_READ);
-            let chunk = &mut chunk[..limit * INDEX_ENTRY_LEN];
+            let chunk = &mut vec![0; limit * INDEX_ENTRY_LEN];
             read_exact_at(&files.index, chunk, INDEX_ENTRY_LEN as u64 * (1 + number))
                 .map_err(|_| corruption_error(format!("{} is truncated", self.index.display())))?;
             for bytes in chunk.chunks_exact(INDEX_ENTRY_LEN) {
@@ -374,7 +395,7 @@ where
 
     // Writes.
 
-    fn writable_files(&self) -> io::Result<Arc<ColdFiles<D::File>>> {
+    fn writable_files(&self) -> io::Result<Arc<ColdFiles>> {
         if let Some(reason) = &self.inner.lock().sync_error {
             return Err(io::Error::other(reason.clone()));
         }
@@ -474,9 +495,8 @@ where
             let _ = files.index.set_len(INDEX_ENTRY_LEN as u64 * (1 + count));
             return Err(error);
         }
+        self.index_record(count, &entry);
         let mut inner = self.inner.lock();
-        inner.sellers.insert(entry.seller, &entry.id);
-        inner.ids.insert(entry.id, count);
         (inner.count, inner.end) = (count + 1, at + entry.len);
         Ok(())
     }
@@ -523,17 +543,8 @@ where
             );
             return Err(io::Error::other(message));
         }
-        let (files, mut sum) = (self.readable_files()?, DigestSum::default());
-        let walked = self.for_each_entry(&files, cold.count, |_, entry| {
-            sum = sum.plus(&entry.digest);
-            Ok(())
-        });
-        walked.map_err(|error| match error.kind() {
-            // Mark the replica as corrupt. Otherwise the leader would resend this snapshot forever.
-            io::ErrorKind::InvalidData => self.report_corruption(error),
-            _ => error,
-        })?;
-        if sum == cold.sum {
+        // A corrupt entry marks the replica. Otherwise the leader would resend this snapshot forever.
+        if self.summary_of(cold.count)? == *cold {
             Ok(())
         } else {
             Err(corruption_error("the cold store's digests do not match the snapshot"))
@@ -549,33 +560,7 @@ where
         }
     }
 
-    // Reads. `below` is the state's cold count; records from there on are invisible.
-
-    /// Returns an auction's record number, if it is less than `below`.
-    pub(crate) fn find(&self, auction: &AuctionId, below: u64) -> Option<u64> {
-        if below == 0 {
-            return None;
-        }
-        let number = self.inner.lock().ids.get(auction).copied();
-        number.filter(|number| *number < below)
-    }
-
-    /// Returns up to `limit` cold auction ids after `after`, sorted by id, with their record numbers.
-    pub(crate) fn ids(&self, after: Option<&AuctionId>, limit: usize, below: u64) -> Vec<(AuctionId, u64)> {
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let inner = self.inner.lock();
-        let range = inner.ids.range::<AuctionId, _>((from, Bound::Unbounded));
-        let cold = range.filter(|(_, number)| **number < below);
-        cold.take(limit).map(|(id, number)| (id.clone(), *number)).collect()
-    }
-
-    /// Returns the ids of these records, in order. It scans the index in memory, so a bad sector cannot make it fail.
-    pub(crate) fn ids_numbered(&self, numbers: Range<u64>) -> Vec<AuctionId> {
-        let inner = self.inner.lock();
-        let wanted = inner.ids.iter().filter(|(_, number)| numbers.contains(*number));
-        let by_number: BTreeMap<u64, &AuctionId> = wanted.map(|(id, number)| (*number, id)).collect();
-        by_number.into_values().cloned().collect()
-    }
+    // Reads.
 
     /// Reads a record's index entry. Blocks.
     pub(crate) fn index_entry(&self, number: u64) -> io::Result<IndexEntry> {
@@ -588,7 +573,7 @@ where
         IndexEntry::from_bytes(&bytes).ok_or_else(|| self.corrupt_record(number, "corrupt index entry"))
     }
 
-    fn readable_files(&self) -> io::Result<Arc<ColdFiles<D::File>>> {
+    fn readable_files(&self) -> io::Result<Arc<ColdFiles>> {
         let files = self.inner.lock().files.clone();
         files.ok_or_else(|| io::ErrorKind::NotFound.into())
     }
@@ -615,9 +600,9 @@ where
 
     /// Reads an auction's view from the record header. Blocks.
     pub(crate) fn view(&self, number: u64) -> io::Result<AuctionView> {
-        let view = self.read_header(number)?.1.view;
-        self.inner.lock().sellers.resolve(&view.id, &view.definition.seller);
-        Ok(view)
+        let (entry, header) = self.read_header(number)?;
+        self.learn_seller(&entry, &header.view.definition.seller);
+        Ok(header.view)
     }
 
     /// Reads up to `limit` events after version `after`, loading only the chunks that contain them. Blocks.

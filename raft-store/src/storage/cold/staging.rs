@@ -6,22 +6,30 @@ use crate::storage::{
     scratch::ScratchDir,
 };
 use auction::AuctionId;
-use std::{io, ops::Range, path::Path, sync::Arc};
+use std::{io, ops::Range, sync::Arc};
 
 const COPY_BYTES: usize = 256 * 1024;
 
 impl ColdStore {
     /// An empty store that belongs to no replica.
     pub(crate) fn in_scratch(scratch: &ScratchDir) -> io::Result<ColdStore> {
-        let store = ColdStore::without_files(AnyDisk::Os, Path::new("(temporary)"), 0, 0);
+        let store = ColdStore::without_files(&ColdDir::new(AnyDisk::Os, "(temporary)"), 0, 0);
+        store.lookup.use_scratch(scratch.block_store()?);
         let (records, index) = (AnyFile::Os(scratch.create()?), AnyFile::Os(scratch.create()?));
         store.inner.lock().files = Some(Arc::new(ColdFiles { records, index }));
         Ok(store)
     }
 
-    /// The first auction whose id matches.
-    pub(crate) fn find_id(&self, matches: impl Fn(&AuctionId) -> bool) -> Option<AuctionId> {
-        self.inner.lock().ids.keys().find(|id| matches(id)).cloned()
+    /// The first auction whose id matches. Blocks.
+    pub(crate) fn find_id(&self, matches: impl Fn(&AuctionId) -> bool) -> io::Result<Option<AuctionId>> {
+        let mut found = None;
+        self.for_each_entry(0..self.count(), |_, entry| {
+            if found.is_none() && matches(&entry.id) {
+                found = Some(entry.id);
+            }
+            Ok(())
+        })?;
+        Ok(found)
     }
 
     /// Durably replaces the files of a replica that is not open with a copy of this store. Blocks.
@@ -31,7 +39,7 @@ impl ColdStore {
         if self.count() == 0 {
             return Ok(());
         }
-        let target = ColdStore::without_files(to.disk.clone(), &to.dir, group, replica).writable_files()?;
+        let target = ColdStore::without_files(to, group, replica).writable_files()?;
         let (source, entry_len) = (self.readable_files()?, INDEX_ENTRY_LEN as u64);
         copy_and_sync(
             &source.records,

@@ -27,11 +27,11 @@ use std::{
     sync::Arc,
 };
 
-const DIR: &str = "/cold";
-const GROUP: u32 = 7;
-const REPLICA: u64 = 0x1f;
+pub(super) const DIR: &str = "/cold";
+pub(super) const GROUP: u32 = 7;
+pub(super) const REPLICA: u64 = 0x1f;
 
-fn id(text: &str) -> Id {
+pub(super) fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
 }
 
@@ -61,7 +61,7 @@ fn command(auction: &str, user: &str, key: &str, action: Action) -> Command {
 }
 
 /// A shard with `auctions` finalized auctions of `bids` bids each. Ids sort in the reverse order of record numbers.
-fn shard(auctions: usize, bids: usize) -> Shard {
+pub(super) fn shard(auctions: usize, bids: usize) -> Shard {
     let mut shard = Shard::new(RejectionLimits::default());
     shard.raise_rules(RULES_VERSION);
     let epoch = LeaderEpoch { term: 1, sub_epoch: 0 };
@@ -99,31 +99,35 @@ fn shard(auctions: usize, bids: usize) -> Shard {
     shard
 }
 
-fn all(shard: &Shard) -> Vec<Arc<FinalizedAuction>> {
+pub(super) fn all(shard: &Shard) -> Vec<Arc<FinalizedAuction>> {
     shard.warm().cloned().collect()
 }
 
 /// The cold summary in a snapshot taken after `count` auctions were paged out.
-fn cold(all: &[Arc<FinalizedAuction>], count: usize) -> ColdSummary {
+pub(super) fn cold(all: &[Arc<FinalizedAuction>], count: usize) -> ColdSummary {
     all[..count]
         .iter()
         .fold(ColdSummary::default(), |cold, finalized| cold.plus(finalized.digest()))
 }
 
-fn open(disk: &FaultyDisk, cold: &ColdSummary) -> io::Result<ColdStore<FaultyDisk>> {
-    ColdStore::open(disk.clone(), Path::new(DIR), GROUP, REPLICA, cold)
+fn dir_on(disk: &FaultyDisk) -> ColdDir {
+    ColdDir::new(AnyDisk::Faulty(disk.clone()), DIR)
 }
 
-fn same(store: &ColdStore<FaultyDisk>, finalized: &FinalizedAuction) -> bool {
+fn open(disk: &FaultyDisk, cold: &ColdSummary) -> io::Result<ColdStore> {
+    ColdStore::open(&dir_on(disk), GROUP, REPLICA, cold)
+}
+
+fn same(store: &ColdStore, finalized: &FinalizedAuction) -> bool {
     let number = finalized.number();
     let events = store.events(number, 0, usize::MAX).unwrap();
-    store.find(finalized.id(), number + 1) == Some(number)
+    store.find(finalized.id(), number + 1).unwrap() == Some(number)
         && store.load(number).unwrap().snapshot() == finalized.snapshot()
         && store.view(number).unwrap() == finalized.view()
         && events == finalized.events()
 }
 
-fn file(extension: &str) -> PathBuf {
+pub(super) fn file(extension: &str) -> PathBuf {
     Path::new(DIR).join(format!("shard-0007-1f.{extension}"))
 }
 
@@ -158,7 +162,7 @@ impl Fixture {
     }
 
     fn open(&self, cold: &ColdSummary) -> StateMachine {
-        let cold = ColdStore::open(AnyDisk::Os, &self.cold, GROUP, REPLICA, cold).unwrap();
+        let cold = ColdStore::open(&ColdDir::new(AnyDisk::Os, &self.cold), GROUP, REPLICA, cold).unwrap();
         StateMachine::open(self.log.clone(), self.file.clone(), RejectionLimits::default(), cold).unwrap()
     }
 }
@@ -254,7 +258,7 @@ fn appended_auctions_are_read_whole_and_in_pages() {
     }
     let ids = |after: Option<&str>, many, below| {
         let after = after.map(id);
-        let found = store.ids(after.as_ref(), many, below);
+        let found = store.ids(after.as_ref(), many, below).unwrap();
         found
             .into_iter()
             .map(|(id, number)| format!("{id}:{number}"))
@@ -267,8 +271,12 @@ fn appended_auctions_are_read_whole_and_in_pages() {
         ["a0002:1", "a0003:0"],
         "records from the count on are hidden"
     );
-    assert_eq!(store.find(all[2].id(), 2), None, "the uncommitted tail is hidden");
-    assert_eq!(store.find(&AuctionId::parse("none").unwrap(), 3), None);
+    assert_eq!(
+        store.find(all[2].id(), 2).unwrap(),
+        None,
+        "the uncommitted tail is hidden"
+    );
+    assert_eq!(store.find(&AuctionId::parse("none").unwrap(), 3).unwrap(), None);
 }
 
 /// Random crashes, full disks and failed fsyncs. Every record that `sync` reported survives, because a snapshot may
@@ -431,7 +439,7 @@ fn transferred_records_are_verified_by_sender_and_receiver() {
     let (there, here) = (FaultyDisk::default(), FaultyDisk::default());
     let (from, to) = (
         open(&there, &ColdSummary::default()).unwrap(),
-        ColdStore::open(here, Path::new(DIR), GROUP, 5, &ColdSummary::default()).unwrap(),
+        ColdStore::open(&dir_on(&here), GROUP, 5, &ColdSummary::default()).unwrap(),
     );
     all.iter().for_each(|finalized| from.append(finalized).unwrap());
     let record = |number| from.read_encoded(number).unwrap().to_vec();
@@ -474,14 +482,7 @@ fn files_of_replaced_replicas_are_deleted() {
     all.iter().for_each(|finalized| store.append(finalized).unwrap());
     store.sync().unwrap();
     assert_eq!(disk.file_count(), 2);
-    let next = ColdStore::open(
-        disk.clone(),
-        Path::new(DIR),
-        GROUP,
-        REPLICA + 1,
-        &ColdSummary::default(),
-    )
-    .unwrap();
+    let next = ColdStore::open(&dir_on(&disk), GROUP, REPLICA + 1, &ColdSummary::default()).unwrap();
     assert_eq!(
         (disk.file_count(), next.count()),
         (2, 0),
@@ -498,13 +499,13 @@ fn files_of_replaced_replicas_are_deleted() {
     );
     drop(next);
     store.append(&all[0]).unwrap();
-    let next = ColdStore::open(disk.clone(), Path::new(DIR), GROUP, REPLICA + 1, &cold(&all, 1)).unwrap();
+    let next = ColdStore::open(&dir_on(&disk), GROUP, REPLICA + 1, &cold(&all, 1)).unwrap();
     assert_eq!(
         (disk.file_count(), next.count()),
         (2, 1),
         "or at startup, if the snapshot refers to records"
     );
-    let other = ColdStore::open(disk.clone(), Path::new(DIR), GROUP + 1, 9, &ColdSummary::default()).unwrap();
+    let other = ColdStore::open(&dir_on(&disk), GROUP + 1, 9, &ColdSummary::default()).unwrap();
     other.append(&all[0]).unwrap();
     super::clear(&disk, Path::new(DIR), GROUP).unwrap();
     assert_eq!(disk.file_count(), 2, "another group's files stay");
@@ -516,16 +517,19 @@ fn salvaged(corrupt: impl FnOnce(&Path, &str)) -> (Vec<u64>, Vec<Option<String>>
     let all = all(&shard(3, 300));
     let dir = tempfile::tempdir().unwrap();
     for replica in [REPLICA, REPLICA + 1] {
-        let store = ColdStore::open(AnyDisk::Os, dir.path(), GROUP, replica, &ColdSummary::default()).unwrap();
+        let store = ColdStore::open(
+            &ColdDir::new(AnyDisk::Os, dir.path()),
+            GROUP,
+            replica,
+            &ColdSummary::default(),
+        )
+        .unwrap();
         all.iter().for_each(|finalized| store.append(finalized).unwrap());
         store.sync().unwrap();
     }
     corrupt(dir.path(), "shard-0007-1f");
     let before = names(dir.path());
-    let place = ColdDir {
-        disk: AnyDisk::Os,
-        dir: dir.path().to_owned(),
-    };
+    let place = ColdDir::new(AnyDisk::Os, dir.path());
     let mut read = Vec::new();
     let each = |finalized: FinalizedAuction| {
         let number = finalized.number();
@@ -637,15 +641,23 @@ fn loaded_auctions_are_cached_up_to_a_size() {
 fn auctions_are_listed_by_seller_after_a_restart_and_without_a_stored_hash() {
     let dir = tempfile::tempdir().unwrap();
     let all = all(&shard(3, 0));
-    let open = |count| ColdStore::open(AnyDisk::Os, dir.path(), GROUP, REPLICA, &cold(&all, count)).unwrap();
+    let open = |count| {
+        ColdStore::open(
+            &ColdDir::new(AnyDisk::Os, dir.path()),
+            GROUP,
+            REPLICA,
+            &cold(&all, count),
+        )
+        .unwrap()
+    };
     let store = open(0);
     for finalized in &all {
         store.append(finalized).unwrap();
     }
     store.sync().unwrap();
     let seller = id("seller");
-    assert!(store.ids_of_seller(&id("ann"), None, 9, 3).is_empty());
-    assert_eq!(store.ids_of_seller(&seller, None, 1, 2), [id("a0002")]);
+    assert!(store.ids_of_seller(&id("ann"), None, 9, 3).unwrap().is_empty());
+    assert_eq!(store.ids_of_seller(&seller, None, 1, 2).unwrap(), [id("a0002")]);
 
     // The second entry, as release 0.4.0 writes it.
     let mut entry = store.index_entry(1).unwrap();
@@ -659,9 +671,15 @@ fn auctions_are_listed_by_seller_after_a_restart_and_without_a_stored_hash() {
     let store = open(2);
     store.adopt_uncommitted_tail().unwrap();
     for candidates in [vec![id("a0002")], Vec::new()] {
-        assert_eq!(store.ids_of_seller(&id("ann"), None, 9, 3), candidates);
-        assert_eq!(store.ids_of_seller(&seller, None, 2, 3), ["a0001", "a0002"].map(id));
-        assert_eq!(store.ids_of_seller(&seller, Some(&id("a0002")), 2, 3), [id("a0003")]);
+        assert_eq!(store.ids_of_seller(&id("ann"), None, 9, 3).unwrap(), candidates);
+        assert_eq!(
+            store.ids_of_seller(&seller, None, 2, 3).unwrap(),
+            ["a0001", "a0002"].map(id)
+        );
+        assert_eq!(
+            store.ids_of_seller(&seller, Some(&id("a0002")), 2, 3).unwrap(),
+            [id("a0003")]
+        );
         store.view(1).unwrap();
     }
 }

@@ -4,13 +4,10 @@
 //! holes, so each record is verified against its index entry before it is adopted.
 
 use super::{ColdFiles, ColdStore, INDEX_ENTRY_LEN, IndexEntry};
-use crate::storage::disk::{Disk, DiskFile, read_exact_at};
+use crate::storage::disk::{DiskFile, read_exact_at};
 use std::io;
 
-impl<D: Disk> ColdStore<D>
-where
-    D::File: Sync,
-{
+impl ColdStore {
     /// Adopts the valid prefix of the tail and truncates the rest. Blocks while reading it. If the caller times out
     /// meanwhile, its retry finds the work done.
     pub(crate) fn adopt_uncommitted_tail(&self) -> io::Result<()> {
@@ -23,17 +20,16 @@ where
             }
         };
         while let Some(entry) = verified_entry(&files, number, end) {
+            self.index_record(number, &entry);
             (number, end) = (number + 1, end + entry.len);
             let mut inner = self.inner.lock();
-            inner.sellers.insert(entry.seller, &entry.id);
-            inner.ids.insert(entry.id, number - 1);
             (inner.count, inner.end) = (number, end);
         }
         self.truncate_uncommitted_tail(&files)
     }
 
     /// Truncates both files after the last known record. The caller holds the `writing` lock.
-    pub(super) fn truncate_uncommitted_tail(&self, files: &ColdFiles<D::File>) -> io::Result<()> {
+    pub(super) fn truncate_uncommitted_tail(&self, files: &ColdFiles) -> io::Result<()> {
         let (count, end, has_tail) = {
             let inner = self.inner.lock();
             (inner.count, inner.end, inner.has_uncommitted_tail)
@@ -48,7 +44,7 @@ where
 }
 
 /// Returns the index entry of record `number`, if the record starts at `end` and is valid.
-fn verified_entry<F: DiskFile>(files: &ColdFiles<F>, number: u64, end: u64) -> Option<IndexEntry> {
+fn verified_entry(files: &ColdFiles, number: u64, end: u64) -> Option<IndexEntry> {
     let mut bytes = [0; INDEX_ENTRY_LEN];
     read_exact_at(&files.index, &mut bytes, INDEX_ENTRY_LEN as u64 * (1 + number)).ok()?;
     let entry = IndexEntry::from_bytes(&bytes).filter(|entry| entry.offset == end)?;
