@@ -10,6 +10,7 @@ use crate::{
     },
 };
 use auction::ColdSummary;
+use block_tree::{BlockSummary, sync::TreeBlock};
 use bytes::Bytes;
 use openraft::{
     raft::{
@@ -280,5 +281,19 @@ pub(crate) fn transferred_from(proto: pb::TransferResponse) -> Result<TransferLe
             expected: opt_log_id_from(l.expected)?,
             actual: opt_log_id_from(l.actual)?,
         }),
+    })
+}
+
+pub(crate) fn tree_block_to(block: &TreeBlock) -> pb::TreeBlock {
+    pb::TreeBlock {
+        tree: block.tree.clone(),
+        summary: block.summary.to_bytes(),
+    }
+}
+
+pub(crate) fn tree_block_from(block: pb::TreeBlock) -> std::io::Result<TreeBlock> {
+    Ok(TreeBlock {
+        summary: BlockSummary::from_bytes(&block.summary)?,
+        tree: block.tree,
     })
 }

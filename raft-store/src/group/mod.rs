@@ -212,6 +212,7 @@ impl Group {
             group: shard.0,
             quiescence: quiescence.clone(),
             cold: replica.cold.clone(),
+            replica: Arc::downgrade(&replica),
             vote_hints: vote_hints.clone(),
             commit_urgency: replica.commit_urgency.clone(),
         };

@@ -24,8 +24,12 @@ use crate::{
         vote_log_hints::VoteLogHints,
     },
     metrics,
-    state::commit_urgency::{CommitUrgency, Urgency},
-    storage::{cold::ColdStore, log_store::divergence::DIVERGED_CODE, snapshot::SnapshotData},
+    state::{
+        commit_urgency::{CommitUrgency, Urgency},
+        machine::AppliedReplica,
+        store::SnapshotData,
+    },
+    storage::{cold::ColdStore, log_store::divergence::DIVERGED_CODE},
     transport::peers::{CallError, PeerConnections, PendingCall, TrafficClass},
     types::{LogId, ReplicaNode, TypeConfig, Vote},
 };
@@ -46,7 +50,7 @@ use proto::raft::v1::{request, response};
 use std::{
     collections::VecDeque,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -69,6 +73,8 @@ pub(crate) struct GroupNetwork {
     pub(crate) quiescence: Arc<Quiescence>,
     /// Cold records, which are sent along with a snapshot because it does not contain them.
     pub(crate) cold: Arc<ColdStore>,
+    /// Takes the report of a damaged block that a snapshot transfer finds.
+    pub(crate) replica: Weak<AppliedReplica>,
     /// Log positions from granted votes.
     pub(crate) vote_hints: Arc<VoteLogHints>,
     pub(crate) commit_urgency: Arc<CommitUrgency>,
@@ -81,6 +87,7 @@ impl GroupNetwork {
             group: self.group,
             quiescence: self.quiescence.clone(),
             cold: self.cold.clone(),
+            replica: self.replica.clone(),
             vote_hints: self.vote_hints.clone(),
             commit_urgency: self.commit_urgency.clone(),
             target,
@@ -112,6 +119,7 @@ pub(crate) struct ReplicaClient {
     group: u32,
     quiescence: Arc<Quiescence>,
     cold: Arc<ColdStore>,
+    replica: Weak<AppliedReplica>,
     vote_hints: Arc<VoteLogHints>,
     commit_urgency: Arc<CommitUrgency>,
     target: u64,
@@ -279,7 +287,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let sent = self.send_snapshot(vote, &snapshot.meta, snapshot.snapshot.0);
+        let sent = self.send_snapshot(vote, &snapshot.meta, snapshot.snapshot);
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = sent => match sent {

@@ -4,6 +4,7 @@
 //!   Control stream --> one task per request, with bounded concurrency ------.
 //!   Append stream  --> per group and session, in order, to stream_append ---+--> responses, batched into messages
 //!   Snapshot       --> received in chunks, verified, then installed (`snapshot_receiver`)
+//!   TreeSnapshot   --> the same, with requests for the missing blocks (`block_download`)
 //!   Pulse stream   --> node heartbeats, in order, to `liveness`
 //! ```
 //!
@@ -17,8 +18,10 @@
 //! that hosts it. A node therefore cannot vote, append or send heartbeats as another. The listener in `node` decides
 //! who may connect. With or without that identity, only one process may speak for a node (`transport::processes`).
 
+mod block_download;
 mod error;
 mod snapshot_receiver;
+mod snapshot_stream;
 
 use crate::{
     codec::raft_proto,
@@ -113,6 +116,7 @@ type ResponseSender = mpsc::Sender<pb::Response>;
 impl Raft for RaftService {
     type ControlStream = BoxStream<'static, Result<pb::Responses, Status>>;
     type AppendStream = BoxStream<'static, Result<pb::Responses, Status>>;
+    type TreeSnapshotStream = ReceiverStream<Result<pb::TreeSnapshotResponse, Status>>;
 
     async fn control(
         &self,
@@ -137,11 +141,26 @@ impl Raft for RaftService {
         chunks: Request<Streaming<pb::SnapshotChunk>>,
     ) -> Result<Response<pb::SnapshotReply>, Status> {
         let peer = peer_identity(&chunks);
-        let work = snapshot_receiver::install(&self.groups, peer, chunks.into_inner());
-        // Chunks received so far stay on disk, so the transfer resumes after a restart.
-        let done = self.groups.closed.run_until_cancelled(work).await;
-        let vote = done.unwrap_or_else(|| Err(Status::unavailable("this node is stopping")))?;
-        Ok(Response::new(vote))
+        let reply = snapshot_receiver::install(&self.groups, peer, chunks.into_inner(), None).await?;
+        Ok(Response::new(reply))
+    }
+
+    async fn tree_snapshot(
+        &self,
+        chunks: Request<Streaming<pb::SnapshotChunk>>,
+    ) -> Result<Response<Self::TreeSnapshotStream>, Status> {
+        let peer = peer_identity(&chunks);
+        let groups = self.groups.clone();
+        let (responses, out) = mpsc::channel(block_tree::sync::REQUEST_WINDOW);
+        tokio::spawn(async move {
+            let result = snapshot_receiver::install(&groups, peer, chunks.into_inner(), Some(&responses)).await;
+            let last = result.map(|reply| pb::TreeSnapshotResponse {
+                body: Some(pb::tree_snapshot_response::Body::Installed(reply)),
+            });
+            // A sender that has disconnected retries, and learns the result then.
+            let _ = responses.send(last).await;
+        });
+        Ok(Response::new(ReceiverStream::new(out)))
     }
 
     async fn snapshot_have(&self, head: Request<pb::SnapshotHead>) -> Result<Response<pb::SnapshotProgress>, Status> {

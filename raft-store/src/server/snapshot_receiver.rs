@@ -1,7 +1,7 @@
 //! Receives a snapshot from the leader in chunks, verifies it and installs it. Transfers are resumable.
 //!
-//! The sender first queries how much is already here (`have`), and then sends the remainder. A group's newest transfer
-//! wins. An older one, from a deposed leader or a half-open connection, is aborted at its next chunk.
+//! The sender first queries how much is already here (`have`), and then sends the remainder. If the file refers to
+//! block trees, `block_download` then requests their missing blocks.
 //!
 //! Cold records are not part of the snapshot, so the missing ones precede it in the same stream. A record counts once
 //! it is complete, validated and written, and it survives a restart. Before installation, all records must be durable
@@ -12,21 +12,28 @@
 //!
 //! `snapshot::incoming` manages the file. The sender does the rate limiting.
 
+use super::{
+    block_download::{self, TreeResponses},
+    snapshot_stream::{SnapshotStream, disk_error},
+};
 use crate::{
     codec::raft_proto,
     group::{Group, GroupRegistry},
+    state::store::SnapshotData,
     storage::{
         compression::decompress,
-        disk::{AnyDisk, Disk},
         run_blocking,
         snapshot::{
-            SnapshotData,
-            incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId},
+            SnapshotFormat, VerifiedSnapshot,
+            incoming::{ChunkError, IncomingSnapshot, MAX_CHUNK_LEN, SnapshotId, blocks::IncomingBlocks},
         },
     },
     transport::connector::PeerIdentity,
+    types::SnapshotMeta,
 };
+use block_tree::Transaction;
 use bytes::Bytes;
+use disk::{AnyDisk, Disk};
 use proto::raft::v1::{self as pb, snapshot_chunk::Part};
 use std::{io, sync::Arc};
 use tonic::{Status, Streaming};
@@ -43,11 +50,12 @@ fn chunk_error(error: ChunkError) -> Status {
     }
 }
 
-fn disk_error(error: &io::Error) -> Status {
-    match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Status::resource_exhausted(error.to_string()),
-        _ => Status::unavailable(format!("disk error: {error}")),
-    }
+/// A transfer that the replica has accepted.
+struct OpenTransfer {
+    group: Arc<Group>,
+    id: SnapshotId,
+    file: IncomingSnapshot<AnyDisk>,
+    spool_bytes: u64,
 }
 
 /// Checks the sender and the free space, and opens the partial file for the snapshot in `head`.
@@ -55,7 +63,7 @@ async fn open(
     groups: &GroupRegistry,
     peer: Option<PeerIdentity>,
     head: &pb::SnapshotHead,
-) -> Result<(Arc<Group>, IncomingSnapshot<AnyDisk>), Status> {
+) -> Result<OpenTransfer, Status> {
     let group = groups.find(head.group, head.to)?;
     groups.authorize(peer, &group, head.vote.as_ref())?;
     group.quiescence.wake();
@@ -70,23 +78,28 @@ async fn open(
         size: head.size,
         crc32c: head.crc32c,
     };
-    let (snapshot_dir, low_water_bytes) = (group.snapshots.clone(), group.low_water_bytes);
-    let (cold, cold_bytes) = (group.replica.cold.clone(), head.cold_bytes);
+    let cold_bytes = head.cold_bytes;
+    // A lower bound. The download checks the space again as it learns which blocks differ.
+    let blocks_missing = head.tree_bytes.saturating_sub(group.replica.blocks.stats().live_bytes);
     let opened = run_blocking(move || {
-        cold.adopt_uncommitted_tail()?;
-        let cold_missing = cold_bytes.saturating_sub(cold.bytes());
-        let incoming = IncomingSnapshot::open(snapshot_dir.disk.clone(), &snapshot_dir.dir, id)?;
-        let missing = (id.size - incoming.received()).saturating_add(cold_missing);
-        // If the free space is unknown, proceed: a full disk fails the write.
-        let free = snapshot_dir.disk.free_space(&snapshot_dir.dir).unwrap_or(u64::MAX);
-        if missing > 0 && free < missing.saturating_add(low_water_bytes) {
-            let message = format!("receiving {missing} more snapshot bytes would leave too little free disk space");
-            return Err(io::Error::new(io::ErrorKind::StorageFull, message));
-        }
-        Ok(incoming)
+        let dir = &group.snapshots;
+        group.replica.cold.adopt_uncommitted_tail()?;
+        let file = IncomingSnapshot::open(dir.disk.clone(), &dir.dir, id)?;
+        let spool_bytes = dir.spool_bytes(id.group);
+        // A missing block is written to the spool, and then to a pack.
+        let missing = (id.size - file.received())
+            .saturating_add(cold_bytes.saturating_sub(group.replica.cold.bytes()))
+            .saturating_add(blocks_missing.saturating_sub(spool_bytes))
+            .saturating_add(blocks_missing);
+        dir.check_space_for_transfer(missing, group.low_water_bytes)?;
+        Ok(OpenTransfer {
+            group,
+            id,
+            file,
+            spool_bytes,
+        })
     });
-    let incoming = opened.await.map_err(|error| disk_error(&error))?;
-    Ok((group, incoming))
+    opened.await.map_err(|error| disk_error(&error))
 }
 
 /// Reports how much of the snapshot and its cold records is already here.
@@ -95,11 +108,12 @@ pub(super) async fn received(
     peer: Option<PeerIdentity>,
     head: &pb::SnapshotHead,
 ) -> Result<pb::SnapshotProgress, Status> {
-    let (group, incoming) = open(groups, peer, head).await?;
+    let transfer = open(groups, peer, head).await?;
     groups.snapshot_transfers.begin(head.group);
     Ok(pb::SnapshotProgress {
-        received: incoming.received(),
-        cold: group.replica.cold.count(),
+        received: transfer.file.received(),
+        cold: transfer.group.replica.cold.count(),
+        block_bytes: transfer.spool_bytes,
         accepts_zstd: true,
     })
 }
@@ -156,34 +170,27 @@ async fn receive_cold_chunk(
     })
 }
 
-/// Receives the missing chunks and installs the snapshot.
-pub(super) async fn install(
-    groups: &GroupRegistry,
-    peer: Option<PeerIdentity>,
-    mut chunks: Streaming<pb::SnapshotChunk>,
-) -> Result<pb::SnapshotReply, Status> {
-    let Some(Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
-        return Err(invalid("the snapshot stream does not start with a header"));
-    };
-    let (group, mut incoming) = open(groups, peer, &head).await?;
-    let generation = groups.snapshot_transfers.begin(head.group);
-    let vote = raft_proto::vote_from(head.vote).map_err(|bad| invalid(bad.to_string()))?;
+/// Receives the missing cold records and the rest of the file, and verifies both.
+async fn receive_file(
+    group: &Group,
+    head: &pb::SnapshotHead,
+    mut incoming: IncomingSnapshot<AnyDisk>,
+    stream: &mut SnapshotStream,
+) -> Result<(SnapshotMeta, VerifiedSnapshot), Status> {
+    let cold_count = head.meta.as_ref().map_or(0, |meta| meta.cold);
     let mut partial = PartialRecord::default();
-    while let Some(chunk) = chunks.message().await? {
-        if !groups.snapshot_transfers.is_current(head.group, generation) {
-            return Err(Status::aborted("a newer snapshot transfer has superseded this one"));
-        }
-        group.quiescence.wake();
+    while incoming.received() < head.size || group.replica.cold.count() < cold_count {
+        let chunk = stream.next().await?;
         let mut data_chunk = match chunk.part {
             Some(Part::State(data_chunk)) => data_chunk,
             // A record is assembled in memory, so it must be within the size that `open` has accepted.
             Some(Part::Cold(mut data_chunk)) if data_chunk.size <= head.cold_bytes => {
                 unpack(&mut data_chunk.data, chunk.zstd)?;
-                receive_cold_chunk(&group, &mut partial, data_chunk).await?;
+                receive_cold_chunk(group, &mut partial, data_chunk).await?;
                 continue;
             }
             Some(Part::Cold(_)) => return Err(invalid("a cold record is larger than the header declares")),
-            Some(Part::Head(_)) | None => return Err(invalid("expected a snapshot chunk")),
+            Some(Part::Head(_) | Part::Blocks(_)) | None => return Err(invalid("expected a snapshot chunk")),
         };
         unpack(&mut data_chunk.data, chunk.zstd)?;
         #[cfg(feature = "sim")]
@@ -206,19 +213,83 @@ pub(super) async fn install(
     let (store, cold) = (group.replica.cold.clone(), stored.cold);
     let verified = run_blocking(move || store.verify_contains(&cold)).await;
     verified.map_err(|error| disk_error(&error))?;
-    tracing::info!(group = head.group, bytes = stored.size, "installing a snapshot");
-    let path = stored.path().to_owned();
+    Ok((meta, stored))
+}
+
+/// Writes the snapshot's trees to the replica's packs. A failure here only fails the transfer, whereas one during
+/// openraft's installation stops the replica.
+async fn prepare(
+    group: &Group,
+    meta: SnapshotMeta,
+    file: VerifiedSnapshot,
+    blocks: Option<IncomingBlocks>,
+) -> Result<SnapshotData, Status> {
+    let replica = group.replica.clone();
+    let import = move |transaction: &mut Transaction| {
+        let imported = blocks.map_or(Ok(()), |blocks| blocks.import(transaction));
+        imported.inspect_err(|error| replica.report_damage(error))
+    };
+    let prepared = group.prepare_install(meta, Arc::new(file), import).await;
+    prepared.map_err(|error| disk_error(&error))
+}
+
+/// Receives what is missing and installs the snapshot. `responses` is the return stream of a `TreeSnapshot` call.
+pub(super) async fn install(
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
+    chunks: Streaming<pb::SnapshotChunk>,
+    responses: Option<&TreeResponses>,
+) -> Result<pb::SnapshotReply, Status> {
+    // Chunks received so far stay on disk, so the transfer resumes after a restart.
+    let work = receive_and_install(groups, peer, chunks, responses);
+    let done = groups.closed.run_until_cancelled(work).await;
+    done.unwrap_or_else(|| Err(Status::unavailable("this node is stopping")))
+}
+
+async fn receive_and_install(
+    groups: &GroupRegistry,
+    peer: Option<PeerIdentity>,
+    mut chunks: Streaming<pb::SnapshotChunk>,
+    responses: Option<&TreeResponses>,
+) -> Result<pb::SnapshotReply, Status> {
+    let Some(Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
+        return Err(invalid("the snapshot stream does not start with a header"));
+    };
+    let OpenTransfer { group, id, file, .. } = open(groups, peer, &head).await?;
+    let vote = raft_proto::vote_from(head.vote).map_err(|bad| invalid(bad.to_string()))?;
+    let mut stream = SnapshotStream::begin(groups, group.clone(), chunks);
+    let (meta, file) = receive_file(&group, &head, file, &mut stream).await?;
+    let blocks = if file.format == SnapshotFormat::Head {
+        let responses = responses.ok_or_else(|| invalid("a snapshot with block trees needs the TreeSnapshot call"))?;
+        Some(block_download::download(&group, id, head.roots, &mut stream, responses).await?)
+    } else {
+        None
+    };
+    tracing::info!(group = id.group, bytes = file.size, "installing a snapshot");
+    let path = file.path().to_owned();
     let snapshot = openraft::storage::Snapshot {
+        snapshot: prepare(&group, meta.clone(), file, blocks).await?,
         meta,
-        snapshot: SnapshotData(Arc::new(stored)),
     };
     let response = group.raft.install_full_snapshot(vote, snapshot).await;
     group.quiescence.reset_election_timer();
-    // A stopping replica installs nothing. The file is kept for after the restart.
+    // A stopping replica installs nothing. The files are kept for after the restart.
     let response = response.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
-    // An installed file has been renamed. Otherwise it is obsolete.
-    let disk = group.snapshots.disk.clone();
-    let _ = run_blocking(move || disk.remove(&path)).await;
+    // A deposed leader's snapshot was not installed, and its successor can use the blocks.
+    let is_caught_up = group.replica.state.read().applied >= id.index;
+    let dir = group.snapshots.clone();
+    let removed = run_blocking(move || {
+        // The file no longer exists if it was installed by renaming.
+        let _ = dir.disk.remove(&path);
+        if is_caught_up {
+            dir.remove_spool(id.group)
+        } else {
+            Ok(())
+        }
+    });
+    if let Err(error) = removed.await {
+        tracing::warn!(group = id.group, %error, "cannot delete the received blocks; the next scrub round will retry");
+    }
     Ok(pb::SnapshotReply {
         vote: Some(raft_proto::vote_to(&response.vote)),
     })

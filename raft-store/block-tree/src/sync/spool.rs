@@ -9,7 +9,7 @@
 
 use crate::MAX_FRAME_BYTES;
 use bytes::{Buf, BufMut, Bytes};
-use disk::{AnyFile, DiskFile, bad_sector::is_bad_sector, read_exact_at};
+use disk::{AnyFile, DiskFile, read_exact_at};
 use std::{collections::HashMap, io};
 
 const CRC_LEN: usize = 4;
@@ -31,7 +31,8 @@ pub struct Spool {
 }
 
 impl Spool {
-    /// Opens an empty file, or reads the file of an interrupted download.
+    /// Opens an empty file, or reads the file of an interrupted download. After an error, such as an unreadable
+    /// sector, start again with a new file.
     pub fn open(file: AnyFile) -> io::Result<Spool> {
         let mut spool = Spool {
             file,
@@ -105,12 +106,12 @@ impl Spool {
         Ok(intact.map(|frame| (hash, frame)))
     }
 
-    /// Returns `None` if the range passes the end of the file or an unreadable sector.
+    /// Returns `None` if the range passes the end of the file.
     fn read_range(&self, offset: u64, len: usize) -> io::Result<Option<Bytes>> {
         let mut bytes = vec![0; len];
         match read_exact_at(&self.file, &mut bytes, offset) {
             Ok(()) => Ok(Some(bytes.into())),
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof || is_bad_sector(&error) => Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
             Err(error) => Err(error),
         }
     }

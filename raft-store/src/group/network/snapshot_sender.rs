@@ -2,11 +2,15 @@
 //!
 //! The sender first queries how much the peer already has, so an interrupted transfer resumes. The rate limit counts
 //! the bytes that the peer writes, because it also protects the peer's disk.
+//!
+//! If the file refers to block trees, the peer then requests the blocks that it lacks. They are read from the view that
+//! the snapshot pins, so this replica may merge meanwhile.
 
 use super::ReplicaClient;
 use crate::{
     codec::raft_proto,
     metrics,
+    state::store::SnapshotData,
     storage::{
         compression::compress,
         log_store::divergence::DIVERGED_CODE,
@@ -16,12 +20,17 @@ use crate::{
     transport::peers::{CallError, TrafficClass},
     types::{SnapshotMeta, Vote},
 };
+use block_tree::{
+    View,
+    sync::{self, BlockSender, REQUEST_WINDOW},
+};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
-use proto::raft::v1::{self as pb, raft_client::RaftClient, snapshot_chunk::Part};
-use std::sync::Arc;
+use proto::raft::v1::{self as pb, raft_client::RaftClient, snapshot_chunk::Part, tree_snapshot_response::Body};
+use std::{io, pin::pin, sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Status, transport::Channel};
 
 /// A generous ratio of a snapshot's contents to its file, for the time that the peer needs to load it.
 const EXPANSION: u64 = 8;
@@ -56,44 +65,36 @@ impl ReplicaClient {
         &self,
         vote: Vote,
         meta: &SnapshotMeta,
-        stored: Arc<VerifiedSnapshot>,
+        snapshot: SnapshotData,
     ) -> Result<Vote, CallError> {
         self.wake_group();
-        let stall_timeout = self.peers.options().snapshot_timeout;
         let mut client = RaftClient::new(self.peers.channel(self.node, TrafficClass::Snapshot)?);
-        let head = pb::SnapshotHead {
-            group: self.group,
-            to: self.target,
-            vote: Some(raft_proto::vote_to(&vote)),
-            meta: Some(raft_proto::snapshot_meta_to(meta, &stored.cold)),
-            size: stored.size,
-            crc32c: stored.crc32c,
-            cold_bytes: self.cold.bytes(),
-        };
-        let progress = timeout(stall_timeout, client.snapshot_have(head.clone())).await;
-        let progress = progress
-            .map_err(|_| CallError::Timeout(stall_timeout))?
-            .map_err(status_error)?
-            .into_inner();
-        let received = progress.received;
-        if received > 0 {
-            metrics::snapshot_resumed();
-            tracing::info!(
-                group = self.group,
-                received,
-                of = stored.size,
-                "resuming a snapshot transfer"
-            );
-        }
+        let head = self.snapshot_head(&vote, meta, &snapshot);
+        let progress = self.query_progress(&mut client, &head).await?;
+        // A retry would start again while the peer is still verifying and loading the snapshot.
+        let load_bytes = (head.size + head.tree_bytes) * EXPANSION + head.cold_bytes + progress.block_bytes;
+        let install_timeout = self.peers.options().snapshot_timeout + time_allowance(load_bytes);
         let (chunks, stream) = mpsc::channel(1);
-        let answer = std::pin::pin!(client.snapshot(ReceiverStream::new(stream)));
-        let streamed = std::pin::pin!(self.stream_chunks(head, &stored, progress, chunks));
+        let (wanted, requests) = mpsc::channel(REQUEST_WINDOW);
+        let snapshot = &snapshot;
+        let answer = pin!(async move {
+            let stream = ReceiverStream::new(stream);
+            match snapshot.trees {
+                Some(_) => call_tree_snapshot(client, stream, wanted).await,
+                None => client.snapshot(stream).await.map(tonic::Response::into_inner),
+            }
+        });
+        let streamed = pin!(async move {
+            self.stream_chunks(head, &snapshot.file, progress, &chunks).await?;
+            match snapshot.trees.clone() {
+                Some(trees) => self.serve_blocks(trees, requests, &chunks, install_timeout).await,
+                None => Ok(()),
+            }
+        });
         let reply = match select(answer, streamed).await {
             Either::Left((reply, _)) => reply,
             Either::Right((streamed, answer)) => {
                 streamed?;
-                // A retry would start again while the peer is still verifying and loading the file.
-                let install_timeout = stall_timeout + time_allowance(stored.size * EXPANSION + self.cold.bytes());
                 let reply = timeout(install_timeout, answer).await;
                 reply.map_err(|_| CallError::Timeout(install_timeout))?
             }
@@ -102,10 +103,92 @@ impl ReplicaClient {
             .as_ref()
             .is_err_and(|status| status.code() == tonic::Code::DataLoss)
         {
-            stored.mark_suspect();
+            snapshot.file.mark_suspect();
         }
-        let reply = reply.map_err(status_error)?.into_inner();
+        let reply = reply.map_err(status_error)?;
         raft_proto::vote_from(reply.vote).map_err(|error| CallError::Refused(error.to_string()))
+    }
+
+    fn snapshot_head(&self, vote: &Vote, meta: &SnapshotMeta, snapshot: &SnapshotData) -> pb::SnapshotHead {
+        let roots = snapshot.trees.as_ref().map(sync::roots).unwrap_or_default();
+        let tree_bytes = match self.replica.upgrade() {
+            Some(replica) if !roots.is_empty() => replica.blocks.stats().live_bytes,
+            _ => 0,
+        };
+        pb::SnapshotHead {
+            group: self.group,
+            to: self.target,
+            vote: Some(raft_proto::vote_to(vote)),
+            meta: Some(raft_proto::snapshot_meta_to(meta, &snapshot.file.cold)),
+            size: snapshot.file.size,
+            crc32c: snapshot.file.crc32c,
+            cold_bytes: self.cold.bytes(),
+            tree_bytes,
+            roots: roots.iter().map(raft_proto::tree_block_to).collect(),
+        }
+    }
+
+    async fn query_progress(
+        &self,
+        client: &mut RaftClient<Channel>,
+        head: &pb::SnapshotHead,
+    ) -> Result<pb::SnapshotProgress, CallError> {
+        let stall_timeout = self.peers.options().snapshot_timeout;
+        let progress = timeout(stall_timeout, client.snapshot_have(head.clone())).await;
+        let progress = progress
+            .map_err(|_| CallError::Timeout(stall_timeout))?
+            .map_err(status_error)?
+            .into_inner();
+        let received = progress.received + progress.block_bytes;
+        if received > 0 {
+            metrics::snapshot_resumed();
+            tracing::info!(
+                group = self.group,
+                received,
+                of = head.size + head.tree_bytes,
+                "resuming a snapshot transfer"
+            );
+        }
+        Ok(progress)
+    }
+
+    /// Sends the blocks that the peer requests, until the call ends.
+    async fn serve_blocks(
+        &self,
+        trees: View,
+        mut requests: mpsc::Receiver<pb::TreeBlock>,
+        chunks: &mpsc::Sender<pb::SnapshotChunk>,
+        idle_timeout: Duration,
+    ) -> Result<(), CallError> {
+        let len = self.peers.options().snapshot_chunk_bytes;
+        let mut sender = BlockSender::new(trees);
+        loop {
+            if sender.is_idle() {
+                match timeout(idle_timeout, requests.recv()).await {
+                    Ok(Some(block)) => queue_request(&mut sender, block)?,
+                    Ok(None) => return Ok(()),
+                    Err(_) => return Err(CallError::Timeout(idle_timeout)),
+                }
+            }
+            while let Ok(block) = requests.try_recv() {
+                queue_request(&mut sender, block)?;
+            }
+            let read = run_blocking(move || Ok((sender.next_chunk(len)?, sender)));
+            let (data, returned) = read.await.map_err(|error| self.block_read_error(error))?;
+            sender = returned;
+            // Blocks are already compressed.
+            let chunk = OutgoingChunk::new(data, false, |data, crc32c| {
+                Part::Blocks(pb::BlockChunk { data, crc32c })
+            });
+            self.send_chunk(chunks, chunk).await?;
+        }
+    }
+
+    fn block_read_error(&self, error: io::Error) -> CallError {
+        if let Some(replica) = self.replica.upgrade() {
+            replica.report_damage(&error);
+        }
+        read_error(error)
     }
 
     /// Streams the missing cold records and then the snapshot file, under the rate limit shared by all transfers.
@@ -114,19 +197,16 @@ impl ReplicaClient {
         head: pb::SnapshotHead,
         stored: &Arc<VerifiedSnapshot>,
         progress: pb::SnapshotProgress,
-        chunks: mpsc::Sender<pb::SnapshotChunk>,
+        chunks: &mpsc::Sender<pb::SnapshotChunk>,
     ) -> Result<(), CallError> {
         let (len, zstd) = (self.peers.options().snapshot_chunk_bytes, progress.accepts_zstd);
-        self.send_chunk(
-            &chunks,
-            OutgoingChunk::new(Bytes::new(), false, |_, _| Part::Head(head)),
-        )
-        .await?;
+        self.send_chunk(chunks, OutgoingChunk::new(Bytes::new(), false, |_, _| Part::Head(head)))
+            .await?;
         for number in progress.cold..stored.cold.count {
             let store = self.cold.clone();
             let split = run_blocking(move || Ok(cold_chunks(number, &store.read_encoded(number)?, len, zstd)));
             for chunk in split.await.map_err(read_error)? {
-                self.send_chunk(&chunks, chunk).await?;
+                self.send_chunk(chunks, chunk).await?;
             }
         }
         for at in (progress.received..stored.size).step_by(len) {
@@ -137,7 +217,7 @@ impl ReplicaClient {
                     Part::State(pb::StateChunk { at, data, crc32c })
                 }))
             });
-            self.send_chunk(&chunks, read.await.map_err(read_error)?).await?;
+            self.send_chunk(chunks, read.await.map_err(read_error)?).await?;
         }
         Ok(())
     }
@@ -154,6 +234,31 @@ impl ReplicaClient {
             .await;
         sent.map_err(|_| CallError::Unreachable("the peer stopped receiving the snapshot".into()))
     }
+}
+
+/// Passes the peer's block requests to `wanted`, until the peer has installed the snapshot.
+async fn call_tree_snapshot(
+    mut client: RaftClient<Channel>,
+    chunks: ReceiverStream<pb::SnapshotChunk>,
+    wanted: mpsc::Sender<pb::TreeBlock>,
+) -> Result<pb::SnapshotReply, Status> {
+    let mut responses = client.tree_snapshot(chunks).await?.into_inner();
+    loop {
+        let requests = match responses.message().await?.and_then(|response| response.body) {
+            Some(Body::Wanted(requests)) => requests,
+            Some(Body::Installed(reply)) => return Ok(reply),
+            None => return Err(Status::unavailable("the peer ended the transfer without a result")),
+        };
+        for block in requests.blocks {
+            let queued = wanted.try_send(block);
+            queued.map_err(|_| Status::out_of_range("the peer requested too many blocks at once"))?;
+        }
+    }
+}
+
+fn queue_request(sender: &mut BlockSender, block: pb::TreeBlock) -> Result<(), CallError> {
+    let queued = raft_proto::tree_block_from(block).and_then(|block| sender.request(block));
+    queued.map_err(|error| CallError::Refused(format!("invalid block request: {error}")))
 }
 
 fn cold_chunks(number: u64, record: &Bytes, len: usize, zstd: bool) -> Vec<OutgoingChunk> {
@@ -173,11 +278,11 @@ fn cold_chunks(number: u64, record: &Bytes, len: usize, zstd: bool) -> Vec<Outgo
     (0..record.len()).step_by(len).map(chunk).collect()
 }
 
-fn read_error(error: std::io::Error) -> CallError {
+fn read_error(error: io::Error) -> CallError {
     CallError::Refused(format!("reading the snapshot: {error}"))
 }
 
-fn status_error(status: tonic::Status) -> CallError {
+fn status_error(status: Status) -> CallError {
     if status.message().starts_with(DIVERGED_CODE) {
         metrics::diverged_replica();
     }

@@ -15,6 +15,7 @@ fn network(peers: Arc<PeerConnections>) -> GroupNetwork {
         group: 1,
         quiescence: Arc::new(Quiescence::new(Instant::now(), woken)),
         cold: Arc::new(ColdStore::empty()),
+        replica: std::sync::Weak::new(),
         vote_hints: Arc::default(),
         commit_urgency: Arc::default(),
     }

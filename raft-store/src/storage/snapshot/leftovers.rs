@@ -16,7 +16,8 @@ impl SnapshotDir {
     pub(crate) fn remove_obsolete_files(&self, group: u32, replica: u64, applied: u64) -> io::Result<()> {
         let (transfer, staged) = (format!("shard-{group:04}-"), format!("shard-{group:04}.plant-"));
         let transfer_index = |name: &str| {
-            let id = name.strip_prefix(&transfer)?.strip_suffix(".part")?;
+            let name = name.strip_prefix(&transfer)?;
+            let id = name.strip_suffix(".part").or_else(|| name.strip_suffix(".spool"))?;
             u64::from_str_radix(id.rsplit('-').next()?, 16).ok()
         };
         let staged_for = |name: &str| name.strip_prefix(&staged)?.parse::<u64>().ok();

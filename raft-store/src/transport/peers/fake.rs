@@ -92,6 +92,7 @@ impl FakePeer {
 impl Raft for FakePeer {
     type ControlStream = ResponseStream;
     type AppendStream = ResponseStream;
+    type TreeSnapshotStream = BoxStream<'static, Result<pb::TreeSnapshotResponse, Status>>;
 
     async fn control(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<ResponseStream>, Status> {
         Ok(self.serve(requests))
@@ -102,6 +103,13 @@ impl Raft for FakePeer {
     }
 
     async fn snapshot(&self, _: Request<Streaming<pb::SnapshotChunk>>) -> Result<Response<pb::SnapshotReply>, Status> {
+        Err(Status::unimplemented("no snapshots here"))
+    }
+
+    async fn tree_snapshot(
+        &self,
+        _: Request<Streaming<pb::SnapshotChunk>>,
+    ) -> Result<Response<Self::TreeSnapshotStream>, Status> {
         Err(Status::unimplemented("no snapshots here"))
     }
 

@@ -3,7 +3,7 @@
 //! ```text
 //!   sender --header{id}--> id known? --> shard-0007-SIZE-CRC-INDEX.part: its length is the resume offset
 //!          --chunk{at, crc, bytes}--> appended                     (a different id deletes the old file and restarts)
-//!          --...-->  complete: fsynced, file checksum verified --> opened --> installed by renaming
+//!          --...-->  complete: fsynced, file checksum verified --> opened --> installed
 //! ```
 //!
 //! A snapshot is identified by size, checksum and log index (`SnapshotId`). Senders with the same id have the same
@@ -16,9 +16,13 @@
 //!
 //! Only one chunk is in memory at a time. A transfer that fills the disk deletes its partial file.
 //!
+//! `blocks` receives the trees that the file refers to.
+//!
 //! `server` implements the protocol, authorizes the sender and refuses a snapshot early if it would not fit.
 
-use super::VerifiedSnapshot;
+pub(crate) mod blocks;
+
+use super::{SnapshotDir, VerifiedSnapshot};
 use crate::{
     storage::disk::{Disk, DiskFile},
     types::SnapshotMeta,
@@ -50,6 +54,19 @@ impl SnapshotId {
             crc32c,
         } = self;
         format!("shard-{group:04}-{size:x}-{crc32c:08x}-{index:x}.part")
+    }
+}
+
+impl SnapshotDir {
+    /// Fails with `StorageFull` if writing `bytes` would leave less than `reserved_bytes` free. Blocks.
+    pub(crate) fn check_space_for_transfer(&self, bytes: u64, reserved_bytes: u64) -> io::Result<()> {
+        // If the free space is unknown, proceed: a full disk fails the write.
+        let free = self.disk.free_space(&self.dir).unwrap_or(u64::MAX);
+        if bytes > 0 && free < bytes.saturating_add(reserved_bytes) {
+            let message = format!("receiving {bytes} more snapshot bytes would leave too little free disk space");
+            return Err(io::Error::new(io::ErrorKind::StorageFull, message));
+        }
+        Ok(())
     }
 }
 
