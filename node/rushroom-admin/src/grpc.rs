@@ -251,7 +251,7 @@ impl Admin for AdminService {
                 metrics::admin_change("shown".into(), head.force.is_some());
                 return Ok(Response::new(dry_run_reply(&plan)));
             }
-            Ok(plan) => spawn_restore(host, shard, plan, who, head.force)
+            Ok(plan) => spawn_restore(host, shard, plan.in_cut(head.cut), who, head.force)
                 .await
                 .map_err(|error| Status::internal(error.to_string()))?,
             Err(error) => {

@@ -8,6 +8,7 @@ pub(crate) mod drill;
 pub(crate) mod histories;
 pub(crate) mod lost_disk;
 pub(crate) mod media_backup;
+pub(crate) mod one_moment;
 pub(crate) mod restart;
 pub(crate) mod revocations;
 pub(crate) mod site_rollback;

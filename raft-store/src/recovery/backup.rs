@@ -8,8 +8,8 @@
 //! A backup uses the snapshot encoding (`log.v1.State`), so a restore runs code that replication exercises every day.
 //! The leader decodes and verifies each backup before returning it, so it never hands out one that cannot be restored.
 //!
-//! Finalized auctions and records are written and read one at a time. Only what a replica keeps in memory is decoded
-//! as a whole.
+//! Finalized auctions, records and accounts are written and read one at a time. Only what a replica keeps in memory is
+//! decoded as a whole.
 //!
 //! `node::backup` stores the backups.
 
@@ -17,15 +17,12 @@ use super::backup_file::BackupFile;
 use crate::{
     codec::ProtoCodec,
     error::ReadError,
-    state::{ReplicatedState, snapshot},
-    storage::snapshot::{
-        fields::{FieldHead, malformed},
-        records::{KeyOrder, RECORDS_FIELD},
-    },
+    state::{ReplicatedState, snapshot::BulkLoader},
+    storage::snapshot::fields::{FieldHead, malformed},
 };
 use auction::{AuctionSnapshot, AuctionView, ColdSummary, Event, FinalizedAuction, RejectionLimits, verify};
+use block_tree::Transaction;
 use bytes::Bytes;
-use marketplace::record::{Record, RecordTable};
 use prost::Message as _;
 use proto::log::v1 as pb;
 use std::{
@@ -74,29 +71,24 @@ pub enum BackupError {
 /// # Errors
 /// `InvalidData` with the first decoding or verification failure, or a failure of the local disk.
 pub fn verify_backup(backup: &BackupFile) -> io::Result<VerifiedBackup> {
-    let (state, cold_events) = read_backup(backup, &mut |_| Ok(()), &mut |_| Ok(()))?;
+    let (state, cold_events) = read_backup(backup, None, &mut |_| Ok(()))?;
     verify_state(&state, cold_events)
 }
 
-/// Passes a backup's finalized auctions, verified, and its records to the caller. Returns the state, in which they are
-/// paged out, and the number of those auctions' events. Blocks.
+/// Passes a backup's finalized auctions, verified, to the caller, and loads its tables into `trees`. Returns the state,
+/// in which both are paged out, and the number of those auctions' events. Blocks.
 pub(super) fn read_backup(
     backup: &BackupFile,
+    trees: Option<&mut Transaction>,
     on_auction: &mut dyn FnMut(&FinalizedAuction) -> io::Result<()>,
-    on_record: &mut dyn FnMut(&Record) -> io::Result<()>,
 ) -> io::Result<(ReplicatedState, u64)> {
-    let (mut input, mut shard, mut other_fields) = (backup.contents()?, ShardReader::default(), Vec::new());
-    let (mut records, mut order, mut newest_version) = (RecordTable::default(), KeyOrder::default(), 0);
+    let mut input = backup.contents()?;
+    let mut shard = ShardReader::default();
+    let mut loader = BulkLoader::new(trees);
     while let Some(head) = FieldHead::read(&mut input)? {
         match head.number {
             SHARD_FIELD => shard.read((&mut input).take(head.len), on_auction)?,
-            RECORDS_FIELD => {
-                let record = order.decode_next(head.read_value(&mut input)?.value)?;
-                newest_version = record.version.max(newest_version);
-                on_record(&record)?;
-                records.load_stored(record);
-            }
-            _ => other_fields.extend_from_slice(&head.read_value(&mut input)?.encoded),
+            number => loader.push(number, head.read_value(&mut input)?)?,
         }
     }
     let ShardReader {
@@ -108,15 +100,7 @@ pub(super) fn read_backup(
         return Err(malformed("the backup omits the shard's cold auctions"));
     }
     (resident.cold, resident.cold_sum) = (cold.count, Bytes::copy_from_slice(&cold.sum.0));
-    let mut proto = pb::State::decode(Bytes::from(other_fields)).map_err(malformed)?;
-    // The revision is the last field.
-    if proto.record_revision < newest_version {
-        return Err(malformed("the backup is truncated"));
-    }
-    records.finish_loading(proto.record_revision);
-    proto.shard = Some(resident);
-    let state = snapshot::from_proto(proto, RejectionLimits::default())?;
-    Ok((ReplicatedState { records, ..state }, cold_events))
+    Ok((loader.finish(Some(resident), RejectionLimits::default())?, cold_events))
 }
 
 /// Merges the `shard` fields of a backup. Releases before 0.4.0 wrote all auctions in one.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   a backup, or a surviving replica's data --> ReplicatedState, with a new feed epoch and a recorded history gap
-//!     --> cold files and shard-0007.plant-31 (durable)    no effect yet
+//!     --> cold files, packs, shard-0007.plant-31          durable, but no effect yet
 //!     --> WAL: replica 31, vote, purge to the snapshot    one write, the commit point: this node is now replica 31
 //!     --> shard-0007.snap                                 by renaming; retried whenever replica 31 opens
 //! ```
@@ -21,6 +21,7 @@ use crate::{
     group::{GroupContext, adopt_staged_snapshot},
     state::{
         LostAuctions, ReplicatedState,
+        detached::{self, DetachedStore},
         snapshot::{self, StateSnapshot},
     },
     storage::{
@@ -36,6 +37,7 @@ use crate::{
     },
 };
 use auction::{AuctionSnapshot, ColdSummary, FinalizedAuction, ShardEntry};
+use block_tree::View;
 use openraft::vote::RaftLeaderId;
 use placement::{NodeId, ReplicaId, ShardId};
 use std::{
@@ -67,8 +69,10 @@ pub(crate) async fn load_survivor(
 ) -> io::Result<(ShardReplay, RecoveredLog, LostAuctions)> {
     let (file, limits) = (SnapshotFile::new(&context.snapshots, shard.0), context.limits);
     let (cold_dir, scratch) = (context.cold.clone(), context.scratch_dir());
+    let block_dir = context.blocks.clone();
     run_blocking(move || {
-        let loaded = file.load(|stored| snapshot::load(stored, limits))?;
+        let mut blocks = DetachedStore::new(&scratch)?;
+        let loaded = blocks.load_replica(&file, &block_dir, shard.0, log.owner().unwrap_or(0), limits)?;
         let snapshot_end = loaded.as_ref().and_then(|(meta, _)| meta.last_log_id);
         let mut state = loaded.map_or_else(|| ReplicatedState::new(limits), |(_, state)| state);
         let (cold, mut lost) = (state.shard.cold(), LostAuctions::default());
@@ -90,7 +94,7 @@ pub(crate) async fn load_survivor(
             record_lost(&mut lost, &gaps);
             record_lost(&mut state.lost_auctions, &gaps);
         }
-        let mut survivor = ShardReplay::new(state, staged);
+        let mut survivor = ShardReplay::new(state, staged, blocks);
         for entry in log.entries_after(snapshot_end) {
             replay(&mut survivor, entry)?;
         }
@@ -113,6 +117,38 @@ pub(crate) async fn unreadable_auctions(
         let mut lost = LostAuctions::default();
         record_lost(&mut lost, &salvage(&cold_dir, shard.0, replica, &cold, |_| Ok(()))?);
         Ok(lost)
+    })
+    .await
+}
+
+/// Reads every block of a replica, so that damage refuses a recovery before the shard goes offline. `open` has the trees
+/// of a replica that is running, whose files may change.
+pub(crate) async fn verify_blocks(
+    context: &GroupContext,
+    shard: ShardId,
+    replica: u64,
+    open: Option<View>,
+) -> io::Result<()> {
+    let context = context.clone();
+    run_blocking(move || {
+        let file = SnapshotFile::new(&context.snapshots, shard.0);
+        // An older snapshot holds all its data itself.
+        if file
+            .read()?
+            .is_none_or(|(_, stored)| stored.format != SnapshotFormat::Head)
+        {
+            return Ok(());
+        }
+        let Some(trees) = open else {
+            let mut copy = DetachedStore::new(&context.scratch_dir())?;
+            return copy
+                .load_replica(&file, &context.blocks, shard.0, replica, context.limits)
+                .map(drop);
+        };
+        for name in trees.names() {
+            trees.tree(&name).verify(None, None, u64::MAX)?;
+        }
+        Ok(())
     })
     .await
 }
@@ -188,17 +224,14 @@ pub(crate) async fn write_single_voter_replica(
     };
     let staged = SnapshotFile::staged(&context.snapshots, shard.0, replica.0);
     let (cold_dir, format) = (context.cold.clone(), context.snapshot_format());
+    let block_dir = context.blocks.clone();
     run_blocking(move || {
         cold.store.copy_to(&cold_dir, shard.0, replica.0)?;
         drop(cold);
         state.applied = last.index;
         // The new group may use terms that the old one skipped.
         state.term_jumps.clear();
-        let captured = StateSnapshot::capture(&state);
-        let cold = captured.cold();
-        staged
-            .write(&meta, &cold, format, |out| captured.write_to(out, format), || ())
-            .map(drop)
+        detached::write_replica(&state, &meta, format, &staged, &block_dir, shard.0, replica.0)
     })
     .await?;
     let vote = Vote {
@@ -227,8 +260,9 @@ pub(crate) async fn resume_written_replica(
     let (owned, file) = (context.clone(), SnapshotFile::new(&context.snapshots, shard.0));
     run_blocking(move || {
         adopt_staged_snapshot(&owned.snapshots, shard, replica.0)?;
-        let loaded = file.load(|stored| snapshot::load(stored, owned.limits))?;
-        if loaded.is_some_and(|(_, state)| !state.lost_auctions.is_empty()) {
+        if let Some((_, stored)) = file.read()?
+            && snapshot::has_lost_auctions(&stored)?
+        {
             keep_lost_files(&owned, shard, replica);
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! A shard's state outside any replica, for restores, point-in-time recovery and unsafe recovery.
 //!
-//! Like a replica, it keeps its records and finalized auctions on disk, here in unlinked files. All methods block, and
+//! Like a replica, it keeps its tables and finalized auctions on disk, here in unlinked files. All methods block, and
 //! fail with `InvalidData` if the backup or the log is at fault.
 
 use super::{
@@ -10,35 +10,34 @@ use super::{
 use crate::{
     state::{
         ReplicatedState,
+        detached::{self, DetachedStore},
         lookup::cold_dependencies,
         records,
-        snapshot::{StateSnapshot, write_records},
+        snapshot::StateSnapshot,
     },
     storage::{
         cold::ColdStore,
         scratch::ScratchDir,
-        snapshot::{
-            SnapshotFormat, VerifiedSnapshot,
-            fields::malformed,
-            records::{RecordWriter, StoredRecords},
-        },
+        snapshot::{SnapshotFormat, fields::malformed},
     },
     types::{EncodedPayload, Payload},
 };
-use auction::{AuctionId, FinalizedAuction};
+use auction::{AuctionId, FinalizedAuction, Id, RejectionLimits};
 use bytes::Bytes;
-use std::{fmt, io, sync::Arc};
+use marketplace::outbox::LatestSales;
+use std::{fmt, io};
 
-/// The effects of replayed entries are paged out after this much log.
-const PAGE_OUT_BYTES: u64 = 16 * 1024 * 1024;
-/// Paging out rewrites all records, so it waits longer if it would write more than this per byte of log.
-const MAX_WRITE_AMPLIFICATION: u64 = 32;
+/// Finalized auctions are paged out after this much log.
+const PAGE_OUT_BYTES: u64 = 1024 * 1024;
+/// The overlay is merged at this size. A smaller one would rewrite the same blocks more often.
+const MERGE_BYTES: u64 = 8 * 1024 * 1024;
 
 /// The cold auctions of a `ShardReplay`.
 pub(crate) struct StagedAuctions {
     pub(crate) store: ColdStore,
     /// The latest Unix time at which one of them started, or 0.
     pub(crate) latest_start_ms: u64,
+    pub(crate) latest_sales: LatestSales,
     events: u64,
     scratch: ScratchDir,
 }
@@ -49,6 +48,7 @@ impl StagedAuctions {
         Ok(StagedAuctions {
             store,
             latest_start_ms: 0,
+            latest_sales: LatestSales::default(),
             events: 0,
             scratch,
         })
@@ -58,6 +58,7 @@ impl StagedAuctions {
         self.check_absent(auction.id())?;
         let started_ms = auction.events().first().and_then(|event| event.at_ms);
         self.latest_start_ms = self.latest_start_ms.max(started_ms.unwrap_or(0));
+        self.latest_sales.note(&auction.view(), auction.events());
         self.events += auction.events().len() as u64;
         self.scratch.check_space(1)?;
         self.store.append(auction)
@@ -76,6 +77,7 @@ pub struct ShardReplay {
     /// The state after the entries so far. Most records and finalized auctions are paged out.
     pub state: ReplicatedState,
     pub(crate) cold: StagedAuctions,
+    blocks: DetachedStore,
     /// The size of the entries since the last page-out.
     replayed_bytes: u64,
 }
@@ -93,35 +95,44 @@ impl ShardReplay {
     /// The first decoding or verification failure, or a failure to write to `scratch`.
     pub fn open(backup: &BackupFile, scratch: &ScratchDir) -> io::Result<(VerifiedBackup, ShardReplay)> {
         let mut cold = StagedAuctions::new(scratch.clone())?;
-        let (file, (mut state, cold_events)) = VerifiedSnapshot::in_scratch(scratch, |out| {
-            let mut records = RecordWriter::new(out, SnapshotFormat::Compressed);
-            let read = read_backup(backup, &mut |auction| cold.push(auction), &mut |record| {
-                records.push(record)
-            })?;
-            records.finish().map(|()| read)
-        })?;
+        let mut blocks = DetachedStore::new(scratch)?;
+        let (trees, (mut state, cold_events)) =
+            blocks.write(|trees| read_backup(backup, Some(trees), &mut |auction| cold.push(auction)))?;
+        state.set_trees(trees);
         state.shard.views().try_for_each(|view| cold.check_absent(&view.id))?;
-        state.stored_records = Arc::new(StoredRecords::scan(file, drop)?.0);
-        Ok((verify_state(&state, cold_events)?, ShardReplay::new(state, cold)))
+        Ok((
+            verify_state(&state, cold_events)?,
+            ShardReplay::new(state, cold, blocks),
+        ))
     }
 
-    pub(super) fn new(state: ReplicatedState, cold: StagedAuctions) -> ShardReplay {
+    pub(super) fn new(state: ReplicatedState, cold: StagedAuctions, blocks: DetachedStore) -> ShardReplay {
         ShardReplay {
             state,
             cold,
+            blocks,
             replayed_bytes: 0,
         }
     }
 
     /// The disk space that a replica needs for the paged-out data.
     pub(crate) fn disk_bytes(&self, format: SnapshotFormat) -> u64 {
-        let records = &self.state.stored_records;
-        let saved_bytes = if format == SnapshotFormat::Compressed {
-            records.saved_bytes()
-        } else {
-            0
-        };
-        records.bytes() - saved_bytes + self.cold.store.bytes()
+        detached::disk_bytes(&self.state, format) + self.cold.store.bytes()
+    }
+
+    /// An auction or an account whose id matches.
+    pub(crate) fn find_id(&self, matches: impl Fn(&Id) -> bool) -> io::Result<Option<Id>> {
+        let mut found = self.cold.store.find_id(&matches)?;
+        if found.is_none() {
+            found = self.state.shard.views().map(|view| view.id).find(&matches);
+        }
+        self.state.accounts.for_each(|id, _| {
+            if found.is_none() && matches(id) {
+                found = Some(id.clone());
+            }
+            Ok(())
+        })?;
+        Ok(found)
     }
 
     /// The index of the entry that `apply` expects.
@@ -147,8 +158,8 @@ impl ShardReplay {
             }
             self.apply_payload(entry.payload())?;
             self.replayed_bytes += entry.bytes().len() as u64;
-            if self.replayed_bytes > PAGE_OUT_BYTES.max(self.state.stored_records.bytes() / MAX_WRITE_AMPLIFICATION) {
-                self.page_out()?;
+            if self.replayed_bytes > PAGE_OUT_BYTES {
+                self.page_out(MERGE_BYTES)?;
             }
         }
         self.state.applied += 1;
@@ -169,19 +180,17 @@ impl ShardReplay {
         Ok(())
     }
 
-    pub(super) fn page_out(&mut self) -> io::Result<()> {
+    /// Pages out the finalized auctions, and the overlay if it has reached `merge_bytes`.
+    pub(super) fn page_out(&mut self, merge_bytes: u64) -> io::Result<()> {
         let state = &mut self.state;
         for auction in state.shard.warm().cloned().collect::<Vec<_>>() {
             verify_auction(&auction.view(), auction.events())?;
             self.cold.push(&auction)?;
             state.shard.page_out(auction.number());
         }
-        let (file, ()) = VerifiedSnapshot::in_scratch(&self.cold.scratch, |out| {
-            write_records(&state.records, &state.stored_records, out, SnapshotFormat::Compressed)
-        })?;
-        state.stored_records = Arc::new(StoredRecords::scan(file, drop)?.0);
-        state.records.begin_snapshot();
-        state.records.finish_snapshot(state.records.revision());
+        if state.overlay_bytes() >= merge_bytes {
+            self.blocks.merge(state)?;
+        }
         self.replayed_bytes = 0;
         Ok(())
     }
@@ -199,7 +208,62 @@ impl ShardReplay {
     /// # Errors
     /// The first verification failure, or a failure to write the file.
     pub fn finish(self) -> io::Result<(VerifiedBackup, BackupFile)> {
-        let (verified, captured) = (self.verify()?, StateSnapshot::capture(&self.state));
+        self.stop().finish()
+    }
+
+    /// Ends the replay at the current entry.
+    #[must_use]
+    pub fn stop(self) -> ReplayedShard {
+        ReplayedShard {
+            state: self.state,
+            cold_events: self.cold.events,
+            cold: self.cold,
+        }
+    }
+
+    /// Like `stop`, but lets `look_ahead` apply later entries to a copy that shares the files.
+    ///
+    /// # Errors
+    /// If the state cannot be copied.
+    pub fn stop_and<T>(mut self, look_ahead: impl FnOnce(&mut ShardReplay) -> T) -> io::Result<(ReplayedShard, T)> {
+        // The state pins its blocks, and ignores the cold records after its own.
+        let state = StateSnapshot::capture(&self.state).into_state(RejectionLimits::default())?;
+        let cold_events = self.cold.events;
+        let seen = look_ahead(&mut self);
+        let cold = self.cold;
+        Ok((
+            ReplayedShard {
+                state,
+                cold,
+                cold_events,
+            },
+            seen,
+        ))
+    }
+}
+
+/// A shard's state at the moment to restore.
+pub struct ReplayedShard {
+    /// Further changes, such as revocations, stay in memory.
+    pub state: ReplicatedState,
+    cold: StagedAuctions,
+    cold_events: u64,
+}
+
+impl fmt::Debug for ReplayedShard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a shard replayed to index {}", self.state.applied)
+    }
+}
+
+impl ReplayedShard {
+    /// Verifies the state, and encodes it as a shard backup.
+    ///
+    /// # Errors
+    /// The first verification failure, or a failure to write the file.
+    pub fn finish(self) -> io::Result<(VerifiedBackup, BackupFile)> {
+        let verified = verify_state(&self.state, self.cold_events)?;
+        let captured = StateSnapshot::capture(&self.state);
         drop(self.state);
         let backup = BackupFile::write(&self.cold.scratch, |out| {
             captured.write_with_cold(&self.cold.store, out)

@@ -106,7 +106,7 @@ async fn a_paged_replay_equals_the_state_in_memory_and_older_releases_decode_it(
             replay.apply_payload(&payload).unwrap();
         }
         if n == 22 {
-            replay.page_out().unwrap();
+            replay.page_out(0).unwrap();
             assert_eq!(
                 (replay.state.shard.views().count(), replay.state.records.iter().count()),
                 (0, 0)
@@ -124,6 +124,29 @@ async fn a_paged_replay_equals_the_state_in_memory_and_older_releases_decode_it(
             .digest(),
         model.digest()
     );
+}
+
+#[test]
+fn a_look_ahead_leaves_the_stopped_state_as_it_was() {
+    let advance = |replay: &mut ShardReplay, n| {
+        for payload in sale(&replay.state, n) {
+            replay.apply_payload(&payload).unwrap();
+        }
+    };
+    let mut replay = replay_of(&state_with(20));
+    advance(&mut replay, 20);
+    let look_ahead = |later: &mut ShardReplay| {
+        for n in 21..300 {
+            advance(later, n);
+            later.page_out(0).unwrap();
+        }
+        later.state.digest()
+    };
+    let (stopped, later_digest) = replay.stop_and(look_ahead).unwrap();
+    assert_eq!(later_digest, state_with(300).digest());
+    let (summary, backup) = stopped.finish().unwrap();
+    assert_eq!(summary.digest, state_with(21).digest());
+    assert_eq!(verify_backup(&backup).unwrap(), summary);
 }
 
 #[tokio::test]

@@ -29,10 +29,11 @@
 //! Backups are taken by `node::backup`.
 
 mod error;
+mod new_replica;
 
 pub use error::RecoveryError;
 
-use super::{ChangeError, ChangeRequest, Host, HostInner, open, replicas};
+use super::{ChangeError, ChangeRequest, Host, open, replicas};
 use crate::{
     rebalance::{reconciler::wall_ms, rpc::NodeReport},
     recovery::{
@@ -42,13 +43,12 @@ use crate::{
         replay::ShardReplay,
     },
     state::{LostAuctions, cluster_version},
-    storage::{log_store::RecoveredLog, run_blocking},
+    storage::run_blocking,
 };
 use error::io;
 use futures_util::future::join_all;
-use placement::{
-    AuditEntry, ClusterMap, MapChange, NodeId, Placement, RecoveryFence, RecoverySource, ReplicaId, ShardId, TEXT_MAX,
-};
+use new_replica::{truncate, write_meta_replica, write_replica, write_replica_from_survivor};
+use placement::{ClusterMap, MapChange, NodeId, RecoveryFence, RecoverySource, ReplicaId, ShardId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
@@ -74,13 +74,23 @@ pub enum RestoreSource {
 }
 
 /// A recovery plan: the validated source.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct RecoveryPlan {
     /// Summary of the verified backup, or `None` if the source is the local replica.
     pub backup: Option<VerifiedBackup>,
     /// Unreadable cold auctions of the local replica, which the recovery would lose.
     pub lost: LostAuctions,
     state: Option<ShardReplay>,
+    cut: Option<u64>,
+}
+
+impl RecoveryPlan {
+    /// Makes a restore part of one that brings all shards back to one moment. All of them must be fenced before the
+    /// first is restored, and get the same `cut`.
+    #[must_use]
+    pub fn in_cut(self, cut: Option<u64>) -> RecoveryPlan {
+        RecoveryPlan { cut, ..self }
+    }
 }
 
 /// The result of a restore or unsafe recovery.
@@ -141,7 +151,10 @@ impl Host {
         }
         let map = self.map().borrow().clone();
         let RecoveryPlan {
-            state: backup, lost, ..
+            state: backup,
+            lost,
+            cut,
+            ..
         } = plan;
         if !map.is_fenced(shard) {
             // Other replicas may have come back since the plan was made.
@@ -160,7 +173,7 @@ impl Host {
             .await?;
         let before = inner.closed_logs.lock().remove(&shard.0);
         let written = match backup {
-            Some(state) => write_replica(inner, shard, &fence, state, before.as_ref()).await,
+            Some(state) => write_replica(inner, shard, &fence, state, cut, before.as_ref()).await,
             None if is_restored(before.as_ref(), fence.replica) => {
                 let resumed = force_new_group::resume_written_replica(&inner.context, shard, fence.replica).await;
                 resumed.map(|()| before.clone().unwrap_or_default()).map_err(io)
@@ -246,30 +259,14 @@ impl Host {
         reason: Option<&str>,
     ) -> Result<RecoveryPlan, RecoveryError> {
         let backup = match source {
-            RestoreSource::Backup(body) => Some(open_backup(self, body.clone()).await?),
+            RestoreSource::Backup(body) => Some(open_backup(self, shard, body.clone()).await?),
             RestoreSource::Survivor | RestoreSource::PartialSurvivor => None,
         };
         if shard == ShardId::META {
-            return match (backup, reason) {
-                (None, Some(_)) => self.check_meta_recovery().await.map(|()| RecoveryPlan {
-                    backup: None,
-                    lost: LostAuctions::default(),
-                    state: None,
-                }),
-                (None, None) => Err(RecoveryError::NotEmpty(shard)),
-                (Some(_), _) => Err(meta_is_not_restored()),
-            };
+            reason.ok_or(RecoveryError::NotEmpty(shard))?;
+            return self.check_meta_recovery().await.map(|()| RecoveryPlan::default());
         }
         let map = self.map().borrow().clone();
-        if let Some((_, ShardReplay { state, cold, .. })) = &backup {
-            let is_foreign = |id: &auction::Id| map.shard_of(id.as_str()) != shard;
-            let accounts = state.accounts.iter().map(|account| account.id.clone());
-            let mut in_memory = state.shard.views().map(|view| view.id).chain(accounts);
-            if let Some(foreign) = cold.store.find_id(is_foreign).or_else(|| in_memory.find(is_foreign)) {
-                let (auction, belongs) = (foreign.to_string(), map.shard_of(foreign.as_str()));
-                return Err(RecoveryError::OtherShard { auction, belongs });
-            }
-        }
         if !map.is_fenced(shard) {
             self.check_recovery_needed(&map, shard, backup.is_none(), reason.is_some())
                 .await?;
@@ -282,7 +279,12 @@ impl Host {
             return Err(RecoveryError::Unreadable(lost));
         }
         let (backup, state) = backup.unzip();
-        Ok(RecoveryPlan { backup, lost, state })
+        Ok(RecoveryPlan {
+            backup,
+            lost,
+            state,
+            cut: None,
+        })
     }
 
     /// The unreadable cold auctions of the local replica, open or closed. Skips one that this recovery already wrote.
@@ -296,6 +298,12 @@ impl Host {
         if fence.is_some_and(|fence| is_restored(inner.closed_logs.lock().get(&shard.0), fence.replica)) {
             return Ok(LostAuctions::default());
         }
+        let trees = inner
+            .replica(shard)
+            .map(|local| local.group.replica.state.read().trees.clone());
+        force_new_group::verify_blocks(&inner.context, shard, replica, trees)
+            .await
+            .map_err(io)?;
         force_new_group::unreadable_auctions(&inner.context, shard, replica)
             .await
             .map_err(io)
@@ -324,8 +332,7 @@ impl Host {
         let reachable = replicas.iter().filter(open).count();
         if !survivor {
             let led = reports.values().any(|report| report.led.contains_key(&shard));
-            let has_accounts =
-                |local: Arc<super::LocalReplica>| local.group.replica.state.read().accounts.iter().next().is_some();
+            let has_accounts = |local: Arc<super::LocalReplica>| !local.group.replica.state.read().accounts.is_empty();
             // Records do not count: a new cluster already has markers, jobs and audit entries.
             let empty = self
                 .status()
@@ -547,111 +554,31 @@ fn meta_is_not_restored() -> RecoveryError {
     RecoveryError::NoData(why.into())
 }
 
-fn truncate(text: &str) -> String {
-    text.chars().take(TEXT_MAX).collect()
-}
-
-async fn open_backup(host: &Host, backup: BackupFile) -> Result<(VerifiedBackup, ShardReplay), RecoveryError> {
+/// Verifies a backup, and that it belongs to `shard`.
+async fn open_backup(
+    host: &Host,
+    shard: ShardId,
+    backup: BackupFile,
+) -> Result<(VerifiedBackup, ShardReplay), RecoveryError> {
     let scratch = host.scratch_dir();
-    let opened = run_blocking(move || ShardReplay::open(&backup, &scratch)).await;
-    opened.map_err(|error| match error.kind() {
+    let map = host.map().borrow().clone();
+    let opened = run_blocking(move || {
+        let (verified, replay) = ShardReplay::open(&backup, &scratch)?;
+        if shard == ShardId::META {
+            return Ok(Err(meta_is_not_restored()));
+        }
+        Ok(match replay.find_id(|id| map.shard_of(id.as_str()) != shard)? {
+            None => Ok((verified, replay)),
+            Some(foreign) => Err(RecoveryError::OtherShard {
+                auction: foreign.to_string(),
+                belongs: map.shard_of(foreign.as_str()),
+            }),
+        })
+    });
+    opened.await.map_err(|error| match error.kind() {
         std::io::ErrorKind::InvalidData => RecoveryError::InvalidBackup(error.to_string()),
         _ => io(error),
-    })
-}
-
-async fn write_replica(
-    inner: &Arc<HostInner>,
-    shard: ShardId,
-    fence: &RecoveryFence,
-    mut source: ShardReplay,
-    before: Option<&RecoveredLog>,
-) -> Result<RecoveredLog, RecoveryError> {
-    let (state, cold_start_ms) = (&mut source.state, source.cold.latest_start_ms);
-    state.record_history_gap(fence.source, fence.since_ms);
-    marketplace::outbox::after_recovery(&mut state.records, shard.0);
-    if inner.map.borrow().cluster_version() >= marketplace::outbox::OUTBOX_VERSION {
-        marketplace::outbox::record_restore(
-            &mut state.records,
-            &state.shard,
-            cold_start_ms,
-            shard.0,
-            state.feed_epoch,
-        );
-    }
-    let placement = (fence.node, fence.replica);
-    force_new_group::write_single_voter_replica(&inner.context, shard, placement, source, before)
-        .await
-        .map_err(io)
-}
-
-/// Writes the new replica from the state of the local one, which is closed by now.
-async fn write_replica_from_survivor(
-    inner: &Arc<HostInner>,
-    shard: ShardId,
-    fence: &RecoveryFence,
-    map: &ClusterMap,
-    before: Option<RecoveredLog>,
-    plan: &LostAuctions,
-) -> Result<RecoveredLog, RecoveryError> {
-    let nothing = || RecoveryError::NoData(format!("this node has no replica of shard {}", shard.0));
-    let ours = map.replica_on(shard, fence.node).ok_or_else(nothing)?;
-    let before = before.filter(|log| log.owner() == Some(ours.0)).ok_or_else(nothing)?;
-    let (state, before, lost) = force_new_group::load_survivor(&inner.context, shard, before)
-        .await
-        .map_err(io)?;
-    if !lost.is_subset_of(plan) {
-        // More auctions are unreadable than the operator agreed to lose.
-        return Err(RecoveryError::Unreadable(lost));
-    }
-    write_replica(inner, shard, fence, state, Some(&before)).await
-}
-
-/// Writes a new replica of shard 0, whose map lists that replica as the only member.
-async fn write_meta_replica(
-    inner: &Arc<HostInner>,
-    before: RecoveredLog,
-    actor: &str,
-    reason: &str,
-) -> Result<(RecoveredLog, ReplicaId), RecoveryError> {
-    let me = inner.options.node;
-    let (mut source, before, _) = force_new_group::load_survivor(&inner.context, ShardId::META, before)
-        .await
-        .map_err(io)?;
-    let state = &mut source.state;
-    let current = state.map.take();
-    let current = current.ok_or_else(|| RecoveryError::NoData("this node has no map".into()))?;
-    let mut map = (*current).clone();
-    let replica = map.allocate_replica_id();
-    let replicas = vec![(me, replica)];
-    map.placement.insert(ShardId::META, Placement { replicas });
-    map.epoch += 1;
-    map.rebalance.version += 1;
-    map.rebalance.meta_learners.remove(&me);
-    map.rebalance.target.remove(&ShardId::META);
-    map.rebalance.moves.remove(&ShardId::META);
-    let audit_entry = AuditEntry {
-        at_ms: wall_ms(),
-        actor: truncate(actor),
-        description: format!(
-            "shard 0: recovered from the replica on node {}, up to entry {}",
-            me.0, state.applied
-        ),
-        force_reason: Some(truncate(reason)),
-        version: map.rebalance.version,
-    };
-    map.rebalance.append_audit(audit_entry);
-    state.map = Some(Arc::new(map));
-    state.record_history_gap(RecoverySource::Survivor, wall_ms());
-    let log = force_new_group::write_single_voter_replica(
-        &inner.context,
-        ShardId::META,
-        (me, replica),
-        source,
-        Some(&before),
-    )
-    .await;
-    Ok((log.map_err(io)?, replica))
+    })?
 }
 
 #[cfg(test)]

@@ -10,24 +10,20 @@
 
 mod grants;
 mod opt_outs;
+mod tables;
 #[cfg(test)]
 mod tests;
 
-use crate::{
-    state::{
-        ReplicatedState,
-        records::{self, PendingQuery},
-    },
-    types::Payload,
-};
+use crate::state::ReplicatedState;
 use auction::{Id, Rights};
 use marketplace::{
-    account::{Account, AccountCommand, AccountOp, Accounts, DEFAULT_RIGHTS, LinkOp, Relations},
+    account::{Account, AccountOp, DEFAULT_RIGHTS, LinkOp, Relations},
     outbox::{ACCOUNT_CHANGED, ACCOUNT_QUEUE, JOB_KIND, job_name, job_value},
-    record::{Change, Record, RecordCommit, RecordQuery, RecordWrite, Selection},
+    record::{Change, Record},
 };
 use serde_json::{Map, Value, json};
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::io;
+use tables::{adopt, copy_tables, counterpart, execute, field, for_each_record, put, read, write};
 
 const SELLER_STATUS_KIND: &str = "seller_status";
 const PENDING_ERASURE_KIND: &str = "pending_erasure";
@@ -36,23 +32,10 @@ const TOKEN_REVOCATION_KIND: &str = "token_revocation";
 const CHAT_TOMBSTONE_KINDS: [&str; 2] = ["chat_tombstone", "chat_tombstone_log"];
 const API_TOKEN_KIND: &str = "api_token";
 
-/// The revocations in one shard's state. The default has none.
-#[derive(Clone, Debug, Default)]
+/// The revocations in one shard's state. They are read from its files as they are applied.
+#[derive(Debug)]
 pub struct Revocations {
-    accounts: Accounts,
-    /// When each account or claimed guest was last erased.
-    erased_ms: BTreeMap<Id, u64>,
-    guest_bans: Option<Record>,
-    /// The log of revoked access tokens.
-    token_log: Vec<Record>,
-    /// Removed chat messages, whose copies in the archive outlast a restore.
-    chat_tombstones: Vec<Record>,
-    grants: grants::Grants,
-    opt_outs: opt_outs::OptOuts,
-    /// The tokens that are still valid, by name.
-    api_tokens: BTreeMap<String, Arc<[u8]>>,
-    /// The revision of the records, up to which a missing token has been revoked.
-    revision: u64,
+    latest: Box<ReplicatedState>,
 }
 
 /// How many revocations an older state lacked.
@@ -82,105 +65,102 @@ impl Reapplied {
 }
 
 impl Revocations {
-    /// Collects the revocations of a state. Blocks.
-    ///
-    /// # Errors
-    /// If its paged-out records cannot be read.
-    pub fn of(state: &ReplicatedState) -> io::Result<Revocations> {
-        let erasure = |status: &Record| {
-            let (user, at_ms) = (&status.partition, erased_ms(status)?);
-            // The records are erased before the account. If it still exists, the request failed in between.
-            (!predates(state, user, at_ms)).then(|| (user.clone(), at_ms))
-        };
-        let list = |kind| records::list_kind(state, kind)();
-        let tokens = list(API_TOKEN_KIND)?.into_iter();
-        Ok(Revocations {
-            accounts: state.accounts.clone(),
-            erased_ms: list(SELLER_STATUS_KIND)?.iter().filter_map(erasure).collect(),
-            guest_bans: list(GUEST_BANS_KIND)?.into_iter().next(),
-            token_log: list(TOKEN_REVOCATION_KIND)?,
-            chat_tombstones: chat_tombstones(state)?,
-            api_tokens: tokens.map(|token| (token.name, token.value)).collect(),
-            grants: grants::Grants::of(state)?,
-            opt_outs: opt_outs::OptOuts::of(state)?,
-            revision: state.records.revision(),
-        })
+    /// Keeps the records and accounts of a state as they are now.
+    #[must_use]
+    pub fn of(state: &ReplicatedState) -> Revocations {
+        let latest = Box::new(copy_tables(state));
+        Revocations { latest }
     }
 
     /// Applies the revocations that an older state of the same shard lacks. Blocks.
     ///
     /// # Errors
-    /// If its paged-out records cannot be read.
+    /// If the paged-out data of either state cannot be read.
     pub fn apply(&self, state: &mut ReplicatedState) -> io::Result<Reapplied> {
+        let latest = &*self.latest;
+        let older = copy_tables(state);
         let mut done = Reapplied::default();
         // Bans come first, because the erasure of a banned account keeps its linked identities locked out.
-        for latest in self.accounts.iter() {
-            done.add(restrict(state, latest));
-        }
-        for (user, at_ms) in &self.erased_ms {
-            done.erased += u64::from(erase(state, user, *at_ms)?);
-        }
-        for latest in self.accounts.iter() {
-            done.signed_out += sign_out(state, latest);
-            keep_alias(state, latest);
-        }
-        if let Some(latest) = &self.guest_bans {
-            done.banned += ban_guests(state, latest)?;
-        }
-        self.opt_outs.apply(state)?;
-        self.grants.apply(state)?;
-        self.extend_token_log(state)?;
-        self.keep_chat_tombstones(state)?;
-        done.revoked_tokens = self.revoke_tokens(state)?;
-        Ok(done)
-    }
-
-    fn extend_token_log(&self, state: &mut ReplicatedState) -> io::Result<()> {
-        let known = records::list_kind(state, TOKEN_REVOCATION_KIND)()?;
-        let last = known.iter().map(|entry| &entry.name).max();
-        for entry in self.token_log.iter().filter(|entry| Some(&entry.name) > last) {
-            let change = Change::Put(entry.value.clone());
-            write(state, &entry.partition, TOKEN_REVOCATION_KIND, &entry.name, change)?;
-        }
-        Ok(())
-    }
-
-    fn keep_chat_tombstones(&self, state: &mut ReplicatedState) -> io::Result<()> {
-        let until_ms = |tombstone: &Record| field(tombstone, "until_ms").as_u64();
-        let stored = chat_tombstones(state)?;
-        let known: BTreeMap<_, _> = stored.iter().map(|record| (record.key(), until_ms(record))).collect();
-        for latest in &self.chat_tombstones {
-            if known.get(&latest.key()).copied().flatten() < until_ms(latest) {
-                let change = Change::Put(latest.value.clone());
-                write(state, &latest.partition, &latest.kind, &latest.name, change)?;
+        latest.accounts.for_each_differing(&older.accounts, |account| {
+            done.add(restrict(state, account)?);
+            Ok(())
+        })?;
+        for_each_record(latest, SELLER_STATUS_KIND, |status| {
+            // The records are erased before the account. If it still exists, the request failed in between.
+            if let Some(at_ms) = erased_ms(status)
+                && !predates(latest, &status.partition, at_ms)?
+            {
+                done.erased += u64::from(erase(state, &status.partition, at_ms)?);
             }
-        }
-        Ok(())
-    }
-
-    fn revoke_tokens(&self, state: &mut ReplicatedState) -> io::Result<u64> {
-        let is_revoked =
-            |token: &Record| token.version <= self.revision && self.api_tokens.get(&token.name) != Some(&token.value);
-        let mut revoked = records::list_kind(state, API_TOKEN_KIND)()?;
-        revoked.retain(is_revoked);
-        for token in &revoked {
-            write(state, &token.partition, API_TOKEN_KIND, &token.name, Change::Delete)?;
-        }
-        Ok(revoked.len() as u64)
+            Ok(())
+        })?;
+        latest.accounts.for_each_differing(&older.accounts, |account| {
+            done.signed_out += sign_out(state, account)?;
+            keep_alias(state, account)
+        })?;
+        for_each_record(latest, GUEST_BANS_KIND, |bans| {
+            done.banned += ban_guests(state, bans)?;
+            Ok(())
+        })?;
+        opt_outs::apply(state, latest)?;
+        grants::review_changed(state, &older, latest)?;
+        extend_token_log(state, latest)?;
+        keep_chat_tombstones(state, latest)?;
+        done.revoked_tokens = revoke_api_tokens(state, &older, latest)?;
+        Ok(done)
     }
 }
 
-fn chat_tombstones(state: &ReplicatedState) -> io::Result<Vec<Record>> {
-    let mut found = Vec::new();
+/// Appends the later entries of the log of revoked access tokens.
+fn extend_token_log(state: &mut ReplicatedState, latest: &ReplicatedState) -> io::Result<()> {
+    let mut last: Option<String> = None;
+    for_each_record(state, TOKEN_REVOCATION_KIND, |entry| {
+        last = last.take().max(Some(entry.name.clone()));
+        Ok(())
+    })?;
+    for_each_record(latest, TOKEN_REVOCATION_KIND, |entry| {
+        if Some(&entry.name) > last.as_ref() {
+            adopt(state, entry)?;
+        }
+        Ok(())
+    })
+}
+
+/// The archive's copies of removed chat messages outlast a restore.
+fn keep_chat_tombstones(state: &mut ReplicatedState, latest: &ReplicatedState) -> io::Result<()> {
+    let until_ms = |tombstone: &Record| field(tombstone, "until_ms").as_u64();
     for kind in CHAT_TOMBSTONE_KINDS {
-        found.extend(records::list_kind(state, kind)()?);
+        for_each_record(latest, kind, |tombstone| {
+            if counterpart(state, tombstone)?.as_ref().and_then(until_ms) < until_ms(tombstone) {
+                adopt(state, tombstone)?;
+            }
+            Ok(())
+        })?;
     }
-    Ok(found)
+    Ok(())
+}
+
+/// Deletes the tokens of `older` that `latest` has deleted or replaced. Returns their number.
+fn revoke_api_tokens(
+    state: &mut ReplicatedState,
+    older: &ReplicatedState,
+    latest: &ReplicatedState,
+) -> io::Result<u64> {
+    let mut revoked = 0;
+    for_each_record(older, API_TOKEN_KIND, |token| {
+        let is_valid = counterpart(latest, token)?.is_some_and(|current| current.value == token.value);
+        if !is_valid && token.version <= latest.records.revision() {
+            write(state, &token.partition, API_TOKEN_KIND, &token.name, Change::Delete)?;
+            revoked += 1;
+        }
+        Ok(())
+    })?;
+    Ok(revoked)
 }
 
 /// Applies the ban and the lost rights of `latest`.
-fn restrict(state: &mut ReplicatedState, latest: &Account) -> Reapplied {
-    let (id, known) = (&latest.id, state.accounts.get(&latest.id).cloned());
+fn restrict(state: &mut ReplicatedState, latest: &Account) -> io::Result<Reapplied> {
+    let (id, known) = (&latest.id, state.accounts.read(&latest.id)?);
     let had = known.as_ref().map_or(DEFAULT_RIGHTS, |known| known.rights);
     let rights = Rights(had.0 & latest.rights.0);
     let is_demoted = rights != had;
@@ -196,41 +176,45 @@ fn restrict(state: &mut ReplicatedState, latest: &Account) -> Reapplied {
             device: String::new(),
             idle_timeout_ms: 0,
         };
-        execute(state, id, sign_in);
+        execute(state, id, sign_in)?;
     }
     if is_demoted {
-        execute(state, id, AccountOp::SetRights { rights });
+        execute(state, id, AccountOp::SetRights { rights })?;
     }
     if is_banned {
         let reason = latest.ban_reason.clone();
-        execute(state, id, AccountOp::Ban { reason });
+        execute(state, id, AccountOp::Ban { reason })?;
     }
     if needs_placeholder {
-        execute(state, id, AccountOp::Erase);
+        execute(state, id, AccountOp::Erase)?;
     }
-    Reapplied {
+    Ok(Reapplied {
         banned: is_banned.into(),
         demoted: is_demoted.into(),
         ..Reapplied::default()
-    }
+    })
 }
 
 /// Points an identity to the account that it led to later, so that its sign-in meets that account's ban, which may be
 /// in another shard, and keeps its market. This grants nothing: an account admits only the identities that it lists.
-fn keep_alias(state: &mut ReplicatedState, latest: &Account) {
+fn keep_alias(state: &mut ReplicatedState, latest: &Account) -> io::Result<()> {
     // The other aliases are handles.
     let is_identity = latest.id.as_str().starts_with("m-");
-    let from = state.accounts.get(&latest.id).and_then(|known| known.alias_of.clone());
+    let from = state
+        .accounts
+        .read(&latest.id)?
+        .and_then(|known| known.alias_of.clone());
     if is_identity && latest.alias_of.is_some() && latest.alias_of != from {
         let to = latest.alias_of.clone();
-        execute(state, &latest.id, AccountOp::Link(LinkOp::SetAlias { to, from }));
+        execute(state, &latest.id, AccountOp::Link(LinkOp::SetAlias { to, from }))?;
     }
+    Ok(())
 }
 
 /// Ends the sessions and unlinks the identities that `latest` no longer has. Returns their number.
-fn sign_out(state: &mut ReplicatedState, latest: &Account) -> u64 {
-    let Some(known) = state.accounts.get(&latest.id) else {
-        return 0;
+fn sign_out(state: &mut ReplicatedState, latest: &Account) -> io::Result<u64> {
+    let Some(known) = state.accounts.read(&latest.id)? else {
+        return Ok(0);
     };
     let ended = known.sessions.keys().filter(|id| !latest.sessions.contains_key(*id));
     let unlinked = known.linked.keys().filter(|id| !latest.linked.contains_key(*id));
@@ -243,25 +227,25 @@ fn sign_out(state: &mut ReplicatedState, latest: &Account) -> u64 {
         .collect();
     let count = ops.len() as u64;
     for op in ops {
-        execute(state, &latest.id, op);
+        execute(state, &latest.id, op)?;
     }
-    count
+    Ok(count)
 }
 
 /// Repeats an erasure of time `at_ms`, unless the state has it. Returns whether that erased an account.
 fn erase(state: &mut ReplicatedState, user: &Id, at_ms: u64) -> io::Result<bool> {
-    let has_account = predates(state, user, at_ms);
+    let has_account = predates(state, user, at_ms)?;
     let are_records_erased = read(state, user, SELLER_STATUS_KIND)?.as_ref().and_then(erased_ms) >= Some(at_ms);
     if !has_account && (are_records_erased || read(state, user, PENDING_ERASURE_KIND)?.is_some()) {
         return Ok(false);
     }
     // The job needs these, and the erased account no longer lists them.
     let (mut auctions, mut aliases) = (Vec::new(), Vec::new());
-    let before = state.accounts.get(user).filter(|_| has_account).cloned();
+    let before = state.accounts.read(user)?.filter(|_| has_account);
     if let Some(before) = &before {
-        execute(state, user, AccountOp::Erase);
-        let after = state.accounts.get(user);
-        let is_released = |id: &&Id| after.is_none_or(|after| !after.linked.contains_key(*id));
+        execute(state, user, AccountOp::Erase)?;
+        let after = state.accounts.read(user)?;
+        let is_released = |id: &&Id| after.as_ref().is_none_or(|after| !after.linked.contains_key(*id));
         let released = before.linked.keys().filter(is_released).chain(&before.handle);
         aliases.extend(released.map(Id::as_str));
         let own = before.auctions.iter();
@@ -294,47 +278,11 @@ fn ban_guests(state: &mut ReplicatedState, latest: &Record) -> io::Result<u64> {
 }
 
 /// Whether the user has an account that was created before `at_ms` and is not erased.
-fn predates(state: &ReplicatedState, user: &Id, at_ms: u64) -> bool {
-    let account = state.accounts.get(user);
-    account.is_some_and(|account| !account.issuer.is_empty() && account.created_ms < at_ms)
+fn predates(state: &ReplicatedState, user: &Id, at_ms: u64) -> io::Result<bool> {
+    let account = state.accounts.read(user)?;
+    Ok(account.is_some_and(|account| !account.issuer.is_empty() && account.created_ms < at_ms))
 }
 
 fn erased_ms(status: &Record) -> Option<u64> {
     field(status, "erased_ms").as_u64()
-}
-
-fn field(record: &Record, name: &str) -> Value {
-    let mut value: Value = serde_json::from_slice(&record.value).unwrap_or_default();
-    value.get_mut(name).map(Value::take).unwrap_or_default()
-}
-
-fn put(value: &Value) -> Change {
-    Change::Put(value.to_string().as_bytes().into())
-}
-
-/// Applies an account command. At time 0 no session expires, which is left to the restored cluster.
-fn execute(state: &mut ReplicatedState, account: &Id, op: AccountOp) {
-    let (account, now_ms) = (account.clone(), 0);
-    state.apply(&Payload::Account(AccountCommand { account, now_ms, op }));
-}
-
-/// The partition's only record of this kind.
-fn read(state: &ReplicatedState, partition: &Id, kind: &str) -> io::Result<Option<Record>> {
-    let query = RecordQuery {
-        kind: kind.into(),
-        partition: partition.clone(),
-        select: Selection::Name(String::new()),
-    };
-    Ok(PendingQuery::begin(state, query).finish()?.records.pop())
-}
-
-fn write(state: &mut ReplicatedState, partition: &Id, kind: &str, name: &str, change: Change) -> io::Result<()> {
-    let write = RecordWrite {
-        kind: kind.into(),
-        name: name.into(),
-        if_version: None,
-        change,
-    };
-    let (partition, writes) = (partition.clone(), vec![write]);
-    records::apply_blocking(state, &Payload::Records(RecordCommit { partition, writes }))
 }

@@ -2,48 +2,25 @@
 //!
 //! An auction forgets a withdrawn pre-bid, so the evidence is a record in its partition (`commerce_shows::pre_bids`).
 
-use super::{field, put, read, write};
-use crate::{
-    state::{ReplicatedState, records},
-    types::Payload,
-};
+use super::tables::{adopt, counterpart, field, for_each_record, put, read, write};
+use crate::{state::ReplicatedState, types::Payload};
 use auction::{Action, Actor, Command, Id, Phase, Rights, ShardEntry, TimedCommand};
-use marketplace::record::{Change, Record};
+use marketplace::record::Record;
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, io};
+use std::io;
 
 const WITHDRAWAL_KIND: &str = "pre_bid_withdrawal";
 const CONTACT_KIND: &str = "contact";
 
-/// The opt-outs in one shard's state.
-#[derive(Clone, Debug, Default)]
-pub(super) struct OptOuts {
-    withdrawals: Vec<Record>,
-    contacts: Vec<Record>,
-}
-
-impl OptOuts {
-    pub(super) fn of(state: &ReplicatedState) -> io::Result<OptOuts> {
-        Ok(OptOuts {
-            withdrawals: records::list_kind(state, WITHDRAWAL_KIND)()?,
-            contacts: records::list_kind(state, CONTACT_KIND)()?,
-        })
-    }
-
-    /// Applies those that an older state of the same shard lacks.
-    pub(super) fn apply(&self, state: &mut ReplicatedState) -> io::Result<()> {
-        let known = records::list_kind(state, WITHDRAWAL_KIND)()?;
-        let known: BTreeMap<_, _> = known
-            .iter()
-            .map(|old| ((&old.partition, &old.name), &old.value))
-            .collect();
-        for latest in &self.withdrawals {
-            if known.get(&(&latest.partition, &latest.name)) != Some(&&latest.value) {
-                withdraw_pre_bid(state, latest)?;
-            }
+/// Applies the opt-outs of `latest` that an older state of the same shard lacks.
+pub(super) fn apply(state: &mut ReplicatedState, latest: &ReplicatedState) -> io::Result<()> {
+    for_each_record(latest, WITHDRAWAL_KIND, |withdrawal| {
+        if counterpart(state, withdrawal)?.is_none_or(|known| known.value != withdrawal.value) {
+            withdraw_pre_bid(state, withdrawal)?;
         }
-        self.contacts.iter().try_for_each(|latest| restrict_mail(state, latest))
-    }
+        Ok(())
+    })?;
+    for_each_record(latest, CONTACT_KIND, |contact| restrict_mail(state, contact))
 }
 
 fn withdraw_pre_bid(state: &mut ReplicatedState, withdrawal: &Record) -> io::Result<()> {
@@ -56,8 +33,7 @@ fn withdraw_pre_bid(state: &mut ReplicatedState, withdrawal: &Record) -> io::Res
     let rights = Rights::default();
     execute(state, auction, Actor { id, rights }, Action::WithdrawPreBid);
     // A later restore of the new history needs the evidence too.
-    let evidence = Change::Put(withdrawal.value.clone());
-    write(state, auction, WITHDRAWAL_KIND, &withdrawal.name, evidence)
+    adopt(state, withdrawal)
 }
 
 /// Applies an auction command in one more log entry, without advancing the time.
@@ -86,7 +62,11 @@ fn execute(state: &mut ReplicatedState, auction: &Id, actor: Actor, action: Acti
 /// because the restore may be undoing a takeover of the account.
 fn restrict_mail(state: &mut ReplicatedState, latest: &Record) -> io::Result<()> {
     let user = &latest.partition;
-    if state.accounts.get(user).is_none_or(|account| account.issuer.is_empty()) {
+    if state
+        .accounts
+        .read(user)?
+        .is_none_or(|account| account.issuer.is_empty())
+    {
         return Ok(());
     }
     let known: Value = match read(state, user, CONTACT_KIND)? {

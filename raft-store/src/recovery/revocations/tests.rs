@@ -1,15 +1,19 @@
 //! Erasures, bans and lost rights of a later state, applied to an earlier one.
 
 use super::*;
-use crate::state::snapshot::StateSnapshot;
+use crate::{state::snapshot::StateSnapshot, types::Payload};
 use auction::RejectionLimits;
 use marketplace::{
-    account::{AccountError, AccountResult},
+    account::{AccountCommand, AccountError, AccountResult},
     outbox::marker_commit,
 };
 
 pub(super) fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
+}
+
+fn execute(state: &mut ReplicatedState, account: &Id, op: AccountOp) {
+    tables::execute(state, account, op).unwrap();
 }
 
 fn sign_in(state: &mut ReplicatedState, user: &str, session: &str, now_ms: u64) -> AccountResult {
@@ -78,13 +82,14 @@ fn paged_out(state: &ReplicatedState) -> ReplicatedState {
 
 /// Applies the revocations of `latest`, and checks that doing so again changes nothing.
 pub(super) fn reapply(latest: &ReplicatedState, restored: &mut ReplicatedState) -> Reapplied {
-    let revocations = Revocations::of(&paged_out(latest)).unwrap();
+    let revocations = Revocations::of(&paged_out(latest));
     let mut paged = paged_out(restored);
     let done = revocations.apply(restored).unwrap();
     let digest = restored.digest();
     assert_eq!((revocations.apply(&mut paged).unwrap(), paged.digest()), (done, digest));
     assert_eq!(revocations.apply(restored).unwrap(), Reapplied::default());
-    assert_eq!(Revocations::default().apply(restored).unwrap(), Reapplied::default());
+    let none = Revocations::of(&ReplicatedState::new(RejectionLimits::default()));
+    assert_eq!(none.apply(restored).unwrap(), Reapplied::default());
     assert_eq!(restored.digest(), digest);
     done
 }
@@ -113,7 +118,12 @@ fn a_later_erasure_is_repeated_and_leaves_the_job_what_it_needs() {
     execute(&mut latest, &id("m-half"), AccountOp::Erase);
 
     assert_eq!(reapply(&latest, &mut restored).erased, 3);
-    let left: Vec<_> = restored.accounts.iter().map(|account| account.id.as_str()).collect();
+    let mut left = Vec::new();
+    let listed = restored.accounts.for_each(|id, _| {
+        left.push(id.to_string());
+        Ok(())
+    });
+    listed.unwrap();
     assert_eq!(left, ["m-failed", "m-old"]);
     let erased = ["guest-7", "m-ann", "m-back", "m-half"];
     assert_eq!(partitions(restored.records.of_kind(PENDING_ERASURE_KIND)), erased);
@@ -147,7 +157,7 @@ fn only_the_grants_that_changed_later_are_reviewed() {
 fn an_account_that_is_merely_missing_later_is_not_erased() {
     let mut restored = with_accounts(&["m-ann"]);
     assert_eq!(reapply(&with_accounts(&[]), &mut restored), Reapplied::default());
-    assert!(restored.accounts.get(&id("m-ann")).is_some());
+    assert!(restored.accounts.read(&id("m-ann")).unwrap().is_some());
 }
 
 #[test]
@@ -173,10 +183,10 @@ fn a_ban_holds_even_for_an_account_that_did_not_exist_yet() {
     assert_eq!(account_jobs(&restored), ["m-ann", "m-gone", "m-new"]);
     for user in ["m-ann", "m-gone", "m-new", "m-pardoned"] {
         assert_eq!(sign_in(&mut restored, user, "phone", 99), Err(AccountError::Banned));
-        assert!(restored.accounts.get(&id(user)).unwrap().sessions.is_empty());
+        assert!(restored.accounts.read(&id(user)).unwrap().unwrap().sessions.is_empty());
     }
-    assert_eq!(restored.accounts.get(&id("m-new")).unwrap().issuer, "");
-    assert_eq!(restored.accounts.get(&id("m-gone")).unwrap().linked.len(), 1);
+    assert_eq!(restored.accounts.read(&id("m-new")).unwrap().unwrap().issuer, "");
+    assert_eq!(restored.accounts.read(&id("m-gone")).unwrap().unwrap().linked.len(), 1);
 }
 
 #[test]
@@ -198,7 +208,7 @@ fn lost_roles_sessions_and_identities_stay_lost_and_nothing_is_granted() {
 
     let done = reapply(&latest, &mut restored);
     assert_eq!((done.demoted, done.signed_out), (2, 2));
-    let olga = restored.accounts.get(&id("m-olga")).unwrap();
+    let olga = restored.accounts.read(&id("m-olga")).unwrap().unwrap();
     assert_eq!((olga.rights, olga.linked.len()), (DEFAULT_RIGHTS, 0));
     assert_eq!(Vec::from_iter(olga.sessions.keys()), [&id("laptop")]);
     let new = sign_in(&mut restored, "m-new", "laptop", 99).unwrap();
@@ -242,7 +252,7 @@ fn an_identity_that_first_signed_in_later_keeps_its_market_and_its_ban() {
     execute(&mut latest, &identity, AccountOp::Link(LinkOp::SetAlias { to, from }));
     ban(&mut latest, home.as_str());
     reapply(&latest, &mut restored);
-    assert_eq!(restored.accounts.get(&identity).unwrap().home(), Some(&home));
+    assert_eq!(restored.accounts.read(&identity).unwrap().unwrap().home(), Some(&home));
     assert!(sign_in(&mut restored, home.as_str(), "phone", 60).is_err());
 }
 
@@ -311,7 +321,27 @@ fn removed_chat_messages_stay_removed() {
     remove(&mut latest, "a", 2);
     remove(&mut latest, "b", 3);
     reapply(&latest, &mut restored);
-    let kept = chat_tombstones(&restored).unwrap();
-    let times: Vec<Value> = kept.iter().map(|record| field(record, "until_ms")).collect();
+    let kept = CHAT_TOMBSTONE_KINDS
+        .iter()
+        .flat_map(|kind| restored.records.of_kind(kind));
+    let times: Vec<Value> = kept.map(|record| field(record, "until_ms")).collect();
     assert_eq!(json!(times), json!([2, 3, 2, 3]));
+}
+
+#[test]
+fn ten_times_the_accounts_take_about_the_same_memory() {
+    let [small, large] = [1_000, 10_000].map(|count| {
+        let mut state = with_accounts(&[]);
+        for user in (0..count).map(|number| format!("m-{number}")) {
+            sign_in(&mut state, &user, "laptop", 10).unwrap();
+            write(&mut state, &id(&user), SELLER_STATUS_KIND, "", put(&json!({}))).unwrap();
+        }
+        let mut restored = paged_out(&state);
+        ban(&mut state, "m-500");
+        let latest = paged_out(&state);
+        let apply = || assert_eq!(Revocations::of(&latest).apply(&mut restored).unwrap().banned, 1);
+        allocation_counter::measure(apply).bytes_max
+    });
+    // Block sizes vary. A copy of the accounts would take megabytes.
+    assert!(large < small + 256 * 1024, "{small}, {large}");
 }

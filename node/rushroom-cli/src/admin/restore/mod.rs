@@ -17,6 +17,7 @@ mod mode;
 mod one;
 mod outcome;
 mod prepare;
+mod reader;
 mod regions;
 mod request;
 mod source;

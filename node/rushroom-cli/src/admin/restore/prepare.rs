@@ -3,24 +3,17 @@
 //! A restore rewinds trade, but must not bring back an erased account or lift a ban. Those are read from the location's
 //! latest state and applied to the older one here, so that the cluster never serves it without them.
 
+use super::reader::{BackedUpShard, SourceReader};
 use super::source::{Catalog, Source};
 use crate::admin::args::RestoreArgs;
-use crate::admin::timestamps::format_time;
 use crate::print_stderr;
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use placement::{ClusterMap, RegionLayout, ShardId};
 use raft_store::recovery::pause::pause_open_auctions;
-use raft_store::recovery::revocations::{Reapplied, Revocations};
-use raft_store::{BackupFile, COMPRESSION_VERSION, ShardReplay};
-use rushroom_storage::backup::continuous::LogReader;
+use raft_store::recovery::replay::ReplayedShard;
+use raft_store::recovery::revocations::Reapplied;
+use raft_store::{BackupFile, COMPRESSION_VERSION};
 use rushroom_storage::backup::{BackupError, BackupStore, Identities};
-
-/// A shard's state, with the name and the time of its backup.
-struct BackedUpShard {
-    name: String,
-    taken_ms: u64,
-    replay: ShardReplay,
-}
 
 /// One shard, ready to be installed.
 pub(super) struct PreparedShard {
@@ -79,31 +72,19 @@ impl PreparedRestore {
             paused: 0,
             identities,
         };
-        let mut reader = SourceReader { store, log: None };
-        let mut revocations = Vec::new();
-        if !request.skip_revocations {
-            for later in catalog.later_than(&source) {
-                revocations.push(reader.revocations(&later, shards).await.context(
-                    "cannot read the latest backup, which is needed for its erasures and bans (see --skip-revocations)",
-                )?);
-            }
-        }
-        if let Source::Continuous { store, at_ms } = &source {
-            let (cluster, at) = (store.history, format_time(*at_ms));
-            print_stderr(&format!(
-                "replaying the continuous backup of cluster {cluster} up to {at}"
-            ));
-            reader.log(&source).await?.prepare(shards, *at_ms).await?;
-        }
-        for (at, shard) in shards.iter().copied().enumerate() {
+        let later = match request.skip_revocations {
+            true => Vec::new(),
+            false => catalog.later_than(&source),
+        };
+        let mut reader = SourceReader::open(store, &source, &later, shards).await?;
+        for shard in shards.iter().copied() {
             let BackedUpShard {
                 name,
                 taken_ms,
                 mut replay,
-            } = reader.state(&source, shard).await?;
-            for later in &revocations {
-                prepared.reapplied.add(later[at].apply(&mut replay.state)?);
-            }
+                reapplied,
+            } = Box::pin(reader.shard(shard)).await?;
+            prepared.reapplied.add(reapplied);
             if request.pause {
                 prepared.paused += pause_open_auctions(&mut replay.state);
             }
@@ -127,7 +108,7 @@ impl PreparedRestore {
 
 /// Verifies a shard, and encodes it in a format that all nodes of the `target` cluster read.
 async fn encode(
-    replay: ShardReplay,
+    replay: ReplayedShard,
     name: &str,
     target: &ClusterMap,
 ) -> Result<(raft_store::VerifiedBackup, BackupFile)> {
@@ -168,74 +149,4 @@ async fn moment_of(store: &BackupStore, source: &Source) -> Result<Option<u64>> 
     let is_one_run = backups.values().all(|(_, manifest)| manifest.taken_ms == at_ms);
     let is_consistent = run.is_some_and(|run| run.consistent && run.taken_ms == at_ms);
     Ok(Some(at_ms).filter(|_| is_one_run && is_consistent))
-}
-
-/// Reads shards from any source in a location.
-struct SourceReader {
-    store: BackupStore,
-    /// The log that was used last, so that no segment is downloaded twice.
-    log: Option<LogReader>,
-}
-
-impl SourceReader {
-    async fn log(&mut self, source: &Source) -> Result<&mut LogReader> {
-        if let Source::Continuous { store, .. } = source
-            && self.log.as_ref().is_none_or(|log| log.store.history != store.history)
-        {
-            self.log = Some(LogReader::open(store.clone()).await?);
-        }
-        self.log.as_mut().context("a manual backup has no log")
-    }
-
-    async fn state(&mut self, source: &Source, shard: ShardId) -> Result<BackedUpShard> {
-        match source {
-            Source::Continuous { at_ms, .. } => {
-                let log = self.log(source).await?;
-                let replay = log.state_at(shard, *at_ms).await?;
-                let name = format!("continuous/{}/{}", log.cluster(), log.base(shard, *at_ms)?);
-                Ok(BackedUpShard {
-                    name,
-                    taken_ms: *at_ms,
-                    replay,
-                })
-            }
-            Source::Manual(backups) => {
-                let (name, manifest) = &backups[&shard];
-                let (.., replay) = self.store.read(name).await?;
-                Ok(BackedUpShard {
-                    name: name.clone(),
-                    taken_ms: manifest.taken_ms,
-                    replay,
-                })
-            }
-        }
-    }
-
-    /// Each shard's erasures and bans in the `latest` source. A damaged newer backup is a common reason to restore an
-    /// older one, so damage only causes a warning.
-    async fn revocations(&mut self, latest: &Source, shards: &[ShardId]) -> Result<Vec<Revocations>> {
-        if matches!(latest, Source::Continuous { .. }) {
-            self.log(latest).await?.prepare_newest(shards).await?;
-        }
-        let mut revocations = Vec::new();
-        for shard in shards {
-            revocations.push(match self.state(latest, *shard).await {
-                Ok(shard) => Revocations::of(&shard.replay.state)?,
-                Err(error)
-                    if matches!(
-                        error.downcast_ref(),
-                        Some(BackupError::Corrupt(_) | BackupError::Missing(_))
-                    ) =>
-                {
-                    let shard = shard.0;
-                    print_stderr(&format!(
-                        "warning: shard {shard} may lack later erasures and bans: {error:#}"
-                    ));
-                    Revocations::default()
-                }
-                Err(error) => return Err(error),
-            });
-        }
-        Ok(revocations)
-    }
 }

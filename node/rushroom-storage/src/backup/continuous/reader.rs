@@ -133,6 +133,17 @@ impl LogReader {
         }
     }
 
+    /// Advances the result of `state_at(shard, at_ms)` to that of `state_at(shard, u64::MAX)`. Returns `false`, and does
+    /// nothing, if that one starts from another snapshot. Blocks.
+    pub fn replay_to_end(&self, shard: ShardId, at_ms: u64, replay: &mut ShardReplay) -> Result<bool, BackupError> {
+        let base = self.base(shard, u64::MAX)?;
+        if base != self.base(shard, at_ms)? {
+            return Ok(false);
+        }
+        self.check_no_fork(&base, u64::MAX)?;
+        self.replay(&base, replay, Until::Time(u64::MAX)).map(|()| true)
+    }
+
     async fn state_from(&self, base: SnapshotName, at_ms: u64) -> Result<ShardReplay, BackupError> {
         self.check_no_fork(&base, at_ms)?;
         let directory = self.store.epoch_directory(&base);
