@@ -80,7 +80,7 @@ pub struct RaftOptions {
     pub erase_within: Duration,
     /// Delay before a final auction is paged out to disk. Zero disables paging.
     pub cold_after: Duration,
-    /// Pause between two checks of all cold auctions for corruption. Zero disables them.
+    /// Pause between two checks of all snapshots, trees and cold auctions for corruption. Zero disables them.
     pub cold_scan_interval: Duration,
     /// Log kept behind a snapshot, so that slightly lagging followers need no snapshot transfer.
     pub keep_bytes: u64,

@@ -237,7 +237,7 @@ keys! {
     raft_log_memory_bytes: u64 = "raft.log_memory_bytes", host().raft.log_memory_bytes, "bytes", "Memory for the Raft logs of all shards. Above it, the largest logs are snapshotted and purged.";
     log_segment_bytes: u64 = "log.segment_bytes", host().wal.segment_bytes, "bytes", "Size of a WAL segment file.";
     log_low_water_bytes: u64 = "log.low_water_bytes", host().wal.low_water_bytes, "bytes", "Free space below which the node reports its WAL disk as nearly full.";
-    log_cold_scan_hours: u64 = "log.cold_scan_hours", host().raft.cold_scan_interval.as_secs() / 3_600, "hours", "Pause between two checks of this node's finished auctions for corruption. 0 disables them.";
+    log_cold_scan_hours: u64 = "log.cold_scan_hours", host().raft.cold_scan_interval.as_secs() / 3_600, "hours", "Pause between two checks of this node's snapshots, records, accounts and finished auctions for corruption. 0 disables them.";
     log_erase_within_hours: u64 = "log.erase_within_hours", host().raft.erase_within.as_secs() / 3_600, "hours", "Longest time that erased personal data stays in this node's WAL and snapshots, at most 8760. 0: no limit.";
     log_stall_ms: u64 = "log.stall_ms", host().disk_stall.after.as_millis(), "ms", "Duration of a WAL write after which the disk counts as stalled and the node transfers its leaderships.";
     clock_max_lead_ms: u64 = "clock.max_lead_ms" or "clock.hold_ms" [Adaptive], host().clock.max_lead_ms, "ms", "Maximum lead of a leader's clock over committed time. Bounds the bidding time that an outage uses up. Unless set, it grows with the round trip to a quorum, and while all deadlines are over an hour away.";

@@ -432,10 +432,7 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     }));
     tasks.spawn_boxed(confirmation::run(Arc::downgrade(inner), inner.confirmations.clone()));
     tasks.spawn_boxed(health_monitor::run(Arc::downgrade(inner)));
-    tasks.spawn_boxed(repair::scan_cold_stores(
-        Arc::downgrade(inner),
-        options.raft.cold_scan_interval,
-    ));
+    tasks.spawn_boxed(repair::verifier::Verifier::new(inner).run());
     tasks.spawn_boxed(repair::run(Arc::downgrade(inner), inner.repairs.clone()));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));

@@ -13,12 +13,14 @@
 //! stay until the successor has every record. A snapshot transfer resumes at the first missing record, so leaders with
 //! different corrupt records complete it in turns.
 
+mod cursor;
+pub(super) mod verifier;
+
 use super::{Host, HostInner, LocalReplica, replicas::HostHandle};
 use crate::{
     error::GroupOpError,
     group::Group,
     rebalance::rpc::{MoveHandler, NodeReport, StoreMapError},
-    storage::run_blocking,
     types::LogId,
 };
 use futures_util::future::{BoxFuture, join_all};
@@ -35,10 +37,6 @@ use tokio::{sync::Notify, time::Instant};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// That delay doubles up to this many times, because a transfer is futile if every replica is damaged.
 const MAX_DOUBLINGS: u32 = 5;
-/// The first scan comes this long after a start, so that frequent restarts neither prevent it nor slow a recovery.
-const FIRST_SCAN_DELAY: Duration = Duration::from_secs(3_600);
-/// Limits a scan to 2 MB/s.
-const SCAN_NANOS_PER_BYTE: u64 = 500;
 
 /// The state that the repair task shares with the host.
 #[derive(Default)]
@@ -102,38 +100,6 @@ pub(super) async fn run(host: Weak<HostInner>, repairs: Arc<Repairs>) {
             continue;
         }
         *repairs.requested.lock() = requested;
-    }
-}
-
-/// Verifies every cold record periodically. Nothing else reads a follower's, so all copies of one could decay unnoticed.
-pub(super) async fn scan_cold_stores(host: Weak<HostInner>, interval: Duration) {
-    let mut pause = interval.min(FIRST_SCAN_DELAY);
-    while !pause.is_zero() {
-        tokio::time::sleep(std::mem::replace(&mut pause, interval)).await;
-        let shards = host.upgrade().map_or(0, |inner| inner.map.borrow().shards);
-        for shard in (1..=shards).map(ShardId) {
-            if let Some(local) = host.upgrade().and_then(|inner| inner.replica(shard)) {
-                scan_cold_store(&local.group).await;
-            }
-        }
-    }
-}
-
-/// Ends at the first corrupt record. The read has then marked the store, and `run` takes over.
-async fn scan_cold_store(group: &Group) {
-    let count = group.replica.state.read().shard.cold().count;
-    for number in 0..count {
-        let cold = group.replica.cold.clone();
-        if group.stopping.is_cancelled() || cold.damage().is_some() {
-            return;
-        }
-        match run_blocking(move || cold.verify(number)).await {
-            Ok(bytes) => tokio::time::sleep(Duration::from_nanos(bytes as u64 * SCAN_NANOS_PER_BYTE)).await,
-            Err(error) => {
-                tracing::warn!(shard = group.shard.0, %error, "the scan of finished auctions has stopped early");
-                return;
-            }
-        }
     }
 }
 
