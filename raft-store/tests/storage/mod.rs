@@ -1,6 +1,7 @@
 //! Compaction, snapshots, the cold store, erasure and startup from damaged files on real hosts.
 
 pub(crate) mod bad_sector;
+pub(crate) mod block_transfer;
 pub(crate) mod cold;
 pub(crate) mod lost_log;
 pub(crate) mod memory;
