@@ -76,6 +76,12 @@ pub struct RaftOptions {
     pub snapshot_bytes: u64,
     /// Snapshot age that triggers a new one, if anything was logged since.
     pub snapshot_age: Duration,
+    /// Size of a replica's recent records and accounts above which a snapshot merges them into its trees.
+    pub merge_bytes: u64,
+    /// Size at which a replica starts a new pack.
+    pub pack_bytes: u64,
+    /// Memory for the decoded blocks of all replicas' trees.
+    pub block_cache_bytes: usize,
     /// The longest that erased accounts and records stay in this node's files. Zero disables scrubbing.
     pub erase_within: Duration,
     /// Delay before a final auction is paged out to disk. Zero disables paging.
@@ -170,6 +176,9 @@ impl Default for RaftOptions {
             backoff: Duration::from_millis(30),
             snapshot_bytes: 16 * 1024 * 1024,
             snapshot_age: Duration::from_secs(3600),
+            merge_bytes: 256 * 1024,
+            pack_bytes: 64 * 1024 * 1024,
+            block_cache_bytes: 16 * 1024 * 1024,
             erase_within: Duration::from_secs(24 * 3600),
             cold_after: Duration::from_secs(60),
             cold_scan_interval: Duration::from_secs(7 * 24 * 3600),

@@ -61,6 +61,6 @@ pub use server::RaftService;
 pub use state::backlog_audit::EpochBacklog;
 pub use state::replicated_log::{Leadership, ProposeError, ReplicatedLog};
 pub use state::{HistoryGap, LostAuctions, ReplicatedState};
-pub use storage::{compression::COMPRESSION_VERSION, env::IoEnv, scratch::ScratchDir};
+pub use storage::{blocks::BLOCK_TREE_VERSION, compression::COMPRESSION_VERSION, env::IoEnv, scratch::ScratchDir};
 pub use transport::connector::{Connector, PeerIdentity};
 pub use types::{MetaCommand, Payload, TraceContext};

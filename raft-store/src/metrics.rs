@@ -90,7 +90,7 @@ metric_table::declare! {
     LAG: Gauge = "rushroom_raft_lag_entries", "Maximum replication lag in the groups led here, by follower (node)";
     DEGRADED: Gauge = "rushroom_raft_degraded" or "rushroom_raft_unfit",
         "1 while this node should not lead, by reason: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step or wall_time";
-    LOG_MEMORY: Gauge = "rushroom_raft_log_memory_bytes", "Estimated memory of all Raft logs";
+    LOG_MEMORY: Gauge = "rushroom_raft_log_memory_bytes", "Estimated memory of all Raft logs and unmerged changes";
     DIVERGED_REPLICAS: Counter = "rushroom_raft_diverged_replicas_total",
         "Requests which showed that the shard has lost entries that another replica has committed";
     ROLLBACKS: Counter = "rushroom_raft_rollbacks_total",
@@ -112,9 +112,14 @@ metric_table::declare! {
     SNAPSHOT_FAILURES: Counter = "rushroom_snapshot_failures_total" or "rushroom_snapshot_broken_total",
         "Snapshot transfers that ended without an install";
     SNAPSHOT_BLOCK_READS: Counter = "rushroom_snapshot_block_reads_total",
-        "Blocks of records that lookups read from snapshot files, because the cache lacked them";
+        "Blocks that lookups, scans and merges read from packs";
+    BLOCK_WRITTEN: Counter = "rushroom_block_written_bytes_total", "Bytes of blocks appended to packs";
+    BLOCK_CACHE: Gauge = "rushroom_block_cache_bytes", "Memory of the block cache";
+    BLOCK_CORRUPT: Counter = "rushroom_block_corrupt_reads_total", "Reads of records and accounts that met a corrupt block";
+    PACK_BYTES: Gauge = "rushroom_pack_bytes", "Total size of the packs that hold this node's records and accounts";
+    MERGE_FAILURES: Counter = "rushroom_merge_failures_total", "Failed merges; the changed records and accounts stay in memory";
     SHARD_SIZE: Gauge = "rushroom_shard_size_bytes",
-        "Uncompressed size of this node's replica of a shard: its snapshot, cold auctions and log. 0 without a replica";
+        "Uncompressed size of this node's replica of a shard: its snapshot, trees, cold auctions and log. 0 without a replica";
     COLD_AUCTIONS: Gauge = "rushroom_cold_auctions", "Finalized auctions paged out to this node's disk";
     COLD_BYTES: Gauge = "rushroom_cold_bytes", "Total size of the cold auction records";
     COLD_PAGED_OUT: Counter = "rushroom_cold_paged_out_auctions_total", "Page-outs of finalized auctions";
@@ -443,9 +448,22 @@ pub fn snapshot_received(bytes: usize) {
     counter!(SNAPSHOT_RECEIVED).increment(bytes as u64);
 }
 
-/// Counts a miss of a snapshot's block cache.
-pub fn snapshot_block_read() {
-    counter!(SNAPSHOT_BLOCK_READS).increment(1);
+/// Records the use of this node's block cache, and the total size of its replicas' packs.
+pub(crate) fn blocks(stats: &block_tree::CacheStats, pack_bytes: u64) {
+    counter!(SNAPSHOT_BLOCK_READS).absolute(stats.blocks_read);
+    counter!(BLOCK_WRITTEN).absolute(stats.bytes_written);
+    gauge!(BLOCK_CACHE).set(stats.cached_bytes as f64);
+    gauge!(PACK_BYTES).set(pack_bytes as f64);
+}
+
+/// Counts a read that met a corrupt block.
+pub(crate) fn block_corrupt() {
+    counter!(BLOCK_CORRUPT).increment(1);
+}
+
+/// Counts a failed merge.
+pub(crate) fn merge_failed() {
+    counter!(MERGE_FAILURES).increment(1);
 }
 
 /// Records the size of this node's replica of a shard.

@@ -27,6 +27,7 @@ mod backup_progress;
 mod batching;
 pub(crate) mod compaction;
 mod distance;
+mod files;
 mod forwarder;
 mod local_replica;
 pub(crate) mod membership;
@@ -42,6 +43,7 @@ mod vote_log_hints;
 
 pub use backup_progress::BackupPosition;
 pub(crate) use backup_progress::{BackupPositions, BackupProgress};
+pub(crate) use files::adopt_staged_snapshot;
 pub(crate) use local_replica::LocalReplica;
 pub(crate) use registry::{AccessError, GroupRegistry};
 
@@ -58,20 +60,19 @@ use crate::{
         cluster_version::ClusterVersion,
         machine::{AppliedReplica, StateMachine},
         replicated_log::{Leadership, ProposeError, ReplicatedLog},
-        snapshot,
     },
     storage::{
-        cold::{ColdDir, ColdStore},
-        disk::Disk,
+        blocks::BlockDir,
+        cold::ColdDir,
         log_store::{LogStore, RecoveredLog},
         run_blocking,
-        snapshot::{SnapshotDir, SnapshotFile},
+        snapshot::SnapshotDir,
         wal::Wal,
     },
     transport::peers::PeerConnections,
-    types::{ApplyResponse, LogId, Payload, ReplicaNode, SnapshotMeta, TypeConfig},
+    types::{ApplyResponse, LogId, Payload, ReplicaNode, TypeConfig},
 };
-use auction::{ApplyResult, AuctionId, ColdSummary, FinalizedAuction, RejectionLimits};
+use auction::{ApplyResult, AuctionId, FinalizedAuction, RejectionLimits};
 use bytes::Bytes;
 use forwarder::{LeaseKeeper, forward_proposals};
 use futures_util::future::BoxFuture;
@@ -87,7 +88,6 @@ use placement::{NodeId, ShardId, rtt::ALLOWANCE_MAX_MS};
 use proposal_queue::{Proposal, ProposalQueue};
 use std::{
     collections::BTreeMap,
-    io,
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -106,6 +106,7 @@ pub(crate) struct GroupContext {
     pub(crate) wal: Wal,
     pub(crate) peers: Arc<PeerConnections>,
     pub(crate) snapshots: SnapshotDir,
+    pub(crate) blocks: BlockDir,
     /// The directory for cold auctions.
     pub(crate) cold: ColdDir,
     /// Free bytes that must remain after receiving a snapshot.
@@ -144,7 +145,6 @@ pub(crate) struct Group {
     pub(crate) quiescence: Arc<Quiescence>,
     backup_progress: Arc<BackupProgress>,
     holds_starts: Arc<std::sync::atomic::AtomicBool>,
-    snapshot_file: SnapshotFile,
     /// The directory for incoming snapshots, which must leave `low_water_bytes` bytes free.
     pub(crate) snapshots: SnapshotDir,
     pub(crate) low_water_bytes: u64,
@@ -199,11 +199,11 @@ impl Group {
         id: u64,
         recovered: Option<RecoveredLog>,
     ) -> Result<Arc<Group>, GroupOpenError> {
-        let file = SnapshotFile::new(&context.snapshots, shard.0);
-        let (log, mut machine) = open_storage(context, shard, id, file.clone(), recovered).await?;
+        let (log, mut machine) = files::open_storage(context, shard, id, recovered).await?;
         machine.cluster_version = Some(context.cluster_version.clone());
         machine.clock = context.cluster_time.hybrid.clone();
         let replica = machine.replica();
+        replica.corruptions.get_or_init(|| context.corruptions.clone());
         let config = Arc::new(openraft_config(&context.raft).map_err(|error| error.to_string())?);
         let quiescence = Arc::new(Quiescence::new(context.started_at, context.wakeups.clone()));
         let vote_hints: Arc<VoteLogHints> = Arc::default();
@@ -235,7 +235,6 @@ impl Group {
             quiescence,
             backup_progress: context.backup_progress.clone(),
             holds_starts: context.holds_starts.clone(),
-            snapshot_file: file,
             snapshots: context.snapshots.clone(),
             low_water_bytes: context.low_water_bytes,
             leadership: watch::Sender::default(),
@@ -399,13 +398,11 @@ impl Group {
         if let Err(error) = self.raft.shutdown().await {
             tracing::error!(shard = self.shard.0, %error, "the Raft group did not shut down cleanly");
         }
-        let file = self.snapshot_file.clone();
+        let store = self.replica.store.clone();
         // openraft does not wait for a snapshot write in progress, and the next replica may reuse the file name.
-        let _ = run_blocking(move || {
-            file.close();
-            Ok(())
-        })
-        .await;
+        if let Err(error) = run_blocking(move || store.close()).await {
+            tracing::warn!(shard = self.shard.0, %error, "cannot delete a stopped replica's derived packs");
+        }
     }
 }
 
@@ -475,90 +472,6 @@ impl ReplicatedLog for Group {
     fn load_cold(&self, number: u64) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
         let replica = self.replica.clone();
         Box::pin(async move { replica.load_cold(number).await })
-    }
-}
-
-/// Loads the replica's snapshot, and opens its log and cold store consistently with it.
-async fn open_storage(
-    context: &GroupContext,
-    shard: ShardId,
-    id: u64,
-    file: SnapshotFile,
-    recovered: Option<RecoveredLog>,
-) -> Result<(LogStore, StateMachine), GroupOpenError> {
-    let opened = async {
-        let loaded = load_snapshot(context, shard, id, file.clone(), recovered.as_ref()).await?;
-        let summary = loaded
-            .as_ref()
-            .map_or_else(ColdSummary::default, |(_, state)| state.shard.cold());
-        let ColdDir { disk, dir } = context.cold.clone();
-        let cold = run_blocking(move || ColdStore::open(disk, &dir, shard.0, id, &summary)).await?;
-        io::Result::Ok((loaded, cold))
-    };
-    let (loaded, cold) = match opened.await {
-        Ok(opened) => opened,
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            let reason = error.to_string();
-            return Err(GroupOpenError::Corrupt(
-                reason.clone(),
-                recovered.map(|recovered| recovered.mark_corrupt(&reason)),
-            ));
-        }
-        Err(error) => return Err(error.to_string().into()),
-    };
-    let log = LogStore::open(shard.0, id, context.wal.clone(), recovered, &context.raft).await;
-    let log = log.map_err(|error| error.to_string())?;
-    let snapshot = loaded.as_ref().and_then(|(meta, _)| meta.last_log_id);
-    log.reconcile(snapshot).await.map_err(|error| error.to_string())?;
-    Ok((log.clone(), StateMachine::new(log, file, context.limits, cold, loaded)))
-}
-
-/// Loads the snapshot and checks that it covers the purged log, or removes it if it belongs to another replica.
-/// `InvalidData` means that the replica is corrupt.
-async fn load_snapshot(
-    context: &GroupContext,
-    shard: ShardId,
-    id: u64,
-    file: SnapshotFile,
-    recovered: Option<&RecoveredLog>,
-) -> io::Result<Option<(SnapshotMeta, ReplicatedState)>> {
-    let owned = context.clone();
-    // In that case any snapshot file was left by another replica.
-    let foreign = recovered.and_then(RecoveredLog::owner) != Some(id);
-    let loaded = run_blocking(move || {
-        if foreign {
-            file.remove()?;
-            return Ok(None);
-        }
-        adopt_staged_snapshot(&owned.snapshots, shard, id)?;
-        let loaded = file.load(|stored| snapshot::load(stored, owned.limits))?;
-        if loaded.is_some() {
-            // The previous process may have died between the rename and its fsync. The log is about to be purged up to
-            // here.
-            owned.snapshots.disk.sync_dir(&owned.snapshots.dir)?;
-        }
-        Ok(loaded)
-    });
-    let loaded = loaded.await?;
-    let snapshot = loaded.as_ref().and_then(|(meta, _)| meta.last_log_id);
-    if !foreign && recovered.and_then(RecoveredLog::purged) > snapshot {
-        let problem = if snapshot.is_some() { "outdated" } else { "missing" };
-        let reason = format!(
-            "[log_without_snapshot] shard {}: the snapshot in {} is {problem}, and replica {id}'s log no longer has the \
-             entries that it covered",
-            shard.0,
-            context.snapshots.dir.display()
-        );
-        return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
-    }
-    Ok(loaded)
-}
-
-/// Renames the snapshot that a restore staged for `replica` to the group's snapshot file, unless that is done already.
-pub(crate) fn adopt_staged_snapshot(dir: &SnapshotDir, shard: ShardId, replica: u64) -> io::Result<()> {
-    match SnapshotFile::staged(dir, shard.0, replica).read()? {
-        Some((meta, stored)) => SnapshotFile::new(dir, shard.0).install((meta, Arc::new(stored)), || ()),
-        None => Ok(()),
     }
 }
 

@@ -60,6 +60,10 @@ impl Host {
         for (node, entries) in lag.into_iter().filter(|(node, _)| *node != self.node()) {
             metrics::replication_lag(node, entries);
         }
+        let pack_bytes = locals
+            .iter()
+            .map(|local| local.group.replica.store.blocks.stats().file_bytes);
+        metrics::blocks(&self.inner.context.blocks.cache.stats(), pack_bytes.sum());
         metrics::offline_replicas(self.inner.offline_replicas(&map));
         metrics::versions(map.cluster_version(), cluster_version::MAX_CLUSTER_VERSION);
         metrics::cluster_map(

@@ -8,6 +8,7 @@
 //!   DIR/diverged         see `group::participation`
 //!   DIR/wal/             see `wal`
 //!   DIR/snapshots/       see `snapshot`
+//!   DIR/blocks/          see `blocks`
 //!   DIR/cold/            see `cold`
 //! ```
 
@@ -37,6 +38,7 @@ use crate::{
         replicated_log::ReplicatedLog,
     },
     storage::{
+        blocks::BlockDir,
         cold::{self, ColdDir},
         disk::AnyDisk,
         env::IoEnv,
@@ -77,7 +79,7 @@ const RETENTION_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError> {
     validate_options(&options)?;
-    let (snapshots, cold) = data_dirs(&options, &env);
+    let (snapshots, blocks, cold) = data_dirs(&options, &env);
     if let Some(reason) = participation::recorded_divergence(&snapshots.disk, &options.dir) {
         return Err(OpenError::Diverged(reason));
     }
@@ -97,6 +99,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         wal,
         peers,
         snapshots,
+        blocks,
         cold,
         low_water_bytes: options.wal.low_water_bytes,
         raft: options.raft.clone(),
@@ -204,18 +207,19 @@ fn skew_options(options: &Options) -> skew::SkewOptions {
     }
 }
 
-/// The directories for snapshots and cold auctions.
-fn data_dirs(options: &Options, env: &IoEnv) -> (SnapshotDir, ColdDir) {
+/// The directories for snapshots, packs and cold auctions.
+fn data_dirs(options: &Options, env: &IoEnv) -> (SnapshotDir, BlockDir, ColdDir) {
     let disk = env.disk.with_immediate_sync();
     let snapshots = SnapshotDir {
         disk: disk.clone(),
         dir: options.dir.join("snapshots"),
     };
+    let blocks = BlockDir::new(disk.clone(), options.dir.join("blocks"), &options.raft);
     let cold = ColdDir {
         disk,
         dir: options.dir.join("cold"),
     };
-    (snapshots, cold)
+    (snapshots, blocks, cold)
 }
 
 /// Reports whether the directory belongs to a cluster member.
@@ -343,8 +347,8 @@ fn claim_directory(path: &Path, node: NodeId) -> Result<(), OpenError> {
     }
 }
 
-/// Deletes the cold files of replicas that no longer exist in the WAL.
-async fn remove_orphaned_cold_files(inner: &HostInner) -> Result<(), OpenError> {
+/// Deletes the packs and cold files of replicas that no longer exist in the WAL.
+async fn remove_orphaned_files(inner: &HostInner) -> Result<(), OpenError> {
     let is_owned = |recovered: &(&u32, &RecoveredLog)| !recovered.1.is_unowned();
     let in_use: BTreeSet<u32> = inner
         .closed_logs
@@ -354,10 +358,13 @@ async fn remove_orphaned_cold_files(inner: &HostInner) -> Result<(), OpenError> 
         .map(|recovered| *recovered.0)
         .collect();
     let cold_dir = inner.context.cold.clone();
-    let swept =
-        run_blocking(move || cold::remove_orphans(&cold_dir.disk, &cold_dir.dir, |group| in_use.contains(&group)));
+    let blocks = inner.context.blocks.clone();
+    let swept = run_blocking(move || {
+        blocks.remove_packs(|group, _| !in_use.contains(&group))?;
+        cold::remove_orphans(&cold_dir.disk, &cold_dir.dir, |group| in_use.contains(&group))
+    });
     let files = swept.await.map_err(|source| OpenError::Io {
-        what: format!("deleting orphaned files in {}", inner.context.cold.dir.display()),
+        what: format!("deleting orphaned files in {}", inner.options.dir.display()),
         source,
     })?;
     if files > 0 {
@@ -388,7 +395,7 @@ async fn start_scrubber(inner: &Arc<HostInner>) -> Result<(), OpenError> {
 }
 
 async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
-    remove_orphaned_cold_files(inner).await?;
+    remove_orphaned_files(inner).await?;
     start_scrubber(inner).await?;
     let options = &inner.options;
     // The WAL takes precedence over the config: the node may have rejoined since.

@@ -44,7 +44,7 @@ pub(super) enum ReplicaSetError {
     Diverged { shard: u32, reason: String },
     #[error("deleting a replica's log: {0}")]
     DeleteLog(io::Error),
-    #[error("deleting a replica's snapshot and cold files: {0}")]
+    #[error("deleting a replica's snapshot, packs and cold files: {0}")]
     DeleteFiles(io::Error),
 }
 
@@ -185,8 +185,10 @@ async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(
         .map_err(ReplicaSetError::DeleteLog)?;
     let file = SnapshotFile::new(&inner.context.snapshots, shard.0);
     let (snapshots, cold_dir) = (inner.context.snapshots.clone(), inner.context.cold.clone());
+    let blocks = inner.context.blocks.clone();
     run_blocking(move || {
         file.remove()?;
+        blocks.remove_packs(|group, _| group == shard.0)?;
         snapshots.remove_obsolete_files(shard.0, u64::MAX, u64::MAX)?;
         cold::clear(&cold_dir.disk, &cold_dir.dir, shard.0)
     })

@@ -3,8 +3,8 @@
 //! Log entries change it only through `ReplicatedState::apply`, which is deterministic. The same log gives the same
 //! state on every replica, and `ReplicatedState::digest` lets replicas verify that.
 //!
-//! This module does no I/O. `machine` connects it to openraft, `feed` publishes its events, and `records` reads the
-//! records that are paged out.
+//! Applying does no I/O. `machine` connects the state to openraft, `feed` publishes its events, `store` makes it
+//! durable, and `records` and `tables` read what is paged out.
 
 pub(crate) mod backlog_audit;
 pub(crate) mod backup_fence;
@@ -12,6 +12,7 @@ pub(crate) mod captures;
 pub mod cluster_version;
 pub(crate) mod commit_urgency;
 pub(crate) mod consistency_check;
+pub(crate) mod detached;
 pub mod feed;
 mod history_gap;
 pub(crate) mod lookup;
@@ -19,6 +20,7 @@ pub(crate) mod machine;
 pub(crate) mod records;
 pub mod replicated_log;
 pub(crate) mod snapshot;
+pub(crate) mod store;
 pub(crate) mod term_jumps;
 pub(crate) mod watchers;
 
@@ -26,15 +28,14 @@ pub use history_gap::{HistoryGap, LostAuctions};
 
 use crate::{
     codec::ProtoCodec,
-    storage::snapshot::records::StoredRecords,
     types::{ApplyResponse, MetaCommand, Payload},
 };
 use auction::{Action, ApplyResult, AuctionView, Phase, Shard, ShardEntry, TimedCommand, rules::phase::Access};
-use marketplace::{
-    account::Accounts, item_media::Galleries, moderation::ChatModerations, order::Orders, outbox, record::RecordTable,
-};
+use block_tree::{Transaction, View};
+use marketplace::{item_media::Galleries, moderation::ChatModerations, outbox, record::RecordTable};
 use placement::{ClusterMap, RecoverySource};
-use std::sync::Arc;
+use std::{io, sync::Arc};
+use tables::{PagedAccounts, PagedOrders};
 
 /// The number of history gaps retained.
 const MAX_HISTORY_GAPS: usize = 64;
@@ -55,19 +56,36 @@ pub struct ReplicatedState {
     /// Auctions dropped by an unsafe recovery.
     pub lost_auctions: LostAuctions,
     /// Accounts.
-    pub accounts: Accounts,
+    pub(crate) accounts: PagedAccounts,
     /// Chat moderation settings of the auction rooms.
     pub moderation: ChatModerations,
     /// The orders of sold auctions. An order is stored from its first command on.
-    pub orders: Orders,
+    pub(crate) orders: PagedOrders,
     /// Item images and videos.
     pub item_media: Galleries,
-    /// Records whose formats belong to the edge, such as shows and checkouts. Excludes `stored_records`.
+    /// Records whose formats belong to the edge, such as shows and checkouts. Excludes those in `trees`.
     pub records: RecordTable,
-    /// The records that are paged out to the replica's snapshot file.
-    pub(crate) stored_records: Arc<StoredRecords>,
+    /// The records, accounts and orders that are paged out.
+    pub(crate) trees: View,
     /// One for each override, oldest first. The digest omits them, because releases before 0.5.0 record none.
     pub(crate) term_jumps: Vec<term_jumps::TermJump>,
+}
+
+/// The changes since the last merge, as they were when the next one began.
+pub(crate) struct Overlays {
+    records: RecordTable,
+    accounts: PagedAccounts,
+    orders: PagedOrders,
+}
+
+impl Overlays {
+    /// Merges the changes into the trees. Blocks.
+    pub(crate) fn write_changes(&self, transaction: &mut Transaction) -> io::Result<()> {
+        records::stored::write_changes(&self.records, transaction)?;
+        self.accounts.write_changes(transaction)?;
+        self.orders.write_changes(transaction)?;
+        transaction.compact()
+    }
 }
 
 /// The feed epoch of a shard that was never restored.
@@ -84,14 +102,53 @@ impl ReplicatedState {
             feed_epoch: FIRST_FEED_EPOCH,
             history_gaps: Vec::new(),
             lost_auctions: LostAuctions::default(),
-            accounts: Accounts::default(),
+            accounts: PagedAccounts::default(),
             moderation: ChatModerations::default(),
-            orders: Orders::default(),
+            orders: PagedOrders::default(),
             item_media: Galleries::default(),
             records: RecordTable::default(),
-            stored_records: Arc::default(),
+            trees: View::default(),
             term_jumps: Vec::new(),
         }
+    }
+
+    /// The size of the changes that the trees lack.
+    pub(crate) fn overlay_bytes(&self) -> u64 {
+        self.records.overlay_bytes() + self.accounts.overlay_bytes() + self.orders.overlay_bytes()
+    }
+
+    /// The size of the trees' contents, before compression.
+    pub(crate) fn tree_bytes(&self) -> u64 {
+        self.trees
+            .names()
+            .iter()
+            .map(|name| self.trees.tree(name).bytes())
+            .sum()
+    }
+
+    /// Copies the overlays for a merge. Entries may be applied until `finish_merge`, which a failed merge omits.
+    pub(crate) fn begin_merge(&mut self) -> Overlays {
+        self.records.begin_merge();
+        Overlays {
+            records: self.records.clone(),
+            accounts: self.accounts.clone(),
+            orders: self.orders.clone(),
+        }
+    }
+
+    /// Switches to the trees that include `merged`, and pages those changes out.
+    pub(crate) fn finish_merge(&mut self, merged: &Overlays, trees: View) {
+        self.records.finish_merge(merged.records.revision());
+        self.accounts.finish_merge(&merged.accounts, &trees);
+        self.orders.finish_merge(&merged.orders, &trees);
+        self.trees = trees;
+    }
+
+    /// Switches to trees that hold exactly what is paged out.
+    pub(crate) fn set_trees(&mut self, trees: View) {
+        self.accounts.set_trees(&trees);
+        self.orders.set_trees(&trees);
+        self.trees = trees;
     }
 
     /// Records a history gap and starts a new feed epoch, which invalidates earlier offsets. `at_ms` is wall time, so

@@ -3,9 +3,11 @@
 //! ```text
 //!   log_store (one per group) --> wal (one per node) --.
 //!   snapshot  (one file per group) --------------------+--> disk: real files, or simulated ones
+//!   blocks    (packs of trees, per replica) -----------+
 //!   cold      (finalized auctions, per replica) -------'
 //! ```
 
+pub(crate) mod blocks;
 pub(crate) mod cold;
 pub(crate) mod compression;
 #[cfg(feature = "sim")]

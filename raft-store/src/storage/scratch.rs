@@ -1,7 +1,8 @@
 //! Unlinked temporary files for backups and restores. The kernel frees them however the process ends, so a copy of a
 //! shard cannot be left behind.
 
-use super::disk::{Disk as _, OsDisk};
+use block_tree::{BlockCache, Store, StoreConfig};
+use disk::{AnyDisk, Disk as _, OsDisk};
 use std::{
     fs::File,
     io::{self, Write},
@@ -35,6 +36,13 @@ impl ScratchDir {
 
     pub(crate) fn create(&self) -> io::Result<File> {
         tempfile::tempfile_in(&self.dir).map_err(|error| self.explain(&error))
+    }
+
+    /// An empty store for trees.
+    pub(crate) fn block_store(&self) -> io::Result<Store> {
+        let dir = tempfile::tempdir_in(&self.dir).map_err(|error| self.explain(&error))?;
+        let config = StoreConfig::new(AnyDisk::Os, dir.path(), "scratch", BlockCache::default());
+        Ok(Store::scratch(config, dir))
     }
 
     /// Fails with `StorageFull` if writing `bytes` would use the reserved space.

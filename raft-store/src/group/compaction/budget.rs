@@ -3,21 +3,25 @@
 //! The largest logs go first, which frees the most memory per snapshot. A log that is smaller than its group's last
 //! snapshot is not snapshotted, because that would write more than it frees.
 //!
-//! Records are the exception, because they accumulate in the snapshot without bound. Waiting for a log of their size
-//! would make memory grow as fast as they do, and a fixed threshold would make the bytes written grow quadratically.
-//! A snapshot may therefore rewrite up to `MAX_WRITE_AMPLIFICATION` bytes of records per byte of log.
+//! A group's overlays count with its log, and are merged if they are the larger part.
+//!
+//! Below `BLOCK_TREE_VERSION`, records accumulate in the snapshot without bound. Waiting for a log of their size would
+//! make memory grow as fast as they do, and a fixed threshold would make the bytes written grow quadratically. Such a
+//! snapshot may therefore rewrite up to `MAX_WRITE_AMPLIFICATION` bytes of records per byte of log.
 
 use std::cmp::Reverse;
 
 /// An entry is held both encoded and decoded. This is the size of both relative to the encoding.
 const DECODED_FACTOR: u64 = 4;
+/// The heap of an overlay, relative to its keys and values.
+const OVERLAY_FACTOR: u64 = 2;
 /// The allocations of an entry that do not depend on its size.
 const ENTRY_OVERHEAD_BYTES: u64 = 256;
 
 /// The most bytes of records that a size-triggered snapshot rewrites per byte of log.
 const MAX_WRITE_AMPLIFICATION: u64 = 64;
 
-/// The log growth that triggers a snapshot of a shard with `record_bytes` of records.
+/// The log growth that triggers a snapshot which rewrites `record_bytes` of records.
 pub(super) fn snapshot_threshold(configured: u64, record_bytes: u64) -> u64 {
     configured.max(record_bytes / MAX_WRITE_AMPLIFICATION)
 }
@@ -34,12 +38,13 @@ pub(super) struct LogSize {
     pub(super) encoded_bytes: u64,
     /// The part of `encoded_bytes` that no snapshot covers.
     pub(super) uncovered_bytes: u64,
+    pub(super) overlay_bytes: u64,
 }
 
 impl LogSize {
-    /// An estimate of the heap that the log occupies.
+    /// An estimate of the heap that the log and the overlays occupy.
     pub(super) fn memory_bytes(&self) -> u64 {
-        self.encoded_bytes * DECODED_FACTOR + self.entries * ENTRY_OVERHEAD_BYTES
+        self.encoded_bytes * DECODED_FACTOR + self.entries * ENTRY_OVERHEAD_BYTES + self.overlay_bytes * OVERLAY_FACTOR
     }
 }
 
@@ -50,6 +55,8 @@ pub(super) enum Compaction {
     Snapshot,
     /// Purge the entries that the existing snapshot covers.
     Purge,
+    /// Page the overlays out.
+    Merge,
 }
 
 /// Returns the step for each of `logs`. `cost` gives the `snapshot_cost` by position in `logs`.
@@ -62,7 +69,9 @@ pub(super) fn plan(logs: &[LogSize], budget: u64, cost: impl Fn(usize) -> u64) -
         if total <= budget {
             break;
         }
-        steps[at] = if log.uncovered_bytes < log.encoded_bytes / 2 {
+        steps[at] = if log.overlay_bytes * OVERLAY_FACTOR > log.memory_bytes() / 2 {
+            (log.memory_bytes() >= cost(at)).then_some(Compaction::Merge)
+        } else if log.uncovered_bytes < log.encoded_bytes / 2 {
             Some(Compaction::Purge)
         } else {
             (log.memory_bytes() >= cost(at)).then_some(Compaction::Snapshot)
@@ -83,6 +92,7 @@ mod tests {
         let encoded_bytes = memory_bytes / DECODED_FACTOR;
         LogSize {
             entries: 0,
+            overlay_bytes: 0,
             encoded_bytes,
             uncovered_bytes: encoded_bytes * uncovered_percent / 100,
         }
@@ -94,6 +104,16 @@ mod tests {
         assert_eq!(plan(&logs, 2_400, |_| 0), [None, None, None]);
         assert_eq!(plan(&logs, 2_399, |_| 0), [None, Some(Snapshot), None]);
         assert_eq!(plan(&logs, 400, |_| 0), [None, Some(Snapshot), Some(Purge)]);
+    }
+
+    #[test]
+    fn an_overlay_that_outlives_its_log_is_merged() {
+        let logs = [LogSize {
+            overlay_bytes: 500,
+            ..log(400, 0)
+        }];
+        assert_eq!(plan(&logs, 1_400, |_| 0), [None]);
+        assert_eq!(plan(&logs, 1_399, |_| 0), [Some(Compaction::Merge)]);
     }
 
     #[test]

@@ -4,8 +4,8 @@
 //! in bytes because a burst can write a thousand entries in ten milliseconds, and with a limit in entries any follower
 //! that lagged briefly would need a full snapshot. For the same reason a purge retains `keep_bytes` of entries.
 //!
-//! A snapshot rewrites all of a shard's records, so its threshold grows with them (`budget`). `scrub` compacts on a
-//! schedule, to remove erased data.
+//! Below `BLOCK_TREE_VERSION`, a snapshot rewrites all of a shard's records, so its threshold grows with them
+//! (`budget`). From that version on, `merges` converts such files. `scrub` compacts on a schedule, to remove erased data.
 //!
 //! When there are too many WAL segments, the groups that pin the oldest must release it. A group with a short log
 //! rewrites it at the tail of the WAL. One with a long log takes a snapshot and purges everything that it covers.
@@ -18,6 +18,7 @@
 //! It polls once a second, which is enough to bound space.
 
 mod budget;
+mod merges;
 pub(crate) mod scrub;
 pub(crate) mod segments;
 
@@ -38,6 +39,7 @@ const TAIL_DIVISOR: u64 = 8;
 /// Polls the node's groups until the task is aborted.
 pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec<Arc<Group>> + Send) {
     let mut last_snapshot: BTreeMap<u32, Instant> = BTreeMap::new();
+    let mut merges = merges::BackgroundMerges::default();
     let mut ticker = tokio::time::interval(POLL_INTERVAL);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -51,6 +53,11 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
         metrics::log_memory(logs.iter().map(LogSize::memory_bytes).sum());
         let snapshot_cost = |at: usize| budget::snapshot_cost(groups[at].snapshot_bytes(), record_bytes(&groups[at]));
         let steps = budget::plan(&logs, options.log_memory_bytes, snapshot_cost);
+        let due = groups
+            .iter()
+            .zip(&steps)
+            .filter(|(group, step)| **step == Some(Compaction::Merge) || group.needs_conversion());
+        merges.offer(due.map(|(group, _)| group.clone()).collect());
         for ((group, log), step) in groups.iter().zip(logs).zip(steps) {
             let cache_share = options.cold_cache_bytes / groups.len() as u64;
             group.replica.cold.trim_cache(cache_share);
@@ -66,20 +73,34 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
 }
 
 impl Group {
-    /// The size of the snapshot, before compression.
+    fn needs_conversion(&self) -> bool {
+        self.replica.store.has_full_file() && self.writes_heads()
+    }
+
+    /// An estimate of what the next snapshot writes, before compression and without a merge.
     fn snapshot_bytes(&self) -> u64 {
-        self.snapshot_file.bytes() + self.replica.state.read().stored_records.saved_bytes()
+        self.replica.store.file_bytes().max(record_bytes(self))
     }
 
     /// The size of everything that the replica stores, before compression. Does no I/O.
     pub(crate) fn size_bytes(&self) -> u64 {
-        self.snapshot_bytes() + self.replica.cold.bytes() + self.log.bytes()
+        let store = &self.replica.store;
+        let tree_bytes = self.replica.state.read().tree_bytes();
+        let state_bytes = if store.has_full_file() {
+            store.file_bytes().max(tree_bytes)
+        } else {
+            store.file_bytes() + tree_bytes
+        };
+        state_bytes + self.replica.cold.bytes() + self.log.bytes()
     }
 }
 
-/// The size of the records in the group's snapshot.
+/// The size of the paged-out data that each snapshot of the group rewrites.
 fn record_bytes(group: &Group) -> u64 {
-    group.replica.state.read().stored_records.bytes()
+    if group.writes_heads() {
+        return 0;
+    }
+    group.replica.state.read().tree_bytes()
 }
 
 fn log_size(group: &Group) -> LogSize {
@@ -94,6 +115,7 @@ fn log_size(group: &Group) -> LogSize {
         entries: end.saturating_sub(first),
         encoded_bytes: group.log.bytes(),
         uncovered_bytes: group.log.bytes_after(snapshot),
+        overlay_bytes: group.replica.state.read().overlay_bytes(),
     }
 }
 

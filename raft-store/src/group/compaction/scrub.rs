@@ -1,12 +1,14 @@
 //! The scrubber: one task per node that removes erased accounts and records from the data directory.
 //!
-//! A deletion is only another log entry, so the old value stays in the log, the WAL and the last snapshot. A round
-//! replaces all three:
+//! A deletion is only another log entry, so the old value stays in the log, the WAL, the last snapshot and a pack. A
+//! round removes it from all four:
 //!
 //! ```text
 //!   1. each group whose log has an account or record write: snapshot, and purge the log up to the last such write
-//!   2. the WAL: start a new segment
-//!   3. each group: move what is left of its log to that segment, which lets the WAL delete all older ones
+//!   2. each group: merge its overlays, and zero the blocks that this or an earlier merge has replaced
+//!   3. the WAL: start a new segment
+//!   4. each group: move what is left of its log to that segment, which lets the WAL delete all older ones
+//!   5. each group whose replaced blocks are pinned: wait for the readers, then revoke their pins and zero the blocks
 //! ```
 //!
 //! Groups take turns, with a pause between them. Every step is local, so it works on followers and does not wake a
@@ -18,6 +20,7 @@
 use super::REWRITE_MAX;
 use crate::{
     group::Group,
+    state::store::WriteReason,
     storage::{
         disk::AnyDisk,
         run_blocking,
@@ -79,6 +82,8 @@ impl<G: Fn() -> Vec<Arc<Group>>> Scrubber<G> {
         let pause = MAX_PAUSE.min(self.within / 16 / shards.len().max(1) as u32);
         // A group that fails must not keep the others from being scrubbed.
         let (mut wal_is_dirty, mut result) = (self.wal.take_erasable(), Ok(()));
+        let revoke_at = Instant::now() + self.within / 4;
+        let mut pinned = Vec::new();
         for shard in shards {
             let Some(group) = self.group(shard) else { continue };
             let applied = group.replica.state.read().applied;
@@ -87,13 +92,50 @@ impl<G: Fn() -> Vec<Arc<Group>>> Scrubber<G> {
                 result = result.and(purge(&group, index).await);
                 sleep(pause).await;
             }
+            // Blocks that earlier merges have replaced are zeroed even if this one fails.
+            result = result.and(merge(&group).await);
+            let generation = group.replica.store.blocks.view().generation();
+            match erase(&group, generation).await {
+                Ok(true) => {}
+                Ok(false) => pinned.push((group.clone(), generation)),
+                Err(error) => result = result.and(Err(error)),
+            }
             let (dir, replica) = (group.snapshots.clone(), group.id);
             result = result.and(run_blocking(move || dir.remove_obsolete_files(shard, replica, applied)).await);
         }
         if wal_is_dirty {
-            self.retire_segments(pause).await?;
+            result = result.and(self.retire_segments(pause).await);
+        }
+        for (group, generation) in pinned {
+            result = result.and(self.erase_pinned(&group, generation, revoke_at).await);
+        }
+        if wal_is_dirty && result.is_ok() {
+            tracing::info!("scrubbed erased data from the WAL and the snapshots");
         }
         result
+    }
+
+    /// Waits until no reader pins trees older than `generation`, and revokes the pins that are left at `revoke_at`.
+    async fn erase_pinned(&self, group: &Group, generation: u64, revoke_at: Instant) -> io::Result<()> {
+        while Instant::now() < revoke_at {
+            if erase(group, generation).await? {
+                return Ok(());
+            }
+            sleep(MAX_POLL_INTERVAL.min(self.within / 64)).await;
+        }
+        group.replica.store.blocks.revoke_before(generation);
+        if erase(group, generation).await? {
+            return Ok(());
+        }
+        // The blocks of a head whose rename has failed stay until another head is durable.
+        group.persist(WriteReason::Merge).await?;
+        if erase(group, generation).await? {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "shard {} still has replaced blocks",
+            group.shard.0
+        )))
     }
 
     async fn retire_segments(&self, pause: Duration) -> io::Result<()> {
@@ -118,13 +160,25 @@ impl<G: Fn() -> Vec<Arc<Group>>> Scrubber<G> {
             }
             sleep(STEP_POLL_INTERVAL).await;
         }
-        tracing::info!("scrubbed erased data from the WAL and the snapshots");
         Ok(())
     }
 
     fn group(&self, shard: u32) -> Option<Arc<Group>> {
         (self.groups)().into_iter().find(|group| group.shard.0 == shard)
     }
+}
+
+/// Merges the overlays, which may supersede erased values even if the log that wrote them is gone.
+async fn merge(group: &Group) -> io::Result<()> {
+    if group.replica.state.read().overlay_bytes() == 0 {
+        return Ok(());
+    }
+    group.persist(WriteReason::Merge).await.map(drop)
+}
+
+async fn erase(group: &Group, generation: u64) -> io::Result<bool> {
+    let writer = group.replica.store.writer().await;
+    run_blocking(move || writer.erase_through(generation)).await
 }
 
 /// Whether the replica has applied everything that a leader has reported as committed since this start.

@@ -10,6 +10,8 @@
 //!
 //! The business rules are in `ReplicatedState` and `auction`. `group::compaction` decides when to take a snapshot.
 
+mod snapshots;
+
 use crate::{
     clock::HybridClock,
     state::{
@@ -22,28 +24,24 @@ use crate::{
         feed::EventFeed,
         lookup::cold_dependencies,
         records::{self, CommitReads, PagedIn},
-        snapshot::{self, StateSnapshot},
+        store::{ReplicaStore, SnapshotData},
         term_jumps::TermJump,
         watchers::Watchers,
     },
-    storage::{
-        cold::ColdStore,
-        log_store::LogStore,
-        run_blocking,
-        snapshot::{SnapshotData, SnapshotFile, SnapshotFormat},
-    },
+    storage::{cold::ColdStore, log_store::LogStore, run_blocking},
     types::{
         ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotMeta, StoredMembership, TraceContext, TypeConfig,
     },
 };
-use auction::{ApplyResult, RejectionLimits};
+use auction::ApplyResult;
 use futures_util::{Stream, StreamExt};
 use openraft::{
-    OptionalSend, RaftSnapshotBuilder,
-    storage::{EntryResponder, RaftStateMachine, Snapshot},
+    OptionalSend,
+    storage::{EntryResponder, RaftStateMachine},
 };
 use parking_lot::{Mutex, RwLock};
 use placement::ClusterMap;
+use snapshots::SnapshotBuilder;
 use std::{
     io,
     sync::{Arc, OnceLock},
@@ -51,8 +49,6 @@ use std::{
 };
 use tokio::sync::{Notify, watch};
 
-/// Disk space that a snapshot must leave free for the WAL.
-const WAL_HEADROOM_BYTES: u64 = 1024 * 1024;
 /// Commands to apply before yielding to the runtime, a few tenths of a millisecond of work. Replaying a long log at
 /// startup takes seconds, and must not starve votes, heartbeats and other shards on the same threads.
 const COMMANDS_PER_YIELD: usize = 256;
@@ -80,10 +76,15 @@ pub(crate) struct AppliedReplica {
     pub(crate) cold: Arc<ColdStore>,
     /// The corruption error that stopped this replica. The node's other replicas keep running.
     pub(crate) corruption: OnceLock<String>,
+    /// `GroupContext::corruptions`, once the replica belongs to a host.
+    pub(crate) corruptions: OnceLock<watch::Sender<u64>>,
+    /// The corruption in its trees that a shard's only replica keeps running with.
+    pub(crate) tree_damage: OnceLock<String>,
+    pub(crate) store: Arc<ReplicaStore>,
 }
 
 impl AppliedReplica {
-    fn new(state: ReplicatedState, cold: ColdStore) -> AppliedReplica {
+    fn new(store: ReplicaStore, state: ReplicatedState, cold: ColdStore) -> AppliedReplica {
         AppliedReplica {
             feed: EventFeed::new(state.feed_epoch),
             watchers: Watchers::default(),
@@ -97,6 +98,9 @@ impl AppliedReplica {
             captures: Captures::default(),
             cold: Arc::new(cold),
             corruption: OnceLock::new(),
+            corruptions: OnceLock::new(),
+            tree_damage: OnceLock::new(),
+            store: Arc::new(store),
             state: RwLock::new(state),
         }
     }
@@ -117,46 +121,18 @@ pub(crate) struct StateMachine {
     pub(crate) cluster_version: Option<Arc<ClusterVersion>>,
     replica: Arc<AppliedReplica>,
     log: LogStore,
-    file: SnapshotFile,
-    limits: RejectionLimits,
-    applied: Option<LogId>,
-    membership: StoredMembership,
     /// Commands applied since the last yield.
     commands_since_yield: usize,
 }
 
 impl StateMachine {
-    /// Restores the state machine from the group's snapshot file, if there is one. Blocks.
-    #[cfg(test)]
-    pub(crate) fn open(
-        log: LogStore,
-        file: SnapshotFile,
-        limits: RejectionLimits,
-        cold: ColdStore,
-    ) -> io::Result<StateMachine> {
-        let loaded = file.load(|stored| snapshot::load(stored, limits))?;
-        Ok(StateMachine::new(log, file, limits, cold, loaded))
-    }
-
-    /// Starts from the state that was `loaded` from `file`, or from the empty one.
-    pub(crate) fn new(
-        log: LogStore,
-        file: SnapshotFile,
-        limits: RejectionLimits,
-        cold: ColdStore,
-        loaded: Option<(SnapshotMeta, ReplicatedState)>,
-    ) -> StateMachine {
-        let (meta, state) = loaded.unwrap_or_else(|| (SnapshotMeta::default(), ReplicatedState::new(limits)));
-        let (applied, membership) = (meta.last_log_id, meta.last_membership);
+    /// Starts from the `state` that `store` has loaded.
+    pub(crate) fn new(log: LogStore, store: ReplicaStore, state: ReplicatedState, cold: ColdStore) -> StateMachine {
         StateMachine {
             clock: HybridClock::default(),
             cluster_version: None,
-            replica: Arc::new(AppliedReplica::new(state, cold)),
+            replica: Arc::new(AppliedReplica::new(store, state, cold)),
             log,
-            file,
-            limits,
-            applied,
-            membership,
             commands_since_yield: 0,
         }
     }
@@ -209,12 +185,13 @@ impl StateMachine {
     }
 
     /// Applies an entry. If it refers to auctions or records that are not in memory, changes nothing and returns them.
-    fn apply_one(&mut self, entry: &LogEntry, records: Option<PagedIn>) -> Result<ApplyResponse, NeedsPageIn> {
+    fn apply_one(&self, entry: &LogEntry, records: Option<PagedIn>) -> Result<ApplyResponse, NeedsPageIn> {
         let LogEntry { log_id, payload } = entry;
+        let mut position = self.replica.store.position.lock();
         let response = match payload {
             LogPayload::Blank => self.apply_no_op(log_id.index),
             LogPayload::Membership(membership) => {
-                self.membership = StoredMembership::new(Some(*log_id), membership.clone());
+                position.last_membership = StoredMembership::new(Some(*log_id), membership.clone());
                 self.apply_no_op(log_id.index)
             }
             LogPayload::Normal(logged) => {
@@ -225,10 +202,11 @@ impl StateMachine {
                 self.apply_payload(log_id.index, logged.payload(), records)?
             }
         };
-        if let Some(jump) = self.applied.and_then(|last| TermJump::between(last, *log_id)) {
+        if let Some(jump) = position.last_log_id.and_then(|last| TermJump::between(last, *log_id)) {
             self.replica.state.write().term_jumps.push(jump);
         }
-        self.applied = Some(*log_id);
+        position.last_log_id = Some(*log_id);
+        drop(position);
         let urgency = Urgency::of(log_id.index, payload, &response);
         self.replica.commit_urgency.record(log_id.index, urgency);
         self.replica.applied.send_replace(log_id.index);
@@ -319,7 +297,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        Ok((self.applied, self.membership.clone()))
+        let position = self.replica.store.position.lock();
+        Ok((position.last_log_id, position.last_membership.clone()))
     }
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
@@ -365,113 +344,36 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
+        let builder = self.get_snapshot_builder().await;
         // A snapshot that fills the disk would stop the replica, so postpone it until there is space.
-        let need = 2 * self.file.bytes() + self.log.bytes() + WAL_HEADROOM_BYTES;
-        let free = self.file.free_space().unwrap_or(u64::MAX);
-        if !force && free < need {
-            tracing::debug!(free, need, "not enough disk space; postponing the snapshot");
+        if !force
+            && let Err(error) = self
+                .replica
+                .check_snapshot_space(builder.cluster_version, self.log.bytes())
+        {
+            tracing::debug!(%error, "postponing a snapshot");
             return None;
         }
-        Some(self.get_snapshot_builder().await)
+        Some(builder)
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        let cluster_version = self.cluster_version.as_ref().map_or(0, |version| version.current());
         SnapshotBuilder {
-            format: SnapshotFormat::of_cluster_version(cluster_version),
-            state_copy: Some(StateSnapshot::begin(&self.replica.state)),
-            meta: SnapshotMeta {
-                last_log_id: self.applied,
-                last_membership: self.membership.clone(),
-            },
-            file: self.file.clone(),
             replica: self.replica.clone(),
+            cluster_version: self.cluster_version.as_ref().map_or(0, |version| version.current()),
         }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> Result<(), io::Error> {
-        let (file, limits) = (self.file.clone(), self.limits);
-        let (applied, membership) = (meta.last_log_id, meta.last_membership.clone());
-        let (cold, meta) = (self.replica.cold.clone(), meta.clone());
-        let state = run_blocking(move || {
-            let state = snapshot::load(snapshot.0.clone(), limits)?;
-            // The cold records are sent first, and the snapshot is unusable without them.
-            cold.verify_contains(&state.shard.cold())?;
-            // openraft does not wait for this on shutdown, after which the files belong to the next replica.
-            file.install((meta, snapshot.0), || cold.remove_predecessors())?;
-            Ok(state)
-        })
-        .await
-        .inspect_err(|error| {
-            if self.replica.cold.damage().is_some() {
-                self.replica.note_corruption(error);
-            }
-        })?;
-        self.applied = applied;
-        self.membership = membership;
-        let index = state.applied;
-        self.replica.captures.before_snapshot_install();
-        let mut current = self.replica.state.write();
-        *current = state;
-        *self.replica.top_received_at.lock() = Instant::now();
-        self.replica.map.send_replace(current.map.clone());
-        self.replica.feed.reset(current.feed_epoch);
-        self.replica.watchers.notify_all();
-        drop(current);
-        self.replica.applied.send_replace(index);
-        Ok(())
+        self.replica.install(meta.clone(), snapshot).await
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot>, io::Error> {
-        let file = self.file.clone();
-        let found = run_blocking(move || file.current())
-            .await
-            .inspect_err(|error| self.replica.note_corruption(error))?;
-        Ok(found.map(|(meta, stored)| Snapshot {
-            meta,
-            snapshot: SnapshotData(stored),
-        }))
+        self.replica.current_snapshot().await
     }
 }
 
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotData>;
-
-/// Encodes and writes a copy of the state that was taken between two entries.
-pub(crate) struct SnapshotBuilder {
-    format: SnapshotFormat,
-    state_copy: Option<StateSnapshot>,
-    meta: SnapshotMeta,
-    file: SnapshotFile,
-    replica: Arc<AppliedReplica>,
-}
-
-impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    type SnapshotData = SnapshotData;
-
-    async fn build_snapshot(&mut self) -> Result<RaftSnapshot, io::Error> {
-        let Some(state_copy) = self.state_copy.take() else {
-            return Err(io::Error::other("the snapshot was already built"));
-        };
-        let (meta, file, replica) = (self.meta.clone(), self.file.clone(), self.replica.clone());
-        let format = self.format;
-        let built = run_blocking(move || {
-            let has_cold = state_copy.cold().count > 0;
-            state_copy.store(&file, &meta, format, &replica.state, || {
-                // A replica that caught up from the log never installs a snapshot, so delete its predecessor's files
-                // here.
-                if has_cold {
-                    replica.cold.remove_predecessors();
-                }
-            })
-        });
-        // This is the snapshot just built, or a newer one that was installed meanwhile.
-        let (meta, stored) = built.await.inspect_err(|error| self.replica.note_corruption(error))?;
-        Ok(Snapshot {
-            meta,
-            snapshot: SnapshotData(stored),
-        })
-    }
-}
 
 #[cfg(test)]
 mod tests;

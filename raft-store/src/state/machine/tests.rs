@@ -3,7 +3,12 @@
 use super::StateMachine;
 use crate::{
     config::RaftOptions,
+    state::{
+        ReplicatedState,
+        store::{ReplicaStore, StoreOptions},
+    },
     storage::{
+        blocks::BlockDir,
         cold::ColdStore,
         disk::AnyDisk,
         log_store::LogStore,
@@ -18,8 +23,40 @@ use openraft::{
     storage::{RaftStateMachine, Snapshot},
     vote::RaftLeaderId,
 };
+use std::io;
 
 const GROUP: u32 = 4;
+
+impl ReplicaStore {
+    /// Opens a store whose packs are in a directory beside its snapshot file.
+    pub(crate) fn beside(
+        file: SnapshotFile,
+        limits: RejectionLimits,
+        raft: &RaftOptions,
+    ) -> io::Result<(ReplicaStore, ReplicatedState)> {
+        let SnapshotDir { disk, dir } = file.dir();
+        let config = BlockDir::new(disk, dir.join("blocks"), raft).config(1, 1);
+        let options = StoreOptions {
+            limits,
+            merge_bytes: raft.merge_bytes,
+            low_water_bytes: 0,
+        };
+        ReplicaStore::open(file, config, options, |_| Ok(()))
+    }
+}
+
+impl StateMachine {
+    /// Restores the state machine from the group's snapshot file, if there is one.
+    pub(crate) fn open(
+        log: LogStore,
+        file: SnapshotFile,
+        limits: RejectionLimits,
+        cold: ColdStore,
+    ) -> io::Result<StateMachine> {
+        let (store, state) = ReplicaStore::beside(file, limits, &RaftOptions::default())?;
+        Ok(StateMachine::new(log, store, state, cold))
+    }
+}
 
 /// A state machine and its directory.
 struct Fixture {

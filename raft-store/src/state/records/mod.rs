@@ -1,25 +1,27 @@
-//! Reads and commits over both halves of a shard's records: the table in memory, and the snapshot file behind it.
+//! Reads and commits over both halves of a shard's records: the table in memory, and the tree behind it.
 //!
-//! Each operation copies what it needs under the state lock, and reads the file without it. The copy includes the
-//! file's index, so it stays consistent if a newer snapshot replaces the file meanwhile. A failed read is an error and
-//! never an absent record.
+//! Each operation copies what it needs under the state lock, and reads the tree without it. The copy pins the tree,
+//! so it stays consistent if a merge finishes meanwhile. A failed read is an error and never an absent record.
+
+pub(crate) mod stored;
 
 use super::ReplicatedState;
-use crate::storage::snapshot::records::{BlockSource, RecordReader, StoredRecords};
 use crate::types::{ApplyResponse, Payload};
 use auction::Id;
+use block_tree::{BlockSource, View};
 use marketplace::{
     outbox,
     record::{Change, KeyScan, KeySource, Record, RecordQuery, RecordReply, RecordTable, ScanKey, Selection},
 };
 use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
+use stored::RecordReader;
 
-/// A query that has been answered from memory, and may still need the file.
+/// A query that has been answered from memory, and may still need the tree.
 pub(crate) struct PendingQuery {
     query: RecordQuery,
     from_memory: RecordReply,
     superseded: Arc<BTreeSet<String>>,
-    stored: Arc<StoredRecords>,
+    trees: View,
 }
 
 impl PendingQuery {
@@ -27,7 +29,7 @@ impl PendingQuery {
         PendingQuery {
             from_memory: state.records.query(&query),
             superseded: state.records.superseded_names(&query.kind, &query.partition),
-            stored: state.stored_records.clone(),
+            trees: state.trees.clone(),
             query,
         }
     }
@@ -40,7 +42,7 @@ impl PendingQuery {
             Selection::Name(name) => Some(name.as_str()),
             Selection::Range { .. } => None,
         };
-        self.stored.may_contain(&self.query.kind, &self.query.partition, name)
+        stored::may_contain(&self.trees, &self.query.kind, &self.query.partition, name)
     }
 
     /// Answers from memory, the filters and the block cache. After `None`, the caller must call `read`.
@@ -67,7 +69,7 @@ impl PendingQuery {
             partition,
             select,
         } = &self.query;
-        let mut reader = self.stored.reader_from(source);
+        let mut reader = RecordReader::new(&self.trees, source);
         let key = |name| (kind.as_str(), partition.as_str(), name);
         let (after, limit, descending) = match select {
             Selection::Name(name) => return Ok(RecordReply::page(reader.find(key(name.as_str()))?.into_iter(), 1)),
@@ -83,13 +85,13 @@ impl PendingQuery {
             RecordReply::default()
         } else if descending {
             let end = match after {
-                Some(name) => reader.partition_point(|other| other < key(name))?,
+                Some(name) => reader.lower_bound(key(name))?,
                 None => all.end,
             };
             self.page(reader, (all.start..end).rev(), limit)?
         } else {
             let start = match after {
-                Some(name) => reader.partition_point(|other| other <= key(name))?,
+                Some(name) => reader.upper_bound(key(name))?,
                 None => all.start,
             };
             self.page(reader, start..all.end, limit)?
@@ -99,7 +101,7 @@ impl PendingQuery {
 
     fn page(
         &self,
-        mut reader: RecordReader<'_>,
+        mut reader: RecordReader,
         positions: impl Iterator<Item = u64>,
         limit: u32,
     ) -> io::Result<RecordReply> {
@@ -110,16 +112,16 @@ impl PendingQuery {
     }
 }
 
-/// The records that a commit needs from the file.
+/// The records that a commit needs from the tree.
 pub(crate) struct CommitReads {
-    stored: Arc<StoredRecords>,
+    trees: View,
     /// Kinds, partitions and names. Without a name, all the partition's records of that kind.
     keys: BTreeSet<(String, Id, Option<String>)>,
 }
 
 /// The result of `CommitReads`.
 pub(crate) struct PagedIn {
-    stored: Arc<StoredRecords>,
+    trees: View,
     records: Vec<Record>,
 }
 
@@ -135,7 +137,7 @@ impl CommitReads {
     }
 
     fn read_from(&self, source: BlockSource) -> io::Result<PagedIn> {
-        let (mut reader, mut records) = (self.stored.reader_from(source), Vec::new());
+        let (mut reader, mut records) = (RecordReader::new(&self.trees, source), Vec::new());
         for (kind, partition, name) in &self.keys {
             if let Some(name) = name {
                 records.extend(reader.find((kind.as_str(), partition.as_str(), name.as_str()))?);
@@ -145,8 +147,8 @@ impl CommitReads {
                 records.push(reader.get(position)?);
             }
         }
-        let stored = self.stored.clone();
-        Ok(PagedIn { stored, records })
+        let trees = self.trees.clone();
+        Ok(PagedIn { trees, records })
     }
 }
 
@@ -156,9 +158,9 @@ pub(crate) fn apply(
     payload: &Payload,
     paged_in: Option<PagedIn>,
 ) -> Result<ApplyResponse, CommitReads> {
-    let stored = &state.stored_records;
-    // A snapshot that finished during the reads has paged out more records.
-    if let Some(paged_in) = paged_in.filter(|paged_in| Arc::ptr_eq(&paged_in.stored, stored)) {
+    let trees = &state.trees;
+    // A merge that finished during the reads has paged out more records.
+    if let Some(paged_in) = paged_in.filter(|paged_in| paged_in.trees.is_same(trees)) {
         return Ok(apply_paged_in(state, payload, &paged_in.records));
     }
     let mut keys = BTreeSet::new();
@@ -167,7 +169,7 @@ pub(crate) fn apply(
         for write in state.records.writes_to_page_in(commit) {
             let name = (write.change != Change::Clear).then_some(write.name.as_str());
             let (kind, partition) = write.target(&commit.partition);
-            if stored.may_contain(kind, &partition, name) {
+            if stored::may_contain(trees, kind, &partition, name) {
                 keys.insert((kind.to_owned(), partition, name.map(String::from)));
             }
         }
@@ -175,8 +177,8 @@ pub(crate) fn apply(
     if keys.is_empty() {
         return Ok(state.apply(payload));
     }
-    let stored = stored.clone();
-    Err(CommitReads { stored, keys })
+    let trees = trees.clone();
+    Err(CommitReads { trees, keys })
 }
 
 /// `with_paged_in` leaves out the records that an earlier part of a batch has replaced.
@@ -206,14 +208,14 @@ pub(crate) fn apply_blocking(state: &mut ReplicatedState, payload: &Payload) -> 
     Ok(())
 }
 
-/// Passes the records of `table`, and its current ones at `positions` of `stored`, to `visit` in key order. Blocks.
+/// Passes the records of `table`, and its current ones at `positions` of the tree, to `visit` in key order. Blocks.
 pub(crate) fn for_each(
     table: &RecordTable,
-    stored: &StoredRecords,
+    trees: &View,
     positions: Range<u64>,
     mut visit: impl FnMut(&Record) -> io::Result<()>,
 ) -> io::Result<()> {
-    let (mut in_memory, mut reader) = (table.iter().peekable(), stored.reader());
+    let (mut in_memory, mut reader) = (table.iter().peekable(), RecordReader::new(trees, BlockSource::File));
     for position in positions {
         let record = reader.get(position)?;
         while let Some(earlier) = in_memory.next_if(|other| other.key() < record.key()) {
@@ -226,20 +228,17 @@ pub(crate) fn for_each(
     in_memory.try_for_each(visit)
 }
 
-/// Returns a function that lists all records of one kind. It blocks if the file has any.
+/// Returns a function that lists all records of one kind. It blocks, unless the kind is resident.
 pub(crate) fn list_kind<'a>(
     state: &ReplicatedState,
     kind: &'a str,
 ) -> impl FnOnce() -> io::Result<Vec<Record>> + use<'a> {
-    let (table, stored) = (state.records.copy_of_kind(kind), state.stored_records.clone());
+    let table = state.records.copy_of_kind(kind);
+    let trees = state.trees.clone();
     move || {
-        let positions = if stored.has_kind(kind) {
-            stored.reader().of_kind(kind)?
-        } else {
-            0..0
-        };
+        let positions = RecordReader::new(&trees, BlockSource::CacheOrFile).of_kind(kind)?;
         let mut all = Vec::new();
-        for_each(&table, &stored, positions, |record| {
+        for_each(&table, &trees, positions, |record| {
             all.push(record.clone());
             Ok(())
         })?;
@@ -247,19 +246,20 @@ pub(crate) fn list_kind<'a>(
     }
 }
 
-/// Returns a function that finishes a scan of keys. It blocks if the file has records of the kind.
+/// Returns a function that finishes a scan of keys. It blocks, unless the keys are resident.
 pub(crate) fn scan_keys(state: &ReplicatedState, scan: KeyScan) -> impl FnOnce() -> io::Result<Vec<ScanKey>> + use<> {
     let mut keys = scan.in_memory(&state.shard, &state.records);
-    let stored = state.stored_records.clone();
+    let trees = state.trees.clone();
     move || {
-        let kind = match &scan.source {
-            KeySource::Records(kind) if stored.has_kind(kind) => kind.as_str(),
-            _ => return Ok(keys),
+        let KeySource::Records(kind) = &scan.source else {
+            return Ok(keys);
         };
-        let mut reader = stored.reader();
-        let mut positions = reader.of_kind(kind)?;
-        if let Some((partition, name)) = &scan.after {
-            positions.start = reader.partition_point(|key| key <= (kind, partition.as_str(), name.as_str()))?;
+        let mut positions = RecordReader::new(&trees, BlockSource::CacheOrFile).of_kind(kind)?;
+        let mut reader = RecordReader::new(&trees, BlockSource::File);
+        if let Some((partition, name)) = &scan.after
+            && !positions.is_empty()
+        {
+            positions.start = reader.upper_bound((kind, partition.as_str(), name))?;
         }
         for position in positions.take(scan.limit) {
             let record = reader.get(position)?;

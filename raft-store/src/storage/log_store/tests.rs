@@ -352,7 +352,7 @@ async fn corrupt_snapshot_is_refused_at_every_byte() {
     assert!(machine.get_current_snapshot().await.unwrap().is_none());
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     let current = machine.get_current_snapshot().await.unwrap().unwrap();
-    current.snapshot.0.mark_suspect();
+    current.snapshot.file.mark_suspect();
     let path = guard._dir.path().join("shard-0004.snap");
     let (disk, dir) = (crate::storage::disk::AnyDisk::Os, guard._dir.path().to_owned());
     let file = SnapshotFile::new(&crate::storage::snapshot::SnapshotDir { disk, dir }, GROUP);
@@ -362,7 +362,12 @@ async fn corrupt_snapshot_is_refused_at_every_byte() {
         damaged[at] ^= 1;
         std::fs::write(&path, damaged).unwrap();
         assert!(machine.get_current_snapshot().await.is_err(), "byte {at}");
-        let at_startup = file.load(|stored| crate::state::snapshot::load(stored, RejectionLimits::default()));
+        let at_startup = crate::state::store::ReplicaStore::beside(
+            file.clone(),
+            RejectionLimits::default(),
+            &RaftOptions::default(),
+        )
+        .map(drop);
         assert_eq!(
             at_startup.unwrap_err().kind(),
             std::io::ErrorKind::InvalidData,

@@ -3,7 +3,7 @@
 //! ```text
 //!  shard-0007.snap                         all numbers little-endian
 //!   0  magic    "RUSHSNAP"
-//!   8  version  u32   2, or 3 if blocks of records may be compressed
+//!   8  version  u32   2; 3 if blocks of records may be compressed; 4 for a head, which refers to trees
 //!  12  meta     u32   length of the meta part
 //!  16  body     u64   length of the body
 //!  24  crc32c   u32   of bytes 0..24, meta, body
@@ -13,18 +13,15 @@
 //! ```
 //!
 //! A snapshot is written to a temporary file, fsynced and renamed, and then the directory is fsynced. A crash leaves
-//! the old or the new one, and the log is purged only afterwards. A checksum failure stops the replica. An older
-//! snapshot never replaces a newer one (`WriterState`).
+//! the old or the new one, and the log is purged only afterwards. A checksum failure stops the replica. `state::store`
+//! orders the writers, and keeps a head consistent with its trees.
 //!
 //! openraft and the transport pass around an open file (`VerifiedSnapshot`) instead of bytes. The sender reads it in
 //! chunks and is unaffected if a newer snapshot takes its name. The receiver writes the same file in chunks
-//! (`incoming`) and installs it by renaming. The body is written and loaded as a stream, and its records stay in the
-//! file (`records`).
+//! (`incoming`).
 //!
 //! For auctions paged out to the cold store (`cold`), the body and the meta part hold only their count and the sum of
 //! their digests. They are durable before they leave memory, so a snapshot never refers to a missing one.
-//!
-//! Snapshots are not incremental.
 
 mod body;
 pub(crate) mod fields;
@@ -36,11 +33,11 @@ pub(crate) mod records;
 use crate::{
     codec::{self, raft_proto},
     storage::{
+        blocks::BLOCK_TREE_VERSION,
         compression::COMPRESSION_VERSION,
         disk::{AnyDisk, AnyFile, Disk, DiskFile, bad_sector, read_exact_at},
-        scratch::ScratchDir,
     },
-    types::{LogId, SnapshotMeta},
+    types::SnapshotMeta,
 };
 use auction::ColdSummary;
 use body::{BodyReader, BodyWriter};
@@ -50,7 +47,7 @@ use prost::Message;
 use proto::raft::v1 as raft_pb;
 use std::{
     fmt,
-    io::{self, BufRead, BufReader, BufWriter, Write},
+    io::{self, BufRead, BufReader, BufWriter, Read as _, Write},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -76,11 +73,14 @@ pub(crate) fn time_allowance(bytes: u64) -> Duration {
 pub(crate) enum SnapshotFormat {
     Plain = 2,
     Compressed = 3,
+    Head = 4,
 }
 
 impl SnapshotFormat {
     pub(crate) fn of_cluster_version(version: u32) -> SnapshotFormat {
-        if version >= COMPRESSION_VERSION {
+        if version >= BLOCK_TREE_VERSION {
+            SnapshotFormat::Head
+        } else if version >= COMPRESSION_VERSION {
             SnapshotFormat::Compressed
         } else {
             SnapshotFormat::Plain
@@ -95,15 +95,12 @@ pub(crate) struct SnapshotDir {
     pub(crate) dir: PathBuf,
 }
 
-/// A snapshot as openraft passes it around: an open, verified file. Cheap to clone.
-#[derive(Clone, Debug)]
-pub(crate) struct SnapshotData(pub(crate) Arc<VerifiedSnapshot>);
-
 /// An open, verified snapshot file.
 pub(crate) struct VerifiedSnapshot<F = AnyFile> {
     file: F,
     /// The path at which it was opened.
     path: PathBuf,
+    pub(crate) format: SnapshotFormat,
     /// The file size in bytes.
     pub(crate) size: u64,
     /// The checksum from its header.
@@ -155,6 +152,7 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
             file,
             path: path.to_owned(),
             size,
+            format: parts.format,
             crc32c: parts.crc32c,
             cold,
             body_offset,
@@ -164,7 +162,8 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
         Ok((meta, snapshot))
     }
 
-    fn verify(&self) -> io::Result<()> {
+    /// Checks the checksum. Blocks.
+    pub(crate) fn verify(&self) -> io::Result<()> {
         let mut body = self.body_reader();
         while let len @ 1.. = body.fill_buf()?.len() {
             body.consume(len);
@@ -172,7 +171,7 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
         Ok(())
     }
 
-    /// Makes `SnapshotFile::current` verify the file again.
+    /// Makes the replica verify the file before it sends it again.
     pub(crate) fn mark_suspect(&self) {
         self.is_suspect.store(true, Ordering::Relaxed);
     }
@@ -190,6 +189,13 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
         Ok(Bytes::from(chunk))
     }
 
+    /// Reads and verifies the whole body. Blocks.
+    pub(crate) fn read_body(&self) -> io::Result<Bytes> {
+        let mut body = Vec::with_capacity((self.size - self.body_offset) as usize);
+        self.body_reader().read_to_end(&mut body)?;
+        Ok(body.into())
+    }
+
     /// Streams the body. The read that reaches its end fails if the file has changed since it was verified.
     fn body_reader(&self) -> impl BufRead {
         let range = self.body_offset..self.size;
@@ -198,177 +204,114 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
     }
 }
 
-impl VerifiedSnapshot {
-    /// Writes a bare body to an unlinked file, for a state that belongs to no replica. Blocks.
-    pub(crate) fn in_scratch<T>(
-        scratch: &ScratchDir,
-        body: impl FnOnce(&mut dyn Write) -> io::Result<T>,
-    ) -> io::Result<(Arc<VerifiedSnapshot>, T)> {
-        let file = AnyFile::Os(scratch.create()?);
-        let mut writer = BodyWriter::new(&file, 0);
-        let mut out = BufWriter::with_capacity(BUFFER_LEN, scratch.guard(&mut writer));
-        let result = body(&mut out)?;
-        out.flush()?;
-        drop(out);
-        let snapshot = VerifiedSnapshot {
-            size: writer.len as u64,
-            crc32c: writer.crc32c,
-            file,
-            path: "a temporary file".into(),
-            cold: ColdSummary::default(),
-            body_offset: 0,
-            head_crc32c: 0,
-            is_suspect: AtomicBool::new(false),
-        };
-        Ok((Arc::new(snapshot), result))
-    }
-}
-
-pub(crate) type OpenSnapshot = (SnapshotMeta, Arc<VerifiedSnapshot>);
-
-/// A group's snapshot file. Clones share a lock that serializes writers.
+/// A group's snapshot file.
 #[derive(Clone)]
 pub(crate) struct SnapshotFile {
     disk: AnyDisk,
     dir: PathBuf,
     path: PathBuf,
-    writer: Arc<Mutex<WriterState>>,
-    /// The file as it was last loaded, written or installed through this handle.
-    current: Arc<Mutex<Option<OpenSnapshot>>>,
-}
-
-/// State shared by a file's writers. Snapshots are built in the background, and openraft does not wait for a build
-/// before it installs a received snapshot or stops the replica.
-#[derive(Default)]
-struct WriterState {
-    /// The last log id of the newest snapshot written or installed through this handle.
-    newest: Option<LogId>,
-    /// The replica has stopped, so the file may already belong to its replacement.
-    closed: bool,
-}
-
-impl WriterState {
-    fn ensure_open(&self) -> io::Result<()> {
-        if self.closed {
-            return Err(io::Error::other("the replica has stopped"));
-        }
-        Ok(())
-    }
+    /// Whether the replica has stopped. It is locked during a write, for which openraft's shutdown does not wait.
+    is_closed: Arc<Mutex<bool>>,
 }
 
 impl SnapshotFile {
     pub(crate) fn new(dir: &SnapshotDir, group: u32) -> SnapshotFile {
-        SnapshotFile {
-            disk: dir.disk.clone(),
-            dir: dir.dir.clone(),
-            path: dir.dir.join(format!("shard-{group:04}.snap")),
-            writer: Arc::default(),
-            current: Arc::default(),
-        }
+        SnapshotFile::named(dir, &format!("shard-{group:04}.snap"))
     }
 
     /// The staging file for a restored replica's snapshot, written before the WAL records the replica.
     pub(crate) fn staged(dir: &SnapshotDir, group: u32, replica: u64) -> SnapshotFile {
+        SnapshotFile::named(dir, &format!("shard-{group:04}.plant-{replica}"))
+    }
+
+    fn named(dir: &SnapshotDir, name: &str) -> SnapshotFile {
         SnapshotFile {
             disk: dir.disk.clone(),
             dir: dir.dir.clone(),
-            path: dir.dir.join(format!("shard-{group:04}.plant-{replica}")),
-            writer: Arc::default(),
-            current: Arc::default(),
+            path: dir.dir.join(name),
+            is_closed: Arc::default(),
         }
     }
 
-    /// Replaces the file, unless a newer snapshot was installed meanwhile (the log is already purged up to that one).
-    /// Returns the current snapshot. Blocks. After a replacement, `then` runs under the lock, so `close` waits for it.
-    pub(crate) fn write(
+    #[cfg(test)]
+    pub(crate) fn dir(&self) -> SnapshotDir {
+        SnapshotDir {
+            disk: self.disk.clone(),
+            dir: self.dir.clone(),
+        }
+    }
+
+    fn while_open<T>(&self, write: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        let is_closed = self.is_closed.lock();
+        if *is_closed {
+            return Err(io::Error::other("the replica has stopped"));
+        }
+        write()
+    }
+
+    fn temporary_path(&self) -> PathBuf {
+        self.path.with_extension("tmp")
+    }
+
+    /// Writes, syncs and verifies a file for `install`. The current snapshot is untouched. Blocks.
+    pub(crate) fn write_temporary(
         &self,
         meta: &SnapshotMeta,
         cold: &ColdSummary,
         format: SnapshotFormat,
         body: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-        on_success: impl FnOnce(),
-    ) -> io::Result<OpenSnapshot> {
-        let mut writer = self.writer.lock();
-        writer.ensure_open()?;
-        if writer.newest <= meta.last_log_id {
-            let bytes = raft_proto::snapshot_meta_to(meta, cold).encode_to_vec();
-            self.replace(&self.disk, format, &bytes, body)?;
-            writer.newest = meta.last_log_id;
-            on_success();
-        }
-        let (meta, snapshot) = VerifiedSnapshot::open(&self.disk, &self.path)?;
-        let current = (meta, Arc::new(snapshot));
-        self.set_current(Some(current.clone()));
-        Ok(current)
+    ) -> io::Result<VerifiedSnapshot> {
+        let meta = raft_proto::snapshot_meta_to(meta, cold).encode_to_vec();
+        let path = self.temporary_path();
+        let written = self.while_open(|| {
+            write_and_sync(&self.disk, &path, format, &meta, body)?;
+            VerifiedSnapshot::open(&self.disk, &path)
+        });
+        let (_, snapshot) = written.inspect_err(|_| self.remove_temporary())?;
+        Ok(snapshot)
     }
 
-    fn set_current(&self, current: Option<OpenSnapshot>) {
-        // Closing a large deleted file is slow, so it happens outside the lock.
-        let replaced = std::mem::replace(&mut *self.current.lock(), current);
-        drop(replaced);
+    /// Frees the result of `write_temporary`, if there is one. After a failure, the next write or start does. Blocks.
+    pub(crate) fn remove_temporary(&self) {
+        let _ = self.while_open(|| self.disk.remove(&self.temporary_path()));
     }
 
-    /// The snapshot to send to a peer. Entries are not applied during this call, so it reads only a suspect file.
-    pub(crate) fn current(&self) -> io::Result<Option<OpenSnapshot>> {
-        let current = self.current.lock().clone();
-        if let Some((_, snapshot)) = &current
-            && snapshot.is_suspect.load(Ordering::Relaxed)
-        {
+    /// Verifies the file if `current`, its open handle, was marked as suspect. Blocks.
+    pub(crate) fn verify_if_suspect(&self, current: &VerifiedSnapshot) -> io::Result<()> {
+        if current.is_suspect.load(Ordering::Relaxed) {
             self.read()?;
-            snapshot.is_suspect.store(false, Ordering::Relaxed);
+            current.is_suspect.store(false, Ordering::Relaxed);
         }
-        Ok(current)
+        Ok(())
     }
 
-    /// Verifies and decodes the file in one pass, if it exists. `decode` must read the whole body. The error is
-    /// `InvalidData` only if the file is corrupt, and not if this build fails to decode an intact one. Blocks.
-    pub(crate) fn load<T>(
-        &self,
-        decode: impl FnOnce(Arc<VerifiedSnapshot>) -> io::Result<T>,
-    ) -> io::Result<Option<(SnapshotMeta, T)>> {
-        let (meta, snapshot) = match VerifiedSnapshot::open_unverified(&self.disk, &self.path) {
+    /// Opens the file, if it exists. It is verified only once its whole body has been read. Blocks.
+    pub(crate) fn open_for_loading(&self) -> io::Result<Option<(SnapshotMeta, VerifiedSnapshot)>> {
+        let found = match VerifiedSnapshot::open_unverified(&self.disk, &self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened?,
         };
-        let snapshot = Arc::new(snapshot);
-        let decoded = decode(snapshot.clone());
-        let decoded = decoded.map_err(|error| snapshot.verify().err().unwrap_or_else(|| io::Error::other(error)))?;
-        self.set_current(Some((meta.clone(), snapshot)));
-        Ok(Some((meta, decoded)))
+        // The previous process may have died between the rename and its fsync. The log and the packs are about to lose
+        // what only the older file needs.
+        self.disk.sync_dir(&self.dir)?;
+        Ok(Some(found))
     }
 
     /// Rejects further writes by this replica, and blocks until a write in progress has finished.
     pub(crate) fn close(&self) {
-        self.writer.lock().closed = true;
-    }
-
-    fn replace(
-        &self,
-        disk: &impl Disk,
-        format: SnapshotFormat,
-        meta: &[u8],
-        body: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-    ) -> io::Result<()> {
-        let temporary = self.path.with_extension("tmp");
-        let written =
-            write_and_sync(disk, &temporary, format, meta, body).and_then(|()| disk.rename(&temporary, &self.path));
-        if let Err(error) = written {
-            // Free the temporary file's space, if it exists. The old snapshot is untouched.
-            let _ = disk.remove(&temporary);
-            return Err(error);
+        let mut is_closed = self.is_closed.lock();
+        if !std::mem::replace(&mut *is_closed, true) {
+            let _ = self.disk.remove(&self.temporary_path());
         }
-        disk.sync_dir(&self.dir)
     }
 
-    /// Installs an already synced file by renaming it durably. `on_success` runs under the lock, as in `write`.
-    pub(crate) fn install(&self, (meta, snapshot): OpenSnapshot, on_success: impl FnOnce()) -> io::Result<()> {
-        let mut writer = self.writer.lock();
-        writer.ensure_open()?;
-        self.install_on(&self.disk, &snapshot.path)?;
-        writer.newest = writer.newest.max(meta.last_log_id);
-        self.set_current(Some((meta, snapshot)));
-        on_success();
-        Ok(())
+    /// Installs an already synced file by renaming it durably. `close` waits for `on_success` too. Blocks.
+    pub(crate) fn install(&self, snapshot: &VerifiedSnapshot, on_success: impl FnOnce()) -> io::Result<()> {
+        self.while_open(|| {
+            self.install_on(&self.disk, &snapshot.path)?;
+            on_success();
+            Ok(())
+        })
     }
 
     fn install_on(&self, disk: &impl Disk, path: &Path) -> io::Result<()> {
@@ -391,14 +334,14 @@ impl SnapshotFile {
         }
     }
 
-    /// The size of the current snapshot, or 0 if there is none.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.current.lock().as_ref().map_or(0, |(_, snapshot)| snapshot.size)
-    }
-
-    /// Free bytes on the snapshot's disk.
-    pub(crate) fn free_space(&self) -> io::Result<u64> {
-        self.disk.free_space(&self.dir)
+    /// Fails with `StorageFull` if the disk is known to have less than `needed` bytes free.
+    pub(crate) fn check_space(&self, needed: u64) -> io::Result<()> {
+        let free = self.disk.free_space(&self.dir).unwrap_or(u64::MAX);
+        if free < needed {
+            let message = format!("not enough disk space: {free} bytes are free, and {needed} are needed");
+            return Err(io::Error::new(io::ErrorKind::StorageFull, message));
+        }
+        Ok(())
     }
 
     /// Deletes a removed replica's snapshot. The deletion is synced, because the next replica must never find the file.
@@ -448,6 +391,7 @@ fn encode_header(format: SnapshotFormat, meta: &[u8], body_len: usize, body_crc3
 
 /// The parsed file header.
 struct FileHeader {
+    format: SnapshotFormat,
     meta: u32,
     crc32c: u32,
 }
@@ -474,9 +418,12 @@ impl FileHeader {
         if head[..8] != MAGIC {
             return Err(HeaderError::Magic);
         }
-        if ![SnapshotFormat::Plain as u32, SnapshotFormat::Compressed as u32].contains(&word(8)) {
-            return Err(HeaderError::Version(word(8)));
-        }
+        let format = match word(8) {
+            2 => SnapshotFormat::Plain,
+            3 => SnapshotFormat::Compressed,
+            4 => SnapshotFormat::Head,
+            version => return Err(HeaderError::Version(version)),
+        };
         let (meta, crc32c) = (word(12), word(24));
         let body = head[16..]
             .first_chunk::<8>()
@@ -485,7 +432,7 @@ impl FileHeader {
         if meta > MAX_META_LEN || expected != Some(size) {
             return Err(HeaderError::Size);
         }
-        Ok(FileHeader { meta, crc32c })
+        Ok(FileHeader { format, meta, crc32c })
     }
 }
 
@@ -530,7 +477,15 @@ mod tests {
     }
 
     fn put(disk: &FaultyDisk, parts: &[Vec<u8>; 3]) -> std::io::Result<()> {
-        file().replace(disk, SnapshotFormat::Plain, &parts[1], |out| out.write_all(&parts[2]))
+        let file = SnapshotFile {
+            disk: AnyDisk::Faulty(disk.clone()),
+            ..file()
+        };
+        let meta = raft_proto::snapshot_meta_from(Message::decode(&parts[1][..]).unwrap()).unwrap();
+        let written = file.write_temporary(&meta, &ColdSummary::default(), SnapshotFormat::Plain, |out| {
+            out.write_all(&parts[2])
+        })?;
+        file.install(&written, || ())
     }
 
     fn index(disk: &FaultyDisk) -> Option<u64> {
