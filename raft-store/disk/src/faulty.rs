@@ -110,6 +110,7 @@ struct FaultyDiskState {
     sync_failed: bool,
     /// The number of writes refused because the disk was full.
     refused_writes: u64,
+    bytes_read: u64,
 }
 
 /// An in-memory disk with injected faults. Clones share its files.
@@ -163,6 +164,11 @@ impl FaultyDisk {
     /// The number of writes refused because the disk was full.
     pub fn refused_writes(&self) -> u64 {
         self.0.0.lock().refused_writes
+    }
+
+    /// The bytes that all reads have returned.
+    pub fn bytes_read(&self) -> u64 {
+        self.0.0.lock().bytes_read
     }
 
     /// Returns the disk after a power loss: synced data, random dirty sectors and a prefix of the directory journal.
@@ -350,6 +356,7 @@ impl Disk for FaultyDisk {
         self.with_state(|state| {
             let id = state.names.get(path).ok_or(io::ErrorKind::NotFound)?;
             let inode = &state.inodes[id];
+            state.bytes_read += inode.cache.len() as u64;
             Ok(inode.read(0..inode.cache.len())?.to_vec())
         })
     }
@@ -431,6 +438,7 @@ impl DiskFile for FaultyFile {
             let from = cache.len().min(at as usize);
             let n = out.len().min(cache.len() - from);
             out[..n].copy_from_slice(state.inodes[&self.1].read(from..from + n)?);
+            state.bytes_read += n as u64;
             Ok(n)
         })
     }

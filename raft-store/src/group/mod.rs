@@ -465,13 +465,17 @@ impl ReplicatedLog for Group {
         self.holds_starts.load(Ordering::Acquire)
     }
 
-    fn find_cold(&self, auction: &AuctionId, below: u64) -> Option<u64> {
-        self.replica.cold.find(auction, below)
-    }
-
-    fn load_cold(&self, number: u64) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
+    fn load_cold(
+        &self,
+        auction: &AuctionId,
+        below: u64,
+    ) -> BoxFuture<'static, Result<Arc<FinalizedAuction>, ReadError>> {
         let replica = self.replica.clone();
-        Box::pin(async move { replica.load_cold(number).await })
+        let auction = auction.clone();
+        Box::pin(async move {
+            let number = replica.find_cold(&auction, below).await?;
+            replica.load_cold(number.ok_or(ReadError::NotFound)?).await
+        })
     }
 }
 

@@ -218,6 +218,8 @@ fn data_dirs(options: &Options, env: &IoEnv) -> (SnapshotDir, BlockDir, ColdDir)
     let cold = ColdDir {
         disk,
         dir: options.dir.join("cold"),
+        cache: blocks.cache.clone(),
+        merge_after: (options.raft.merge_bytes / cold::MERGE_BYTES_PER_RECORD).max(1),
     };
     (snapshots, blocks, cold)
 }

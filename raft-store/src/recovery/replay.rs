@@ -11,7 +11,7 @@ use crate::{
     state::{
         ReplicatedState,
         detached::{self, DetachedStore},
-        lookup::cold_dependencies,
+        lookup::read_cold_dependencies,
         records,
         snapshot::StateSnapshot,
     },
@@ -65,7 +65,7 @@ impl StagedAuctions {
     }
 
     fn check_absent(&self, auction: &AuctionId) -> io::Result<()> {
-        match self.store.find(auction, u64::MAX) {
+        match self.store.find(auction, u64::MAX)? {
             Some(_) => Err(malformed(format_args!("auction {auction} occurs twice"))),
             None => Ok(()),
         }
@@ -168,7 +168,7 @@ impl ShardReplay {
 
     pub(super) fn apply_payload(&mut self, payload: &Payload) -> io::Result<()> {
         let (state, store) = (&mut self.state, &self.cold.store);
-        let paged_in = cold_dependencies(store, state, payload);
+        let paged_in = read_cold_dependencies(store, state, payload)?;
         for number in &paged_in {
             state.shard.page_in(store.load(*number)?);
         }

@@ -82,7 +82,7 @@ pub(super) async fn open_storage(
         let (store, state) = open_store(context, shard, id, recovered.as_ref()).await?;
         let summary = state.shard.cold();
         let cold_dir = context.cold.clone();
-        let cold = run_blocking(move || ColdStore::open(cold_dir.disk, &cold_dir.dir, shard.0, id, &summary)).await?;
+        let cold = run_blocking(move || ColdStore::open(&cold_dir, shard.0, id, &summary)).await?;
         io::Result::Ok((store, state, cold))
     };
     let (store, state, cold) = match opened.await {

@@ -33,7 +33,7 @@ use crate::{
         ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotMeta, StoredMembership, TraceContext, TypeConfig,
     },
 };
-use auction::ApplyResult;
+use auction::{ApplyResult, AuctionId};
 use futures_util::{Stream, StreamExt};
 use openraft::{
     OptionalSend,
@@ -226,7 +226,7 @@ impl StateMachine {
     ) -> Result<ApplyResponse, NeedsPageIn> {
         let mut state = self.replica.state.write();
         // The pager takes the same lock, so no auction can be paged out between this check and the apply.
-        let cold = cold_dependencies(&self.replica.cold, &state, payload);
+        let cold = cold_dependencies(&self.replica.cold, &state, payload).map_err(NeedsPageIn::Lookups)?;
         if !cold.is_empty() {
             return Err(NeedsPageIn::Auctions(cold));
         }
@@ -270,6 +270,8 @@ impl StateMachine {
 
 /// What must be read from the disk before an entry can be applied.
 enum NeedsPageIn {
+    /// Whether these auctions are cold.
+    Lookups(Vec<AuctionId>),
     /// Cold auctions, by record number.
     Auctions(Vec<u64>),
     Records(CommitReads),
@@ -309,6 +311,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let (entry, responder) = item?;
             let index = entry.log_id.index;
             let (mut paged_in, mut records) = (Vec::new(), None);
+            let mut lookups = Vec::new();
             let response = loop {
                 match self.apply_one(&entry, records.take()) {
                     Ok(response) => break response,
@@ -319,6 +322,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                         };
                         records = Some(read.inspect_err(|error| self.replica.note_corruption(error))?);
                     }
+                    Err(NeedsPageIn::Lookups(auctions)) => lookups.extend(self.replica.pin_lookups(auctions).await?),
                     Err(NeedsPageIn::Auctions(cold)) => {
                         paged_in.extend_from_slice(&cold);
                         self.page_in(cold).await?;

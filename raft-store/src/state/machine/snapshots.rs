@@ -33,12 +33,13 @@ impl AppliedReplica {
         let replica = self.clone();
         run_blocking(move || {
             // A replica that caught up from the log never installs a snapshot, so its predecessor's files go here.
-            let remove_predecessors = |copy: &StateSnapshot| {
+            let on_commit = |copy: &StateSnapshot| {
+                replica.cold.note_snapshot(copy.cold().count);
                 if copy.cold().count > 0 {
                     replica.cold.remove_predecessors();
                 }
             };
-            let written = writer.write(&replica.state, cluster_version, reason, remove_predecessors)?;
+            let written = writer.write(&replica.state, cluster_version, reason, on_commit)?;
             if let Some(error) = &written.merge_error {
                 metrics::merge_failed();
                 replica.report_damage(error);
@@ -95,7 +96,10 @@ impl AppliedReplica {
             // The cold records are sent first, and the snapshot is unusable without them.
             replica.cold.verify_contains(&cold)?;
             prepared.commit(
-                || replica.cold.remove_predecessors(),
+                || {
+                    replica.cold.note_snapshot(cold.count);
+                    replica.cold.remove_predecessors();
+                },
                 |state| replica.replace_state(state),
             )
         });
