@@ -1,5 +1,7 @@
 //! Single-node host tests: isolation of corrupt shards, unsafe recovery, and cleanup of orphaned cold files.
 
+mod history;
+
 use super::{Host, LocalReplica, Options, RecoveryError, RestoreSource, replicas::reconcile_replicas};
 use crate::{
     config::RaftOptions,

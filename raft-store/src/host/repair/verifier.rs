@@ -9,7 +9,7 @@ use crate::{
     group::Group,
     host::HostInner,
     metrics,
-    state::snapshot::TABLES,
+    state::{snapshot::TABLES, store::WriteReason},
     storage::{
         cold::{ColdStore, ColdTable},
         run_blocking,
@@ -143,7 +143,7 @@ impl Verifier {
             .map_or(0, |host| host.liveness.cluster_time().wall().ms)
     }
 
-    pub(in crate::host) async fn store_cursor(&mut self) {
+    async fn store_cursor(&mut self) {
         let cursor = self.cursor;
         let disk = self.disk.clone();
         let path = self.path.clone();
@@ -202,9 +202,9 @@ async fn verify_slice(group: &Group, part: Part, position: u64, last_key: Option
     let cold = replica.cold.clone();
     match part {
         Part::Snapshot => {
-            group.verify_snapshot_file().await?;
+            verify_snapshot(group).await?;
             Ok(Slice {
-                bytes: group.snapshot_file.bytes(),
+                bytes: replica.store.file_bytes(),
                 ..Slice::default()
             })
         }
@@ -222,6 +222,23 @@ async fn verify_slice(group: &Group, part: Part, position: u64, last_key: Option
                 .await
         }
     }
+}
+
+/// A running replica has everything that its snapshot file holds, so a corrupt file is written again.
+async fn verify_snapshot(group: &Group) -> io::Result<()> {
+    let verified = group.verify_snapshot_file().await;
+    if let Err(error) = &verified
+        && error.kind() == io::ErrorKind::InvalidData
+    {
+        match group.persist(WriteReason::Snapshot).await {
+            Ok(_) => tracing::warn!(
+                shard = group.shard.0,
+                "replaced a corrupt snapshot file; check the disk"
+            ),
+            Err(_) => group.replica.report_damage(error),
+        }
+    }
+    verified
 }
 
 /// Verifies a slice after `last_key`, or without one, from `position`. Blocks.

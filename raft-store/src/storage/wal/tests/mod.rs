@@ -7,6 +7,7 @@ mod data_loss;
 mod disk_faults;
 mod model;
 mod mutants;
+mod unused_space;
 mod verdicts;
 mod zero_fill;
 

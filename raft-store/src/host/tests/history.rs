@@ -1,0 +1,235 @@
+//! A host with a history: its WAL stays small, bids do not wait for cold lookups, and the verifier finds damage.
+
+use super::{
+    ONE, close, command, create_cold_auction, definition, lot, options, start, status, submit, submit_unchecked,
+    wait_until,
+};
+use crate::{
+    host::{Host, repair::verifier::Verifier},
+    state::store::WriteReason,
+};
+use auction::{Action, AuctionId, Id, Reason, Reply};
+use futures_util::FutureExt as _;
+use marketplace::record::{Change, RecordCommit, RecordRequest, RecordWrite};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
+use std::{ops::Range, os::unix::fs::FileExt as _, path::Path, time::Duration};
+
+const MIB: u64 = 1024 * 1024;
+
+/// Opens a host that merges at every snapshot and caches no block. Its own verifier is off.
+async fn open(dir: &Path) -> Host {
+    let mut options = options(dir);
+    options.wal.segment_bytes = 4 * MIB;
+    options.raft.merge_bytes = 0;
+    options.raft.block_cache_bytes = 0;
+    options.raft.cold_scan_interval = Duration::ZERO;
+    let host = Host::open(options).await.unwrap();
+    let leads = || host.ready() && host.group(ONE).is_some_and(|group| group.current_leadership().leading);
+    wait_until("the host leads", leads).await;
+    host
+}
+
+/// Writes 32 KiB of incompressible records for each number.
+async fn write_records(host: &Host, numbers: Range<u64>) {
+    for number in numbers {
+        let mut value = [0_u8; 8 * 1024];
+        let mut rng = StdRng::seed_from_u64(number);
+        let writes = (0..4).map(|part| {
+            rng.fill(&mut value[..]);
+            RecordWrite {
+                kind: "address".into(),
+                name: format!("{number:04}-{part}"),
+                if_version: None,
+                change: Change::Put(value.as_slice().into()),
+            }
+        });
+        let commit = RecordCommit {
+            partition: Id::parse("kim").unwrap(),
+            writes: writes.collect(),
+        };
+        let reply = host.execute_record_request(ONE, RecordRequest::Commit(commit)).await;
+        assert!(reply.unwrap().committed);
+    }
+}
+
+async fn persist(host: &Host) {
+    host.group(ONE).unwrap().persist(WriteReason::Snapshot).await.unwrap();
+}
+
+async fn create_merged_auction(host: &Host) -> AuctionId {
+    let auction = create_cold_auction(host, ONE).await;
+    persist(host).await;
+    let cold = host.group(ONE).unwrap().replica.cold.clone();
+    wait_until("the pager has merged", || cold.find_cached(&auction, 1).is_err()).await;
+    auction
+}
+
+/// Flips a bit in the last byte of the shard's file.
+fn corrupt(dir: &Path, extension: &str) {
+    let mut names = std::fs::read_dir(dir)
+        .unwrap()
+        .map(|file| file.unwrap().file_name().into_string().unwrap());
+    let path = dir.join(
+        names
+            .find(|name| name.starts_with("shard-0001") && name.ends_with(extension))
+            .unwrap(),
+    );
+    let bytes = std::fs::read(&path).unwrap();
+    let at = bytes.len() - 1;
+    let file = std::fs::File::options().write(true).open(path).unwrap();
+    file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
+}
+
+/// Runs a verifier from its stored cursor for about `max_bytes`, and returns the bytes that it has read.
+async fn verify(host: &Host, max_bytes: u64) -> u64 {
+    let mut verifier = Verifier::new(&host.inner);
+    verifier.resume().await;
+    let mut total = 0;
+    while total < max_bytes
+        && let Some(bytes) = verifier.step().await
+    {
+        total += bytes;
+    }
+    total
+}
+
+#[tokio::test]
+async fn the_wal_drops_what_a_snapshot_covers_whatever_its_size() {
+    let shrinks = async |commits: u64| {
+        let dir = tempfile::tempdir().unwrap();
+        let host = open(dir.path()).await;
+        write_records(&host, 0..commits).await;
+        let applied = status(&host, ONE).unwrap().applied;
+        host.group(ONE).unwrap().raft.trigger().snapshot().await.unwrap();
+        wait_until("there is a snapshot", || {
+            status(&host, ONE).unwrap().snapshot >= applied
+        })
+        .await;
+        write_records(&host, commits..commits + 1).await;
+        let records = |host: &Host| host.group(ONE).unwrap().replica.state.read().records.digest();
+        let before = records(&host);
+        wait_until("the WAL is small", || {
+            let usage = host.inner.context.wal.usage();
+            usage.sealed == 0 && usage.current_bytes < MIB / 8
+        })
+        .await;
+        close(host).await;
+        let host = open(dir.path()).await;
+        assert_eq!(records(&host), before, "the entry after the snapshot is replayed");
+        close(host).await;
+    };
+    tokio::join!(Box::pin(shrinks(44)), Box::pin(shrinks(440)));
+}
+
+#[test]
+fn a_bid_does_not_wait_for_the_lookup_of_a_new_or_cold_auction() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime
+        .max_blocking_threads(1)
+        .enable_all()
+        .build()
+        .unwrap()
+        .block_on(async {
+            // Occupies the only thread that can read a file, until the result is dropped.
+            let hold_reads = || {
+                let (release, released) = std::sync::mpsc::channel::<()>();
+                tokio::task::spawn_blocking(move || released.recv());
+                release
+            };
+            let dir = tempfile::tempdir().unwrap();
+            let host = open(dir.path()).await;
+            let cold = create_merged_auction(&host).await;
+            let live = start(&host, ONE, 1).await;
+            // It sorts before the cold auction, so the tree's root alone cannot rule it out.
+            let new = Id::parse("a-new-lot").unwrap();
+            let create = |auction| command(auction, "seller", "again", Action::Create(Box::new(definition())));
+            let held = hold_reads();
+            let mut creation = Box::pin(submit(&host, ONE, create(&new)));
+            let mut duplicate = Box::pin(submit(&host, ONE, create(&cold)));
+            for amount in [500, 600] {
+                assert_eq!(creation.as_mut().now_or_never(), None);
+                assert_eq!(duplicate.as_mut().now_or_never(), None);
+                let bidder = format!("bidder-{amount}");
+                let bid = submit(&host, ONE, command(&live, &bidder, "bid", Action::Bid { amount }));
+                assert_eq!(tokio::time::timeout(Duration::from_secs(30), bid).await, Ok(Ok(())));
+            }
+            // Only the reads that are already queued run, so applying the creation must need none.
+            let held_again = hold_reads();
+            drop(held);
+            assert_eq!(
+                tokio::time::timeout(Duration::from_secs(30), creation).await,
+                Ok(Ok(()))
+            );
+            drop(held_again);
+            assert!(duplicate.await.is_err());
+            close(host).await;
+        });
+}
+
+#[tokio::test]
+async fn an_entry_without_a_prefetch_still_finds_its_cold_auction() {
+    let dir = tempfile::tempdir().unwrap();
+    let host = open(dir.path()).await;
+    let cold = create_merged_auction(&host).await;
+    let local = host.inner.replica(ONE).unwrap();
+    for (auction, reason) in [(cold, Reason::Closed), (lot(ONE, 9), Reason::NotFound)] {
+        let reply = submit_unchecked(local.proposer.as_ref().unwrap(), &auction, "late").await;
+        assert!(
+            matches!(&reply, Reply::Verdict(verdict) if verdict.outcome == Err(reason)),
+            "{reply:?}"
+        );
+        assert_eq!(host.chat_refusal(ONE, &auction).await, reason);
+    }
+    close(host).await;
+}
+
+#[tokio::test]
+async fn the_verifier_finishes_a_pass_in_spite_of_restarts() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut host = open(dir.path()).await;
+    write_records(&host, 0..80).await;
+    persist(&host).await;
+    let mut runs = Vec::new();
+    for _ in 0..3 {
+        close(host).await;
+        host = open(dir.path()).await;
+        runs.push(verify(&host, MIB).await);
+    }
+    assert!(runs[2] < MIB, "the pass has ended: {runs:?}");
+    assert!(
+        runs.iter().sum::<u64>() >= 80 * 32 * 1024,
+        "nothing was skipped: {runs:?}"
+    );
+    assert!(host.damaged_replicas().is_empty());
+    close(host).await;
+}
+
+#[tokio::test]
+async fn the_verifier_repairs_what_it_can_and_reports_the_rest() {
+    for (directory, extension, is_repaired) in [
+        ("snapshots", "snap", true),
+        ("cold", "pack", true),
+        ("cold", "ids", true),
+        ("cold", "cidx", false),
+        ("cold", "cold", false),
+        ("blocks", "pack", false),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut host = open(dir.path()).await;
+        write_records(&host, 0..2).await;
+        let cold = create_merged_auction(&host).await;
+        corrupt(&dir.path().join(directory), extension);
+        verify(&host, u64::MAX).await;
+        assert_eq!(
+            host.damaged_replicas().is_empty(),
+            is_repaired,
+            "{directory}/*.{extension}"
+        );
+        if is_repaired {
+            close(host).await;
+            host = open(dir.path()).await;
+            assert_eq!(host.list_finished(ONE, None, None, 9).await, Ok(vec![cold]));
+        }
+        close(host).await;
+    }
+}
