@@ -158,7 +158,7 @@ impl Archiver {
         }
         let Some(mut writer) = epoch.open_writer(&self.archive).await? else {
             // An empty replica is waiting for its snapshot or its restore, which is no failure.
-            while self.host.pending_changes(shard, 0, 0, 0)?.is_empty() {
+            while self.host.pending_changes(shard, 0, 0, 0).await?.is_empty() {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
             let is_outdated = ReplicaEpoch::of(&self.host, shard) == Some(epoch);

@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 /// Capacity of each queue. It exceeds the proposer's window, so the proposer cannot fill it.
 const PROPOSALS_MAX: usize = 1024;
 /// Maximum uncommitted untimed entries.
-const UNTIMED_WINDOW: usize = 128;
+pub(super) const UNTIMED_WINDOW: usize = 128;
 
 type WriteReceiver = OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>;
 

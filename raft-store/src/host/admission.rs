@@ -107,7 +107,7 @@ impl Host {
     pub fn has_user_data(&self) -> bool {
         self.inner.replicas().iter().any(|local| {
             let state = local.group.replica.state.read();
-            state.shard.count().0 > 0 || state.accounts.iter().next().is_some()
+            state.shard.count().0 > 0 || !state.accounts.is_empty()
         })
     }
 

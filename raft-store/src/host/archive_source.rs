@@ -1,7 +1,11 @@
 //! The archiver's view of local replicas: change notifications, and the auctions to catch up on.
 
 use super::Host;
-use crate::{error::ReadError, state::feed::ChangeTracker};
+use crate::{
+    error::ReadError,
+    state::{feed::ChangeTracker, machine::AppliedReplica},
+    storage::run_blocking,
+};
 use auction::{AuctionId, Phase};
 use marketplace::{account::SellerNames, order::Order};
 use placement::ShardId;
@@ -34,6 +38,26 @@ impl PendingChanges {
     }
 }
 
+/// Those of the first `cold_count` cold auctions whose orders have changed at or after `since_ms`.
+async fn changed_cold_orders(
+    replica: &AppliedReplica,
+    cold_count: u64,
+    since_ms: u64,
+) -> Result<Vec<AuctionId>, ReadError> {
+    if cold_count == 0 {
+        return Ok(Vec::new());
+    }
+    let orders = replica.state.read().orders.clone();
+    let changed = run_blocking(move || orders.changed_since(since_ms)).await;
+    let mut cold = Vec::new();
+    for auction in changed.map_err(|error| replica.read_failed(&error))? {
+        if replica.find_cold(&auction, cold_count).await?.is_some() {
+            cold.push(auction);
+        }
+    }
+    Ok(cold)
+}
+
 impl Host {
     /// Subscribes to changes of a shard's auctions. Returns `None` if this node has no replica.
     #[must_use]
@@ -59,13 +83,15 @@ impl Host {
         matches!(phase, Some(Phase::Live | Phase::Paused))
     }
 
-    /// The sellers' names in each local replica.
+    /// The sellers' names in each local replica. A replica is omitted while they are being loaded, which the first call
+    /// starts.
     #[must_use]
     pub fn seller_names(&self) -> BTreeMap<ShardId, Arc<SellerNames>> {
         let mut names = BTreeMap::new();
         for local in self.inner.replicas() {
-            let state = local.group.replica.state.read();
-            names.insert(local.group.shard, state.accounts.sellers().clone());
+            let replica = &local.group.replica;
+            let read = replica.state.read().accounts.sellers();
+            names.extend(replica.ready_or_load(read).map(|sellers| (local.group.shard, sellers)));
         }
         names
     }
@@ -84,8 +110,9 @@ impl Host {
     /// `epoch`, and all orders as of wall time `at_ms`.
     ///
     /// # Errors
-    /// If this node has no replica of the shard.
-    pub fn pending_changes(
+    /// If this node has no replica of the shard, or cannot read its orders.
+    #[erased::boxed]
+    pub async fn pending_changes(
         &self,
         shard: ShardId,
         epoch: u64,
@@ -97,18 +124,14 @@ impl Host {
         let now = replica.feed.epoch();
         // After an epoch change, start from the beginning.
         let (cold_count, at_ms) = if now == epoch { (cold_count, at_ms) } else { (0, 0) };
-        let state = replica.state.read();
-        let cold = cold_count..state.shard.cold().count;
-        let unfinished = state.shard.unclosed_views().map(|view| view.id);
-        let finished = state.shard.closed_ids(None, usize::MAX);
-        let since = at_ms.saturating_sub(MAX_CLOCK_SKEW_MS);
-        let processed = cold.start.min(cold.end);
-        let changed_orders = state
-            .orders
-            .iter()
-            .filter(|(auction, order)| order.changed_ms >= since && replica.cold.find(auction, processed).is_some())
-            .map(|(auction, _)| auction.clone());
-        let mut auctions: Vec<AuctionId> = unfinished.chain(finished).chain(changed_orders).collect();
+        let (cold, mut auctions) = {
+            let state = replica.state.read();
+            let unfinished = state.shard.unclosed_views().map(|view| view.id);
+            let in_memory: Vec<AuctionId> = unfinished.chain(state.shard.closed_ids(None, usize::MAX)).collect();
+            (cold_count..state.shard.cold().count, in_memory)
+        };
+        let since_ms = at_ms.saturating_sub(MAX_CLOCK_SKEW_MS);
+        auctions.extend(changed_cold_orders(replica, cold.start.min(cold.end), since_ms).await?);
         // A cold auction that is paged in can be listed twice.
         let mut listed = HashSet::new();
         auctions.retain(|auction| listed.insert(auction.clone()));

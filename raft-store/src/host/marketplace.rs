@@ -20,12 +20,20 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
-    record::{DueJobs, KeyScan, RECORDS_VERSION, Record, RecordQuery, RecordReply, RecordRequest, ScanKey},
+    record::{
+        DueJobs, KeyScan, RECORDS_VERSION, Record, RecordQuery, RecordReply, RecordRequest, ScanKey, is_resident,
+    },
     topic::Topic,
 };
 use placement::ShardId;
-use std::{io, sync::Arc};
-use tokio::sync::watch;
+use std::sync::Arc;
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    sync::watch,
+};
+
+/// The longest kind and name of a record. A tree refuses much longer keys, so such a record would fail every merge.
+const RECORD_KEY_BYTES_MAX: usize = 4096;
 
 /// The current term, if this replica leads and has applied all entries of earlier terms.
 fn leader_term(group: &Group) -> Result<u64, ReadError> {
@@ -39,11 +47,25 @@ fn leader_term(group: &Group) -> Result<u64, ReadError> {
 }
 
 /// The order of a sale that no command has touched, if the outbox marker means that none ever will.
-fn final_order(group: &Group, auction: &AuctionId) -> Option<Arc<order::Order>> {
-    let state = group.replica.state.read();
-    let is_final = marketplace::outbox::is_enabled(&state.records) && state.orders.get(auction).is_none();
-    let sale = state.shard.sale(auction).filter(|_| is_final)?;
-    Some(Arc::new(order::Order::from_sale(sale)))
+async fn final_order(group: &Group, auction: &AuctionId) -> Result<Option<Arc<order::Order>>, ReadError> {
+    let frozen_sale = {
+        let state = group.replica.state.read();
+        state
+            .shard
+            .sale(auction)
+            .filter(|_| marketplace::outbox::is_enabled(&state.records))
+    };
+    let Some(sale) = frozen_sale else { return Ok(None) };
+    let is_untouched = group.replica.stored_order(auction).await?.is_none();
+    Ok(is_untouched.then(|| Arc::new(order::Order::from_sale(sale))))
+}
+
+/// Runs disk I/O for a synchronous caller. The other tasks of its worker, bids among them, move to another thread.
+fn block_in_place<T>(read: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(read),
+        _ => read(),
+    }
 }
 
 impl Host {
@@ -62,8 +84,7 @@ impl Host {
             let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
             let group = &local.group;
             read_barrier(group).await?;
-            let state = group.replica.state.read();
-            return Ok(state.accounts.get(&account).cloned().ok_or(AccountError::NotFound));
+            return Ok(group.replica.account(&account).await?.ok_or(AccountError::NotFound));
         }
         let command = AccountCommand {
             account,
@@ -93,16 +114,20 @@ impl Host {
         Ok(local.group.replica.watchers.watch(topic))
     }
 
-    /// The push subscribers that have changed since `after`, for every shard that this node leads.
+    /// The push subscribers that have changed since `after`, for every shard that this node leads. A shard is omitted
+    /// while its subscribers are being loaded, which the first call starts.
     #[must_use]
     pub fn push_changes(&self, after: &PushCursors) -> PushChangesByShard {
         let mut all = PushChangesByShard::new();
         for local in self.inner.replicas() {
-            if let Ok(term) = leader_term(&local.group) {
-                let shard = local.group.shard.0;
-                let state = local.group.replica.state.read();
-                all.insert(shard, state.accounts.push_changes(term, after.get(&shard)));
-            }
+            let replica = &local.group.replica;
+            let Ok(term) = leader_term(&local.group) else {
+                replica.state.read().accounts.unload_subscribers();
+                continue;
+            };
+            let shard = local.group.shard.0;
+            let read = replica.state.read().accounts.push_changes(term, after.get(&shard));
+            all.extend(replica.ready_or_load(read).map(|changes| (shard, changes)));
         }
         all
     }
@@ -175,7 +200,7 @@ impl Host {
     ) -> Result<OrderResult, ReadError> {
         let Some(command) = command else {
             let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
-            if let Some(order) = final_order(&local.group, auction) {
+            if let Some(order) = final_order(&local.group, auction).await? {
                 return Ok(Ok(order));
             }
             read_barrier(&local.group).await?;
@@ -316,6 +341,15 @@ impl Host {
                 self.query_records(&local.group, query).await
             }
             RecordRequest::Commit(commit) => {
+                let key_bytes = commit
+                    .writes
+                    .iter()
+                    .map(|write| write.kind.len() + write.name.len())
+                    .max();
+                if key_bytes > Some(RECORD_KEY_BYTES_MAX) {
+                    tracing::warn!(key_bytes, "commit rejected: a record's kind and name exceed 4 KiB");
+                    return Err(ReadError::Unavailable);
+                }
                 let applied = self.commit_payload(shard, RECORDS_VERSION, Payload::Records(commit));
                 let ApplyResponse::Records { committed } = applied.await? else {
                     return Err(ReadError::Unavailable);
@@ -334,57 +368,44 @@ impl Host {
             return Ok(reply);
         }
         let reply = run_blocking(move || pending.read()).await;
-        reply.map_err(|error| {
-            self.report_failed_read(group, &error);
-            ReadError::Unavailable
-        })
+        reply.map_err(|error| group.replica.read_failed(&error))
     }
 
     /// Reads a page of the keys of a shard that this node leads.
     ///
     /// # Errors
-    /// If this node does not lead the shard, or cannot read its snapshot file.
+    /// If this node does not lead the shard, or cannot read its records.
     #[erased::boxed]
     pub async fn scan_keys(&self, shard: ShardId, scan: KeyScan) -> Result<Vec<ScanKey>, ReadError> {
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
         leader_term(&local.group)?;
         let finish = records::scan_keys(&local.group.replica.state.read(), scan);
-        run_blocking(finish).await.map_err(|error| {
-            self.report_failed_read(&local.group, &error);
-            ReadError::Unavailable
-        })
+        run_blocking(finish)
+            .await
+            .map_err(|error| local.group.replica.read_failed(&error))
     }
 
-    /// A corrupt snapshot file takes its replica offline, so that another one leads and it is rebuilt. A shard's only
-    /// replica keeps serving what it can read.
-    fn report_failed_read(&self, group: &Group, error: &io::Error) {
-        tracing::error!(shard = group.shard.0, %error, "cannot read records from the snapshot file");
-        let map = self.inner.map.borrow().clone();
-        if map.replicas_of(group.shard).len() == 1 {
-            return tracing::error!(
-                shard = group.shard.0,
-                "the shard has no other replica; if the error persists, restore it from a backup"
-            );
-        }
-        group.replica.note_corruption(error);
-        if group.replica.corruption.get().is_some() {
-            self.inner.context.corruptions.send_modify(|count| *count += 1);
-        }
-    }
-
-    /// The records of one kind in the shards that this node leads and can read. It reads the snapshot files that have
-    /// any on the calling thread, so poll only kinds with few records.
+    /// The records of one kind in the shards that this node leads and can read. Unless the kind is resident, the
+    /// calling task waits for the disk, so poll only kinds with few records.
     #[must_use]
     pub fn led_records(&self, kind: &str) -> Vec<Record> {
-        let (mut all, locals) = (Vec::new(), self.inner.replicas());
-        for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
-            let list = records::list_kind(&local.group.replica.state.read(), kind);
-            match list() {
-                Ok(records) => all.extend(records),
-                Err(error) => self.report_failed_read(&local.group, &error),
+        let list_all = || {
+            let mut all = Vec::new();
+            let locals = self.inner.replicas();
+            for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
+                let list = records::list_kind(&local.group.replica.state.read(), kind);
+                match list() {
+                    Ok(records) => all.extend(records),
+                    Err(error) => local.group.replica.report_damage(&error),
+                }
             }
+            all
+        };
+        if is_resident(kind) {
+            list_all()
+        } else {
+            block_in_place(list_all)
         }
-        all
     }
 
     /// Local read of the jobs that are due at `now_ms` in the shards that this node leads, up to `limit` per shard and

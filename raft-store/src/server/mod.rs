@@ -340,6 +340,7 @@ async fn serve(
             check_append(&group, &append)?;
             let append = raft_proto::append_from(append)?;
             group.leader_contact.record(append.vote);
+            group.prefetch_appended(&append.entries);
             let result = raft.append_entries(append).await.map_err(RequestError::raft)?;
             note_leader_contact(&group, &result);
             response::Body::Append(raft_proto::appended_to(&result))

@@ -131,9 +131,11 @@ impl AppliedReplica {
 
     /// Returns the order of a sold auction. `None` if the auction is unsold or unknown.
     pub(crate) async fn order(&self, auction: &AuctionId) -> Result<Option<Arc<Order>>, ReadError> {
+        if let Some(stored) = self.stored_order(auction).await? {
+            return Ok(Some(stored));
+        }
         let in_memory = |state: &ReplicatedState| {
-            let stored = state.orders.get(auction).cloned();
-            let known = stored.or_else(|| state.shard.sale(auction).map(|sale| Arc::new(Order::from_sale(sale))));
+            let known = state.shard.sale(auction).map(|sale| Arc::new(Order::from_sale(sale)));
             known
                 .map(Some)
                 .or_else(|| state.shard.is_in_memory(auction).then_some(None))
@@ -304,7 +306,7 @@ pub(crate) fn cold_dependencies(
             entry.commands.iter().map(|stamped| &stamped.command.auction),
         ),
         // An existing order already has everything that it needs from its auction.
-        Payload::Order(command) if state.orders.get(&command.auction).is_some() => Ok(Vec::new()),
+        Payload::Order(command) if state.orders.is_known_to_exist(&command.auction) => Ok(Vec::new()),
         Payload::Order(command) => cold_numbers(cold, shard, std::iter::once(&command.auction)),
         _ => Ok(Vec::new()),
     }

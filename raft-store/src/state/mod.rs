@@ -21,6 +21,7 @@ pub(crate) mod records;
 pub mod replicated_log;
 pub(crate) mod snapshot;
 pub(crate) mod store;
+pub(crate) mod tables;
 pub(crate) mod term_jumps;
 pub(crate) mod watchers;
 
@@ -67,6 +68,8 @@ pub struct ReplicatedState {
     pub records: RecordTable,
     /// The records, accounts and orders that are paged out.
     pub(crate) trees: View,
+    /// The records of `trees` that pending commits need. They are local to the replica.
+    pub(crate) record_pins: records::RecordPins,
     /// One for each override, oldest first. The digest omits them, because releases before 0.5.0 record none.
     pub(crate) term_jumps: Vec<term_jumps::TermJump>,
 }
@@ -108,6 +111,7 @@ impl ReplicatedState {
             item_media: Galleries::default(),
             records: RecordTable::default(),
             trees: View::default(),
+            record_pins: records::RecordPins::default(),
             term_jumps: Vec::new(),
         }
     }
@@ -138,7 +142,10 @@ impl ReplicatedState {
 
     /// Switches to the trees that include `merged`, and pages those changes out.
     pub(crate) fn finish_merge(&mut self, merged: &Overlays, trees: View) {
-        self.records.finish_merge(merged.records.revision());
+        let revision = merged.records.revision();
+        if let Some(freed) = self.records.finish_merge(revision) {
+            self.record_pins.finish_merge(&freed, revision);
+        }
         self.accounts.finish_merge(&merged.accounts, &trees);
         self.orders.finish_merge(&merged.orders, &trees);
         self.trees = trees;
@@ -180,7 +187,7 @@ impl ReplicatedState {
         }
     }
 
-    /// Applies one payload. The auctions and records that it refers to must be in memory.
+    /// Applies one payload. The auctions, records, accounts and orders that it refers to must be in memory.
     pub fn apply(&mut self, payload: &Payload) -> ApplyResponse {
         match payload {
             Payload::Entry { entry, .. } => {

@@ -163,7 +163,7 @@ async fn cold_auctions_survive_restarts_and_leader_changes() {
     paged_out(&cluster, &[1, 2, 3], 60).await;
     assert_unchanged(&cluster, &known).await;
     assert_final_verdicts(&cluster, &name(7)).await;
-    let pending = host(&cluster, 1).pending_changes(SHARD, 0, 0, 0).unwrap();
+    let pending = host(&cluster, 1).pending_changes(SHARD, 0, 0, 0).await.unwrap();
     assert_eq!(pending.cold, 0..60);
     assert!(pending.auctions.contains(&live) && !pending.auctions.contains(&name(3)));
     let mut paged = host(&cluster, 1).cold_ids(SHARD, 0..25).await.unwrap();

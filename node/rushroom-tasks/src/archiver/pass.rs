@@ -77,7 +77,7 @@ pub(super) trait ShardSource: Send + Sync {
     /// Subscribes to changes. `None` without a local replica.
     fn changes(&self) -> Option<Subscription>;
     /// The auctions that may have changed since a checkpoint.
-    fn pending(&self, since: Checkpoint) -> Result<PendingChanges, ReadError>;
+    async fn pending(&self, since: Checkpoint) -> Result<PendingChanges, ReadError>;
     /// The cold auctions with these numbers.
     async fn cold_ids(&self, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError>;
     /// The feed epoch and the number of cold auctions. `None` without a local replica.
@@ -188,7 +188,7 @@ impl<'a> Pass<'a> {
             self.skipped_record = record;
         }
         let at_ms = self.source.wall_ms();
-        let pending = self.source.pending(since)?;
+        let pending = self.source.pending(since).await?;
         for first in pending.cold.clone().step_by(COLD_IDS_PER_PAGE) {
             let end = pending.cold.end.min(first + COLD_IDS_PER_PAGE as u64);
             let ids = self.source.cold_ids(first..end).await?;

@@ -41,9 +41,10 @@ impl ShardSource for ReplicaSource {
         Some(self.fanout.subscribe(self.host.changes(self.shard)?))
     }
 
-    fn pending(&self, since: Checkpoint) -> Result<PendingChanges, ReadError> {
+    async fn pending(&self, since: Checkpoint) -> Result<PendingChanges, ReadError> {
         self.host
             .pending_changes(self.shard, since.epoch, since.settled, since.at_ms)
+            .await
     }
 
     async fn cold_ids(&self, numbers: Range<u64>) -> Result<Vec<AuctionId>, ReadError> {

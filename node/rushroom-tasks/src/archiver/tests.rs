@@ -37,7 +37,7 @@ impl ShardSource for FakeShard {
         Some(ChangeFanout::default().subscribe(self.feed.changes()))
     }
 
-    fn pending(&self, since: Checkpoint) -> Result<PendingChanges, ReadError> {
+    async fn pending(&self, since: Checkpoint) -> Result<PendingChanges, ReadError> {
         let epoch = self.feed.epoch();
         let done = if since.epoch == epoch { since.settled } else { 0 };
         Ok(PendingChanges {

@@ -2,6 +2,7 @@
 //!
 //! `rounds` decides what goes together and when. This module connects it to a group.
 
+mod prefetch;
 mod rounds;
 #[cfg(test)]
 mod tests;
@@ -25,13 +26,19 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 impl Group {
     /// Like `write_with_timeout`, but a record commit or an account command shares its entry with concurrent ones. It
     /// may then be logged in a later term of this replica, because it does not depend on the leader's state.
+    ///
+    /// The payload is proposed once the records, accounts or orders that it names are in memory.
     pub(crate) async fn write_batched(&self, term: u64, payload: Payload) -> WriteResult {
-        if !payload.is_batchable() || self.lease_keeper.cluster_version.current() < BATCH_VERSION {
-            return self.write_with_timeout(term, payload).await;
-        }
+        let is_batched = payload.is_batchable() && self.lease_keeper.cluster_version.current() >= BATCH_VERSION;
         let written = timeout(WRITE_TIMEOUT, async {
             let _place = self.proposals.untimed_window.acquire().await;
-            self.batcher.write(payload).await
+            let pins = self.prefetch(&payload).await?;
+            let result = match is_batched {
+                true => self.batcher.write(payload).await,
+                false => self.write(term, payload, Vec::new()).await,
+            };
+            pins.release();
+            result
         });
         written.await.unwrap_or(Err(ProposeError::Unknown))
     }

@@ -106,7 +106,7 @@ impl Host {
             }
             let (epoch, applied) = {
                 let state = group.replica.state.read();
-                batch.has_data |= state.shard.count().0 > 0 || state.accounts.iter().next().is_some();
+                batch.has_data |= state.shard.count().0 > 0 || !state.accounts.is_empty();
                 if BackupFence::of(&state).is_some() {
                     continue;
                 }

@@ -11,6 +11,7 @@
 //! The business rules are in `ReplicatedState` and `auction`. `group::compaction` decides when to take a snapshot.
 
 mod snapshots;
+mod table_reads;
 
 use crate::{
     clock::HybridClock,
@@ -23,7 +24,7 @@ use crate::{
         consistency_check::{self, ConsistencyCheck},
         feed::EventFeed,
         lookup::cold_dependencies,
-        records::{self, CommitReads, PagedIn},
+        records::{self, PageIn},
         store::{ReplicaStore, SnapshotData},
         term_jumps::TermJump,
         watchers::Watchers,
@@ -185,7 +186,7 @@ impl StateMachine {
     }
 
     /// Applies an entry. If it refers to auctions or records that are not in memory, changes nothing and returns them.
-    fn apply_one(&self, entry: &LogEntry, records: Option<PagedIn>) -> Result<ApplyResponse, NeedsPageIn> {
+    fn apply_one(&self, entry: &LogEntry) -> Result<ApplyResponse, NeedsPageIn> {
         let LogEntry { log_id, payload } = entry;
         let mut position = self.replica.store.position.lock();
         let response = match payload {
@@ -199,7 +200,7 @@ impl StateMachine {
                 self.replica
                     .captures
                     .before_entry(logged.timestamp(), &self.replica.state);
-                self.apply_payload(log_id.index, logged.payload(), records)?
+                self.apply_payload(log_id.index, logged.payload())?
             }
         };
         if let Some(jump) = position.last_log_id.and_then(|last| TermJump::between(last, *log_id)) {
@@ -218,20 +219,19 @@ impl StateMachine {
         ApplyResponse::Empty
     }
 
-    fn apply_payload(
-        &self,
-        index: u64,
-        payload: &Payload,
-        records: Option<PagedIn>,
-    ) -> Result<ApplyResponse, NeedsPageIn> {
+    fn apply_payload(&self, index: u64, payload: &Payload) -> Result<ApplyResponse, NeedsPageIn> {
         let mut state = self.replica.state.write();
+        // The order comes first, because one that exists does not need its cold auction.
+        if matches!(payload, Payload::Order(command) if !state.orders.is_in_memory(&command.auction)) {
+            return Err(NeedsPageIn::Trees(PageIn::begin(&state, payload)));
+        }
         // The pager takes the same lock, so no auction can be paged out between this check and the apply.
         let cold = cold_dependencies(&self.replica.cold, &state, payload).map_err(NeedsPageIn::Lookups)?;
         if !cold.is_empty() {
             return Err(NeedsPageIn::Auctions(cold));
         }
         let (top, job_writes) = (state.shard.time(), state.records.job_writes());
-        let response = records::apply(&mut state, payload, records).map_err(NeedsPageIn::Records)?;
+        let response = records::apply(&mut state, payload).map_err(NeedsPageIn::Trees)?;
         state.applied = index;
         if state.records.job_writes() != job_writes {
             self.replica.job_written.notify_one();
@@ -274,7 +274,8 @@ enum NeedsPageIn {
     Lookups(Vec<AuctionId>),
     /// Cold auctions, by record number.
     Auctions(Vec<u64>),
-    Records(CommitReads),
+    /// Records, accounts or orders.
+    Trees(PageIn),
 }
 
 /// Starts a span that continues the trace of a command's sender, on whichever replica applies it.
@@ -310,17 +311,15 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
             let index = entry.log_id.index;
-            let (mut paged_in, mut records) = (Vec::new(), None);
+            let mut paged_in = Vec::new();
+            let mut tree_pins = Vec::new();
             let mut lookups = Vec::new();
             let response = loop {
-                match self.apply_one(&entry, records.take()) {
+                match self.apply_one(&entry) {
                     Ok(response) => break response,
-                    Err(NeedsPageIn::Records(reads)) => {
-                        let read = match reads.read_cached() {
-                            Some(cached) => Ok(cached),
-                            None => run_blocking(move || reads.read()).await,
-                        };
-                        records = Some(read.inspect_err(|error| self.replica.note_corruption(error))?);
+                    Err(NeedsPageIn::Trees(page_in)) => {
+                        let read = page_in.finish(&self.replica.state).await;
+                        tree_pins.push(read.inspect_err(|error| self.replica.note_corruption(error))?);
                     }
                     Err(NeedsPageIn::Lookups(auctions)) => lookups.extend(self.replica.pin_lookups(auctions).await?),
                     Err(NeedsPageIn::Auctions(cold)) => {

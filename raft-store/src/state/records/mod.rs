@@ -3,16 +3,16 @@
 //! Each operation copies what it needs under the state lock, and reads the tree without it. The copy pins the tree,
 //! so it stays consistent if a merge finishes meanwhile. A failed read is an error and never an absent record.
 
+mod page_in;
+mod pinned;
 pub(crate) mod stored;
 
+pub(crate) use page_in::{PageIn, apply, apply_blocking};
+pub(crate) use pinned::RecordPins;
+
 use super::ReplicatedState;
-use crate::types::{ApplyResponse, Payload};
-use auction::Id;
 use block_tree::{BlockSource, View};
-use marketplace::{
-    outbox,
-    record::{Change, KeyScan, KeySource, Record, RecordQuery, RecordReply, RecordTable, ScanKey, Selection},
-};
+use marketplace::record::{KeyScan, KeySource, Record, RecordQuery, RecordReply, RecordTable, ScanKey, Selection};
 use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 use stored::RecordReader;
 
@@ -110,102 +110,6 @@ impl PendingQuery {
         let page = RecordReply::page(records.filter(|record| !self.superseded.contains(&record.name)), limit);
         failure.map_or(Ok(page), Err)
     }
-}
-
-/// The records that a commit needs from the tree.
-pub(crate) struct CommitReads {
-    trees: View,
-    /// Kinds, partitions and names. Without a name, all the partition's records of that kind.
-    keys: BTreeSet<(String, Id, Option<String>)>,
-}
-
-/// The result of `CommitReads`.
-pub(crate) struct PagedIn {
-    trees: View,
-    records: Vec<Record>,
-}
-
-impl CommitReads {
-    /// Blocks.
-    pub(crate) fn read(self) -> io::Result<PagedIn> {
-        self.read_from(BlockSource::CacheOrFile)
-    }
-
-    /// Like `read`, if the cache has all the blocks. Does no I/O.
-    pub(crate) fn read_cached(&self) -> Option<PagedIn> {
-        self.read_from(BlockSource::Cache).ok()
-    }
-
-    fn read_from(&self, source: BlockSource) -> io::Result<PagedIn> {
-        let (mut reader, mut records) = (RecordReader::new(&self.trees, source), Vec::new());
-        for (kind, partition, name) in &self.keys {
-            if let Some(name) = name {
-                records.extend(reader.find((kind.as_str(), partition.as_str(), name.as_str()))?);
-                continue;
-            }
-            for position in reader.of_partition(kind, partition)? {
-                records.push(reader.get(position)?);
-            }
-        }
-        let trees = self.trees.clone();
-        Ok(PagedIn { trees, records })
-    }
-}
-
-/// Applies a payload, or changes nothing and returns the reads whose result it needs as `paged_in`.
-pub(crate) fn apply(
-    state: &mut ReplicatedState,
-    payload: &Payload,
-    paged_in: Option<PagedIn>,
-) -> Result<ApplyResponse, CommitReads> {
-    let trees = &state.trees;
-    // A merge that finished during the reads has paged out more records.
-    if let Some(paged_in) = paged_in.filter(|paged_in| paged_in.trees.is_same(trees)) {
-        return Ok(apply_paged_in(state, payload, &paged_in.records));
-    }
-    let mut keys = BTreeSet::new();
-    for part in payload.parts() {
-        let Payload::Records(commit) = part else { continue };
-        for write in state.records.writes_to_page_in(commit) {
-            let name = (write.change != Change::Clear).then_some(write.name.as_str());
-            let (kind, partition) = write.target(&commit.partition);
-            if stored::may_contain(trees, kind, &partition, name) {
-                keys.insert((kind.to_owned(), partition, name.map(String::from)));
-            }
-        }
-    }
-    if keys.is_empty() {
-        return Ok(state.apply(payload));
-    }
-    let trees = trees.clone();
-    Err(CommitReads { trees, keys })
-}
-
-/// `with_paged_in` leaves out the records that an earlier part of a batch has replaced.
-fn apply_paged_in(state: &mut ReplicatedState, payload: &Payload, stored: &[Record]) -> ApplyResponse {
-    match payload {
-        Payload::Batch(parts) => {
-            ApplyResponse::Batch(parts.iter().map(|part| apply_paged_in(state, part, stored)).collect())
-        }
-        Payload::Records(commit) => {
-            let targets = commit.writes.iter().map(|write| write.target(&commit.partition));
-            let partitions: BTreeSet<Id> = targets.map(|(_, partition)| partition).collect();
-            let own = stored.iter().filter(|record| partitions.contains(&record.partition));
-            let apply = |records: &mut RecordTable| outbox::apply_commit(records, commit);
-            let committed = state.records.with_paged_in(own.cloned().collect(), apply);
-            ApplyResponse::Records { committed }
-        }
-        _ => state.apply(payload),
-    }
-}
-
-/// Applies a payload to a state that no replica shares, reading the records that it needs. Blocks.
-pub(crate) fn apply_blocking(state: &mut ReplicatedState, payload: &Payload) -> io::Result<()> {
-    let mut paged_in = None;
-    while let Err(reads) = apply(state, payload, paged_in.take()) {
-        paged_in = Some(reads.read()?);
-    }
-    Ok(())
 }
 
 /// Passes the records of `table`, and its current ones at `positions` of the tree, to `visit` in key order. Blocks.

@@ -57,6 +57,7 @@ pub(super) fn from_proto(proto: log_pb::State, limits: RejectionLimits) -> io::R
         orders: PagedOrders::from_snapshot(decode_all(proto.orders).map_err(malformed)?),
         records: RecordTable::from_snapshot(proto.record_revision, decode_all(proto.records).map_err(malformed)?),
         trees: View::default(),
+        record_pins: Default::default(),
         term_jumps: proto.term_jumps.into_iter().map(TermJump::from_proto).collect(),
         item_media: Galleries::from_snapshot(decode_all(proto.galleries).map_err(malformed)?),
     })

@@ -164,6 +164,7 @@ impl StateSnapshot {
             item_media: self.item_media,
             records: self.records,
             trees: self.trees,
+            record_pins: Default::default(),
             term_jumps: self.term_jumps,
         })
     }

@@ -172,17 +172,12 @@ impl PagedAccounts {
         self.sellers.read(&self.seller_tree, self.all.overlay(), Arc::clone)
     }
 
-    /// Whether the account, or its absence, is known without a read.
-    pub(crate) fn is_in_memory(&self, id: &Id) -> bool {
-        self.all.is_in_memory(id)
-    }
-
     pub(crate) fn pin(&self, id: &Id) -> PinnedEntry<Account> {
         self.all.pin(id)
     }
 
     /// # Panics
-    /// If the account is not in memory.
+    /// If the account is paged out and not pinned.
     pub(crate) fn apply(&mut self, command: &AccountCommand) -> AccountResult {
         self.all.update(&command.account, |stored| {
             let result = command.apply_to(stored);

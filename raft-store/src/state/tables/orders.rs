@@ -151,7 +151,7 @@ impl PagedOrders {
     /// `sale_of` supplies the sale if the order is not stored yet.
     ///
     /// # Panics
-    /// If the order is not in memory.
+    /// If the order is paged out and not pinned.
     pub(crate) fn apply(
         &mut self,
         command: &OrderCommand,

@@ -92,6 +92,10 @@ pub(crate) struct PinnedEntry<V> {
 }
 
 impl<V: TreeValue> PinnedEntry<V> {
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.unread.is_none()
+    }
+
     pub(crate) fn load(&mut self, source: BlockSource) -> io::Result<()> {
         if let Some(tree) = &self.unread {
             // A value that was written since the pin is newer than the tree's.
