@@ -267,7 +267,9 @@ pub(crate) async fn resume_written_replica(
         }
         Ok(())
     })
-    .await
+    .await?;
+    // A repeated restore rewrites the packs, and may have been interrupted too.
+    verify_blocks(context, shard, replica.0, None).await
 }
 
 /// The old cold files are the last copy of lost auctions, and the new replica would delete them when it opens.

@@ -13,7 +13,9 @@
 //! `ReplicaCreated` starts and ends within one poll, so it is produced from `SnapshotInstalled` by renaming the
 //! snapshot back.
 
+use super::trees;
 use crate::common::{TestCluster, bid, open_auction};
+use marketplace::record::Change;
 use placement::ShardId;
 use raft_store::{ReadConsistency, RestoreSource};
 use std::{
@@ -43,6 +45,7 @@ const STEPS: [RecoveryStep; 5] = [
 ];
 /// The node on which the shard is recovered.
 const NODE: u64 = 2;
+const RECORD: [&str; 3] = ["note", "lamp", ""];
 
 /// Polls `call` until `reached`, and drops it there.
 async fn until<F: Future>(call: F, mut reached: impl FnMut() -> bool) -> Option<F::Output> {
@@ -119,8 +122,21 @@ async fn recover_up_to(cluster: &TestCluster, shard: ShardId, source: RestoreSou
 }
 
 async fn each_step(survivor: bool) {
-    let mut cluster = TestCluster::start_three(2).await;
+    let cluster = TestCluster::start_three(2).await;
     let (shard, lamp) = open_auction(&cluster, "lamp", 3_600_000).await;
+    // A first restore moves the record into a tree, so that every later step has packs to keep.
+    let host = cluster.running[&cluster.leader_of(shard).unwrap()].host.clone();
+    trees::write(&host, shard, RECORD, Change::Put(b"kept"[..].into())).await;
+    let backup = trees::backup_of(&host, shard).await;
+    host.recover_shard(shard, backup, "test", Some("a drill"))
+        .await
+        .unwrap();
+    drop(host);
+    cluster.wait_for_three_replicas(shard).await;
+    each_step_of(cluster, shard, lamp, survivor).await;
+}
+
+async fn each_step_of(mut cluster: TestCluster, shard: ShardId, lamp: auction::AuctionId, survivor: bool) {
     let mut bids = 0;
     for step in STEPS {
         assert_eq!(
@@ -178,6 +194,8 @@ async fn each_step(survivor: bool) {
             .await
             .unwrap();
         assert_eq!(view.bids, bids, "{step:?}: acknowledged events survive");
+        let record = trees::read(&cluster.running[&leader].host, shard, RECORD).await;
+        assert_eq!(&*record.value, b"kept", "{step:?}");
     }
 }
 

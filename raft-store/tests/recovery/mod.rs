@@ -5,3 +5,4 @@ pub(crate) mod crash_steps;
 pub(crate) mod log_backup;
 pub(crate) mod restore;
 pub(crate) mod site_rollback;
+mod trees;
