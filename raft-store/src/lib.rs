@@ -56,6 +56,7 @@ pub use host::{
 pub use rebalance::rpc::{MovesService, request_rejoin};
 pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};
 pub use recovery::backup_file::{BackupFile, IncomingBackup};
+pub use recovery::checkpoint::{Checkpoint, CheckpointBlock, ROOT_LEVEL, SharedBlock, TableCheck};
 pub use recovery::replay::ShardReplay;
 pub use server::RaftService;
 pub use state::backlog_audit::EpochBacklog;

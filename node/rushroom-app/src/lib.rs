@@ -112,7 +112,11 @@ pub async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQueue>, w
     let (exit_marker, last_exit) = ExitMarker::begin(&config.node_dir);
     metrics::last_exit(last_exit);
     permissions::restrict_data_directory(&config);
-    node.settings.set_secrets(&secrets::load(&config)?);
+    let secrets = secrets::load(&config)?;
+    node.settings.set_secrets(&secrets);
+    if let Some(location) = &backup {
+        location.set_secret(secrets[0].0);
+    }
     let targets = ReloadTargets {
         backup,
         certificates: certificates.clone(),

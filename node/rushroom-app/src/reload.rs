@@ -147,6 +147,9 @@ impl Reloader {
             let secrets = secrets::load(&config)?;
             edge.replace_secrets(&secrets);
             settings.set_secrets(&secrets);
+            if let Some(location) = &self.targets.backup {
+                location.set_secret(secrets[0].0);
+            }
             tracing::info!(accepted = secrets.len(), "reloaded the cluster secrets");
         }
         if !update.needs_restart.is_empty() {

@@ -169,7 +169,7 @@ keys! {
     backup_recipients: String = "backup.recipients", "", "", "The age public keys (age1…) to encrypt the continuous backup to, separated by commas. Any one of their secret keys can restore it. Empty: not encrypted.";
     backup_recordings: bool = "backup.recordings", "false", "", "Include recordings in continuous and manual backups. Item images and videos are always included.";
     backup_interval_ms: u64 = "backup.interval_ms", "2000", "ms", "How often each shard node uploads its new log entries. A restore loses about this much, plus the upload time.";
-    backup_snapshot_interval_s: u64 = "backup.snapshot_interval_s", "21600", "s", "How often each shard is uploaded in full. A restore replays at most this much log.";
+    backup_snapshot_interval_s: u64 = "backup.snapshot_interval_s", "21600", "s", "How often a snapshot of each shard is uploaded. A restore replays at most this much log.";
     backup_retention_s: u64 = "backup.retention_s", "604800", "s", "How far back the continuous backup can be restored. Older snapshots and log segments are deleted.";
     turn_urls: IceServers = "turn.urls", "", "", "STUN and TURN servers offered to browsers, such as turn:turn.example.com:3478?transport=tcp. Empty: none.";
     turn_secret: String = "turn.secret" [Sensitive], "", "", "Secret shared with the TURN servers (coturn: static-auth-secret), from which temporary credentials are derived.";

@@ -82,6 +82,27 @@ pub fn has_free_space(dir: &std::path::Path, free: u64, more: u64) -> std::io::R
     Ok(space.f_bavail.saturating_mul(space.f_frsize) >= free.saturating_add(more))
 }
 
+/// The free space that a backup must leave in its directory.
+#[derive(Clone, Default)]
+pub struct SpaceReserve {
+    /// `None` for a bucket.
+    pub directory: Option<std::path::PathBuf>,
+    pub bytes: u64,
+}
+
+impl SpaceReserve {
+    /// Fails if writing `more` bytes would use the reserve. Blocks.
+    pub fn check(&self, more: u64) -> std::io::Result<()> {
+        // If the directory is missing, the upload creates it or reports the error.
+        let has_space = |directory| has_free_space(directory, self.bytes, more).unwrap_or(true);
+        if self.directory.as_deref().is_none_or(has_space) {
+            return Ok(());
+        }
+        let message = format!("the backup directory would have less than {} bytes free", self.bytes);
+        Err(std::io::Error::new(std::io::ErrorKind::StorageFull, message))
+    }
+}
+
 /// Opens the store for item media. With S3, browsers can upload chunks directly to the bucket. `shared` means that all
 /// nodes use this location, and `free` is the free space that uploads must leave on a local disk.
 pub fn open_item_media(

@@ -1,7 +1,7 @@
 //! Sends a bucket each kind of request that backup and restore send, for `rushroom doctor`.
 
 use crate::backup::BackupStore;
-use crate::backup::continuous::CONTINUOUS;
+use crate::backup::continuous::{BLOCKS, CONTINUOUS};
 use crate::media_backup::Collection;
 use anyhow::{Context as _, Result, ensure};
 use futures_util::TryStreamExt as _;
@@ -15,7 +15,7 @@ impl BackupStore {
     /// key may not delete. The test objects stay there, under a name that all readers ignore.
     #[erased::boxed]
     pub async fn probe(&self, collections: &[Collection], nonce: u64) -> Result<Vec<&'static str>> {
-        let (mut directories, mut undeletable) = (vec![CONTINUOUS], Vec::new());
+        let (mut directories, mut undeletable) = (vec![CONTINUOUS, BLOCKS], Vec::new());
         directories.extend(collections.iter().copied().map(Collection::directory));
         for directory in directories {
             let root = self.path(&format!("{directory}/.doctor-{nonce:016x}"));

@@ -81,7 +81,7 @@ async fn doctor_sends_the_backups_requests_with_the_backups_key() {
         (
             &[Delete],
             "backup.recordings=true",
-            "may not delete in continuous/, media/, recordings/",
+            "may not delete in continuous/, blocks/, media/, recordings/",
         ),
         (&[List], "backup.region=", "in continuous/: cannot list"),
         (&[], "backup.secret_access_key=wrong", "in continuous/: cannot write"),

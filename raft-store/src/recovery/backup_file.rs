@@ -79,6 +79,20 @@ impl BackupFile {
         BackupFile::from_file(Arc::new(file))
     }
 
+    /// Like `write`, but falls back to the system's temporary directory, because a full or read-only data disk is a
+    /// reason to take a backup.
+    pub(crate) fn write_anywhere(
+        scratch: &ScratchDir,
+        body: impl Fn(&mut dyn Write) -> io::Result<()>,
+    ) -> io::Result<BackupFile> {
+        match BackupFile::write(scratch, &body) {
+            Err(error) if error.kind() != io::ErrorKind::InvalidData => {
+                BackupFile::write(&ScratchDir::system(), &body).map_err(|_| error)
+            }
+            written => written,
+        }
+    }
+
     /// The total size of `chunks`.
     #[must_use]
     pub fn size(&self) -> u64 {

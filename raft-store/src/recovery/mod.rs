@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod backup_file;
+pub mod checkpoint;
 pub(crate) mod force_new_group;
 pub mod pause;
 pub mod replay;

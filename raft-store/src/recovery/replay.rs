@@ -64,7 +64,7 @@ impl StagedAuctions {
         self.store.append(auction)
     }
 
-    fn check_absent(&self, auction: &AuctionId) -> io::Result<()> {
+    pub(super) fn check_absent(&self, auction: &AuctionId) -> io::Result<()> {
         match self.store.find(auction, u64::MAX)? {
             Some(_) => Err(malformed(format_args!("auction {auction} occurs twice"))),
             None => Ok(()),

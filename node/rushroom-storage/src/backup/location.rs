@@ -12,6 +12,7 @@ pub struct BackupLocation {
     /// `None` for a directory.
     bucket: Option<Arc<Bucket>>,
     endpoint: watch::Sender<String>,
+    secret: watch::Sender<Option<[u8; 32]>>,
 }
 
 impl BackupLocation {
@@ -22,7 +23,21 @@ impl BackupLocation {
             false => Some(Arc::new(Bucket::new(settings.builder(parse_bucket(url)?.0))?)),
         };
         let (url, endpoint) = (url.to_owned(), watch::Sender::new(settings.endpoint.clone()));
-        Ok(BackupLocation { url, bucket, endpoint })
+        Ok(BackupLocation {
+            url,
+            bucket,
+            endpoint,
+            secret: watch::Sender::new(None),
+        })
+    }
+
+    /// Sets the cluster's secret, from which the names of blocks are derived. Checkpoints wait for the first call.
+    pub fn set_secret(&self, secret: [u8; 32]) {
+        self.secret.send_replace(Some(secret));
+    }
+
+    pub fn secret(&self) -> watch::Receiver<Option<[u8; 32]>> {
+        self.secret.subscribe()
     }
 
     pub fn url(&self) -> &str {

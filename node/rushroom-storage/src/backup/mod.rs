@@ -43,11 +43,13 @@ pub use store::{BackupEntry, BackupStore};
 use crate::location::OpenError;
 
 /// The formats of a shard's backup, of a whole cluster's, and of a continuous backup's log.
-pub const FORMATS: [&str; 6] = [
+pub const FORMATS: [&str; 8] = [
     manifest::FORMAT,
     manifest::ENCRYPTED_FORMAT,
     manifest::COMPRESSED_FORMAT,
     manifest::COMPRESSED_ENCRYPTED_FORMAT,
+    manifest::CHECKPOINT_FORMAT,
+    manifest::ENCRYPTED_CHECKPOINT_FORMAT,
     cluster::FORMAT,
     continuous::SEGMENT_FORMAT,
 ];

@@ -1,6 +1,6 @@
 //! Writes, lists, reads and verifies the backups in one object store location.
 
-use super::manifest::{MAX_MANIFEST_BYTES, format_of, sha256};
+use super::manifest::{MAX_MANIFEST_BYTES, backup_name, format_of, sha256};
 use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, Identities, Recipients, cluster, run_blocking};
 use crate::location;
 use bytes::Bytes;
@@ -92,8 +92,20 @@ impl BackupStore {
         body: &BackupFile,
         taken_ms: u64,
     ) -> Result<(String, BackupManifest), BackupError> {
-        let name = format!("shard-{shard:04}/{taken_ms:018}-{:020}", summary.index);
-        let dir = self.path(&name);
+        let manifest = self.put_parts(shard, shards, summary, body, taken_ms).await?;
+        Ok((manifest.name(), self.put_manifest(manifest).await?))
+    }
+
+    /// Returns the manifest that would commit the parts.
+    pub(super) async fn put_parts(
+        &self,
+        shard: u32,
+        shards: u32,
+        summary: &VerifiedBackup,
+        body: &BackupFile,
+        taken_ms: u64,
+    ) -> Result<BackupManifest, BackupError> {
+        let dir = self.path(&backup_name(shard, taken_ms, summary.index));
         let (mut parts, mut chunks) = (Vec::new(), body.chunks(self.part_bytes));
         while let Some(chunk) = chunks.try_next().await? {
             let recipients = self.recipients.clone();
@@ -108,7 +120,7 @@ impl BackupStore {
             self.store.put(&path, PutPayload::from_bytes(chunk)).await?;
             parts.push(part);
         }
-        let manifest = BackupManifest {
+        Ok(BackupManifest {
             format: format_of(body.is_compressed(), !self.recipients.is_empty()).into(),
             shard,
             shards,
@@ -120,13 +132,17 @@ impl BackupStore {
             taken_ms,
             bytes: parts.iter().map(|part| part.bytes).sum(),
             parts,
+            checkpoint: None,
             seal: String::new(),
-        };
+        })
+    }
+
+    pub(super) async fn put_manifest(&self, manifest: BackupManifest) -> Result<BackupManifest, BackupError> {
         let (manifest, bytes) = manifest.encode()?;
         let only_new = PutOptions::from(PutMode::Create);
-        let path = dir.join(MANIFEST);
+        let path = self.path(&manifest.name()).join(MANIFEST);
         self.store.put_opts(&path, PutPayload::from(bytes), only_new).await?;
-        Ok((name, manifest))
+        Ok(manifest)
     }
 
     /// Deletes objects in any order, in bulk where the store can. Those that are already gone are no error.
@@ -238,10 +254,7 @@ impl BackupStore {
             other => other,
         };
         let manifest = BackupManifest::decode(&bytes).map_err(in_name)?;
-        let own = format!(
-            "shard-{:04}/{:018}-{:020}",
-            manifest.shard, manifest.taken_ms, manifest.index
-        );
+        let own = manifest.name();
         if own != name {
             return Err(BackupError::Corrupt(format!("{name}: its manifest belongs to {own}")));
         }
@@ -263,7 +276,7 @@ impl BackupStore {
     }
 
     /// Downloads and decrypts a backup to a temporary file, and verifies its checksums.
-    async fn download(&self, name: &str) -> Result<(BackupManifest, BackupFile), BackupError> {
+    pub(super) async fn download(&self, name: &str) -> Result<(BackupManifest, BackupFile), BackupError> {
         let manifest = self.manifest(name).await?;
         let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
         let dir = self.path(name);
@@ -300,29 +313,7 @@ impl BackupStore {
     #[erased::boxed]
     pub async fn read(&self, name: &str) -> Result<(BackupManifest, VerifiedBackup, ShardReplay), BackupError> {
         let (manifest, body) = self.download(name).await?;
-        let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
-        let opened = run_blocking(move || Ok(ShardReplay::open(&body, &ScratchDir::system()))).await?;
-        let (summary, state) = opened
-            .map_err(|error| BackupError::from_replay(format!("{name}: its state failed verification"), error))?;
-        let declared = (
-            manifest.index,
-            manifest.top,
-            manifest.auctions,
-            manifest.events,
-            manifest.digest.clone(),
-        );
-        let actual = (
-            summary.index,
-            summary.top,
-            summary.auctions,
-            summary.events,
-            hex::encode(summary.digest),
-        );
-        if declared != actual {
-            return Err(corrupt(format!(
-                "the manifest declares {declared:?}, but the data has {actual:?}"
-            )));
-        }
+        let (summary, state) = manifest.open(body).await?;
         Ok((manifest, summary, state))
     }
 }

@@ -1,13 +1,13 @@
 //! The state that the loops of continuous backup share, and the status that they publish.
 
 use super::schedule::{self, Schedule};
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, anyhow};
 use parking_lot::Mutex;
 use placement::ShardId;
 use raft_store::Host;
 use rushroom_storage::backup::continuous::SnapshotName;
 use rushroom_storage::backup::{BackupError, BackupStatus};
-use rushroom_storage::location;
+use rushroom_storage::location::SpaceReserve;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -26,6 +26,8 @@ pub(super) struct BackupSettings {
     pub(super) is_encrypted: bool,
     /// A directory must keep this much free space, because it may share its disk with the WAL.
     pub(super) min_free_bytes: u64,
+    /// The cluster's secret, once the node has loaded it.
+    pub(super) secret: watch::Receiver<Option<[u8; 32]>>,
 }
 
 /// What a node has learned in the current session.
@@ -125,17 +127,18 @@ impl BackupContext {
     }
 
     pub(super) async fn check_free_space(&self, more: u64) -> Result<()> {
-        let Some(directory) = self.directory().map(std::path::PathBuf::from) else {
-            return Ok(());
-        };
-        let min_free = self.settings.min_free_bytes;
-        let has_space = tokio::task::spawn_blocking(move || location::has_free_space(&directory, min_free, more));
-        // If the directory is missing, the upload creates it or reports the error.
-        ensure!(
-            has_space.await?.unwrap_or(true),
-            "the backup directory would have less than {min_free} bytes free"
-        );
+        let reserve = self.reserve();
+        if reserve.directory.is_some() {
+            tokio::task::spawn_blocking(move || reserve.check(more)).await??;
+        }
         Ok(())
+    }
+
+    pub(super) fn reserve(&self) -> SpaceReserve {
+        SpaceReserve {
+            directory: self.directory().map(Into::into),
+            bytes: self.settings.min_free_bytes,
+        }
     }
 
     pub(super) fn shard_count(&self) -> u32 {

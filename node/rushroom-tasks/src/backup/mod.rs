@@ -3,7 +3,7 @@
 //! ```text
 //!   session:    join the cluster's, or compare the store with the log and begin one --> run both loops until it ends
 //!   shipper:    audit the store now and then --> Host::collect_log --> one segment --> Host::log_stored
-//!   snapshots:  list them --> the leader of shard 0 applies retention --> upload those that are due
+//!   snapshots:  list them --> the leader of shard 0 applies retention --> `uploader` stores those that are due
 //! ```
 //!
 //! Neither loop is on the path of a command, and neither queues anything. Entries that are not uploaded stay in the Raft
@@ -16,6 +16,7 @@ mod shipper;
 mod snapshots;
 #[cfg(test)]
 mod tests;
+mod uploader;
 
 use anyhow::{Result, anyhow};
 use context::{BackupContext, BackupSettings, Work};
@@ -48,6 +49,7 @@ pub fn start(
         },
         is_encrypted: !recipients.trim().is_empty(),
         min_free_bytes: config.log_low_water_bytes.saturating_mul(2),
+        secret: location.secret(),
     };
     let (backup, status) = BackupContext::new(host.clone(), settings);
     tasks.spawn_boxed(crate::run_state::check_for_rollback(host.clone()));

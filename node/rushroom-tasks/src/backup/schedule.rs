@@ -14,8 +14,10 @@ const MAX_FUTURE_MS: u64 = 60_000;
 const MAX_STEP_BACK_MS: u64 = 4_000;
 /// Well below the age of 30 s at which a backup is stale.
 const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(16);
-/// S3 lists 1,000 objects per request, and a small snapshot has two.
-const SNAPSHOTS_PER_PAGE: usize = 500;
+/// How long a node waits before it repeats a request that the store has denied.
+pub(super) const DENIED_BACKOFF: Duration = Duration::from_secs(86_400);
+/// S3 lists 1,000 objects per request, and a checkpoint has three.
+const SNAPSHOTS_PER_PAGE: usize = 333;
 
 /// The settings that time the backup. The other periods are multiples of `interval`.
 #[derive(Clone, Copy)]

@@ -1,8 +1,9 @@
 //! Uploads the snapshots that are due during one session, and applies retention.
 
 use super::context::{BackupContext, Work};
-use super::schedule::{self, has_clock_gone_back};
-use anyhow::{Result, bail};
+use super::schedule::{self, DENIED_BACKOFF};
+use super::uploader::SnapshotUploader;
+use anyhow::Result;
 use placement::ShardId;
 use raft_store::BackupSession;
 use rushroom_storage::backup::continuous::ContinuousStore;
@@ -12,14 +13,13 @@ use tokio::time::{Instant, sleep};
 
 /// The longest wait after a failure.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
-/// How long retention waits after the store has denied a delete.
-const DENIED_BACKOFF: Duration = Duration::from_secs(86_400);
 
 pub(super) struct SnapshotKeeper<'a> {
     backup: &'a BackupContext,
     location: &'a BackupStore,
     store: ContinuousStore,
     session: BackupSession,
+    uploader: SnapshotUploader<'a>,
     listed_at: Option<Instant>,
     /// When a listing last showed a new snapshot.
     grown_at: Instant,
@@ -38,6 +38,7 @@ impl<'a> SnapshotKeeper<'a> {
             location,
             store,
             session,
+            uploader: SnapshotUploader::new(backup),
             listed_at: None,
             grown_at: Instant::now(),
             // A clone must find out that it is one before it deletes anything.
@@ -68,7 +69,7 @@ impl<'a> SnapshotKeeper<'a> {
             }
             let result = self.upload_due().await;
             has_failed = result.is_err();
-            // Each attempt encodes a whole shard.
+            // Each attempt may encode a whole shard.
             pause = if has_failed {
                 MAX_BACKOFF.min(pause * 2)
             } else {
@@ -120,60 +121,32 @@ impl<'a> SnapshotKeeper<'a> {
 
     async fn upload_due(&mut self) -> Result<()> {
         self.list().await?;
-        let (due, mut result) = (self.due(), Ok(()));
-        for shard in &due {
-            match self.upload(*shard).await {
-                Err(error) if error.is::<BackupError>() => return Err(error),
-                // A shard that cannot be read must not keep the others from their snapshots.
-                uploaded => result = result.and(uploaded),
-            }
+        let due = self.due();
+        if due.is_empty() {
+            return Ok(());
         }
-        if !due.is_empty() {
-            self.list().await?;
-        }
-        result
+        let result = Box::pin(self.uploader.upload_all(&self.store, &due)).await;
+        let listed = self.list().await;
+        result.and(listed.map_err(Into::into))
     }
 
     async fn list(&mut self) -> Result<(), BackupError> {
-        let listed = self.store.usable_snapshots().await?;
+        let snapshots = self.store.anchored_snapshots().await?;
         let mut view = self.backup.view.lock();
+        let is_news = |name| self.listed_at.is_none() || view.snapshots.binary_search(name).is_ok();
+        if snapshots.unanchored.iter().any(is_news) {
+            tracing::error!(
+                snapshots = snapshots.unanchored.len(),
+                "the backup store has lost objects in blocks/, so these snapshots are replaced by full uploads. Check \
+                 the bucket's lifecycle rules, and run `admin backup verify`"
+            );
+            self.backup.status.send_modify(|status| status.failures += 1);
+        }
+        let listed = snapshots.intact;
         if listed.iter().any(|name| view.snapshots.binary_search(name).is_err()) {
             self.grown_at = Instant::now();
         }
         (view.snapshots, self.listed_at) = (listed, Some(Instant::now()));
-        Ok(())
-    }
-
-    async fn upload(&self, shard: ShardId) -> Result<()> {
-        let backup = self.backup;
-        backup.check_free_space(0).await?;
-        let stored_ms = backup
-            .host
-            .backup_positions()
-            .get(&shard)
-            .map_or(0, |stored| stored.resolved_ms);
-        let (taken_ms, snapshot) = match backup.host.timestamped_backup(shard).await {
-            Ok(taken) => taken,
-            // The next leader takes it.
-            Err(raft_store::BackupError::Read(_)) => return Ok(()),
-            Err(error) => bail!("cannot take a snapshot of shard {}: {error}", shard.0),
-        };
-        // Under that name it would pass for an earlier state.
-        if has_clock_gone_back(stored_ms, taken_ms) {
-            bail!(
-                "cannot take a snapshot of shard {}: the wall clock has gone back",
-                shard.0
-            );
-        }
-        {
-            let mut view = backup.view.lock();
-            view.latest_taken_ms = view.latest_taken_ms.max(taken_ms);
-        }
-        backup.check_free_space(snapshot.1.size()).await?;
-        let stored = self
-            .store
-            .put_snapshot(shard, backup.shard_count(), taken_ms, &snapshot);
-        backup.count_uploaded(stored.await?);
         Ok(())
     }
 

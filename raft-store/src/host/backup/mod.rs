@@ -24,6 +24,7 @@ use crate::{
     recovery::{
         backup::{BackupError, VerifiedBackup, verify_backup},
         backup_file::BackupFile,
+        checkpoint::{Checkpoint, DamageReporter},
     },
     state::snapshot::StateSnapshot,
     storage::{compression::COMPRESSION_VERSION, run_blocking, scratch::ScratchDir},
@@ -57,6 +58,27 @@ impl Host {
         Ok((taken_ms, self.encode_backup(&group, Arc::new(captured)).await?))
     }
 
+    /// Like `timestamped_backup`, but leaves the paged-out data on disk until the caller reads its blocks.
+    ///
+    /// # Errors
+    /// See `backup`.
+    #[erased::boxed]
+    pub async fn checkpoint(&self, shard: ShardId) -> Result<Checkpoint, BackupError> {
+        let group = self.group(shard).ok_or(ReadError::NoLocalReplica)?;
+        // The merge keeps erased values out of the checkpoint's trees.
+        group.merged_snapshot().await.map_err(classify)?;
+        // Readers find the log after a checkpoint by its time, so the copy must not precede a slow merge.
+        confirm_leadership(&group).await?;
+        let captured = StateSnapshot::capture(&group.replica.state.read());
+        let taken_ms = self.timestamp_us().div_ceil(1_000);
+        let scratch = self.scratch_dir();
+        let cold = group.replica.cold.clone();
+        let replica = group.replica.clone();
+        let report_damage: DamageReporter = Arc::new(move |error| replica.report_damage(error));
+        let made = run_blocking(move || Checkpoint::new(taken_ms, &captured, cold, &scratch, &report_damage));
+        made.await.map_err(classify)
+    }
+
     /// Where this node keeps a backup that it is sending or receiving.
     #[must_use]
     pub fn scratch_dir(&self) -> ScratchDir {
@@ -72,25 +94,22 @@ impl Host {
         let (cold, scratch) = (group.replica.cold.clone(), self.scratch_dir());
         let made = run_blocking(move || {
             let body = |out: &mut dyn io::Write| StateSnapshot::clone(&captured).write_with_cold(&cold, out);
-            let backup = match BackupFile::write(&scratch, body) {
-                // A full or read-only data disk is a reason to take a backup.
-                Err(error) if error.kind() != io::ErrorKind::InvalidData => {
-                    BackupFile::write(&ScratchDir::system(), body).map_err(|_| error)?
-                }
-                written => written?,
-            };
+            let backup = BackupFile::write_anywhere(&scratch, body)?;
             drop(captured);
             Ok((verify_backup(&backup)?, backup))
         });
-        let failed = |error: io::Error| match error.kind() {
-            io::ErrorKind::InvalidData => BackupError::Invalid(error.to_string()),
-            _ => BackupError::Disk(error.to_string()),
-        };
-        let (verified, mut backup) = made.await.map_err(failed)?;
+        let (verified, mut backup) = made.await.map_err(classify)?;
         if self.inner.context.cluster_version.current() < COMPRESSION_VERSION {
-            backup = backup.uncompressed().await.map_err(failed)?;
+            backup = backup.uncompressed().await.map_err(classify)?;
         }
         Ok((verified, backup))
+    }
+}
+
+fn classify(error: io::Error) -> BackupError {
+    match error.kind() {
+        io::ErrorKind::InvalidData => BackupError::Invalid(error.to_string()),
+        _ => BackupError::Disk(error.to_string()),
     }
 }
 

@@ -49,6 +49,7 @@ async fn list(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Result<
         }
     }
     warn_of_forks(&clusters);
+    warn_of_blocks(store).await?;
     let is_damaged = |listed: &BackupEntry| matches!(listed.manifest, Some(Err(_)));
     Ok(exit_code(!listed.iter().any(is_damaged)))
 }
@@ -83,6 +84,13 @@ fn warn_of_forks(clusters: &[ClusterSurvey]) {
             forked.join(", ")
         ));
     }
+}
+
+async fn warn_of_blocks(store: &BackupStore) -> Result<()> {
+    for warning in store.block_warnings().await? {
+        print_stderr(&format!("warning: {warning}"));
+    }
+    Ok(())
 }
 
 fn heading(cluster: &ClusterSurvey) -> String {
@@ -135,6 +143,7 @@ async fn verify_continuous(store: &BackupStore, shard: Option<u32>, as_json: boo
     let mut outcome = ContinuousOutcome::default();
     let clusters = store.survey_continuous().await?;
     warn_of_forks(&clusters);
+    warn_of_blocks(store).await?;
     for cluster in clusters {
         let verified = cluster.verify(shard.map(ShardId)).await?;
         outcome.has_window |= !verified.windows.is_empty();

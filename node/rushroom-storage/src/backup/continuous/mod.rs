@@ -1,7 +1,7 @@
 //! Continuous backup in an object store: each shard's periodic snapshots and its log, as in Litestream.
 //!
 //! ```text
-//!   URL/continuous/CLUSTER/snapshots/EPOCH-SESSION/shard-0003/TIME-INDEX/   a shard backup, as in the parent module
+//!   URL/continuous/CLUSTER/snapshots/EPOCH-SESSION/shard-0003/TIME-INDEX/   a `checkpoint`, or a whole shard backup
 //!                          log/HOUR/TIME-NODE-SESSION.seg                   new entries of the shards that a node leads
 //!                          sessions/…                                       see `lineage`
 //!                          origin.json                                      see `origin`
@@ -15,6 +15,7 @@
 
 mod audit;
 mod chain;
+mod checkpoint;
 mod head;
 mod lineage;
 mod names;
@@ -29,6 +30,8 @@ mod verify;
 mod window;
 
 pub use audit::UploadLedger;
+pub(crate) use checkpoint::BLOCKS;
+pub use checkpoint::{AnchoredSnapshots, Anchors, UploadError, UploadProgress, UploadRequest, Uploaded};
 pub use head::LogHead;
 pub use names::{ClusterId, SnapshotName};
 pub use origin::{Origin, OriginReason};
@@ -38,7 +41,7 @@ pub use survey::ClusterSurvey;
 pub use window::{Window, of_shard};
 
 use super::store::MANIFEST;
-use super::{BackupError, BackupStore, run_blocking};
+use super::{BackupError, BackupManifest, BackupStore, run_blocking};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use lineage::Lineage;
 use names::{HOUR_MS, LOG, SNAPSHOTS, SegmentName};
@@ -71,6 +74,8 @@ pub struct ContinuousStore {
     /// Whether its times go backwards, which a clock step causes below cluster version 7.
     pub has_unordered_times: bool,
     location: BackupStore,
+    /// The blocks of its checkpoints.
+    blocks: BackupStore,
 }
 
 impl BackupStore {
@@ -82,6 +87,7 @@ impl BackupStore {
             lineage: Lineage::default(),
             has_unordered_times: false,
             location: self.child(&format!("{CONTINUOUS}/{cluster}")),
+            blocks: self.child(&format!("{BLOCKS}/{cluster}")),
         }
     }
 
@@ -122,7 +128,7 @@ impl ContinuousStore {
         Ok(name.bytes)
     }
 
-    /// Uploads one snapshot, and returns its size.
+    /// Uploads a self-contained snapshot, and returns its size.
     #[erased::boxed]
     pub async fn put_snapshot(
         &self,
@@ -131,13 +137,7 @@ impl ContinuousStore {
         taken_ms: u64,
         (summary, body): &(VerifiedBackup, BackupFile),
     ) -> Result<u64, BackupError> {
-        let name = SnapshotName {
-            shard,
-            taken_ms,
-            epoch: summary.epoch,
-            index: summary.index,
-            session: self.lineage.session,
-        };
+        let name = self.snapshot_name(shard, taken_ms, summary);
         let stored = self
             .epoch_directory(&name)
             .put(shard.0, shards, summary, body, taken_ms)
@@ -148,6 +148,20 @@ impl ContinuousStore {
             let _ = self.delete_snapshots(files.into_iter().flatten()).await;
         }
         Ok(stored?.1.bytes)
+    }
+
+    fn snapshot_name(&self, shard: ShardId, taken_ms: u64, summary: &VerifiedBackup) -> SnapshotName {
+        SnapshotName {
+            shard,
+            taken_ms,
+            epoch: summary.epoch,
+            index: summary.index,
+            session: self.lineage.session,
+        }
+    }
+
+    async fn manifest(&self, snapshot: &SnapshotName) -> Result<BackupManifest, BackupError> {
+        self.epoch_directory(snapshot).manifest(&snapshot.in_epoch()).await
     }
 
     /// The finished snapshots, in order.

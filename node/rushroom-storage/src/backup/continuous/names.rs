@@ -1,5 +1,6 @@
 //! The names of a continuous backup's directories and objects. Session 0, that of cluster version 6, is left out.
 
+use crate::backup::manifest::backup_name;
 use object_store::ObjectMeta;
 use placement::ShardId;
 use std::fmt;
@@ -77,9 +78,14 @@ impl SnapshotName {
         (self.epoch, self.index)
     }
 
+    /// Of two snapshots of a shard, a restore prefers the one with the higher rank.
+    pub(super) fn rank(&self) -> ((u64, u64), u64) {
+        (self.log_position(), self.taken_ms)
+    }
+
     /// The name within the directory of its epoch.
     pub(super) fn in_epoch(&self) -> String {
-        format!("shard-{:04}/{:018}-{:020}", self.shard.0, self.taken_ms, self.index)
+        backup_name(self.shard.0, self.taken_ms, self.index)
     }
 }
 

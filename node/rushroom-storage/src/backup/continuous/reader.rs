@@ -11,7 +11,7 @@ use crate::backup::{BackupError, run_blocking};
 use crate::spool::Spool;
 use futures_util::{StreamExt as _, stream};
 use placement::ShardId;
-use raft_store::{LogBatch, ShardLog, ShardReplay};
+use raft_store::{LogBatch, ShardLog, ShardReplay, TableCheck};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Segments of one shard that contradict each other. Sessions keep copies of a disk apart, so it takes cluster version
@@ -146,8 +146,7 @@ impl LogReader {
 
     async fn state_from(&self, base: SnapshotName, at_ms: u64) -> Result<ShardReplay, BackupError> {
         self.check_no_fork(&base, at_ms)?;
-        let directory = self.store.epoch_directory(&base);
-        let (.., mut replay) = directory.read(&base.in_epoch()).await?;
+        let mut replay = self.store.read_snapshot(&base, TableCheck::Hashes, None).await?;
         // After a clock step, the end of the window stands for the end of the log.
         let end_ms = self.coverage.run_after(&base).map_or(u64::MAX, |run| run.resolved_ms);
         let is_end = self.store.has_unordered_times && at_ms >= end_ms.saturating_sub(CLOCK_MARGIN_MS);

@@ -2,8 +2,9 @@
 //!
 //! Each shard keeps its last usable snapshot from before the period, and everything after that in its log.
 
+use super::checkpoint::Marker;
 use super::lineage::Lineage;
-use super::{CLOCK_MARGIN_MS, ContinuousStore, HOUR_MS, SnapshotName, is_manifest, is_usable};
+use super::{CLOCK_MARGIN_MS, ContinuousStore, HOUR_MS, SnapshotName, is_manifest, is_usable, of_shard};
 use crate::backup::{BackupError, BackupStore};
 use object_store::ObjectMeta;
 use std::collections::BTreeSet;
@@ -37,9 +38,27 @@ impl ContinuousStore {
         }
         // A newer one is unfinished, and may still be uploading.
         files.retain(|snapshot, _| snapshot.taken_ms < horizon_ms);
+        let mut checkpoints = BTreeSet::new();
+        for (name, own) in &mut files {
+            let has_marker = own.iter().any(|file| Marker::parse(file).is_some());
+            if has_marker && self.is_obsolete(name, &usable, horizon_ms) {
+                checkpoints.insert(*name);
+                own.retain(|file| Marker::parse(file).is_none());
+            } else if has_marker {
+                // A slow upload that will be needed if it finishes.
+                own.clear();
+            }
+        }
         self.delete_snapshots(files.into_values().flatten()).await?;
         self.delete_segments_before(oldest_ms.saturating_sub(CLOCK_MARGIN_MS))
-            .await
+            .await?;
+        self.collect_blocks(&checkpoints).await
+    }
+
+    /// Whether a snapshot from before the horizon is of no use to this history, finished or not.
+    fn is_obsolete(&self, name: &SnapshotName, usable: &[SnapshotName], horizon_ms: u64) -> bool {
+        let replaces = |other: &SnapshotName| other.taken_ms <= horizon_ms && other.rank() > name.rank();
+        !self.lineage.has_snapshot(name) || of_shard(usable, name.shard).iter().any(replaces)
     }
 
     /// Deletes the histories that this one continues. Call it once this one covers the whole retention period.
@@ -66,6 +85,11 @@ impl ContinuousStore {
             let files: Vec<ObjectMeta> = parent.snapshot_files().await?.into_values().flatten().collect();
             parent.delete_snapshots(files.into_iter()).await?;
             parent.delete_segments_before(end_ms.saturating_add(1)).await?;
+            match parent.delete_all_blocks().await {
+                // A key without access to the blocks has stored none.
+                Err(error) if error.is_denied() => {}
+                deleted => deleted?,
+            }
             child = parent;
         }
         Ok(())

@@ -1,9 +1,13 @@
 //! A real shard's continuous backup in a temporary directory: restores, damage, encryption and retention.
 
-use super::{ClusterId, ClusterSurvey, ContinuousStore, LogReader, Origin, OriginReason, UploadLedger};
+use super::{
+    ClusterId, ClusterSurvey, ContinuousStore, LogReader, Origin, OriginReason, UploadLedger, UploadProgress,
+    UploadRequest,
+};
 use crate::backup::encryption::test_keys;
 use crate::backup::tests::{bid, host_with_auction};
 use crate::backup::{BackupError, BackupStore};
+use crate::location::SpaceReserve;
 use placement::ShardId;
 use raft_store::Host;
 use std::path::PathBuf;
@@ -12,7 +16,8 @@ use std::time::Duration;
 const SHARD: ShardId = ShardId(1);
 const CLUSTER: ClusterId = ClusterId(7);
 
-/// An encrypted backup of six bids, each in a segment of its own, with snapshots before the first and the fourth.
+/// An encrypted backup of six bids, each in a segment of its own, with a full snapshot before the first and a
+/// checkpoint before the fourth.
 struct Fixture {
     dir: tempfile::TempDir,
     location: BackupStore,
@@ -36,6 +41,22 @@ async fn ship(host: &Host, store: &ContinuousStore, at_ms: u64) -> String {
     }
 }
 
+async fn put_checkpoint(host: &Host, store: &ContinuousStore) {
+    let request = UploadRequest {
+        shard: SHARD,
+        shards: 1,
+        checkpoint: &host.checkpoint(SHARD).await.unwrap(),
+        snapshots: &store.snapshots().await.unwrap(),
+        anchors: &store.prepare_checkpoints().await.unwrap().unwrap(),
+        secret: [7; 32],
+        reserve: SpaceReserve::default(),
+    };
+    store
+        .put_checkpoint(&request, &mut UploadProgress::default())
+        .await
+        .unwrap();
+}
+
 impl Fixture {
     async fn new() -> Fixture {
         let (dir, (recipients, identities)) = (tempfile::tempdir().unwrap(), test_keys());
@@ -44,9 +65,11 @@ impl Fixture {
         let store = location.continuous(CLUSTER);
         let (mut moments_ms, mut segments) = (Vec::new(), Vec::new());
         for n in 0..6 {
-            if n % 3 == 0 {
+            if n == 0 {
                 let (taken_ms, backup) = host.timestamped_backup(SHARD).await.unwrap();
                 store.put_snapshot(SHARD, 1, taken_ms, &backup).await.unwrap();
+            } else if n == 3 {
+                put_checkpoint(&host, &store).await;
             }
             bid(&host, n).await;
             let at_ms = host.timestamp_us().div_ceil(1_000);
@@ -182,6 +205,15 @@ async fn a_corrupt_snapshot_is_reported_and_the_one_before_it_is_used() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_checkpoint_without_its_blocks_is_reported_and_the_snapshot_before_it_is_used() {
+    let fixture = Fixture::new().await;
+    std::fs::remove_dir_all(fixture.dir.path().join("backup/blocks")).unwrap();
+    assert_eq!(fixture.restorable().await, [0, 1, 2, 3, 4, 5]);
+    let (problems, _) = fixture.verify().await;
+    assert!(problems.len() == 1 && problems[0].contains("blocks/"), "{problems:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retention_keeps_every_moment_after_its_horizon_and_the_last_snapshot_forever() {
     let fixture = Fixture::new().await;
     fixture.store.expire(fixture.moments_ms[1]).await.unwrap();
@@ -290,4 +322,5 @@ async fn a_history_expires_only_if_its_successor_has_all_of_its_writes() {
         assert_eq!(fixture.restorable().await.len(), restorable, "{origin:?}");
     }
     assert!(fixture.location.survey_continuous().await.unwrap().is_empty());
+    assert!(!fixture.dir.path().join("backup/blocks").exists());
 }

@@ -3,11 +3,13 @@
 //! Every segment and snapshot is read. Each snapshot is verified as a manual backup is, and the log after it is replayed.
 //! The result must have the next snapshot's digest, or pass the same verification where the log ends.
 
+use super::checkpoint::DownloadCache;
 use super::reader::{Until, describe_fork};
 use super::window::{Window, of_shard};
 use super::{ClusterSurvey, LogReader, SnapshotName};
 use crate::backup::BackupError;
 use placement::ShardId;
+use raft_store::TableCheck;
 use serde::Serialize;
 
 /// The result of verifying one cluster's continuous backup.
@@ -39,8 +41,12 @@ impl ClusterSurvey {
             ..Verification::default()
         };
         let mut valid = reader.snapshots.clone();
+        let mut cache = DownloadCache::new()?;
         for (at, snapshot) in snapshots.iter().enumerate() {
-            match verify_snapshot(&reader, snapshot, snapshots.get(at + 1)).await {
+            if at > 0 && snapshots[at - 1].shard != snapshot.shard {
+                cache = DownloadCache::new()?;
+            }
+            match verify_snapshot(&reader, &cache, snapshot, snapshots.get(at + 1)).await {
                 Ok(entries) => (result.snapshots, result.entries) = (result.snapshots + 1, result.entries + entries),
                 Err(error @ (BackupError::Corrupt(_) | BackupError::Missing(_))) => {
                     valid.retain(|other| other != snapshot);
@@ -85,18 +91,21 @@ impl ClusterSurvey {
 /// Verifies a snapshot and the log from it to the `next` one. Returns the number of entries.
 async fn verify_snapshot(
     reader: &LogReader,
+    cache: &DownloadCache,
     snapshot: &SnapshotName,
     next: Option<&SnapshotName>,
 ) -> Result<u64, BackupError> {
-    let directory = reader.store.epoch_directory(snapshot);
-    let (_, _, mut replay) = directory.read(&snapshot.in_epoch()).await?;
+    let mut replay = reader
+        .store
+        .read_snapshot(snapshot, TableCheck::Digests, Some(cache.clone()))
+        .await?;
     let next = next.filter(|next| (next.shard, next.epoch) == (snapshot.shard, snapshot.epoch));
     let until = Until::Index(next.map_or(u64::MAX, |next| next.index));
     reader.replay(snapshot, &mut replay, until)?;
     let entries = replay.state.applied - snapshot.index;
     if let Some(next) = next.filter(|next| next.index == replay.state.applied)
         // If the manifest is corrupt, that is reported with its own snapshot.
-        && let Ok(manifest) = reader.store.epoch_directory(next).manifest(&next.in_epoch()).await
+        && let Ok(manifest) = reader.store.manifest(next).await
     {
         if manifest.digest != hex::encode(replay.state.digest()) {
             return Err(BackupError::Corrupt(format!("replaying its log does not give {next}")));

@@ -1,4 +1,4 @@
-//! An in-memory bucket that counts requests, and denies deletes and overwrites.
+//! An in-memory bucket that counts requests, denies overwrites, and can deny deletes.
 
 use async_trait::async_trait;
 use futures_util::{StreamExt as _, stream::BoxStream};
@@ -8,13 +8,15 @@ use object_store::{
 };
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
 #[derive(Debug, Default)]
 pub(super) struct Bucket {
     /// Direct access, which is neither counted nor denied.
     pub(super) objects: Arc<InMemory>,
     pub(super) requests: AtomicU64,
+    pub(super) denies_deletes: AtomicBool,
+    /// The number of denied deletes.
     pub(super) deletes: Arc<AtomicU64>,
 }
 
@@ -53,6 +55,9 @@ impl ObjectStore for Bucket {
     }
 
     fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+        if !self.denies_deletes.load(SeqCst) {
+            return self.counted().delete_stream(paths);
+        }
         let deletes = self.deletes.clone();
         let deny = move |path: Result<Path>| {
             deletes.fetch_add(1, SeqCst);

@@ -1,6 +1,7 @@
 //! The backup task on real single-node clusters whose disks are copied and rolled back.
 
 mod bucket;
+mod checkpoints;
 mod rollback;
 
 use super::context::{BackupContext, BackupSettings};
@@ -54,7 +55,7 @@ impl Site {
                 snapshot_interval_ms: 21_600_000,
                 retention_ms: 604_800_000,
             },
-            cluster_version: 7,
+            cluster_version: raft_store::BLOCK_TREE_VERSION,
         }
     }
 
@@ -86,6 +87,7 @@ impl Site {
             schedule: self.schedule,
             is_encrypted: false,
             min_free_bytes: 0,
+            secret: watch::channel(Some([7; 32])).1,
         };
         let (backup, status) = BackupContext::new(host.clone(), settings);
         let store = BackupStore::new(self.bucket.clone(), Path::default());
@@ -114,6 +116,12 @@ impl Site {
         let paths = self.bucket.objects.list(None).map_ok(|object| object.location);
         let mut paths: Vec<Path> = paths.try_collect().await.unwrap();
         paths.retain(|path| path.as_ref().ends_with(suffix));
+        paths
+    }
+
+    async fn blocks(&self) -> Vec<Path> {
+        let mut paths = self.objects("").await;
+        paths.retain(|path| path.as_ref().starts_with("blocks/"));
         paths
     }
 
@@ -186,6 +194,18 @@ impl RunningNode {
     async fn write(&self, name: &str) {
         create_auction(&self.host, name).await;
         self.wait_until_backed_up().await;
+    }
+
+    async fn upgrade(&self, cluster_version: u32) {
+        let upgrade = raft_store::ChangeRequest {
+            change: placement::MapChange::Upgrade(cluster_version),
+            requester: "test".into(),
+            force: None,
+            version: None,
+            dry_run: false,
+            max_cluster_version: 0,
+        };
+        self.host.apply_change(upgrade).await.unwrap();
     }
 
     fn reason(&self) -> Option<OriginReason> {
@@ -336,13 +356,15 @@ async fn an_idle_node_makes_at_most_a_fifth_of_the_requests_of_release_0_3_0() {
 async fn retention_stops_at_the_first_denied_delete_and_the_backup_stays_healthy() {
     let mut site = Site::new();
     (site.schedule.snapshot_interval_ms, site.schedule.retention_ms) = (200, 200);
+    site.bucket.denies_deletes.store(true, SeqCst);
     let node = site.start("disk").await;
     wait_until("many retention periods", async || {
         site.objects("manifest.json").await.len() > 12
     })
     .await;
     node.write("a").await;
-    assert_eq!(site.bucket.deletes.load(SeqCst), 1);
+    assert_eq!(site.bucket.deletes.load(SeqCst), 2, "one probe, and one by retention");
+    assert!(site.blocks().await.is_empty(), "only age can expire this backup");
     assert_eq!(node.status.borrow().error, None);
     node.stop().await;
     assert_eq!(site.restore_all().await, ["a"]);
@@ -362,15 +384,7 @@ async fn an_upgrade_continues_the_history_that_has_the_names_of_release_0_3_0() 
             .iter()
             .all(|path| path.as_ref().ends_with("-1.seg"))
     );
-    let upgrade = raft_store::ChangeRequest {
-        change: placement::MapChange::Upgrade(7),
-        requester: "test".into(),
-        force: None,
-        version: None,
-        dry_run: false,
-        max_cluster_version: 0,
-    };
-    node.host.apply_change(upgrade).await.unwrap();
+    node.upgrade(7).await;
     node.write("b").await;
     assert_ne!(node.host.backup_session().id, 0);
     assert_eq!(node.reason(), None);

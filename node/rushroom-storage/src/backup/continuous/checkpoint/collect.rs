@@ -109,8 +109,15 @@ impl ContinuousStore {
                 }
             }
         }
-        for (_, base) in uploads.expired.extract_if(.., |(_, marker)| bases_in_use.contains(&marker.upload)) {
+        for (_, base) in uploads
+            .expired
+            .extract_if(.., |(_, marker)| bases_in_use.contains(&marker.upload))
+        {
             uploads.retained.insert(base.upload, base.base);
+        }
+        // A pass with a later horizon may have deleted a base's manifest.
+        for base in bases_in_use.intersection(&uploads.unfinished) {
+            uploads.retained.entry(*base).or_default();
         }
         Ok(uploads)
     }
@@ -118,7 +125,9 @@ impl ContinuousStore {
     /// It is a full snapshot, unless its marker was lost.
     async fn retain_unmarked(&self, name: &SnapshotName, uploads: &mut Uploads) -> Result<(), BackupError> {
         match self.manifest(name).await {
-            Ok(manifest) => uploads.retained.extend(manifest.checkpoint.map(|info| (info.upload, None))),
+            Ok(manifest) => uploads
+                .retained
+                .extend(manifest.checkpoint.map(|info| (info.upload, None))),
             Err(BackupError::Corrupt(_) | BackupError::Missing(_)) => uploads.has_unknown = true,
             Err(error) => return Err(error),
         }
@@ -146,7 +155,11 @@ impl ContinuousStore {
     /// Deletes the blocks and anchors of a directory that has no snapshot left.
     pub(in crate::backup::continuous) async fn delete_all_blocks(&self) -> Result<(), BackupError> {
         let store = &self.blocks.store;
-        for directory in store.list_with_delimiter(Some(&self.blocks.prefix)).await?.common_prefixes {
+        for directory in store
+            .list_with_delimiter(Some(&self.blocks.prefix))
+            .await?
+            .common_prefixes
+        {
             let paths = store.list(Some(&directory)).map_ok(|object| object.location);
             self.blocks.delete_all(paths.try_collect().await?).await?;
         }
@@ -211,5 +224,8 @@ async fn find_garbage(
 }
 
 fn difference_at(level: u8, own: &BTreeSet<ObjectName>, other: &BTreeSet<ObjectName>) -> Vec<ObjectName> {
-    own.difference(other).filter(|name| name.level == level).copied().collect()
+    own.difference(other)
+        .filter(|name| name.level == level)
+        .copied()
+        .collect()
 }

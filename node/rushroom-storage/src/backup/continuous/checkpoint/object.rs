@@ -26,7 +26,11 @@ pub(super) struct NamingKey(hmac::Key);
 
 impl NamingKey {
     pub(super) fn new(secret: &[u8; 32], recipients: &Recipients, cluster: ClusterId, shard: ShardId) -> NamingKey {
-        let context = format!("rushroom block names 1 {cluster} {} {}", shard.0, recipients.fingerprint());
+        let context = format!(
+            "rushroom block names 1 {cluster} {} {}",
+            shard.0,
+            recipients.fingerprint()
+        );
         let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), context.as_bytes());
         NamingKey(hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref()))
     }

@@ -13,6 +13,7 @@ use crate::backup::continuous::{ContinuousStore, SnapshotName, of_shard};
 use crate::backup::manifest::CheckpointInfo;
 use crate::backup::store::MANIFEST;
 use crate::location::SpaceReserve;
+use futures_util::future::BoxFuture;
 use object_store::path::Path;
 use object_store::{ObjectStoreExt as _, PutPayload};
 use placement::ShardId;
@@ -66,13 +67,23 @@ struct Attempt {
 }
 
 fn newest_of(snapshots: &[SnapshotName], shard: ShardId) -> Option<SnapshotName> {
-    of_shard(snapshots, shard).iter().copied().max_by_key(SnapshotName::rank)
+    of_shard(snapshots, shard)
+        .iter()
+        .copied()
+        .max_by_key(SnapshotName::rank)
 }
 
 impl ContinuousStore {
     /// Uploads what the shard's newest snapshot lacks. Retention deletes the objects of an abandoned upload.
-    #[erased::boxed]
-    pub async fn put_checkpoint(
+    pub fn put_checkpoint<'a>(
+        &'a self,
+        request: &'a UploadRequest<'a>,
+        progress: &'a mut UploadProgress,
+    ) -> BoxFuture<'a, Result<Uploaded, UploadError>> {
+        Box::pin(self.upload(request, progress))
+    }
+
+    async fn upload(
         &self,
         request: &UploadRequest<'_>,
         progress: &mut UploadProgress,
@@ -103,7 +114,13 @@ impl ContinuousStore {
         };
         let (root, mut bytes) = writer.write_below(checkpoint.root.clone()).await?;
         let snapshots = self.epoch_directory(&name);
-        let head = snapshots.put_parts(name.shard.0, request.shards, &checkpoint.summary, &checkpoint.head, name.taken_ms);
+        let head = snapshots.put_parts(
+            name.shard.0,
+            request.shards,
+            &checkpoint.summary,
+            &checkpoint.head,
+            name.taken_ms,
+        );
         let manifest = head.await?.with_checkpoint(attempt.info);
         self.require(&name, &marker.to_string()).await?;
 
@@ -167,7 +184,11 @@ impl ContinuousStore {
             key: key.fingerprint(),
             checked_ms: checked_ms.unwrap_or(name.taken_ms),
         };
-        Ok(Attempt { marker, info, is_resumed })
+        Ok(Attempt {
+            marker,
+            info,
+            is_resumed,
+        })
     }
 
     /// `None` for a full snapshot, or one whose manifest is corrupt.

@@ -1,0 +1,117 @@
+//! One node's connection to an in-memory bucket. It counts requests, refuses overwrites, and stalls after a budget.
+
+use async_trait::async_trait;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use object_store::{
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
+    ObjectStoreExt as _, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+};
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use tokio::sync::{Notify, Semaphore};
+
+#[derive(Clone, Debug)]
+pub(super) struct Client {
+    objects: Arc<InMemory>,
+    budget: Arc<Semaphore>,
+    stalled: Arc<Notify>,
+    cost: Arc<AtomicUsize>,
+}
+
+impl Client {
+    pub(super) fn new(objects: Arc<InMemory>, requests: usize) -> Client {
+        Client {
+            objects,
+            budget: Arc::new(Semaphore::new(requests)),
+            stalled: Arc::default(),
+            cost: Arc::default(),
+        }
+    }
+
+    /// The number of requests and of listed objects.
+    pub(super) fn cost(&self) -> usize {
+        self.cost.load(SeqCst)
+    }
+
+    /// `None` if `work` needs more than the budget. Dropping it then is a crash.
+    pub(super) async fn until_stalled<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            output = work => Some(output),
+            () = self.stalled.notified() => None,
+        }
+    }
+
+    pub(super) fn resume(&self) {
+        self.budget.close();
+    }
+
+    async fn admit(&self) -> &InMemory {
+        self.cost.fetch_add(1, SeqCst);
+        if self.budget.available_permits() == 0 {
+            self.stalled.notify_one();
+        }
+        // A cooperative yield here could let another request take the last permit unnoticed.
+        if let Ok(permit) = tokio::task::unconstrained(self.budget.acquire()).await {
+            permit.forget();
+        }
+        &self.objects
+    }
+}
+
+impl fmt::Display for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Client")
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Client {
+    async fn put_opts(&self, path: &Path, payload: PutPayload, _: PutOptions) -> Result<PutResult> {
+        self.admit().await.put_opts(path, payload, PutMode::Create.into()).await
+    }
+
+    async fn put_multipart_opts(&self, _: &Path, _: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
+        Err(Error::NotSupported {
+            source: "multipart".into(),
+        })
+    }
+
+    async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> Result<()> {
+        Err(Error::NotSupported { source: "copy".into() })
+    }
+
+    fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+        let client = self.clone();
+        let deleted = paths.and_then(move |path| {
+            let client = client.clone();
+            async move {
+                client.admit().await.delete(&path).await?;
+                Ok(path)
+            }
+        });
+        deleted.boxed()
+    }
+
+    async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        self.admit().await.get_opts(path, options).await
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        let client = self.clone();
+        let prefix = prefix.cloned();
+        let listing = async move {
+            let objects: Vec<_> = client.admit().await.list(prefix.as_ref()).collect().await;
+            client.cost.fetch_add(objects.len(), SeqCst);
+            stream::iter(objects)
+        };
+        stream::once(listing).flatten().boxed()
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.admit().await.list_with_delimiter(prefix).await
+    }
+}
