@@ -27,6 +27,7 @@ mod users;
 mod violation;
 
 pub use repair::RepairLog;
+pub(crate) use scan::sellers_after;
 pub use violation::{Code, Outcome, Violation};
 
 use commerce_core::{context::Context, registry::Registry};

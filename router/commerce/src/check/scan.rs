@@ -241,6 +241,15 @@ impl Position {
     }
 }
 
+/// The next of a shard's sellers who have an order, sorted. Empty after the last one.
+pub(crate) async fn sellers_after(cx: &Context, shard: u32, after: Option<Id>) -> Result<Vec<Id>> {
+    let after = after.map(|seller| (seller, String::from(char::MAX)));
+    let orders = read_keys(cx, Pass::Orders, shard, after).await?;
+    let mut sellers: Vec<Id> = orders.into_iter().map(|(seller, _)| seller).collect();
+    sellers.dedup();
+    Ok(sellers)
+}
+
 async fn read_keys(cx: &Context, pass: Pass, shard: u32, after: Option<ScanKey>) -> Result<Vec<ScanKey>> {
     let partition = shard_partition(shard).ok_or_else(|| Error::invalid("cursor", "there is no such shard"))?;
     let scan = ScanKeys {

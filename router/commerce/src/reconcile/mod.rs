@@ -18,8 +18,8 @@ mod tests;
 pub use advice::{Advice, AdvisedLot};
 pub use compare::{Finding, FindingKind};
 
-use crate::processor::require_charges;
-use auction::{AuctionId, Id};
+use crate::{check::sellers_after, processor::require_charges};
+use auction::Id;
 use commerce_core::{context::Context, registry::Registry};
 use commerce_orders::provider::{LocateCharge, LocatedCharge, LostChargeState, scanned_epoch};
 use commerce_types::{
@@ -63,8 +63,12 @@ impl Default for Cursor {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct SellerWalk {
     finished_shards: u32,
-    /// The last auction that was read in the next shard.
-    after: Option<AuctionId>,
+    /// Sellers are found by the keys of their orders, which spares the reads of all auctions. Since cluster version 8,
+    /// because an older node would misread the cursor.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_by_orders: bool,
+    /// The last seller, or else auction, that was read in the next shard.
+    after: Option<Id>,
     /// The sellers that remain to be scanned, from the last.
     sellers: Vec<Id>,
     progress: ScanProgress,
@@ -105,7 +109,10 @@ pub async fn step(cx: &Context, since_ms: u64, cursor: Cursor, report: &mut Repo
             }
             match page.next {
                 Some(next) => Position::Charges(Some(next)),
-                None => Position::Sellers(SellerWalk::default()),
+                None => Position::Sellers(SellerWalk {
+                    is_by_orders: cx.ports.cluster.version() >= commerce_types::EARNINGS_VERSION,
+                    ..SellerWalk::default()
+                }),
             }
         }
         Position::Sellers(mut walk) => {
@@ -183,11 +190,17 @@ async fn check_charge(cx: &Context, mut charge: ChargeRecord) -> Result<CheckedC
 impl SellerWalk {
     async fn find_sellers(&mut self, cx: &Context) -> Result<()> {
         let (cluster, shard) = (&cx.ports.cluster, self.finished_shards + 1);
-        let auctions = cluster
-            .closed_auctions(shard, self.after.as_ref(), AUCTIONS_PER_STEP)
-            .await?;
-        self.sellers = sellers::first_selling_in(cx, &auctions).await?;
-        self.after = auctions.get(AUCTIONS_PER_STEP - 1).cloned();
+        if self.is_by_orders {
+            self.sellers = sellers_after(cx, shard, self.after.clone()).await?;
+            self.sellers.truncate(AUCTIONS_PER_STEP);
+            self.after = self.sellers.last().cloned();
+        } else {
+            let auctions = cluster
+                .closed_auctions(shard, self.after.as_ref(), AUCTIONS_PER_STEP)
+                .await?;
+            self.sellers = sellers::first_selling_in(cx, &auctions).await?;
+            self.after = auctions.get(AUCTIONS_PER_STEP - 1).cloned();
+        }
         self.finished_shards += u32::from(self.after.is_none());
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Finds every seller exactly once, by walking the shards' closed auctions.
+//! Below cluster version 8, finds every seller exactly once, by walking the shards' closed auctions.
 //!
 //! No record lists the sellers, and such an index could be incomplete after a restore, when it is needed most. A seller
 //! is instead found at the auction of their earliest sale.
