@@ -5,6 +5,7 @@ pub(crate) mod block_transfer;
 pub(crate) mod cold;
 pub(crate) mod lost_log;
 pub(crate) mod memory;
+pub(crate) mod prefetch;
 pub(crate) mod records;
 pub(crate) mod rollback;
 pub(crate) mod snapshots;

@@ -14,3 +14,6 @@ pub(crate) use lazy_index::{AccountIndex, IndexRead};
 pub(crate) use orders::{ORDERS, PagedOrders};
 pub(crate) use paged_map::PinnedEntry;
 pub(crate) use pins::{KeyPin, Pins};
+
+#[cfg(test)]
+mod tests;
