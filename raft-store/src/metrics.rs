@@ -454,6 +454,9 @@ pub(crate) fn blocks(stats: &block_tree::CacheStats, pack_bytes: u64) {
     counter!(BLOCK_WRITTEN).absolute(stats.bytes_written);
     gauge!(BLOCK_CACHE).set(stats.cached_bytes as f64);
     gauge!(PACK_BYTES).set(pack_bytes as f64);
+    // An alert sees the first increase only of a counter that exists.
+    counter!(BLOCK_CORRUPT).increment(0);
+    counter!(MERGE_FAILURES).increment(0);
 }
 
 /// Counts a read that met a corrupt block.

@@ -127,7 +127,7 @@ groups:
           summary: "{{ $value }} replicas assigned to {{ $labels.instance }} are offline"
           runbook: docs/operations/runbooks.md#rushroomreplicashut
       - alert: RushroomColdDamaged
-        expr: increase(rushroom_cold_corrupt_records_total[1h]) > 0
+        expr: increase(rushroom_cold_corrupt_records_total[1h]) > 0 or increase(rushroom_block_corrupt_reads_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has corrupt records in cold storage"

@@ -111,6 +111,17 @@ struct FaultyDiskState {
     /// The number of writes refused because the disk was full.
     refused_writes: u64,
     bytes_read: u64,
+    bytes_written: u64,
+    /// The number of operations that succeed before the power fails.
+    operations_left: Option<u64>,
+}
+
+impl FaultyDiskState {
+    fn begin_operation(&mut self) -> io::Result<()> {
+        self.dead |= self.operations_left == Some(0);
+        self.operations_left = self.operations_left.map(|left| left.saturating_sub(1));
+        if self.dead { Err(power_loss_error()) } else { Ok(()) }
+    }
 }
 
 /// An in-memory disk with injected faults. Clones share its files.
@@ -141,11 +152,18 @@ fn write(bytes: &mut Vec<u8>, at: usize, data: &[u8]) {
 impl FaultyDisk {
     fn with_state<T>(&self, f: impl FnOnce(&mut FaultyDiskState) -> io::Result<T>) -> io::Result<T> {
         let mut state = self.0.0.lock();
-        if state.dead {
-            Err(power_loss_error())
-        } else {
-            f(&mut state)
-        }
+        state.begin_operation()?;
+        f(&mut state)
+    }
+
+    /// Makes the power fail after this many more operations of any kind.
+    pub fn lose_power_after_operations(&self, operations: u64) {
+        self.0.0.lock().operations_left = Some(operations);
+    }
+
+    /// The total size of all writes.
+    pub fn bytes_written(&self) -> u64 {
+        self.0.0.lock().bytes_written
     }
 
     /// Replaces the injected faults.
@@ -454,6 +472,7 @@ impl DiskFile for FaultyFile {
                 .faults
                 .power_loss_after
                 .map_or(bytes.len() as u64, |left| left.min(bytes.len() as u64));
+            state.bytes_written += n;
             let inode = state.inodes.get_mut(&self.1).unwrap();
             write(&mut inode.cache, at as usize, &bytes[..n as usize]);
             inode.dirty.push((at as usize, bytes[..n as usize].to_vec()));
@@ -487,9 +506,7 @@ impl DiskFile for FaultyFile {
     fn sync(&self) -> io::Result<()> {
         let mut state = self.0.0.0.lock();
         self.0.0.1.wait_while(&mut state, |state| state.faults.sync_hangs);
-        if state.dead {
-            return Err(power_loss_error());
-        }
+        state.begin_operation()?;
         state.syncs += 1;
         state.retried_syncs += u64::from(state.sync_failed);
         let at = state.faults.sync_fails_at == Some(state.syncs);

@@ -349,7 +349,7 @@ fn claim_directory(path: &Path, node: NodeId) -> Result<(), OpenError> {
     }
 }
 
-/// Deletes the packs and cold files of replicas that no longer exist in the WAL.
+/// Deletes the snapshots, packs and cold files of replicas that no longer exist in the WAL.
 async fn remove_orphaned_files(inner: &HostInner) -> Result<(), OpenError> {
     let is_owned = |recovered: &(&u32, &RecoveredLog)| !recovered.1.is_unowned();
     let in_use: BTreeSet<u32> = inner
@@ -361,7 +361,9 @@ async fn remove_orphaned_files(inner: &HostInner) -> Result<(), OpenError> {
         .collect();
     let cold_dir = inner.context.cold.clone();
     let blocks = inner.context.blocks.clone();
+    let snapshots = inner.context.snapshots.clone();
     let swept = run_blocking(move || {
+        snapshots.remove_orphans(|group| in_use.contains(&group))?;
         blocks.remove_packs(|group, _| !in_use.contains(&group))?;
         cold::remove_orphans(&cold_dir.disk, &cold_dir.dir, |group| in_use.contains(&group))
     });

@@ -163,7 +163,15 @@ impl Host {
     pub fn damaged_replicas(&self) -> Vec<String> {
         let map = self.inner.map.borrow().clone();
         let describe = |local: &Arc<LocalReplica>| {
-            let (shard, damage) = (local.group.shard, local.group.replica.cold.damage()?);
+            let shard = local.group.shard;
+            if let Some(damage) = local.group.replica.tree_damage.get() {
+                return Some(format!(
+                    "the only replica of shard {} cannot read some records or accounts ({damage}). Restore the shard \
+                     from a backup",
+                    shard.0
+                ));
+            }
+            let damage = local.group.replica.cold.damage()?;
             let remedy = remedy(&map, shard);
             Some(format!(
                 "the replica of shard {} cannot read a finished auction ({damage}). {remedy}",

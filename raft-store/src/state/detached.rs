@@ -27,8 +27,9 @@ pub(crate) struct DetachedStore {
 
 impl DetachedStore {
     pub(crate) fn new(scratch: &ScratchDir) -> io::Result<DetachedStore> {
+        scratch.check_space(0)?;
         Ok(DetachedStore {
-            blocks: scratch.block_store()?,
+            blocks: scratch.block_store(),
             scratch: scratch.clone(),
         })
     }

@@ -1,8 +1,8 @@
 //! Unlinked temporary files for backups and restores. The kernel frees them however the process ends, so a copy of a
 //! shard cannot be left behind.
 
-use block_tree::{BlockCache, Store, StoreConfig};
-use disk::{AnyDisk, Disk as _, OsDisk};
+use block_tree::{BlockCache, Store};
+use disk::{Disk as _, OsDisk};
 use std::{
     fs::File,
     io::{self, Write},
@@ -39,10 +39,9 @@ impl ScratchDir {
     }
 
     /// An empty store for trees.
-    pub(crate) fn block_store(&self) -> io::Result<Store> {
-        let dir = tempfile::tempdir_in(&self.dir).map_err(|error| self.explain(&error))?;
-        let config = StoreConfig::new(AnyDisk::Os, dir.path(), "scratch", BlockCache::default());
-        Ok(Store::scratch(config, dir))
+    pub(crate) fn block_store(&self) -> Store {
+        let scratch = self.clone();
+        Store::unlinked(BlockCache::default(), move || scratch.create())
     }
 
     /// Fails with `StorageFull` if writing `bytes` would use the reserved space.

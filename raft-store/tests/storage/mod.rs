@@ -3,7 +3,8 @@
 pub(crate) mod bad_sector;
 pub(crate) mod block_transfer;
 pub(crate) mod cold;
-pub(crate) mod lost_log;
+pub(crate) mod frames;
+mod lost_log;
 pub(crate) mod memory;
 pub(crate) mod prefetch;
 pub(crate) mod records;

@@ -1,12 +1,13 @@
-//! Records on real hosts: they are served from the snapshot file, and erased ones leave the data directory.
+//! Records on real hosts: they are served from packs, and erased ones leave the data directory.
 
+use super::frames::contains_text;
 use crate::common::{TIMEOUT, TestCluster, bid, id, open_auction};
 use marketplace::{
     account::AccountOp,
     record::{Change, RecordCommit, RecordQuery, RecordReply, RecordRequest, RecordWrite, Selection},
 };
-use placement::ShardId;
-use raft_store::{GroupStatus, Host, RaftOptions, ReadError};
+use placement::{MapChange, ShardId};
+use raft_store::{BLOCK_TREE_VERSION, GroupStatus, Host, RaftOptions, ReadError};
 use std::{
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
@@ -70,10 +71,6 @@ async fn account(cluster: &TestCluster, op: AccountOp) {
     on_leader(cluster, execute).await.unwrap();
 }
 
-fn position(bytes: &[u8], text: &str) -> Option<usize> {
-    bytes.windows(text.len()).position(|window| window == text.as_bytes())
-}
-
 /// All files below `dir`.
 fn files(dir: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
@@ -86,7 +83,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 
 /// Whether any file of a node contains `text`. A file that is renamed or deleted during the search restarts it.
 fn is_on_disk(cluster: &TestCluster, node: u64, text: &str) -> bool {
-    let contains = |path: &PathBuf| std::fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).contains(text));
+    let contains = |path: &PathBuf| std::fs::read(path).map(|bytes| contains_text(&bytes, text));
     loop {
         if let Ok(found) = files(&cluster.data_dir(node))
             .iter()
@@ -98,12 +95,35 @@ fn is_on_disk(cluster: &TestCluster, node: u64, text: &str) -> bool {
     }
 }
 
-fn snapshot_path(cluster: &TestCluster, node: u64) -> PathBuf {
-    cluster.data_dir(node).join("snapshots/shard-0001.snap")
+fn packs(cluster: &TestCluster, node: u64) -> Vec<PathBuf> {
+    let dir = cluster.data_dir(node).join("blocks");
+    if dir.exists() { files(&dir) } else { Vec::new() }
 }
 
-fn is_in_snapshot(cluster: &TestCluster, node: u64, text: &str) -> bool {
-    std::fs::read(snapshot_path(cluster, node)).is_ok_and(|bytes| position(&bytes, text).is_some())
+fn is_in_pack(cluster: &TestCluster, node: u64, text: &str) -> bool {
+    let contains = |path: &PathBuf| std::fs::read(path).is_ok_and(|bytes| contains_text(&bytes, text));
+    packs(cluster, node).iter().any(contains)
+}
+
+fn damage_last_block(pack: &Path) {
+    let file = std::fs::File::options().write(true).open(pack).unwrap();
+    file.write_all_at(b"damage", file.metadata().unwrap().len() - 9)
+        .unwrap();
+}
+
+/// Every write is soon merged, and every read goes to a pack.
+fn uncached() -> RaftOptions {
+    RaftOptions {
+        snapshot_bytes: 1,
+        merge_bytes: 0,
+        block_cache_bytes: 0,
+        ..RaftOptions::default()
+    }
+}
+
+fn is_covered(cluster: &TestCluster) -> bool {
+    let mut groups = cluster.running.keys().map(|node| group(cluster, *node));
+    groups.all(|group| group.is_some_and(|group| group.snapshot == group.applied))
 }
 
 fn group(cluster: &TestCluster, node: u64) -> Option<GroupStatus> {
@@ -130,14 +150,19 @@ async fn erased_data_leaves_every_file_of_running_and_restarted_nodes() {
         idle_timeout_ms: 60_000,
     };
     account(&cluster, sign_in).await;
-    let is_stored = |cluster: &TestCluster| (1..=3).all(|node| is_in_snapshot(cluster, node, CANARY));
-    cluster.wait_until("the canary is in every snapshot", is_stored).await;
+    let is_stored = |cluster: &TestCluster| (1..=3).all(|node| is_in_pack(cluster, node, CANARY));
+    cluster
+        .wait_until("the canary is in a pack of each node", is_stored)
+        .await;
     assert!(write(&cluster, "second home", None, Some(CANARY)).await);
     cluster.wait_for_agreement(SHARD).await;
     cluster.stop(3).await;
     for leftover in [
         "snapshots/shard-0001.tmp",
         "snapshots/shard-0001.plant-1",
+        "snapshots/shard-0009.snap",
+        "blocks/shard-0001-0-00000001.pack",
+        "blocks/shard-0009-1f-00000001.pack",
         "wal/wal-0000000000000001.stray",
     ] {
         std::fs::write(cluster.data_dir(3).join(leftover), CANARY).unwrap();
@@ -190,17 +215,10 @@ async fn bids_alone_cause_no_scrub() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_corrupt_record_block_takes_its_replica_offline_and_another_answers() {
-    let raft = RaftOptions {
-        snapshot_bytes: 1,
-        ..RaftOptions::default()
-    };
-    let mut cluster = TestCluster::new(1, raft);
+    let mut cluster = TestCluster::new(1, uncached());
     cluster.start_all().await;
     assert!(write(&cluster, "work", Some(0), Some(KEPT)).await);
     cluster.wait_for_agreement(SHARD).await;
-    let is_covered = |cluster: &TestCluster| {
-        (1..=3).all(|node| group(cluster, node).is_some_and(|group| group.snapshot == group.applied))
-    };
     cluster.wait_until("the snapshots cover the logs", is_covered).await;
     assert!(
         !write(&cluster, "work", Some(0), Some("a duplicate")).await,
@@ -213,18 +231,59 @@ async fn a_corrupt_record_block_takes_its_replica_offline_and_another_answers() 
     let host = cluster.running[&leader].host.clone();
     assert_eq!(host.led_records("address").len(), 1);
     let replica = cluster.map().assigned_replica(SHARD, host.node());
-    let path = snapshot_path(&cluster, leader);
-    let at = position(&std::fs::read(&path).unwrap(), KEPT).unwrap();
-    std::fs::File::options()
-        .write(true)
-        .open(path)
-        .unwrap()
-        .write_all_at(b"A", at as u64)
-        .unwrap();
+    let pack = packs(&cluster, leader).remove(0);
+    damage_last_block(&pack);
     assert_eq!(list(&host).await, Err(ReadError::Unavailable));
     let is_replaced = |cluster: &TestCluster| {
         group(cluster, leader).is_none() || cluster.map().assigned_replica(SHARD, host.node()) != replica
     };
     cluster.wait_until("the replica is offline", is_replaced).await;
+    assert_eq!(&*on_leader(&cluster, list).await.records[0].value, KEPT.as_bytes());
+    cluster
+        .wait_until("its successor has deleted the pack", |_| !pack.exists())
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_only_replica_with_a_corrupt_block_reports_it_and_takes_bids_and_snapshots() {
+    let mut cluster = TestCluster::with_nodes(1, 1, uncached());
+    cluster.start_all().await;
+    assert!(write(&cluster, "work", None, Some(KEPT)).await);
+    cluster
+        .wait_until("the record is merged", |cluster| {
+            is_in_pack(cluster, 1, KEPT) && is_covered(cluster)
+        })
+        .await;
+    damage_last_block(&packs(&cluster, 1)[0]);
+    let host = cluster.running[&1].host.clone();
+    assert_eq!(list(&host).await, Err(ReadError::Unavailable));
+    assert!(host.damaged_replicas().concat().contains("Restore the shard"));
+    let before = group(&cluster, 1).unwrap().snapshot;
+    let (_, lamp) = open_auction(&cluster, "lamp", 600_000).await;
+    assert_eq!(bid(&cluster, SHARD, &lamp, 1).await.outcome, Ok(()));
+    cluster
+        .wait_until("a snapshot follows", |cluster| {
+            group(cluster, 1).unwrap().snapshot > before
+        })
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_shard_is_converted_once_the_cluster_version_is_raised() {
+    let mut cluster = TestCluster::with_nodes(1, 1, uncached());
+    cluster.initial_version = BLOCK_TREE_VERSION - 1;
+    cluster.start_all().await;
+    assert!(write(&cluster, "work", None, Some(KEPT)).await);
+    cluster.wait_until("the snapshot covers the log", is_covered).await;
+    cluster.stop(1).await;
+    cluster.raft = RaftOptions::default();
+    cluster.start_all().await;
+    let path = cluster.data_dir(1).join("snapshots/shard-0001.snap");
+    let file_version = || std::fs::read(&path).unwrap()[8];
+    assert_eq!(file_version(), 3);
+    cluster.change_map(MapChange::Upgrade(BLOCK_TREE_VERSION)).await;
+    cluster.wait_until("the file is a head", |_| file_version() == 4).await;
+    cluster.crash(1).await;
+    cluster.start_all().await;
     assert_eq!(&*on_leader(&cluster, list).await.records[0].value, KEPT.as_bytes());
 }

@@ -2,14 +2,20 @@
 
 use super::*;
 use crate::{
-    state::snapshot::{self, StateSnapshot},
-    storage::{
-        disk::AnyDisk,
-        snapshot::{SnapshotDir, SnapshotFile, SnapshotFormat, records::CACHE_BYTES},
+    config::RaftOptions,
+    state::{
+        Overlays,
+        snapshot::StateSnapshot,
+        store::{ReplicaStore, WriteReason},
     },
-    types::SnapshotMeta,
+    storage::{
+        blocks::BLOCK_TREE_VERSION,
+        snapshot::{SnapshotDir, SnapshotFile},
+    },
 };
 use auction::RejectionLimits;
+use disk::AnyDisk;
+use futures_util::FutureExt as _;
 use marketplace::record::RecordCommit;
 use marketplace::{
     outbox::JOB_KIND,
@@ -24,38 +30,50 @@ use std::os::unix::fs::FileExt;
 const KINDS: [&str; 3] = ["head", JOB_KIND, "note"];
 const PARTITIONS: [&str; 2] = ["kim", "kim2"];
 const NAMES: [&str; 9] = ["", "a", "ab", "b", "c", "d", "e", "f", "g"];
+const CACHE_BYTES: usize = 1024 * 1024;
 
 fn id(text: &str) -> Id {
     Id::parse(text).unwrap()
 }
 
-/// A state and its snapshot file, driven as the state machine drives them.
+/// A state and its files, driven as the state machine drives them.
 struct Replica {
     dir: tempfile::TempDir,
-    file: SnapshotFile,
+    store: Arc<ReplicaStore>,
     state: RwLock<ReplicatedState>,
-    /// The copy for a snapshot that has begun.
-    captured: Option<StateSnapshot>,
-    format: SnapshotFormat,
+    /// The changes of a merge that has begun.
+    merging: Option<Overlays>,
+    cluster_version: u32,
+}
+
+fn open_store(dir: &tempfile::TempDir) -> (Arc<ReplicaStore>, RwLock<ReplicatedState>) {
+    let snapshots = SnapshotDir {
+        disk: AnyDisk::Os,
+        dir: dir.path().to_owned(),
+    };
+    let options = RaftOptions {
+        block_cache_bytes: CACHE_BYTES,
+        ..RaftOptions::default()
+    };
+    let (store, state) =
+        ReplicaStore::beside(SnapshotFile::new(&snapshots, 1), RejectionLimits::default(), &options).unwrap();
+    (Arc::new(store), RwLock::new(state))
 }
 
 impl Replica {
     fn new() -> Replica {
         let dir = tempfile::tempdir().unwrap();
-        let snapshots = SnapshotDir {
-            disk: AnyDisk::Os,
-            dir: dir.path().to_owned(),
-        };
+        let (store, state) = open_store(&dir);
         Replica {
             dir,
-            file: SnapshotFile::new(&snapshots, 1),
-            state: RwLock::new(ReplicatedState::new(RejectionLimits::default())),
-            captured: None,
-            format: SnapshotFormat::Compressed,
+            store,
+            state,
+            merging: None,
+            cluster_version: BLOCK_TREE_VERSION,
         }
     }
 
-    /// With `is_interrupted`, a snapshot finishes between the commit's reads and its second attempt.
+    /// With `is_interrupted`, a merge finishes between the commit's reads and its second attempt.
     fn commit(&mut self, writes: &RecordCommit, is_interrupted: bool) -> io::Result<bool> {
         let response = self.apply(&Payload::Records(writes.clone()), is_interrupted)?;
         Ok(response == ApplyResponse::Records { committed: true })
@@ -69,32 +87,48 @@ impl Replica {
                 Err(reads) => paged_in = Some(reads.read()?),
             }
             if is_interrupted {
-                self.finish_snapshot()?;
+                self.finish_merge()?;
             }
         }
     }
 
-    fn begin_snapshot(&mut self) {
-        self.captured = Some(StateSnapshot::begin(&self.state));
+    fn begin_merge(&mut self) {
+        self.merging = Some(self.state.get_mut().begin_merge());
     }
 
-    fn finish_snapshot(&mut self) -> io::Result<()> {
-        let Some(copy) = self.captured.take() else {
+    fn finish_merge(&mut self) -> io::Result<()> {
+        let Some(overlays) = self.merging.take() else {
             return Ok(());
         };
-        copy.store(&self.file, &SnapshotMeta::default(), self.format, &self.state, || ())
-            .map(drop)
+        let mut transaction = self.store.blocks.begin()?;
+        overlays.write_changes(&mut transaction)?;
+        self.state
+            .get_mut()
+            .finish_merge(&overlays, transaction.prepare()?.commit());
+        Ok(())
     }
 
-    fn snapshot(&mut self) -> io::Result<()> {
-        self.begin_snapshot();
-        self.finish_snapshot()
+    fn merge(&mut self) -> io::Result<()> {
+        self.begin_merge();
+        self.finish_merge()
     }
 
+    /// Takes a snapshot, and starts from it with an empty cache.
     fn reopen(&mut self) {
-        self.snapshot().unwrap();
-        let (_, stored) = self.file.read().unwrap().unwrap();
-        *self.state.get_mut() = snapshot::load(Arc::new(stored), RejectionLimits::default()).unwrap();
+        self.merging = None;
+        let writer = self.store.writer().now_or_never().unwrap();
+        writer
+            .write(&self.state, self.cluster_version, WriteReason::Snapshot, |_| ())
+            .unwrap();
+        self.store.close().unwrap();
+        (self.store, self.state) = open_store(&self.dir);
+    }
+
+    fn pack(&self) -> std::fs::File {
+        std::fs::File::options()
+            .write(true)
+            .open(&self.store.blocks.pack_paths()[0])
+            .unwrap()
     }
 
     fn query(&self, query: &RecordQuery) -> io::Result<RecordReply> {
@@ -104,15 +138,15 @@ impl Replica {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Partition, writes as (kind, name, condition, change), and whether a snapshot interrupts the commit.
+    /// Partition, writes as (kind, name, condition, change), and whether a merge interrupts the commit.
     Commit(
         &'static str,
         Vec<(&'static str, &'static str, Option<bool>, Edit)>,
         bool,
     ),
     Query(RecordQuery),
-    BeginSnapshot,
-    FinishSnapshot,
+    BeginMerge,
+    FinishMerge,
     Reopen,
 }
 
@@ -151,8 +185,8 @@ fn steps() -> impl Strategy<Value = Step> {
     prop_oneof![
         10 => commit,
         16 => query,
-        2 => Just(Step::BeginSnapshot),
-        1 => Just(Step::FinishSnapshot),
+        2 => Just(Step::BeginMerge),
+        1 => Just(Step::FinishMerge),
         1 => Just(Step::Reopen),
     ]
 }
@@ -226,7 +260,7 @@ proptest! {
     fn paged_records_match_the_table_in_memory(steps in vec(steps(), 20..100), upgrade_at in 0..50_usize) {
         let (mut replica, mut model) = (Replica::new(), RecordTable::default());
         for (at, step) in steps.into_iter().enumerate() {
-            replica.format = if at < upgrade_at { SnapshotFormat::Plain } else { SnapshotFormat::Compressed };
+            replica.cluster_version = (BLOCK_TREE_VERSION - 2 + (at / (upgrade_at + 1)) as u32).min(BLOCK_TREE_VERSION);
             match step {
                 Step::Commit(partition, writes, is_interrupted) => {
                     let writes = writes.into_iter().map(|write| conditional_write(&model, partition, write)).collect();
@@ -236,8 +270,8 @@ proptest! {
                 Step::Query(query) => {
                     prop_assert!(replica.query(&query).unwrap() == model.query(&query), "{:?}", query);
                 }
-                Step::BeginSnapshot => replica.begin_snapshot(),
-                Step::FinishSnapshot => replica.finish_snapshot().unwrap(),
+                Step::BeginMerge => replica.begin_merge(),
+                Step::FinishMerge => replica.finish_merge().unwrap(),
                 Step::Reopen => replica.reopen(),
             }
             prop_assert_eq!(replica.state.read().records.digest(), model.digest());
@@ -258,8 +292,8 @@ fn put(kind: &str, name: String, len: usize) -> RecordWrite {
 #[test]
 fn a_damaged_file_is_an_error_and_never_an_absent_record() {
     let damages: [fn(&std::fs::File, u64); 2] = [
-        |file, len| file.write_all_at(&[0], len - 50).unwrap(),
-        |file, len| file.set_len(len - 50).unwrap(),
+        |file, len| file.write_all_at(b"damage", len - 9).unwrap(),
+        |file, len| file.set_len(len - 9).unwrap(),
     ];
     for damage in damages {
         let mut replica = Replica::new();
@@ -268,11 +302,9 @@ fn a_damaged_file_is_an_error_and_never_an_absent_record() {
             writes: std::vec![put("note", "a".into(), 100)],
         };
         assert!(replica.commit(&write, false).unwrap());
-        replica.snapshot().unwrap();
-        let file = std::fs::File::options()
-            .write(true)
-            .open(replica.dir.path().join("shard-0001.snap"));
-        damage(&file.unwrap(), replica.file.bytes());
+        replica.merge().unwrap();
+        replica.reopen();
+        damage(&replica.pack(), replica.store.blocks.stats().file_bytes);
         let query = RecordQuery {
             kind: "note".into(),
             partition: id("kim"),
@@ -283,7 +315,7 @@ fn a_damaged_file_is_an_error_and_never_an_absent_record() {
             replica.query(&query).err(),
             listed.err(),
             replica.commit(&write, false).err(),
-            replica.snapshot().err(),
+            StateSnapshot::capture(&replica.state.read()).encode().err(),
         ];
         assert_eq!(
             errors.map(|error| error.map(|error| error.kind())),
@@ -327,7 +359,8 @@ fn replica_with_stored_orders(orders: usize) -> Replica {
     for commit in (0..orders).flat_map(order_commits) {
         assert!(replica.commit(&commit, false).unwrap());
     }
-    replica.snapshot().unwrap();
+    replica.merge().unwrap();
+    replica.reopen();
     replica
 }
 
@@ -353,6 +386,10 @@ fn new_and_rewritten_records_are_looked_up_without_the_file() {
             .map(|query| PendingQuery::begin(&replica.state.read(), query));
         pending.filter(PendingQuery::reads_file).count()
     };
+    // The filters are in the index blocks, which a lookup caches.
+    for query in (300..600).flat_map(lookups) {
+        replica.query(&query).unwrap();
+    }
     // Of an order's 16 records, only its seller's head is in the file. The filter may pass 2% of the others.
     let before = file_reads(&replica);
     assert!((300..=390).contains(&before), "{before} of 4,800 lookups read the file");
@@ -372,7 +409,7 @@ fn a_verified_block_is_not_read_again() {
     };
     let first = read();
     assert!(first.iter().all(|reply| reply.records.len() == 1));
-    std::fs::write(replica.dir.path().join("shard-0001.snap"), "").unwrap();
+    replica.pack().set_len(0).unwrap();
     assert!(read() == first);
 }
 
@@ -394,25 +431,16 @@ fn a_cached_block_needs_no_blocking_thread() {
 #[test]
 fn a_compressed_block_is_smaller_and_its_corruption_is_detected() {
     let replica = replica_with_stored_orders(100);
-    assert!(replica.file.bytes() < replica.state.read().stored_records.bytes() / 4);
-    let path = replica.dir.path().join("shard-0001.snap");
-    let mut bytes = std::fs::read(&path).unwrap();
-    bytes[500] ^= 1;
-    std::fs::write(&path, bytes).unwrap();
+    assert!(replica.store.blocks.stats().file_bytes < replica.state.read().tree_bytes() / 4);
+    replica.pack().write_all_at(b"damage", 500).unwrap();
     let listed = list_kind(&replica.state.read(), "head")();
-    let loaded = replica
-        .file
-        .load(|file| snapshot::load(file, RejectionLimits::default()));
-    assert_eq!(
-        [listed.unwrap_err().kind(), loaded.unwrap_err().kind()],
-        [io::ErrorKind::InvalidData; 2]
-    );
+    assert_eq!(listed.unwrap_err().kind(), io::ErrorKind::InvalidData);
 }
 
 #[test]
 fn the_block_cache_is_bounded() {
     let replica = replica_with_stored_orders(600);
-    assert!(replica.state.read().stored_records.bytes() > 4 * CACHE_BYTES as u64);
+    assert!(replica.state.read().tree_bytes() > 4 * CACHE_BYTES as u64);
     let heap = allocation_counter::measure(|| {
         for query in (0..600).flat_map(lookups) {
             assert_eq!(replica.query(&query).unwrap().records.len(), 1);
@@ -441,14 +469,14 @@ fn a_finished_order_takes_at_most_200_bytes_of_memory() {
                 }
                 // The last tenth is written over paged-out records.
                 if n + 1 == orders / 10 * 9 || n + 1 == orders {
-                    replica.snapshot().unwrap();
+                    replica.merge().unwrap();
                 }
             }
         });
         let per_order = heap.bytes_current / orders as i64;
         eprintln!(
             "{orders} orders: {per_order} bytes of memory and {} uncompressed each",
-            replica.state.read().stored_records.bytes() / orders as u64
+            replica.state.read().tree_bytes() / orders as u64
         );
         assert!((1..=200).contains(&per_order), "{per_order} bytes per order");
         let select = Selection::Range {
@@ -488,7 +516,7 @@ fn a_batch_over_paged_out_records_equals_its_commits_one_by_one() {
     for first in PARTITIONS.map(|partition| commit(partition, 0, put())) {
         assert!(replica.commit(&first, false).unwrap() && model.apply(&first));
     }
-    replica.snapshot().unwrap();
+    replica.merge().unwrap();
     let commits = [
         commit("kim", 0, put()),
         commit("kim", 1, put()),
@@ -519,6 +547,7 @@ fn a_write_to_another_partition_deletes_a_record_of_the_snapshot() {
         };
         assert!(model.apply(&commit));
         assert!(replica.commit(&commit, false).unwrap());
+        replica.merge().unwrap();
         replica.reopen();
         assert_eq!(replica.state.read().records.digest(), model.digest());
     }

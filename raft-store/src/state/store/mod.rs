@@ -14,6 +14,8 @@
 
 mod install;
 mod open;
+#[cfg(test)]
+mod tests;
 mod writer;
 
 use crate::{
@@ -128,8 +130,8 @@ impl ReplicaStore {
     /// Fails all later reads and writes, because the files may soon belong to another replica. Blocks.
     pub(crate) fn close(&self) -> io::Result<()> {
         self.blocks.close();
-        self.file.close();
-        if self.may_have_head.load(Ordering::SeqCst) {
+        let was_open = self.file.close();
+        if !was_open || self.may_have_head.load(Ordering::SeqCst) {
             return Ok(());
         }
         // After a rollback to a release without trees, nothing would erase data from derived packs.

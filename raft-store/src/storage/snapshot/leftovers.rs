@@ -6,6 +6,14 @@ use crate::storage::disk::remove_matching;
 use std::io;
 
 impl SnapshotDir {
+    /// Deletes the snapshots of groups whose replica was removed just before a crash. Blocks.
+    pub(crate) fn remove_orphans(&self, should_keep: impl Fn(u32) -> bool) -> io::Result<()> {
+        let group = |name: &str| name.strip_prefix("shard-")?.strip_suffix(".snap")?.parse().ok();
+        remove_matching(&self.disk, &self.dir, |name| {
+            group(name).is_some_and(|group| !should_keep(group))
+        })
+    }
+
     /// Deletes unfinished snapshots. No replica may be open. Blocks.
     pub(crate) fn remove_temporary_files(&self) -> io::Result<()> {
         remove_matching(&self.disk, &self.dir, |name| name.ends_with(".tmp"))

@@ -297,12 +297,14 @@ impl SnapshotFile {
         Ok(Some(found))
     }
 
-    /// Rejects further writes by this replica, and blocks until a write in progress has finished.
-    pub(crate) fn close(&self) {
+    /// Rejects further writes by this replica, and waits for one in progress. Returns `false` if it is repeated.
+    pub(crate) fn close(&self) -> bool {
         let mut is_closed = self.is_closed.lock();
-        if !std::mem::replace(&mut *is_closed, true) {
+        let was_open = !std::mem::replace(&mut *is_closed, true);
+        if was_open {
             let _ = self.disk.remove(&self.temporary_path());
         }
+        was_open
     }
 
     /// Installs an already synced file by renaming it durably. `close` waits for `on_success` too. Blocks.

@@ -1,0 +1,340 @@
+//! A replica's files on a faulty disk: what they cost, what they keep, and what they no longer hold.
+
+mod crashes;
+#[path = "../../../../tests/storage/frames.rs"]
+mod frames;
+
+use super::{ReplicaStore, StoreWriter, WriteReason, Written};
+use crate::{
+    config::RaftOptions,
+    state::{
+        ReplicatedState, records,
+        snapshot::{self, StateSnapshot},
+    },
+    storage::{
+        blocks::BLOCK_TREE_VERSION,
+        snapshot::{SnapshotDir, SnapshotFile, VerifiedSnapshot},
+    },
+    types::Payload,
+};
+use auction::{Id, RejectionLimits};
+use disk::{
+    AnyDisk, Disk as _,
+    faulty::{DiskFaults, FaultyDisk},
+};
+use futures_util::FutureExt as _;
+use marketplace::{
+    account::{AccountCommand, AccountOp},
+    record::{Change, RecordCommit, RecordWrite},
+};
+use parking_lot::RwLock;
+use std::{io, ops::Range, path::Path, sync::Arc};
+
+const CANARY: &str = "14 Canary Wharf";
+const OLD_VERSION: u32 = BLOCK_TREE_VERSION - 1;
+const HEAD_PATH: &str = "/data/shard-0001.snap";
+
+struct TestReplica {
+    disk: FaultyDisk,
+    store: Arc<ReplicaStore>,
+    state: RwLock<ReplicatedState>,
+    cluster_version: u32,
+}
+
+impl TestReplica {
+    fn open(disk: FaultyDisk, cluster_version: u32) -> io::Result<TestReplica> {
+        let dir = SnapshotDir {
+            disk: AnyDisk::Faulty(disk.clone()),
+            dir: "/data".into(),
+        };
+        let file = SnapshotFile::new(&dir, 1);
+        let (store, state) = ReplicaStore::beside(file, RejectionLimits::default(), &RaftOptions::default())?;
+        Ok(TestReplica {
+            disk,
+            store: Arc::new(store),
+            state: RwLock::new(state),
+            cluster_version,
+        })
+    }
+
+    /// A replica whose trees and file have this many users, and one more whose name and address are the canary.
+    fn with_users(users: u64, cluster_version: u32) -> TestReplica {
+        let replica = TestReplica::open(FaultyDisk::default(), cluster_version).unwrap();
+        replica.add_users(0..users);
+        replica.add_user("kim", CANARY);
+        replica.write(WriteReason::Merge).unwrap();
+        replica.write(WriteReason::Snapshot).unwrap();
+        replica
+    }
+
+    fn restarted(&self) -> TestReplica {
+        TestReplica::open(self.disk.after_process_crash(), self.cluster_version).unwrap()
+    }
+
+    fn write_record(&self, user: &str, kind: &str, change: Change) {
+        let write = RecordWrite {
+            kind: kind.into(),
+            name: "home".into(),
+            if_version: None,
+            change,
+        };
+        let commit = RecordCommit {
+            partition: Id::parse(user).unwrap(),
+            writes: vec![write],
+        };
+        records::apply_blocking(&mut self.state.write(), &Payload::Records(commit)).unwrap();
+    }
+
+    fn write_account(&self, user: &str, op: AccountOp) {
+        let command = AccountCommand {
+            account: Id::parse(user).unwrap(),
+            now_ms: 1,
+            op,
+        };
+        records::apply_blocking(&mut self.state.write(), &Payload::Account(command)).unwrap();
+    }
+
+    fn add_user(&self, user: &str, text: &str) {
+        self.write_record(user, "address", Change::Put(text.repeat(8).as_bytes().into()));
+        let sign_in = AccountOp::SignIn {
+            issuer: "issuer".into(),
+            subject: user.into(),
+            name: text.into(),
+            session: Id::parse("session").unwrap(),
+            device: String::new(),
+            idle_timeout_ms: 60_000,
+        };
+        self.write_account(user, sign_in);
+    }
+
+    fn add_users(&self, numbers: Range<u64>) {
+        for number in numbers {
+            let user = format!("user-{:016x}", number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+            self.add_user(&user, &user);
+        }
+    }
+
+    fn erase_user(&self, user: &str) {
+        self.write_record(user, "address", Change::Delete);
+        self.write_account(user, AccountOp::Erase);
+    }
+
+    fn writer(&self) -> StoreWriter {
+        self.store.writer().now_or_never().unwrap()
+    }
+
+    fn write(&self, reason: WriteReason) -> io::Result<Written> {
+        self.writer().write(&self.state, self.cluster_version, reason, |_| ())
+    }
+
+    /// The steps of a scrub round. Returns whether all replaced blocks are gone.
+    fn scrub(&self) -> io::Result<bool> {
+        self.write(WriteReason::Snapshot)?;
+        self.write(WriteReason::Merge)?.merge_error.map_or(Ok(()), Err)?;
+        self.writer().erase_through(self.store.blocks.view().generation())
+    }
+
+    fn prepare_install(&self, sender: &TestReplica) -> io::Result<super::install::PreparedInstall> {
+        disk::replace_file(
+            &self.disk,
+            Path::new("/data"),
+            "received.part",
+            &sender.disk.read(Path::new(HEAD_PATH))?,
+        )?;
+        let (meta, file) =
+            VerifiedSnapshot::open(&AnyDisk::Faulty(self.disk.clone()), Path::new("/data/received.part"))?;
+        self.writer().prepare_install(meta, Arc::new(file), |target| {
+            target.copy_from(&sender.store.blocks.view())
+        })
+    }
+
+    fn install(&self, sender: &TestReplica) -> io::Result<()> {
+        self.prepare_install(sender)?
+            .commit(|| (), |state| *self.state.write() = state)
+    }
+
+    /// The state's digest, checked by reading and hashing all its contents.
+    fn digest(&self) -> [u8; 32] {
+        let state = self.state.read();
+        let body = StateSnapshot::capture(&state).encode().unwrap();
+        let in_memory = snapshot::decode(body.into(), RejectionLimits::default()).unwrap();
+        assert_eq!(state.digest(), in_memory.digest());
+        state.digest()
+    }
+
+    /// Whether any file, or any zstd frame in one, has the canary.
+    fn has_canary(&self) -> bool {
+        let files = ["snap", "tmp", "pack"].map(|extension| self.disk.files_with_extension(extension));
+        files
+            .iter()
+            .flatten()
+            .any(|(path, _)| frames::contains_text(&self.disk.read(path).unwrap(), CANARY))
+    }
+}
+
+#[test]
+fn ten_times_the_history_adds_nothing_to_a_start_or_a_snapshot() {
+    let [small, large] = [500, 5_000].map(|users| {
+        let replica = TestReplica::with_users(users, BLOCK_TREE_VERSION);
+        replica.add_users(10_000..10_004);
+        let written_by = |reason| {
+            let before = replica.disk.bytes_written();
+            replica.write(reason).unwrap();
+            replica.disk.bytes_written() - before
+        };
+        let snapshot = written_by(WriteReason::Snapshot);
+        let start = replica.restarted().disk.bytes_read();
+        [snapshot, start, written_by(WriteReason::Merge)]
+    });
+    let costs = format!("bytes of a snapshot, a start and a merge: {small:?} and {large:?}");
+    eprintln!("{costs}");
+    assert!(
+        large[0] * 10 <= small[0] * 11 && large[1] * 10 <= small[1] * 11,
+        "{costs}"
+    );
+    assert!(large[2] <= small[2] * 3, "{costs}");
+}
+
+#[test]
+fn a_snapshot_merges_only_a_large_overlay() {
+    let replica = TestReplica::with_users(0, BLOCK_TREE_VERSION);
+    for (users, is_merged) in [(0..10, false), (10..2_000, true)] {
+        replica.add_users(users);
+        replica.write(WriteReason::Snapshot).unwrap();
+        assert_eq!(replica.state.read().overlay_bytes() == 0, is_merged);
+        assert_eq!(replica.restarted().digest(), replica.digest());
+    }
+}
+
+#[test]
+fn a_scrub_removes_erased_values_from_the_packs_and_the_overlay() {
+    for cluster_version in [OLD_VERSION, BLOCK_TREE_VERSION] {
+        let replica = TestReplica::with_users(200, cluster_version);
+        replica.erase_user("kim");
+        replica.write(WriteReason::Snapshot).unwrap();
+        assert!(replica.has_canary(), "it is in a block");
+        assert!(replica.scrub().unwrap() && !replica.has_canary());
+
+        replica.add_user("lee", CANARY);
+        replica.write(WriteReason::Snapshot).unwrap();
+        replica.erase_user("lee");
+        assert!(replica.has_canary(), "it is in the snapshot file");
+        assert!(replica.scrub().unwrap() && !replica.has_canary());
+        assert_eq!(replica.restarted().digest(), replica.digest());
+    }
+}
+
+#[test]
+fn a_copy_of_the_state_defers_erasure_until_it_is_revoked() {
+    let replica = TestReplica::with_users(200, BLOCK_TREE_VERSION);
+    let copy = StateSnapshot::capture(&replica.state.read());
+    replica.erase_user("kim");
+    assert!(!replica.scrub().unwrap());
+    copy.clone().encode().unwrap();
+    replica.store.blocks.revoke_before(u64::MAX);
+    assert!(replica.scrub().unwrap() && !replica.has_canary());
+    assert!(block_tree::is_revoked(&copy.encode().unwrap_err()));
+}
+
+#[test]
+fn a_snapshot_keeps_the_overlay_if_a_damaged_block_prevents_its_merge() {
+    let replica = TestReplica::with_users(0, BLOCK_TREE_VERSION);
+    replica.erase_user("kim");
+    replica.write(WriteReason::Snapshot).unwrap();
+    let expected = replica.digest();
+    let replica = replica.restarted();
+    let (pack, len) = replica.disk.files_with_extension("pack").remove(0);
+    replica.disk.flip_bit(&pack, len - 9, 0);
+    let error = replica.write(WriteReason::Merge).unwrap().merge_error.unwrap();
+    assert_eq!(error.kind(), io::ErrorKind::InvalidData);
+    replica.disk.flip_bit(&pack, len - 9, 0);
+    assert_eq!(replica.restarted().digest(), expected);
+}
+
+#[test]
+fn a_missing_pack_makes_a_head_corrupt_but_not_an_older_file() {
+    for (cluster_version, expected) in [
+        (OLD_VERSION, None),
+        (BLOCK_TREE_VERSION, Some(io::ErrorKind::InvalidData)),
+    ] {
+        let disk = TestReplica::with_users(9, cluster_version).disk.after_process_crash();
+        disk.delete_file(&disk.files_with_extension("pack")[0].0);
+        let error = TestReplica::open(disk, cluster_version).err();
+        assert_eq!(error.map(|error| error.kind()), expected);
+    }
+}
+
+#[test]
+fn an_older_file_opens_on_a_full_disk_and_is_converted_later() {
+    let stopped = TestReplica::with_users(200, OLD_VERSION);
+    let expected = stopped.digest();
+    stopped.store.close().unwrap();
+    assert_eq!(stopped.disk.file_count(), 1, "a stop deletes derived packs");
+    stopped.disk.set_faults(DiskFaults {
+        capacity: Some(0),
+        ..DiskFaults::default()
+    });
+    let replica = TestReplica::open(stopped.disk.clone(), BLOCK_TREE_VERSION).unwrap();
+    assert!(replica.write(WriteReason::Merge).is_err());
+    assert_eq!(replica.digest(), expected);
+    replica.disk.set_faults(DiskFaults::default());
+    replica.write(WriteReason::Merge).unwrap();
+    assert!(!replica.store.has_full_file() && replica.state.read().overlay_bytes() == 0);
+    // Closing again must not touch what is now another store's.
+    stopped.store.close().unwrap();
+    replica.store.close().unwrap();
+    assert_eq!(replica.restarted().digest(), expected);
+}
+
+#[test]
+fn a_prepared_install_excludes_other_writers_and_leaves_nothing_if_it_is_dropped() {
+    let sender = TestReplica::with_users(50, BLOCK_TREE_VERSION);
+    let replica = TestReplica::open(FaultyDisk::default(), BLOCK_TREE_VERSION).unwrap();
+    let prepared = replica.prepare_install(&sender).unwrap();
+    assert!(replica.store.writer().now_or_never().is_none() && replica.has_canary());
+    drop(prepared);
+    assert!(!replica.has_canary());
+
+    let prepared = replica.prepare_install(&sender).unwrap();
+    replica.store.close().unwrap();
+    assert!(prepared.commit(|| (), drop).is_err());
+    assert!(!replica.has_canary());
+}
+
+/// A replica with every part of a head: trees, a resident record, new entries and superseded ones.
+fn golden_replica() -> TestReplica {
+    let replica = TestReplica::with_users(2, BLOCK_TREE_VERSION);
+    replica.erase_user("kim");
+    replica.add_user("lee", "Lee");
+    replica.write_record("lee", marketplace::job::JOB_KIND, Change::Put([0; 8].into()));
+    replica.write(WriteReason::Snapshot).unwrap();
+    replica
+}
+
+/// The golden file has a line with the path and the contents of each file. Compressed bytes may differ between builds.
+#[test]
+fn the_golden_head_opens_and_equals_a_new_one() {
+    let expected = golden_replica();
+    let disk = FaultyDisk::default();
+    for line in include_str!("golden-head.txt").lines() {
+        let (path, hex) = line.split_once(' ').unwrap();
+        let bytes = (0..hex.len())
+            .step_by(2)
+            .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
+        disk.overwrite(Path::new(path), bytes.collect());
+    }
+    for (path, _) in ["snap", "pack"]
+        .iter()
+        .flat_map(|e| expected.disk.files_with_extension(e))
+    {
+        eprintln!("GOLDEN {} {:02x?}", path.display(), expected.disk.read(&path).unwrap());
+    }
+    let golden = TestReplica::open(disk, BLOCK_TREE_VERSION).unwrap();
+    assert_eq!(golden.digest(), expected.digest());
+    let [stored, written] = [golden, expected].map(|replica| {
+        let mut head = snapshot::read_head(&replica.store.file.read().unwrap().unwrap().1).unwrap();
+        head.block_store.clear();
+        (head, replica.store.blocks.view().roots())
+    });
+    assert_eq!(stored, written);
+}
