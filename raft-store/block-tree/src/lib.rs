@@ -18,6 +18,7 @@ mod format;
 mod pack;
 mod read;
 mod store;
+pub mod sync;
 mod write;
 
 pub use error::is_revoked;
