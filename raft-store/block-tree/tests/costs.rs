@@ -57,9 +57,9 @@ fn cost_of_a_merge(count: u64) -> u64 {
 fn a_change_costs_one_path_of_blocks_with_ten_times_the_entries() {
     let small = cost_of_a_merge(10_000);
     let large = cost_of_a_merge(100_000);
-    eprintln!("COST {small} {large}");
+    // Ten times the entries add about one index block to each path.
     assert!(
-        large < 2 * small && large < CHANGED_KEYS * 5_000,
+        large < small + CHANGED_KEYS * 3_000 && large < CHANGED_KEYS * 5_000,
         "{small} and {large} bytes"
     );
 }
@@ -78,7 +78,7 @@ fn changes_without_an_effect_write_nothing() {
 fn filters_rule_out_most_absent_keys_and_prefixes() {
     let is_stored = |number: &u64| number % 8 < 4;
     let replica = loaded((0..8_000).filter(is_stored));
-    let mut reader = replica.tree().reader(BlockSource::File);
+    let mut reader = replica.tree().reader(BlockSource::CacheOrFile);
     let mut false_positives = 0;
     for number in 0..8_000 {
         let prefix = join_key(&["order", &format!("{:06}", number / 4)]);
@@ -96,7 +96,7 @@ fn filters_rule_out_most_absent_keys_and_prefixes() {
         .iter()
         .filter(|block| block.summary.level > 0)
         .count();
-    assert!(blocks_read < 3 * index_blocks as u64);
+    assert_eq!(blocks_read, index_blocks as u64);
 }
 
 #[test]

@@ -133,7 +133,7 @@ fn compaction_waits_for_free_space() {
         free: Some(0),
         ..DiskFaults::default()
     });
-    replica.merge(&deletes(20..600)).unwrap();
+    replica.merge(&deletes(60..600)).unwrap();
     assert!(replica.store.pack_paths().contains(&first_pack));
     let hash = replica.tree().hash();
     replica.disk.set_faults(DiskFaults::default());

@@ -16,17 +16,10 @@ fn the_boundaries_and_hashes_of_a_tree_are_fixed() {
     let replica = Replica::open_with(FaultyDisk::default(), default_config);
     replica.merge(&fixed(0..20_000)).unwrap();
     assert_eq!(replica.tree().height(), 3);
-    assert_eq!(hex::encode(replica.tree().hash().unwrap()), "HASH");
-}
-
-#[test]
-fn record() {
-    let replica = Replica::with(&fixed(0..16));
-    replica.merge(&deletes(15..16)).unwrap();
-    eprintln!("GOLD /head {}", hex::encode(replica.store.state()));
-    for (path, bytes) in replica.packs() {
-        eprintln!("GOLD {} {}", path.display(), hex::encode(bytes));
-    }
+    assert_eq!(
+        hex::encode(replica.tree().hash().unwrap()),
+        "9f14dff7d056519e48b6ad3cee6577ce28820b064fbe458b29a7b3968358d62f"
+    );
 }
 
 #[test]
