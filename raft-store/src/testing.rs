@@ -16,6 +16,7 @@ static RUNNING: AtomicBool = AtomicBool::new(false);
 static ENABLED_MUTANT: AtomicU8 = AtomicU8::new(0);
 static SNAPSHOT_CHUNKS: AtomicU64 = AtomicU64::new(0);
 static COLD_ACCESSES: Mutex<BTreeMap<&'static str, u64>> = Mutex::new(BTreeMap::new());
+static STORE_EVENTS: Mutex<BTreeMap<StoreEvent, u64>> = Mutex::new(BTreeMap::new());
 static CAMPAIGNS: Mutex<Vec<(u64, u32)>> = Mutex::new(Vec::new());
 static IO_COUNTS: Mutex<IoCounts> = Mutex::new(IoCounts {
     messages: 0,
@@ -91,6 +92,16 @@ pub enum Mutant {
     CommittedEntryOverwritten,
     /// Peers accept every process that claims a node's id.
     CloneAccepted,
+    /// A head names blocks that were never synced.
+    PackUnsynced,
+    /// A scrub round leaves replaced blocks in their packs.
+    BlocksNotZeroed,
+    /// A merge leaves deleted records in the tree.
+    MergeKeepsDeleted,
+    /// A leader proposes a write before it has read the old values.
+    PrefetchSkipped,
+    /// The background verifier skips the trees.
+    TreesNotVerified,
 }
 
 /// Injects a bug into every shard in this process.
@@ -112,6 +123,48 @@ pub(crate) fn count_cold_access(kind: &'static str) {
 #[must_use]
 pub fn cold_accesses() -> BTreeMap<&'static str, u64> {
     COLD_ACCESSES.lock().clone()
+}
+
+/// Work on the block trees that a simulation must have covered.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum StoreEvent {
+    /// An overlay was merged into the trees.
+    Merge,
+    /// That left a tree with at least three levels.
+    DeepMerge,
+    /// A lagging replica received a block.
+    ReceivedBlock,
+    /// A scrub round finished.
+    ScrubRound,
+}
+
+impl StoreEvent {
+    /// Every event.
+    pub const ALL: [StoreEvent; 4] = [
+        StoreEvent::Merge,
+        StoreEvent::DeepMerge,
+        StoreEvent::ReceivedBlock,
+        StoreEvent::ScrubRound,
+    ];
+}
+
+pub(crate) fn count_store_event(event: StoreEvent) {
+    *STORE_EVENTS.lock().entry(event).or_default() += 1;
+}
+
+/// Counts a merge that has resulted in `trees`.
+pub(crate) fn count_merge(trees: &block_tree::View) {
+    count_store_event(StoreEvent::Merge);
+    let is_deep = |name: &String| trees.tree(name).root().is_some_and(|root| root.summary.level >= 2);
+    if trees.names().iter().any(is_deep) {
+        count_store_event(StoreEvent::DeepMerge);
+    }
+}
+
+/// How often `event` has happened on all nodes.
+#[must_use]
+pub fn store_events(event: StoreEvent) -> u64 {
+    STORE_EVENTS.lock().get(&event).copied().unwrap_or(0)
 }
 
 /// Counts a received snapshot chunk.

@@ -80,7 +80,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "local-cluster",
     ]),
     ("fuzz", &["forward", "gateway", "raft-store", "router-socket", "sfu", "testkit"]),
-    ("sim", &["auction", "placement", "client", "judge", "raft-store", "testkit"]),
+    ("sim", &["auction", "marketplace", "placement", "client", "judge", "raft-store", "testkit"]),
 ];
 
 /// What tests may use in addition. Every matching row applies.

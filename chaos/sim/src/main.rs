@@ -141,6 +141,8 @@ enum Scenario {
     PreBids,
     /// A node forgets bids or is impersonated while another lags. Nine consecutive seeds cover all cases.
     Amnesia,
+    /// Records and accounts under torn writes, full disks, slow reads, flipped bits and `--seconds` of random faults.
+    Store,
 }
 
 impl Scenario {
@@ -217,8 +219,13 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
         faults::mutants::enable(mutant)?;
     }
     let (scenario, topology, seconds) = (options.scenario, options.topology(seed), options.seconds);
-    if let Some(scenario @ (Scenario::IdlePowerLoss | Scenario::HotAuction | Scenario::BidCost | Scenario::Amnesia)) =
-        scenario
+    if let Some(
+        scenario @ (Scenario::IdlePowerLoss
+        | Scenario::HotAuction
+        | Scenario::BidCost
+        | Scenario::Amnesia
+        | Scenario::Store),
+    ) = scenario
     {
         anyhow::ensure!(
             topology.is_none(),
@@ -247,6 +254,7 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
             Some(Scenario::SparseTicks) => scenarios::sparse_ticks::run(seed, topology),
             Some(Scenario::PreBids) => scenarios::pre_bids::run(seed, topology),
             Some(Scenario::Amnesia) => scenarios::amnesia::run(seed),
+            Some(Scenario::Store) => scenarios::store::run(seed, seconds),
             None => run::run(&run_options),
         })?;
     let outcome = outcome

@@ -318,16 +318,20 @@ impl FaultyDisk {
         true
     }
 
+    /// The paths and contents of all files, sorted by name.
+    pub fn all_contents(&self) -> Vec<(PathBuf, Vec<u8>)> {
+        let state = self.0.0.lock();
+        let files = state.names.iter();
+        files
+            .map(|(path, id)| (path.clone(), state.inodes[id].cache.clone()))
+            .collect()
+    }
+
     /// The paths and contents of all WAL segments, sorted by name.
     pub fn segments(&self) -> Vec<(PathBuf, Vec<u8>)> {
-        let state = self.0.0.lock();
-        let files = state
-            .names
-            .iter()
-            .map(|(path, id)| (path.clone(), state.inodes[id].cache.clone()));
+        let mut files = self.all_contents();
+        files.retain(|(path, _)| path.extension().is_some_and(|e| e == "seg"));
         files
-            .filter(|(path, _)| path.extension().is_some_and(|e| e == "seg"))
-            .collect()
     }
 
     /// Creates or overwrites a file durably, bypassing the injected faults.

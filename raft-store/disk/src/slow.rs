@@ -12,10 +12,13 @@
 //!
 //! Callers that need durability but cannot sleep, such as snapshot writes, use `with_immediate_sync`.
 
+pub mod packs;
+
 use super::{
     Disk, DiskFile,
     faulty::{DiskFaults, FaultyDisk, FaultyFile, SectorFault},
 };
+use packs::{FileKind, PackFaults, SkippedOperation};
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
@@ -47,6 +50,7 @@ struct SlowDiskState {
     next: u64,
     latency_us: (u64, u64),
     rng: StdRng,
+    packs: PackFaults,
 }
 
 /// A simulated disk. Clones share its state.
@@ -61,6 +65,7 @@ pub struct SlowFile {
     disk: SlowDisk,
     file: FaultyFile,
     handle: u64,
+    kind: FileKind,
 }
 
 impl SlowDisk {
@@ -78,6 +83,7 @@ impl SlowDisk {
             next: 0,
             latency_us: (500, 2_000),
             rng: StdRng::seed_from_u64(seed),
+            packs: PackFaults::default(),
         };
         SlowDisk {
             state: Arc::new(Mutex::new(state)),
@@ -134,6 +140,41 @@ impl SlowDisk {
         true
     }
 
+    /// Reads or changes the faults of the packs.
+    pub fn pack_faults<T>(&self, access: impl FnOnce(&mut PackFaults) -> T) -> T {
+        access(&mut self.state.lock().packs)
+    }
+
+    /// The paths and contents of all files.
+    pub fn files(&self) -> Vec<(PathBuf, Vec<u8>)> {
+        self.state.lock().cache.all_contents()
+    }
+
+    /// Flips a bit in a random byte that is not zero, after the header of a file in a directory named `dir`. False if
+    /// there is no such byte.
+    pub fn flip_used_bit(&self, dir: &str, header_len: usize) -> bool {
+        self.complete_pending();
+        let mut files = self.files();
+        files.retain(|(path, _)| path.parent().is_some_and(|parent| parent.ends_with(dir)));
+        let mut places = Vec::new();
+        for (path, bytes) in &files {
+            places.extend(
+                (header_len..bytes.len())
+                    .filter(|at| bytes[*at] != 0)
+                    .map(|at| (path, at)),
+            );
+        }
+        if places.is_empty() {
+            return false;
+        }
+        let mut state = self.state.lock();
+        let (path, at) = places[state.rng.random_range(0..places.len())];
+        let bit = state.rng.random_range(0..8);
+        state.cache.flip_bit(path, at, bit);
+        state.backing.flip_bit(path, at, bit);
+        true
+    }
+
     /// Damages the last used sector of the WAL. Returns false if there is no WAL.
     pub fn damage_last_wal_sector(&self, fault: SectorFault) -> bool {
         self.complete_pending();
@@ -155,6 +196,7 @@ impl SlowDisk {
         let all = state.journal.len();
         let upto = state.rng.random_range(0..=all);
         state.replay(upto);
+        let power_loss = power_loss || state.packs.has_lost_power();
         let SlowDiskState { backing, rng, .. } = &mut *state;
         let left = if power_loss {
             backing.after_power_loss(rng)
@@ -163,6 +205,7 @@ impl SlowDisk {
         };
         let disk = SlowDisk::from_disks(left.after_process_crash(), left, rng.random());
         disk.state.lock().latency_us = state.latency_us;
+        disk.state.lock().packs = state.packs.after_crash();
         disk
     }
 
@@ -170,7 +213,19 @@ impl SlowDisk {
         f(&mut self.state.lock())
     }
 
-    fn file(&self, state: &mut SlowDiskState, file: FaultyFile, step: impl FnOnce(u64) -> JournalOp) -> SlowFile {
+    fn change<T>(&self, kind: FileKind, f: impl FnOnce(&mut SlowDiskState) -> io::Result<T>) -> io::Result<T> {
+        let mut state = self.state.lock();
+        state.packs.before_change(kind)?;
+        f(&mut state)
+    }
+
+    fn file(
+        &self,
+        state: &mut SlowDiskState,
+        path: &Path,
+        file: FaultyFile,
+        step: impl FnOnce(u64) -> JournalOp,
+    ) -> SlowFile {
         state.next += 1;
         let handle = state.next;
         state.journal.push(step(handle));
@@ -178,6 +233,7 @@ impl SlowDisk {
             disk: self.clone(),
             file,
             handle,
+            kind: FileKind::of(path),
         }
     }
 }
@@ -222,21 +278,21 @@ impl Disk for SlowDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<SlowFile> {
-        self.with(|state| {
+        self.change(FileKind::of(path), |state| {
             let file = state.cache.create(path)?;
-            Ok(self.file(state, file, |handle| JournalOp::Create(path.to_owned(), handle)))
+            Ok(self.file(state, path, file, |handle| JournalOp::Create(path.to_owned(), handle)))
         })
     }
 
     fn open(&self, path: &Path) -> io::Result<SlowFile> {
         self.with(|state| {
             let file = state.cache.open(path)?;
-            Ok(self.file(state, file, |handle| JournalOp::Open(path.to_owned(), handle)))
+            Ok(self.file(state, path, file, |handle| JournalOp::Open(path.to_owned(), handle)))
         })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.with(|state| {
+        self.change(FileKind::of(to), |state| {
             state.cache.rename(from, to)?;
             state.journal.push(JournalOp::Rename(from.to_owned(), to.to_owned()));
             Ok(())
@@ -244,15 +300,16 @@ impl Disk for SlowDisk {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        self.with(|state| {
+        self.change(FileKind::of(path), |state| {
             state.cache.remove(path)?;
+            state.packs.counts.deleted_packs += u64::from(FileKind::of(path) == FileKind::Pack);
             state.journal.push(JournalOp::Remove(path.to_owned()));
             Ok(())
         })
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.with(|state| {
+        self.change(FileKind::of(dir), |state| {
             state.cache.sync_dir(dir)?;
             state.journal.push(JournalOp::SyncDir(dir.to_owned()));
             Ok(())
@@ -270,7 +327,10 @@ impl Disk for SlowDisk {
 
 impl DiskFile for SlowFile {
     fn read_at(&self, out: &mut [u8], at: u64) -> io::Result<usize> {
-        self.disk.with(|_| self.file.read_at(out, at))
+        self.disk.with(|state| {
+            state.packs.before_read(self.kind);
+            self.file.read_at(out, at)
+        })
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -278,7 +338,16 @@ impl DiskFile for SlowFile {
     }
 
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
-        self.disk.with(|state| {
+        self.disk.change(self.kind, |state| {
+            if at + bytes.len() as u64 > self.file.len()? {
+                state.packs.before_growth(self.kind)?;
+            }
+            if self.kind == FileKind::Pack && bytes.iter().all(|byte| *byte == 0) {
+                state.packs.counts.zeroed_extents += 1;
+                if state.packs.skips(self.kind, SkippedOperation::Zeroing) {
+                    return Ok(());
+                }
+            }
             self.file.write_at(bytes, at)?;
             state.journal.push(JournalOp::Write(self.handle, bytes.to_vec(), at));
             Ok(())
@@ -286,7 +355,10 @@ impl DiskFile for SlowFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.disk.with(|state| {
+        self.disk.change(self.kind, |state| {
+            if len > self.file.len()? {
+                state.packs.before_growth(self.kind)?;
+            }
             self.file.set_len(len)?;
             state.journal.push(JournalOp::SetLen(self.handle, len));
             Ok(())
@@ -294,7 +366,10 @@ impl DiskFile for SlowFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.disk.with(|state| {
+        self.disk.change(self.kind, |state| {
+            if state.packs.skips(self.kind, SkippedOperation::Sync) {
+                return Ok(());
+            }
             self.file.sync()?;
             state.journal.push(JournalOp::Sync(self.handle));
             Ok(())

@@ -23,6 +23,8 @@ pub mod wal;
 pub(crate) use ::disk;
 pub use disk::bad_sector::state_file_damage;
 #[cfg(feature = "sim")]
+pub use disk::slow::packs::{PackCounts, WriteFault};
+#[cfg(feature = "sim")]
 pub use simulated_disk::SimulatedDisk;
 
 use std::io;
@@ -34,7 +36,11 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
     // A simulated disk never blocks, and a real thread would make the run nondeterministic.
     #[cfg(feature = "sim")]
     if crate::testing::is_simulation() {
-        return f();
+        let (result, read_latency) = disk::slow::packs::run_inline(f);
+        if !read_latency.is_zero() {
+            tokio::time::sleep(read_latency).await;
+        }
+        return result;
     }
     tokio::task::spawn_blocking(f)
         .await

@@ -2,9 +2,20 @@
 
 use super::{
     cold::FILE_HEADER_LEN,
-    disk::{faulty::SectorFault, slow::SlowDisk},
+    disk::{
+        faulty::SectorFault,
+        slow::{
+            SlowDisk,
+            packs::{PackFaults, SkippedOperation},
+        },
+    },
 };
-use std::time::Duration;
+use crate::testing::{Mutant, is_enabled};
+use std::{io::Read as _, path::PathBuf, time::Duration};
+
+const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+/// At least the length of a pack's header.
+const PACK_HEADER_BYTES: usize = 64;
 
 /// A node's simulated disk, with its own seed. It outlives the node's crashes.
 #[derive(Clone)]
@@ -14,7 +25,35 @@ impl SimulatedDisk {
     /// Creates an empty disk.
     #[must_use]
     pub fn new(seed: u64) -> SimulatedDisk {
-        SimulatedDisk(SlowDisk::new(seed))
+        let disk = SlowDisk::new(seed);
+        if is_enabled(Mutant::PackUnsynced) {
+            disk.pack_faults(|faults| faults.skipped = Some(SkippedOperation::Sync));
+        } else if is_enabled(Mutant::BlocksNotZeroed) {
+            disk.pack_faults(|faults| faults.skipped = Some(SkippedOperation::Zeroing));
+        }
+        SimulatedDisk(disk)
+    }
+
+    /// Reads or changes the faults of the packs.
+    pub fn pack_faults<T>(&self, access: impl FnOnce(&mut PackFaults) -> T) -> T {
+        self.0.pack_faults(access)
+    }
+
+    /// Flips a random bit in a block of records or accounts. Returns false if the disk has none.
+    #[must_use]
+    pub fn corrupt_block(&self) -> bool {
+        self.0.flip_used_bit("blocks", PACK_HEADER_BYTES)
+    }
+
+    /// Each file's bytes, followed by whatever can be decompressed from them.
+    #[must_use]
+    pub fn expanded_files(&self) -> Vec<(PathBuf, Vec<u8>)> {
+        let mut files = self.0.files();
+        for (_, bytes) in &mut files {
+            let expanded = expand_frames(bytes);
+            bytes.extend(expanded);
+        }
+        files
     }
 
     /// Sets the range of fsync latencies.
@@ -54,4 +93,18 @@ impl SimulatedDisk {
     pub(crate) fn inner(&self) -> SlowDisk {
         self.0.clone()
     }
+}
+
+/// The contents of every zstd frame in `bytes`, at any offset. A damaged frame yields what it can.
+fn expand_frames(bytes: &[u8]) -> Vec<u8> {
+    let mut contents = Vec::new();
+    for at in 0..bytes.len() {
+        if bytes[at] == ZSTD_MAGIC[0]
+            && bytes[at..].starts_with(&ZSTD_MAGIC)
+            && let Ok(decoder) = zstd::Decoder::with_buffer(&bytes[at..])
+        {
+            let _ = decoder.single_frame().read_to_end(&mut contents);
+        }
+    }
+    contents
 }

@@ -41,6 +41,8 @@ enum MutantSetting {
     Distance,
     /// A node forgets or is impersonated while another lags.
     Amnesia,
+    /// Records and accounts under disk faults.
+    Store,
 }
 
 impl MutantSetting {
@@ -51,6 +53,7 @@ impl MutantSetting {
             MutantSetting::HotAuction => Some(Scenario::HotAuction),
             MutantSetting::Distance => Some(Scenario::Distance),
             MutantSetting::Amnesia => Some(Scenario::Amnesia),
+            MutantSetting::Store => Some(Scenario::Store),
         }
     }
 }
@@ -352,6 +355,46 @@ const MUTANTS: &[MutantCase] = &[
         max_seeds: 20,
         harmless: true,
         setting: MutantSetting::Random,
+    },
+    MutantCase {
+        name: "pack-unsynced",
+        description: "a head names blocks that were never synced",
+        enable: raft!(PackUnsynced),
+        max_seeds: 2,
+        harmless: false,
+        setting: MutantSetting::Store,
+    },
+    MutantCase {
+        name: "blocks-not-zeroed",
+        description: "a scrub round leaves replaced blocks in their packs",
+        enable: raft!(BlocksNotZeroed),
+        max_seeds: 2,
+        harmless: false,
+        setting: MutantSetting::Store,
+    },
+    MutantCase {
+        name: "merge-keeps-deleted",
+        description: "a merge leaves deleted records in the tree",
+        enable: raft!(MergeKeepsDeleted),
+        max_seeds: 2,
+        harmless: false,
+        setting: MutantSetting::Store,
+    },
+    MutantCase {
+        name: "prefetch-skipped",
+        description: "a leader proposes a write before it has read the old values",
+        enable: raft!(PrefetchSkipped),
+        max_seeds: 2,
+        harmless: false,
+        setting: MutantSetting::Store,
+    },
+    MutantCase {
+        name: "trees-not-verified",
+        description: "the background verifier skips the trees",
+        enable: raft!(TreesNotVerified),
+        max_seeds: 2,
+        harmless: false,
+        setting: MutantSetting::Store,
     },
 ];
 

@@ -8,3 +8,4 @@ pub(crate) mod idle_power_loss;
 pub(crate) mod pre_bids;
 mod script;
 pub(crate) mod sparse_ticks;
+pub(crate) mod store;

@@ -1,5 +1,4 @@
-//! What the scenarios `amnesia`, `distance`, `sparse_ticks` and `pre_bids` share: a three-node cluster, its clients,
-//! and outages that are measured against G5.
+//! What most scenarios share: a three-node cluster, its clients, and outages that are measured against G5.
 //!
 //! The clients stand beside the leader, so a command's latency is the shard's own. Like an edge, they resend a command
 //! with the same id to each new leader until it has a verdict.

@@ -103,6 +103,8 @@ pub(crate) struct NodeSpec {
     pub(crate) shards: u32,
     /// Maximum number of elections that the node starts per tick.
     pub(crate) elections_per_tick: usize,
+    /// A scenario's changes to `raft_options`.
+    pub(crate) adjust_raft: fn(&mut RaftOptions),
     pub(crate) nic: Arc<Nic>,
     pub(crate) disk: raft_store::storage::SimulatedDisk,
     pub(crate) messages: MessageStore,
@@ -131,6 +133,7 @@ impl NodeSpec {
             retention: Retention::default(),
             shards,
             elections_per_tick: 64,
+            adjust_raft: |_| {},
             nic: Nic::new(),
             disk: raft_store::storage::SimulatedDisk::new(rng.fork(node).next_u64()),
             messages: messages.clone(),
@@ -181,7 +184,7 @@ pub(crate) fn map_entry(id: u64) -> Node {
 /// Raft options with real timeouts but small size limits, so that snapshots are taken and sent within seconds.
 pub(crate) fn raft_options(spec: &NodeSpec) -> RaftOptions {
     let adapts = !LAN_TIMEOUTS.load(Ordering::Relaxed);
-    RaftOptions {
+    let mut options = RaftOptions {
         adapt_lease: adapts,
         adapt_stagger: adapts,
         max_elections_per_tick: spec.elections_per_tick,
@@ -191,7 +194,9 @@ pub(crate) fn raft_options(spec: &NodeSpec) -> RaftOptions {
         snapshot_chunk_bytes: 4 * 1024,
         cold_after: Duration::from_millis(spec.retention.cold_after_ms),
         ..RaftOptions::default()
-    }
+    };
+    (spec.adjust_raft)(&mut options);
+    options
 }
 
 fn host_options(spec: &NodeSpec) -> Options {
@@ -301,7 +306,7 @@ pub(crate) async fn change_map(host: &Host, change: MapChange) -> Result<(), Cha
 }
 
 /// Transfers a shard's leadership to `to`, from the leader that this host knows.
-async fn transfer_leader(host: &Host, shard: ShardId, to: u64) -> bool {
+pub(crate) async fn transfer_leader(host: &Host, shard: ShardId, to: u64) -> bool {
     let leader = host
         .leaders()
         .into_iter()
