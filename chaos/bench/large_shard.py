@@ -75,6 +75,7 @@ class Node:
         self.port = 18000 + 10 * node_id
         self.grpc = f"127.0.0.1:{self.port + 1}"
         self.snapshot = directory / "raft/snapshots/shard-0001.snap"
+        self.blocks = directory / "raft/blocks"
         self.log = directory.with_suffix(".log")
         self.command_peak_mib = 0
         settings = {
@@ -200,7 +201,8 @@ def run(directory: Path, mib: int) -> Figures:
             with measure(figures, "rebuild", sender=target, receiver=peer):
                 target.admin("rebalance", "resume")
                 wait_for("the transfer", peer.snapshot.exists)
-            figures["rebuilt_snapshot_bytes"] = peer.snapshot.stat().st_size
+            stored = [peer.snapshot, *peer.blocks.glob("shard-0001-*.pack")]
+            figures["rebuilt_snapshot_bytes"] = sum(path.stat().st_size for path in stored)
             wait_for("the new voter", lambda: target.has_replica_on(2))
             target.admin("shard", "transfer-leader", "1", "--to", "2")
             check_records(peer, token, count)

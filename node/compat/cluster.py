@@ -156,7 +156,8 @@ class Node:
         addresses = f"grpc={self.grpc} http={self.http} trunk=127.0.0.1:{self.trunk_port}"
         return f"id={self.id} zone={self.zone} region=local {addresses}"
 
-    def start(self, settings: dict[str, str], clock_offset_s: int) -> None:
+    def start(self, settings: dict[str, str], clock_offset_s: int, extra: dict[str, str] | None = None) -> None:
+        """`extra` has more environment variables. Its LD_PRELOAD is loaded beside libfaketime."""
         # Fails if the port is taken. Otherwise another server's /readyz could pass for this node's.
         socket.create_server(("127.0.0.1", self.http_port)).close()
         own = {
@@ -171,11 +172,17 @@ class Node:
         for key, value in (own | settings).items():
             command += ["--set", f"{key}={value}"]
         self.directory.mkdir(parents=True, exist_ok=True)
-        variables = environment() | shifted_clock(clock_offset_s)
+        additions = (shifted_clock(clock_offset_s), extra or {})
+        variables = environment() | additions[0] | additions[1]
+        if libraries := [each["LD_PRELOAD"] for each in additions if "LD_PRELOAD" in each]:
+            variables["LD_PRELOAD"] = ":".join(libraries)
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
                 command, cwd=self.directory, env=variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
+
+    def exit_code(self) -> int | None:
+        return self.process.poll() if self.process else None
 
     def is_ready(self) -> bool:
         with contextlib.suppress(urllib.error.URLError, ConnectionError):
@@ -213,6 +220,8 @@ class Cluster:
         self.settings |= settings or {}
         # How far the nodes' wall clock is ahead of this machine's, from their next start.
         self.clock_offset_s = 0
+        # More environment variables, from their next start.
+        self.variables: dict[str, str] = {}
 
     def __enter__(self) -> Self:
         self.start()
@@ -225,7 +234,7 @@ class Cluster:
         """Starts every node with the current `settings`, and waits until all are ready."""
         try:
             for node in self.nodes:
-                node.start(self.settings, self.clock_offset_s)
+                node.start(self.settings, self.clock_offset_s, self.variables)
             wait_for("/readyz of every node", self._is_ready)
         except BaseException as error:
             self.kill()

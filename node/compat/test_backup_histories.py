@@ -6,6 +6,7 @@ A failure here means that the build breaks existing installations. Fix the build
 import json
 
 from cluster import wait_for
+from stored import conversion
 from stored.client import Client
 from stored.exchange import Exchange, check
 from stored.fixtures import Fixture, fixture_paths, unpack
@@ -54,10 +55,28 @@ class ReleasedHistories(StoredDataCase):
     @for_each(fixture_paths("histories"))
     def test_node_continues_its_history(self, path):
         """The restore replays this build's log segments onto the release's."""
+        self.continue_history(path, with_checkpoints=False)
+
+    @for_each(fixture_paths("histories"))
+    def test_checkpoints_follow_the_releases_snapshots(self, path):
+        self.continue_history(path, with_checkpoints=True)
+
+    def await_checkpoints(self, source):
+        self.succeeds("admin", "--node", source.nodes[0].grpc, "cluster", "upgrade", "--to", conversion.CLUSTER_VERSION)
+
+        def shards_with_checkpoint():
+            manifests = self.continuous.rglob("manifest.json")
+            return {path.parents[1].name for path in manifests if b"rushroom-backup/5" in path.read_bytes()}
+
+        wait_for("the checkpoints", lambda: len(shards_with_checkpoint()) == conversion.shard_count(source))
+
+    def continue_history(self, path, with_checkpoints):
         self.load(path)
         *_, current = self.fixture.manifest.histories
         source = self.fixture.cluster(self.scratch())
         source.settings["backup.url"] = self.continuous.as_uri()
+        if with_checkpoints:
+            source.settings["backup.snapshot_interval_s"] = "2"
         (node,) = source.nodes
 
         def backup_status():
@@ -65,11 +84,14 @@ class ReleasedHistories(StoredDataCase):
 
         with source:
             self.assertEqual(check(self.fixture.exchanges, node.http, self.tokens), [])
+            if with_checkpoints:
+                self.await_checkpoints(source)
             Client(node.http, self.tokens["common"]).bid("forked", "later", {"amount": 5_000})
             expected = [exchange.send(node.http, self.tokens) for exchange in self.fixture.exchanges]
             now_ms = source.now_s() * 1000
             wait_for("the backup", lambda: (backup_status()["restorable_until_ms"] or 0) > now_ms)
             self.assertEqual(backup_status()["cluster"], current)
+        self.succeeds("admin", "backup", "verify", self.continuous.as_uri())
         with self.new_node() as target:
             self.succeeds(*self.restore_command(target, self.continuous), "--history", current)
             self.assertEqual(check(expected, target.nodes[0].http, self.tokens), [])

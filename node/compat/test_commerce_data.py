@@ -10,7 +10,7 @@ import shutil
 import time
 
 from cluster import request, wait_for
-from stored import stripe, webhooks
+from stored import conversion, stripe, webhooks
 from stored.balances import CREDIT, EXTERNAL_REFUND
 from stored.client import Client
 from stored.commerce import (
@@ -141,6 +141,27 @@ class ReleasedCommerce(CommerceCase):
     def test_data_directory_at_version_7(self):
         """The orders, ledgers and jobs of version 6 continue in the same way after the upgrade."""
         self.reopen(Fixture.load(RELEASED / "0.3.0/data/commerce"), upgrade_to=7)
+
+    @for_each(fixture_paths("commerce"))
+    def test_conversion_with_crashes(self, path):
+        fixture = Fixture.load(path)
+        site = Site(fixture, fixture.cluster(self.scratch()))
+        with webhooks.Receiver():
+            # Stripe is still down, so no order changes.
+            site.set_clock(SOON_S)
+            conversion.convert_with_crashes(site.cluster, self.scratch())
+            with site.cluster:
+                stored = [after_restore(each) for each in fixture.exchanges if each.source == "shard"]
+                self.assertEqual(check(stored, site.node.http, site.manifest.tokens), [])
+
+            site.set_clock(LATER_S)
+            with self.stand_in(fixture) as stand_in:
+                stand_in.set_clock(site.cluster.clock_offset_s)
+                self.pay_on_open_page(fixture, site)
+                with site.cluster:
+                    site.await_due_jobs()
+                    self.assert_interrupted_orders_finish(site)
+                    self.assert_orders_continue(site)
 
     @for_each(fixture_paths("commerce"))
     def test_continuous_backup(self, path):

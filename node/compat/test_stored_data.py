@@ -69,12 +69,15 @@ class ReleasedDataCase(StoredDataCase):
         with webhooks.Receiver() as receiver, fixture.cluster(self.scratch()) as cluster:
             node = cluster.nodes[0]
             self.succeeds("admin", "--node", node.grpc, "cluster", "upgrade", "--to", "7")
-            headers = {"Authorization": f"Bearer {tokens['log-seller']}"}
-            for url in (f"{each.http}/api/v1/ledger" for each in cluster.nodes):
-                wait_for(url, lambda url=url: request(url, "GET", None, headers).status == 200)
+            self.await_order_migration(fixture, cluster)
             exchanges = [at_version_6(fixture, each) for each in fixture.exchanges if is_about_orders(each)]
             self.assertEqual(check(exchanges, node.http, tokens), [], node.log_tail())
             self.assert_continues(fixture, cluster, receiver)
+
+    def await_order_migration(self, fixture, cluster):
+        headers = {"Authorization": f"Bearer {fixture.manifest.tokens['log-seller']}"}
+        for url in (f"{each.http}/api/v1/ledger" for each in cluster.nodes):
+            wait_for(url, lambda url=url: request(url, "GET", None, headers).status == 200)
 
     def restore(self, fixture, backup):
         # Shard 0 is the cluster map, which a new cluster creates for itself.

@@ -126,10 +126,7 @@ impl BackupStore {
 
     /// Decrypts the first part of a snapshot with the `age` tool, as an operator could without Rushroom.
     pub fn decrypt_a_snapshot_part(&self) -> Result<()> {
-        let listing = String::from_utf8(self.get("")?)?;
-        let mut keys = listing.split("<Key>").filter_map(|rest| rest.split_once("</Key>"));
-        let part = keys.find(|(key, _)| key.ends_with("/part-00000"));
-        let (key, _) = part.context("the bucket has no snapshot part")?;
+        let key = &self.find_key("/part-00000")?;
         let mut age = Command::new("age");
         let plaintext = output_of(
             age.args(["--decrypt", "--identity"]).arg(&self.identity),
@@ -139,7 +136,24 @@ impl BackupStore {
         Ok(())
     }
 
-    /// Downloads an object, or the bucket's listing for an empty key.
+    /// The first key with this suffix. The blocks of checkpoints can fill many pages of the listing.
+    fn find_key(&self, suffix: &str) -> Result<String> {
+        let mut query = String::new();
+        loop {
+            let listing = String::from_utf8(self.get(&query)?)?;
+            let elements = listing.split("<Key>").filter_map(|rest| rest.split_once("</Key>"));
+            let keys: Vec<&str> = elements.map(|(key, _)| key).collect();
+            if let Some(key) = keys.iter().find(|key| key.ends_with(suffix)) {
+                return Ok((*key).to_owned());
+            }
+            let last = keys
+                .last()
+                .with_context(|| format!("no key in the bucket ends with {suffix}"))?;
+            query = format!("?marker={}", last.replace('/', "%2F"));
+        }
+    }
+
+    /// Downloads an object, or a page of the bucket's listing if `key` is empty or a query.
     fn get(&self, key: &str) -> Result<Vec<u8>> {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--show-error", "--fail", "--noproxy", "*", "--config", "-"]);

@@ -169,7 +169,7 @@ impl Nemesis<'_> {
             Kind::WipeDisk => disk::wipe(&faulty()?, step).await,
             Kind::RollBackDisk => disk::roll_back(&faulty()?, step).await,
             Kind::RestartOnFullDisk => disk::restart_while_full(&faulty()?, step).await,
-            Kind::CorruptWal | Kind::CorruptWalTail | Kind::CorruptSnapshot => {
+            Kind::CorruptWal | Kind::CorruptWalTail | Kind::CorruptSnapshot | Kind::TruncatePacks => {
                 corruption::corrupt_stopped(&faulty()?, step).await
             }
             Kind::CorruptCold => Box::pin(corruption::corrupt_cold(&faulty()?, step)).await,

@@ -30,6 +30,8 @@ use std::{
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The error code of every version mismatch.
 const VERSION_ERROR: &str = "[version_newer]";
+/// The cluster version at which nodes convert their snapshots.
+const BLOCK_TREE_VERSION: u32 = 8;
 /// The cluster version of the `next` feature, which changes the rules.
 pub(super) const NEXT_RULES_VERSION: u32 = 9;
 
@@ -112,6 +114,9 @@ pub(super) async fn upgrade(target: UpgradeTarget, testbed: &Testbed, settle: Du
         ensure!(version == to, "node {id} reports cluster version {version}, not {to}");
     }
     testbed.cluster_version.send_replace(to);
+    if current < BLOCK_TREE_VERSION && to >= BLOCK_TREE_VERSION {
+        testbed.wait_for_heads().await?;
+    }
     Ok(to)
 }
 

@@ -6,6 +6,7 @@
 mod admin;
 mod digests;
 mod environment;
+mod heads;
 pub(crate) mod network;
 pub(crate) mod sandbox;
 pub(crate) mod storage;

@@ -87,6 +87,7 @@ pub(crate) async fn closed_auctions(options: &HistoryOptions) -> Result<Value> {
     let spent = before.since(&groups)?;
     let snapshot = file_sizes(dir.path(), "snap").max();
     let cold: u64 = file_sizes(dir.path(), "cold").sum();
+    let packs: u64 = file_sizes(dir.path(), "pack").sum();
     cluster.kill(1)?;
     let started = Instant::now();
     cluster.spawn(1)?;
@@ -102,7 +103,7 @@ pub(crate) async fn closed_auctions(options: &HistoryOptions) -> Result<Value> {
     Ok(json!({
         "bench": "history", "auctions": options.auctions, "bids_each": options.bids, "shards": options.shards, "clients": options.clients,
         "cold_after_ms": options.cold_after_ms, "rss_mib_max": rss.iter().copied().fold(0.0, f64::max), "rss_mib_restarted": rss_restarted,
-        "snapshot_bytes_max": snapshot, "cold_bytes_all_nodes": cold, "restart_s": round1(restart),
+        "snapshot_bytes_max": snapshot, "cold_bytes_all_nodes": cold, "pack_bytes_all_nodes": packs, "restart_s": round1(restart),
         "bids_per_s": (accepted as f64 / options.seconds as f64).round(), "cpu_us_per_bid": round1(spent.groups[0] * 1e6 / accepted.max(1) as f64),
         "seconds": options.seconds, "made_s": round1(made), "others_percent": spent.others_percent(),
     }))

@@ -1,4 +1,4 @@
-//! Flips one bit in a shard node's WAL, snapshots or cold store.
+//! Flips one bit in a shard node's WAL, snapshots or cold store, or truncates its packs.
 
 use super::{disk::entries, effect::Effect, repair::FaultyNode};
 use crate::run::{plan::FaultKind, schedule::Step, testbed::retry};
@@ -20,20 +20,21 @@ const PAGE_OUT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Lots to try, until the target has a replica of one's shard.
 const MAX_LOTS: u32 = 50;
 
-/// Flips a bit while the node is down.
+/// Damages a file while the node is down.
 pub(super) async fn corrupt_stopped(node: &FaultyNode<'_>, step: &Step) -> Result<Effect> {
     let (testbed, id) = (node.testbed, node.id);
     testbed.with(id, Node::kill)?;
     let (raft, rng) = (testbed.home(id).join("data/raft"), &mut SeededRng::new(step.seed));
-    let flipped = match step.kind {
+    let damaged = match step.kind {
         FaultKind::CorruptWal => flip_in_first_half(&raft.join("wal"), "seg", rng)?,
         FaultKind::CorruptWalTail => flip_in_tail(&raft.join("wal"), rng)?,
+        FaultKind::TruncatePacks => truncate_packs(&raft.join("blocks"))?,
         _ => flip_in_first_half(&raft.join("snapshots"), "snap", rng)?,
     };
     tokio::time::sleep(step.length).await;
     let log_offset = testbed.read_log(id)?.len();
     node.restart().await?;
-    let Some(place) = flipped else {
+    let Some(place) = damaged else {
         return Ok(Effect::Missing("the node has no such file yet".into()));
     };
     let log = testbed.read_log(id)?.split_off(log_offset).to_lowercase();
@@ -44,9 +45,9 @@ pub(super) async fn corrupt_stopped(node: &FaultyNode<'_>, step: &Step) -> Resul
     } else if step.kind == FaultKind::CorruptWalTail && log.contains("torn write") {
         "truncated the last batch"
     } else {
-        return Ok(Effect::Missing(format!("flipped {place}; the node did not report it")));
+        return Ok(Effect::Missing(format!("damaged {place}; the node did not report it")));
     };
-    Ok(Effect::Observed(format!("flipped {place}; the node {outcome}")))
+    Ok(Effect::Observed(format!("damaged {place}; the node {outcome}")))
 }
 
 /// Flips a bit in the record of a finished auction while the node runs, and reads that auction there.
@@ -138,6 +139,19 @@ fn flip_in_tail(wal: &Path, rng: &mut SeededRng) -> Result<Option<String>> {
         }
     }
     Ok(None)
+}
+
+/// A start reads no block, so it would miss a flipped bit, but it checks the length of each pack.
+fn truncate_packs(dir: &Path) -> Result<Option<String>> {
+    if !dir.exists() {
+        return Ok(None);
+    }
+    let packs = files(dir, "pack")?;
+    for path in &packs {
+        let file = File::options().write(true).open(path)?;
+        file.set_len(file.metadata()?.len() / 2)?;
+    }
+    Ok((!packs.is_empty()).then(|| format!("the second half of {} packs", packs.len())))
 }
 
 /// Flips a bit in place, and says which.

@@ -92,6 +92,8 @@ fault_kinds! {
     CorruptWal = "corrupt-wal",
     /// Restart the target with one flipped bit in a snapshot.
     CorruptSnapshot = "corrupt-snapshot",
+    /// Restart the target with its packs cut to half their length.
+    TruncatePacks = "truncate-packs",
     /// Restart the target with one flipped bit in the last batches of its WAL.
     CorruptWalTail = "corrupt-wal-tail",
     /// Flip a bit in a finished auction on the running target.

@@ -1,0 +1,83 @@
+"""The snapshots of every release become heads and packs, and lose nothing to crashes on the way.
+
+`test_commerce_data.py` does the same with card orders and pending jobs.
+"""
+
+from cluster import run, wait_for
+from stored import conversion, webhooks
+from stored.exchange import check
+from stored.fixtures import RELEASED, Fixture, fixture_paths
+from stored.testing import for_each
+from test_stored_data import ONE_AT_A_TIME, ReleasedDataCase, at_version_6
+
+# Longer than a pack's header, and shorter than a block.
+DAMAGE_STRIDE = 64
+
+
+class ConversionCase(ReleasedDataCase):
+    def assert_recorded(self, fixture, node):
+        stored = [at_version_6(fixture, each) for each in fixture.exchanges if each.source == "shard"]
+        self.assertEqual(check(stored, node.http, fixture.manifest.tokens), [], node.log_tail())
+
+    def convert(self, fixture):
+        cluster = fixture.cluster(self.scratch())
+        with webhooks.Receiver() as receiver:
+            conversion.convert_with_crashes(cluster, self.scratch())
+            with cluster:
+                self.await_order_migration(fixture, cluster)
+                self.assert_recorded(fixture, cluster.nodes[0])
+                self.assert_continues(fixture, cluster, receiver)
+
+    def converted(self, fixture):
+        """Returns the fixture's cluster, converted without a crash and then killed."""
+        with fixture.cluster(self.scratch()) as cluster:
+            node = cluster.nodes[0]
+            self.succeeds("admin", "--node", node.grpc, "cluster", "upgrade", "--to", conversion.CLUSTER_VERSION)
+            conversion.await_heads(cluster)
+        return cluster
+
+
+class OneNode(ConversionCase):
+    @for_each(fixture_paths("one-node"))
+    def test_crashes_lose_nothing(self, path):
+        self.convert(Fixture.load(path))
+
+    def test_missing_packs_are_not_taken_for_empty_trees(self):
+        cluster = self.converted(Fixture.load(RELEASED / "0.1.0/data/one-node"))
+        (node,) = cluster.nodes
+        for pack in conversion.packs(node):
+            pack.unlink()
+        node.start(cluster.settings, cluster.clock_offset_s)
+        self.addCleanup(cluster.kill)
+        wait_for("a report of the missing pack", lambda: ".pack" in node.log.read_text())
+        self.assertFalse(node.is_ready())
+
+
+@ONE_AT_A_TIME
+class ThreeNodes(ConversionCase):
+    @for_each(fixture_paths("three-nodes"))
+    def test_crashes_lose_nothing(self, path):
+        self.convert(Fixture.load(path))
+
+    def test_replica_with_flipped_bits_in_its_packs_is_rebuilt(self):
+        fixture = Fixture.load(RELEASED / "0.4.0/data/three-nodes")
+        cluster = self.converted(fixture)
+        reader, _, victim = cluster.nodes
+        damaged = [pack for pack in conversion.packs(victim) if pack.name.startswith("shard-0001")]
+        self.assertTrue(damaged)
+        for pack in damaged:
+            content = bytearray(pack.read_bytes())
+            for offset in range(DAMAGE_STRIDE, len(content), DAMAGE_STRIDE):
+                content[offset] ^= 1
+            pack.write_bytes(content)
+
+        def make_victim_lead():
+            return run("admin", "--node", reader.grpc, "shard", "transfer-leader", "1", "--to", "3").returncode == 0
+
+        with cluster:
+            wait_for("the damaged replica to lead", make_victim_lead)
+            # A backup reads every block, and fails if it is the first to meet the damage.
+            run("admin", "--node", reader.grpc, "backup", "--shard", "1", "--to", self.scratch().as_uri())
+            wait_for("the damaged packs to go", lambda: not any(pack.exists() for pack in damaged))
+            wait_for("the rebuilt replica to lead", make_victim_lead)
+            self.assert_recorded(fixture, reader)
