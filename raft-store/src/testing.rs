@@ -132,8 +132,8 @@ pub enum StoreEvent {
     Merge,
     /// That left a tree with at least three levels.
     DeepMerge,
-    /// A lagging replica received a block.
-    ReceivedBlock,
+    /// A lagging replica received a chunk of blocks.
+    BlockChunk,
     /// A scrub round finished.
     ScrubRound,
 }
@@ -143,7 +143,7 @@ impl StoreEvent {
     pub const ALL: [StoreEvent; 4] = [
         StoreEvent::Merge,
         StoreEvent::DeepMerge,
-        StoreEvent::ReceivedBlock,
+        StoreEvent::BlockChunk,
         StoreEvent::ScrubRound,
     ];
 }
@@ -155,7 +155,7 @@ pub(crate) fn count_store_event(event: StoreEvent) {
 /// Counts a merge that has resulted in `trees`.
 pub(crate) fn count_merge(trees: &block_tree::View) {
     count_store_event(StoreEvent::Merge);
-    let is_deep = |name: &String| trees.tree(name).root().is_some_and(|root| root.summary.level >= 2);
+    let is_deep = |name: &String| trees.tree(name).height() >= 3;
     if trees.names().iter().any(is_deep) {
         count_store_event(StoreEvent::DeepMerge);
     }

@@ -321,7 +321,13 @@ impl Disk for SlowDisk {
     }
 
     fn free_space(&self, dir: &Path) -> io::Result<u64> {
-        self.with(|state| state.cache.free_space(dir))
+        self.with(|state| {
+            if state.packs.is_full(FileKind::of(dir)) {
+                Ok(0)
+            } else {
+                state.cache.free_space(dir)
+            }
+        })
     }
 }
 

@@ -67,6 +67,8 @@ async fn next_chunk(stream: &mut SnapshotStream) -> Result<Bytes, Status> {
     metrics::snapshot_received(chunk.data.len());
     #[cfg(feature = "sim")]
     crate::testing::count_snapshot_chunk();
+    #[cfg(feature = "sim")]
+    crate::testing::count_store_event(crate::testing::StoreEvent::BlockChunk);
     if chunk.data.len() > MAX_CHUNK_LEN {
         return Err(Status::out_of_range("a chunk of blocks is too long"));
     }

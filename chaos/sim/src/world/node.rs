@@ -190,6 +190,7 @@ pub(crate) fn raft_options(spec: &NodeSpec) -> RaftOptions {
         max_elections_per_tick: spec.elections_per_tick,
         snapshot_bytes: 48 * 1024,
         snapshot_age: Duration::from_secs(6),
+        merge_bytes: 8 * 1024,
         keep_bytes: 12 * 1024,
         snapshot_chunk_bytes: 4 * 1024,
         cold_after: Duration::from_millis(spec.retention.cold_after_ms),

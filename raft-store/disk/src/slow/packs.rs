@@ -111,6 +111,10 @@ impl PackFaults {
         self.active == Some(WriteFault::PowerLoss)
     }
 
+    pub(super) fn is_full(&self, kind: FileKind) -> bool {
+        kind != FileKind::Wal && self.active == Some(WriteFault::DiskFull)
+    }
+
     pub(super) fn skips(&self, kind: FileKind, operation: SkippedOperation) -> bool {
         kind == FileKind::Pack && self.skipped == Some(operation)
     }
@@ -132,7 +136,7 @@ impl PackFaults {
     }
 
     pub(super) fn before_growth(&mut self, kind: FileKind) -> io::Result<()> {
-        if kind != FileKind::Wal && self.active == Some(WriteFault::DiskFull) {
+        if self.is_full(kind) {
             self.counts.refused_writes += 1;
             return Err(io::ErrorKind::StorageFull.into());
         }

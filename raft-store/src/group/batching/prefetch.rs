@@ -39,6 +39,10 @@ impl Drop for ProposalPins {
 impl Group {
     /// After an error, the payload must not be proposed: applying it would stop the replica, which may be the only one.
     pub(super) async fn prefetch(&self, payload: &Payload) -> Result<ProposalPins, ProposeError> {
+        #[cfg(feature = "sim")]
+        if crate::testing::is_enabled(crate::testing::Mutant::PrefetchSkipped) {
+            return Ok(ProposalPins(None));
+        }
         match PageIn::prefetch(&self.replica.state, payload).await {
             Ok(pins) => Ok(ProposalPins(Some(pins))),
             Err(error) => {

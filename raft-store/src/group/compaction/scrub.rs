@@ -110,6 +110,8 @@ impl<G: Fn() -> Vec<Arc<Group>>> Scrubber<G> {
             result = result.and(self.erase_pinned(&group, generation, revoke_at).await);
         }
         if wal_is_dirty && result.is_ok() {
+            #[cfg(feature = "sim")]
+            crate::testing::count_store_event(crate::testing::StoreEvent::ScrubRound);
             tracing::info!("scrubbed erased data from the WAL and the snapshots");
         }
         result

@@ -208,6 +208,8 @@ async fn verify_slice(group: &Group, part: Part, position: u64, last_key: Option
                 ..Slice::default()
             })
         }
+        #[cfg(feature = "sim")]
+        Part::Tree(_) if crate::testing::is_enabled(crate::testing::Mutant::TreesNotVerified) => Ok(Slice::default()),
         Part::Tree(table) => {
             let tree = replica.state.read().trees.tree(table.name);
             let verified = run_blocking(move || verify_tree(&tree, table.digest, position, last_key)).await;

@@ -53,6 +53,10 @@ pub(crate) fn write_changes(table: &RecordTable, transaction: &mut Transaction) 
             put(transaction, earlier)?;
         }
         if written.peek().is_none_or(|record| record.key() != key) {
+            #[cfg(feature = "sim")]
+            if crate::testing::is_enabled(crate::testing::Mutant::MergeKeepsDeleted) {
+                continue;
+            }
             transaction.delete(&RECORDS, &encode_key(key))?;
         }
     }

@@ -44,6 +44,8 @@ impl StoreWriter {
             unmerged => (store.blocks.begin()?.prepare()?, None, unmerged.and_then(Result::err)),
         };
         if let Some(overlays) = &merged {
+            #[cfg(feature = "sim")]
+            crate::testing::count_merge(&prepared.view());
             copy.finish_merge(overlays, prepared.view());
         }
         let trees = if format == SnapshotFormat::Head || reason == WriteReason::Snapshot {

@@ -75,9 +75,23 @@ pub(super) fn tear_a_write(load: &mut Load, at: usize) -> Result<(), String> {
     wait_until_healthy(load)
 }
 
-/// The node must keep running.
-pub(super) fn fill_a_disk(load: &mut Load, at: usize) -> Result<(), String> {
+/// The disk fills after the node has checked its free space. That may stop the node, but must damage nothing.
+pub(super) fn refuse_a_write(load: &mut Load, at: usize) -> Result<(), String> {
+    load.script.cluster.machines[at].may_exit = true;
     strike(load, at, WriteFault::DiskFull)?;
+    load.run_for(FULL_DISK_MS / 5)?;
+    load.disk(at).pack_faults(|faults| faults.active = None);
+    load.script.cluster.machines[at].may_exit = false;
+    if load.script.query(at, |_| ()).is_none() {
+        restart(load, at)?;
+    }
+    wait_until_healthy(load)
+}
+
+/// The disk fills between two snapshots, and the node must keep running.
+pub(super) fn fill_a_disk(load: &mut Load, at: usize) -> Result<(), String> {
+    load.disk(at)
+        .pack_faults(|faults| faults.active = Some(WriteFault::DiskFull));
     load.run_for(FULL_DISK_MS)?;
     load.disk(at).pack_faults(|faults| faults.active = None);
     wait_until_healthy(load)

@@ -186,8 +186,9 @@ fn check_write_faults(load: &mut Load) -> Result<(), String> {
     for _ in 0..TORN_WRITES {
         faults::tear_a_write(load, any_machine())?;
     }
+    faults::refuse_a_write(load, any_machine())?;
     faults::fill_a_disk(load, any_machine())?;
-    for interrupt_install in [faults::tear_a_write, faults::fill_a_disk] {
+    for interrupt_install in [faults::tear_a_write, faults::refuse_a_write] {
         let at = any_machine();
         faults::fall_behind(load, at)?;
         interrupt_install(load, at)?;
