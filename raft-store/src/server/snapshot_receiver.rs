@@ -80,7 +80,9 @@ async fn open(
     };
     let cold_bytes = head.cold_bytes;
     // A lower bound. The download checks the space again as it learns which blocks differ.
-    let blocks_missing = head.tree_bytes.saturating_sub(group.replica.blocks.stats().live_bytes);
+    let blocks_missing = head
+        .tree_bytes
+        .saturating_sub(group.replica.store.blocks.stats().live_bytes);
     let opened = run_blocking(move || {
         let dir = &group.snapshots;
         group.replica.cold.adopt_uncommitted_tail()?;

@@ -112,7 +112,7 @@ impl ReplicaClient {
     fn snapshot_head(&self, vote: &Vote, meta: &SnapshotMeta, snapshot: &SnapshotData) -> pb::SnapshotHead {
         let roots = snapshot.trees.as_ref().map(sync::roots).unwrap_or_default();
         let tree_bytes = match self.replica.upgrade() {
-            Some(replica) if !roots.is_empty() => replica.blocks.stats().live_bytes,
+            Some(replica) if !roots.is_empty() => replica.store.blocks.stats().live_bytes,
             _ => 0,
         };
         pb::SnapshotHead {

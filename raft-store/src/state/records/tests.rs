@@ -12,14 +12,14 @@ use crate::{
         blocks::BLOCK_TREE_VERSION,
         snapshot::{SnapshotDir, SnapshotFile},
     },
+    types::{ApplyResponse, Payload},
 };
-use auction::RejectionLimits;
+use auction::{Id, RejectionLimits};
 use disk::AnyDisk;
 use futures_util::FutureExt as _;
-use marketplace::record::RecordCommit;
 use marketplace::{
     outbox::JOB_KIND,
-    record::{MAX_VALUE_BYTES, RecordWrite},
+    record::{Change, MAX_VALUE_BYTES, RecordCommit, RecordWrite},
 };
 use parking_lot::RwLock;
 use proptest::{collection::vec, option, prelude::*, sample::select};
@@ -80,11 +80,14 @@ impl Replica {
     }
 
     fn apply(&mut self, payload: &Payload, is_interrupted: bool) -> io::Result<ApplyResponse> {
-        let mut paged_in = None;
+        let mut pins = Vec::new();
         loop {
-            match apply(self.state.get_mut(), payload, paged_in.take()) {
+            match apply(self.state.get_mut(), payload) {
                 Ok(response) => return Ok(response),
-                Err(reads) => paged_in = Some(reads.read()?),
+                Err(mut page_in) => {
+                    page_in.load(BlockSource::CacheOrFile)?;
+                    pins.push(page_in);
+                }
             }
             if is_interrupted {
                 self.finish_merge()?;
@@ -419,13 +422,13 @@ fn a_cached_block_needs_no_blocking_thread() {
     let cached = |replica: &Replica, query| PendingQuery::begin(&replica.state.read(), query).read_cached();
     assert!(lookups(7).all(|query| cached(&replica, query).is_none()));
     let [.., of_seller] = order_commits(7).map(Payload::Records);
-    let reads = apply(replica.state.get_mut(), &of_seller, None).unwrap_err();
-    assert!(reads.read_cached().is_none());
+    let mut page_in = apply(replica.state.get_mut(), &of_seller).unwrap_err();
+    assert!(page_in.load(BlockSource::Cache).is_err());
     for query in lookups(7) {
         let reply = replica.query(&query).unwrap();
         assert_eq!(cached(&replica, query), Some(reply));
     }
-    assert!(reads.read_cached().is_some());
+    assert!(page_in.load(BlockSource::Cache).is_ok());
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::{
         tables::{PagedAccounts, PagedOrders},
         term_jumps::TermJump,
     },
-    storage::snapshot::{SnapshotFormat, VerifiedSnapshot, fields::malformed, records::for_each_field},
+    storage::snapshot::{VerifiedSnapshot, fields::malformed, records::for_each_field},
 };
 use auction::{DigestSum, RejectionLimits, Shard, ShardSnapshot};
 use block_tree::View;
@@ -25,8 +25,6 @@ use std::{io, sync::Arc};
 
 /// The field number of `lost` in `log.v1.State`.
 const LOST_FIELD: u32 = 6;
-/// The field number of `block_store` in `log.v1.State`.
-const BLOCK_STORE_FIELD: u32 = 15;
 
 /// Decodes a self-contained body, with all its contents in memory.
 pub(crate) fn decode(body: Bytes, limits: RejectionLimits) -> io::Result<ReplicatedState> {
@@ -108,26 +106,12 @@ fn take_records(head: &mut log_pb::State, trees: &View) -> io::Result<RecordTabl
     Ok(table.into_overlay(overlay.merged_revision, &superseded, sum))
 }
 
-/// The state of the block store that a head names, or `None` for an older version. Blocks.
-pub(crate) fn block_store_of(file: &VerifiedSnapshot) -> io::Result<Option<Bytes>> {
-    if file.format != SnapshotFormat::Head {
-        return Ok(None);
-    }
-    find_field(file, BLOCK_STORE_FIELD)
-}
-
 /// Whether an unsafe recovery has given up any of the snapshot's auctions. Blocks.
 pub(crate) fn has_lost_auctions(file: &VerifiedSnapshot) -> io::Result<bool> {
-    Ok(find_field(file, LOST_FIELD)?.is_some())
-}
-
-fn find_field(file: &VerifiedSnapshot, wanted: u32) -> io::Result<Option<Bytes>> {
-    let mut found = None;
-    for_each_field(file, |number, field| {
-        if number == wanted {
-            found = Some(field.value);
-        }
+    let mut is_found = false;
+    for_each_field(file, |number, _| {
+        is_found |= number == LOST_FIELD;
         Ok(())
     })?;
-    Ok(found)
+    Ok(is_found)
 }

@@ -306,7 +306,7 @@ fn golden_replica() -> TestReplica {
     let replica = TestReplica::with_users(2, BLOCK_TREE_VERSION);
     replica.erase_user("kim");
     replica.add_user("lee", "Lee");
-    replica.write_record("lee", marketplace::job::JOB_KIND, Change::Put([0; 8].into()));
+    replica.write_record("lee", marketplace::outbox::JOB_KIND, Change::Put([0; 8].into()));
     replica.write(WriteReason::Snapshot).unwrap();
     replica
 }
