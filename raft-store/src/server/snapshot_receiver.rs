@@ -19,7 +19,7 @@ use super::{
 use crate::{
     codec::raft_proto,
     group::{Group, GroupRegistry},
-    state::store::SnapshotData,
+    state::store::{SnapshotData, StoreWriter},
     storage::{
         compression::decompress,
         run_blocking,
@@ -54,11 +54,12 @@ fn chunk_error(error: ChunkError) -> Status {
 struct OpenTransfer {
     group: Arc<Group>,
     id: SnapshotId,
+    generation: u64,
     file: IncomingSnapshot<AnyDisk>,
     spool_bytes: u64,
 }
 
-/// Checks the sender and the free space, and opens the partial file for the snapshot in `head`.
+/// Checks the sender and the free space, supersedes earlier transfers, and opens the partial file for `head`.
 async fn open(
     groups: &GroupRegistry,
     peer: Option<PeerIdentity>,
@@ -83,10 +84,14 @@ async fn open(
     let blocks_missing = head
         .tree_bytes
         .saturating_sub(group.replica.store.blocks.stats().live_bytes);
+    // Opening deletes the files of other transfers. Holding the writer ensures that none of them is being installed.
+    let writer = group.replica.store.writer().await;
+    let generation = groups.snapshot_transfers.begin(head.group);
     let opened = run_blocking(move || {
         let dir = &group.snapshots;
-        group.replica.cold.adopt_uncommitted_tail()?;
         let file = IncomingSnapshot::open(dir.disk.clone(), &dir.dir, id)?;
+        drop(writer);
+        group.replica.cold.adopt_uncommitted_tail()?;
         let spool_bytes = dir.spool_bytes(id.group);
         // A missing block is written to the spool, and then to a pack.
         let missing = (id.size - file.received())
@@ -97,6 +102,7 @@ async fn open(
         Ok(OpenTransfer {
             group,
             id,
+            generation,
             file,
             spool_bytes,
         })
@@ -111,7 +117,6 @@ pub(super) async fn received(
     head: &pb::SnapshotHead,
 ) -> Result<pb::SnapshotProgress, Status> {
     let transfer = open(groups, peer, head).await?;
-    groups.snapshot_transfers.begin(head.group);
     Ok(pb::SnapshotProgress {
         received: transfer.file.received(),
         cold: transfer.group.replica.cold.count(),
@@ -222,6 +227,7 @@ async fn receive_file(
 /// openraft's installation stops the replica.
 async fn prepare(
     group: &Group,
+    writer: StoreWriter,
     meta: SnapshotMeta,
     file: VerifiedSnapshot,
     blocks: Option<IncomingBlocks>,
@@ -231,8 +237,8 @@ async fn prepare(
         let imported = blocks.map_or(Ok(()), |blocks| blocks.import(transaction));
         imported.inspect_err(|error| replica.report_damage(error))
     };
-    let prepared = group.prepare_install(meta, Arc::new(file), import).await;
-    prepared.map_err(|error| disk_error(&error))
+    let prepared = run_blocking(move || writer.prepare_install(meta, Arc::new(file), import)).await;
+    prepared.map(SnapshotData::from).map_err(|error| disk_error(&error))
 }
 
 /// Receives what is missing and installs the snapshot. `responses` is the return stream of a `TreeSnapshot` call.
@@ -257,9 +263,15 @@ async fn receive_and_install(
     let Some(Part::Head(head)) = chunks.message().await?.and_then(|chunk| chunk.part) else {
         return Err(invalid("the snapshot stream does not start with a header"));
     };
-    let OpenTransfer { group, id, file, .. } = open(groups, peer, &head).await?;
+    let OpenTransfer {
+        group,
+        id,
+        generation,
+        file,
+        ..
+    } = open(groups, peer, &head).await?;
     let vote = raft_proto::vote_from(head.vote).map_err(|bad| invalid(bad.to_string()))?;
-    let mut stream = SnapshotStream::begin(groups, group.clone(), chunks);
+    let mut stream = SnapshotStream::new(groups.clone(), group.clone(), generation, chunks);
     let (meta, file) = receive_file(&group, &head, file, &mut stream).await?;
     let blocks = if file.format == SnapshotFormat::Head {
         let responses = responses.ok_or_else(|| invalid("a snapshot with block trees needs the TreeSnapshot call"))?;
@@ -267,10 +279,12 @@ async fn receive_and_install(
     } else {
         None
     };
+    let writer = group.replica.store.writer().await;
+    stream.check_current()?;
     tracing::info!(group = id.group, bytes = file.size, "installing a snapshot");
     let path = file.path().to_owned();
     let snapshot = openraft::storage::Snapshot {
-        snapshot: prepare(&group, meta.clone(), file, blocks).await?,
+        snapshot: prepare(&group, writer, meta.clone(), file, blocks).await?,
         meta,
     };
     let response = group.raft.install_full_snapshot(vote, snapshot).await;

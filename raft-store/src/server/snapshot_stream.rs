@@ -22,18 +22,26 @@ pub(super) struct SnapshotStream {
 }
 
 impl SnapshotStream {
-    /// Supersedes the group's earlier transfers.
-    pub(super) fn begin(
-        groups: &GroupRegistry,
+    pub(super) fn new(
+        groups: GroupRegistry,
         group: Arc<Group>,
+        generation: u64,
         chunks: Streaming<pb::SnapshotChunk>,
     ) -> SnapshotStream {
         SnapshotStream {
-            generation: groups.snapshot_transfers.begin(group.shard.0),
-            groups: groups.clone(),
+            groups,
             group,
+            generation,
             chunks,
         }
+    }
+
+    pub(super) fn check_current(&self) -> Result<(), Status> {
+        let transfers = &self.groups.snapshot_transfers;
+        if !transfers.is_current(self.group.shard.0, self.generation) {
+            return Err(Status::aborted("a newer snapshot transfer has superseded this one"));
+        }
+        Ok(())
     }
 
     /// Waits for a chunk that the transfer needs, so the end of the stream is an error.
@@ -44,13 +52,7 @@ impl SnapshotStream {
             Some(Err(_)) => return Err(Status::deadline_exceeded("the snapshot's sender has stalled")),
             Some(Ok(message)) => message?,
         };
-        if !self
-            .groups
-            .snapshot_transfers
-            .is_current(self.group.shard.0, self.generation)
-        {
-            return Err(Status::aborted("a newer snapshot transfer has superseded this one"));
-        }
+        self.check_current()?;
         self.group.quiescence.wake();
         chunk.ok_or_else(|| Status::out_of_range("the stream ended before the snapshot was complete"))
     }

@@ -9,19 +9,17 @@ use crate::{
         ReplicatedState,
         machine::StateMachine,
         snapshot::StateSnapshot,
-        store::{ReplicaStore, SnapshotData, StoreOptions, WriteReason, Written},
+        store::{ReplicaStore, StoreOptions, WriteReason, Written},
     },
     storage::{
         cold::ColdStore,
         log_store::{LogStore, RecoveredLog},
         run_blocking,
-        snapshot::{SnapshotDir, SnapshotFile, SnapshotFormat, VerifiedSnapshot},
+        snapshot::{SnapshotDir, SnapshotFile, SnapshotFormat},
     },
-    types::SnapshotMeta,
 };
-use block_tree::Transaction;
 use placement::ShardId;
-use std::{io, sync::Arc};
+use std::io;
 
 impl Group {
     /// Whether the replica's next snapshot is a head.
@@ -51,17 +49,6 @@ impl Group {
             }
         }
         Ok(StateSnapshot::capture(&self.replica.state.read()))
-    }
-
-    /// Runs `StoreWriter::prepare_install`. The replica writes no snapshot until the result is installed or dropped.
-    pub(crate) async fn prepare_install(
-        &self,
-        meta: SnapshotMeta,
-        file: Arc<VerifiedSnapshot>,
-        fill: impl FnOnce(&mut Transaction) -> io::Result<()> + Send + 'static,
-    ) -> io::Result<SnapshotData> {
-        let writer = self.replica.store.writer().await;
-        run_blocking(move || writer.prepare_install(meta, file, fill).map(SnapshotData::from)).await
     }
 
     /// Reads the snapshot file again, and checks its checksum.

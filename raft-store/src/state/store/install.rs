@@ -62,8 +62,11 @@ impl StoreWriter {
         fill(&mut transaction)?;
         let prepared = transaction.prepare()?;
         let trees = prepared.view();
-        head.block_store = prepared.state();
+        let sender_state = std::mem::replace(&mut head.block_store, prepared.state());
         let uncommitted = self.hold(prepared);
+        if block_tree::roots_of_state(&sender_state)? != trees.roots() {
+            return Err(io::Error::other("the received trees are not those of the snapshot"));
+        }
         let file = store
             .file
             .write_temporary(&meta, &received.cold, SnapshotFormat::Head, |out| {
