@@ -143,7 +143,11 @@ fn an_idle_account_takes_no_heap() {
 
 #[test]
 fn an_unreadable_account_is_an_error_and_never_absent() {
-    let mut paged = PagedState::with_accounts(3);
+    // A scratch store's packs have no names, so they cannot be damaged.
+    let dir = tempfile::tempdir().unwrap();
+    let mut paged = PagedState::new();
+    paged.store = Store::empty(StoreConfig::new(AnyDisk::Os, dir.path(), "test", BlockCache::new(0, 4)));
+    paged.write(0, sign_in());
     paged.write(0, sell());
     paged.merge();
     let digest = paged.state.digest();
