@@ -56,7 +56,7 @@ def after_restore(exchange: Exchange) -> Exchange:
     if (exchange.path, exchange.user) == (f"/api/v1/orders/{lot('disputed')}", f"{PREFIX}-seller"):
         return dataclasses.replace(exchange, value=exchange.value | {"available_actions": ["refund", "offer_refund"]})
     # From version 7, a buyer who paid and received nothing can rate the seller.
-    undelivered = [f"/api/v1/orders/{lot(name)}/after-sale" for name in ("refunded", "chargeback-lost")]
+    undelivered = [f"/api/v1/orders/{lot(name)}/after-sale" for name in ("refunded", "refunding", "chargeback-lost")]
     if exchange.path in undelivered and exchange.user == f"{PREFIX}-winner":
         return dataclasses.replace(exchange, value=exchange.value | {"can_rate": True})
     return exchange
@@ -151,7 +151,12 @@ class ReleasedCommerce(CommerceCase):
             site.set_clock(SOON_S)
             conversion.convert_with_crashes(site.cluster, self.scratch())
             with site.cluster:
-                stored = [after_restore(each) for each in fixture.exchanges if each.source == "shard"]
+                # The upgrade is audited.
+                stored = [each for each in fixture.exchanges if each.source == "shard" and "/audit" not in each.path]
+                if not site.manifest.has_version(7):
+                    # Passing version 7 rewrites the orders, as a restore does.
+                    site.await_order("disputed", {"available_actions": ["refund", "offer_refund"]})
+                    stored = list(map(after_restore, stored))
                 self.assertEqual(check(stored, site.node.http, site.manifest.tokens), [])
 
             site.set_clock(LATER_S)
