@@ -1,17 +1,25 @@
 //! Checkpoints of a real shard with records and cold auctions: what changes between two, and what a reader refuses.
 
 use crate::common::{TestCluster, command, definition, id};
+use crate::storage::records::on_leader;
 use auction::Action;
 use bytes::Bytes;
 use marketplace::record::{Change, RecordCommit, RecordRequest, RecordWrite};
 use placement::ShardId;
-use raft_store::{Checkpoint, Host, RaftOptions, ScratchDir, ShardReplay, SharedBlock, TableCheck, verify_backup};
+use raft_store::{
+    BackupError, Checkpoint, Host, RaftOptions, ScratchDir, ShardReplay, SharedBlock, TableCheck, verify_backup,
+};
 use std::{collections::BTreeSet, io, ops::Range, time::Duration};
 
 const SHARD: ShardId = ShardId(1);
 
-fn host(cluster: &TestCluster) -> &Host {
-    &cluster.running[&1].host
+/// Also returns the leader.
+async fn take_checkpoint(cluster: &TestCluster) -> (Checkpoint, u64) {
+    let take = async |host: &Host| match host.checkpoint(SHARD).await {
+        Err(BackupError::Read(error)) => Err(error),
+        taken => Ok((taken.unwrap(), host.node().0)),
+    };
+    on_leader(cluster, take).await
 }
 
 async fn start() -> TestCluster {
@@ -44,15 +52,13 @@ async fn add_history(cluster: &TestCluster, numbers: Range<u64>) {
         };
         let writes = (0..8).map(write).collect();
         let request = RecordRequest::Commit(RecordCommit { partition: lot, writes });
-        assert!(
-            host(cluster)
-                .execute_record_request(SHARD, request)
-                .await
-                .unwrap()
-                .committed
-        );
+        let commit = async |host: &Host| host.execute_record_request(SHARD, request.clone()).await;
+        assert!(on_leader(cluster, commit).await.committed);
     }
-    let is_cold = |cluster: &TestCluster| host(cluster).status().iter().any(|group| group.cold == numbers.end);
+    let is_cold = |cluster: &TestCluster| {
+        let mut nodes = cluster.statuses().into_iter();
+        nodes.all(|(_, groups)| groups.iter().any(|group| group.cold == numbers.end))
+    };
     cluster.wait_until("the auctions are paged out", is_cold).await;
 }
 
@@ -86,36 +92,37 @@ fn open(checkpoint: &Checkpoint, blocks: Vec<Bytes>, check: TableCheck) -> io::R
     Ok(replay)
 }
 
+/// A full backup of the opened state recomputes the digest from every record and auction.
+fn assert_restores(checkpoint: &Checkpoint, auctions: u64, check: TableCheck) {
+    let replay = open(checkpoint, contents(checkpoint), check).unwrap();
+    let recomputed = verify_backup(&replay.finish().unwrap().1).unwrap();
+    assert_eq!(recomputed.auctions, auctions);
+    assert_eq!(recomputed.digest, checkpoint.summary.digest);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_checkpoint_has_the_whole_state_and_shares_most_blocks_with_the_last() {
-    let cluster = start().await;
+async fn a_checkpoint_has_the_whole_state_and_shares_most_blocks_with_the_last_leaders() {
+    let mut cluster = start().await;
     add_history(&cluster, 0..40).await;
-    let first = host(&cluster).checkpoint(SHARD).await.unwrap();
+    let (first, leader) = take_checkpoint(&cluster).await;
+    let stored = identities(&first);
+    assert_restores(&first, 40, TableCheck::Hashes);
+    drop(first);
+    cluster.stop(leader).await;
     add_history(&cluster, 40..41).await;
-    let second = host(&cluster).checkpoint(SHARD).await.unwrap();
+    let (second, _) = take_checkpoint(&cluster).await;
     let all = identities(&second);
     assert_eq!(all.len(), contents(&second).len());
-    let new = all.difference(&identities(&first)).count();
+    let new = all.difference(&stored).count();
     assert!(all.len() > 24 && (1..=7).contains(&new), "{new} of {}", all.len());
-
-    for (checkpoint, auctions, check) in [(first, 40, TableCheck::Hashes), (second, 41, TableCheck::Digests)] {
-        let (_, backup) = open(&checkpoint, contents(&checkpoint), check)
-            .unwrap()
-            .finish()
-            .unwrap();
-        let recomputed = verify_backup(&backup).unwrap();
-        assert_eq!(
-            (recomputed.auctions, recomputed.digest),
-            (auctions, checkpoint.summary.digest)
-        );
-    }
+    assert_restores(&second, 41, TableCheck::Digests);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_repeated_or_truncated_block_is_corruption() {
     let cluster = start().await;
     add_history(&cluster, 0..4).await;
-    let checkpoint = host(&cluster).checkpoint(SHARD).await.unwrap();
+    let (checkpoint, _) = take_checkpoint(&cluster).await;
     let blocks = contents(&checkpoint);
     for (at, block) in blocks.iter().enumerate().filter(|(_, block)| !block.is_empty()) {
         for replacement in [vec![], vec![block.clone(); 2], vec![block.slice(..block.len() / 2)]] {

@@ -19,7 +19,7 @@ const CANARY: &str = "14 Canary Wharf";
 const KEPT: &str = "a record that stays";
 
 /// Tries a request on each node until the leader responds.
-pub(super) async fn on_leader<T>(cluster: &TestCluster, request: impl AsyncFn(&Host) -> Result<T, ReadError>) -> T {
+pub(crate) async fn on_leader<T>(cluster: &TestCluster, request: impl AsyncFn(&Host) -> Result<T, ReadError>) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         for node in cluster.running.values() {
