@@ -106,6 +106,8 @@ async fn a_checkpoint_has_the_whole_state_and_shares_most_blocks_with_the_last_l
     add_history(&cluster, 0..40).await;
     let (first, leader) = take_checkpoint(&cluster).await;
     let stored = identities(&first);
+    let trees = first.root.children().unwrap();
+    let rightmost_blocks: usize = trees.into_iter().map(|root| usize::from(root.level()) + 1).sum();
     assert_restores(&first, 40, TableCheck::Hashes);
     drop(first);
     cluster.stop(leader).await;
@@ -113,8 +115,10 @@ async fn a_checkpoint_has_the_whole_state_and_shares_most_blocks_with_the_last_l
     let (second, _) = take_checkpoint(&cluster).await;
     let all = identities(&second);
     assert_eq!(all.len(), contents(&second).len());
-    let new = all.difference(&stored).count();
-    assert!(all.len() > 24 && (1..=7).contains(&new), "{new} of {}", all.len());
+    // The new records and the new auction are the last of their trees.
+    let replaced = stored.difference(&all).count();
+    assert!(replaced <= rightmost_blocks, "{replaced} blocks were replaced");
+    assert!(stored.len() > 5 * rightmost_blocks);
     assert_restores(&second, 41, TableCheck::Digests);
 }
 
