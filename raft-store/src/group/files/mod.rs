@@ -44,7 +44,7 @@ impl Group {
                 Ok(copy) => return Ok(copy),
                 Err(error) if self.stopping.is_cancelled() => return Err(error),
                 Err(error) => {
-                    tracing::warn!(shard = self.shard.0, %error, "copying a shard without merging its changes")
+                    tracing::warn!(shard = self.shard.0, %error, "copying a shard without merging its changes");
                 }
             }
         }

@@ -112,11 +112,6 @@ impl StateSnapshot {
         &self.trees
     }
 
-    /// The index of the newest log entry in the copy.
-    pub(crate) fn applied(&self) -> u64 {
-        self.applied
-    }
-
     /// Count and digest sum of the cold auctions, which the copy omits.
     pub(crate) fn cold(&self) -> ColdSummary {
         self.shard.cold

@@ -50,7 +50,7 @@ use std::{
     io::{self, BufRead, BufReader, BufWriter, Read as _, Write},
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -100,6 +100,8 @@ pub(crate) struct VerifiedSnapshot<F = AnyFile> {
     file: F,
     /// The path at which it was opened.
     path: PathBuf,
+    /// The path that `SnapshotFile::install` has renamed it to.
+    installed_path: OnceLock<PathBuf>,
     pub(crate) format: SnapshotFormat,
     /// The file size in bytes.
     pub(crate) size: u64,
@@ -114,9 +116,15 @@ pub(crate) struct VerifiedSnapshot<F = AnyFile> {
     is_suspect: AtomicBool,
 }
 
+impl<F> VerifiedSnapshot<F> {
+    fn current_path(&self) -> &Path {
+        self.installed_path.get().unwrap_or(&self.path)
+    }
+}
+
 impl<F> fmt::Debug for VerifiedSnapshot<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({} bytes)", self.path.display(), self.size)
+        write!(f, "{} ({} bytes)", self.current_path().display(), self.size)
     }
 }
 
@@ -152,6 +160,7 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
             file,
             path: path.to_owned(),
             size,
+            installed_path: OnceLock::new(),
             format: parts.format,
             crc32c: parts.crc32c,
             cold,
@@ -185,7 +194,7 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
     pub(crate) fn read_chunk(&self, at: u64, len: usize) -> io::Result<Bytes> {
         let len = self.size.saturating_sub(at).min(len as u64) as usize;
         let mut chunk = vec![0; len];
-        read_exact_at(&self.file, &mut chunk, at).map_err(|error| bad_sector::classify(&self.path, error))?;
+        read_exact_at(&self.file, &mut chunk, at).map_err(|error| bad_sector::classify(self.current_path(), error))?;
         Ok(Bytes::from(chunk))
     }
 
@@ -199,7 +208,7 @@ impl<F: DiskFile> VerifiedSnapshot<F> {
     /// Streams the body. The read that reaches its end fails if the file has changed since it was verified.
     fn body_reader(&self) -> impl BufRead {
         let range = self.body_offset..self.size;
-        let body = BodyReader::new(&self.file, &self.path, range, self.head_crc32c, self.crc32c);
+        let body = BodyReader::new(&self.file, self.current_path(), range, self.head_crc32c, self.crc32c);
         BufReader::with_capacity(BUFFER_LEN, body)
     }
 }
@@ -310,7 +319,8 @@ impl SnapshotFile {
     /// Installs an already synced file by renaming it durably. `close` waits for `on_success` too. Blocks.
     pub(crate) fn install(&self, snapshot: &VerifiedSnapshot, on_success: impl FnOnce()) -> io::Result<()> {
         self.while_open(|| {
-            self.install_on(&self.disk, &snapshot.path)?;
+            self.install_on(&self.disk, snapshot.current_path())?;
+            snapshot.installed_path.get_or_init(|| self.path.clone());
             on_success();
             Ok(())
         })

@@ -323,12 +323,6 @@ fn the_golden_head_opens_and_equals_a_new_one() {
             .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
         disk.overwrite(Path::new(path), bytes.collect());
     }
-    for (path, _) in ["snap", "pack"]
-        .iter()
-        .flat_map(|e| expected.disk.files_with_extension(e))
-    {
-        eprintln!("GOLDEN {} {:02x?}", path.display(), expected.disk.read(&path).unwrap());
-    }
     let golden = TestReplica::open(disk, BLOCK_TREE_VERSION).unwrap();
     assert_eq!(golden.digest(), expected.digest());
     let [stored, written] = [golden, expected].map(|replica| {
