@@ -139,16 +139,17 @@ pub(crate) async fn verify_blocks(
         {
             return Ok(());
         }
-        let Some(trees) = open else {
-            let mut copy = DetachedStore::new(&context.scratch_dir())?;
-            return copy
-                .load_replica(&file, &context.blocks, shard.0, replica, context.limits)
-                .map(drop);
-        };
-        for name in trees.names() {
-            trees.tree(&name).verify(None, None, u64::MAX)?;
+        if let Some(trees) = open {
+            let verify = |name: &String| trees.tree(name).verify(None, None, u64::MAX).map(drop);
+            match trees.names().iter().try_for_each(verify) {
+                // The fence of an earlier attempt has closed the replica meanwhile.
+                Err(error) if block_tree::is_revoked(&error) => {}
+                result => return result,
+            }
         }
-        Ok(())
+        let mut copy = DetachedStore::new(&context.scratch_dir())?;
+        copy.load_replica(&file, &context.blocks, shard.0, replica, context.limits)
+            .map(drop)
     })
     .await
 }

@@ -291,7 +291,11 @@ impl Host {
     async fn unreadable_auctions(&self, map: &ClusterMap, shard: ShardId) -> Result<LostAuctions, RecoveryError> {
         let inner = &self.inner;
         let open = inner.replica(shard).map(|local| local.group.id);
-        let Some(replica) = open.or_else(|| Some(inner.closed_replica_id(shard)?.0)) else {
+        // While a replica closes, only the map knows its id.
+        let closed = inner
+            .closed_replica_id(shard)
+            .or_else(|| map.replica_on(shard, self.node()));
+        let Some(replica) = open.or(closed.map(|replica| replica.0)) else {
             return Ok(LostAuctions::default());
         };
         let fence = map.rebalance.fenced.get(&shard);
