@@ -13,7 +13,7 @@ const COPY_BYTES: usize = 256 * 1024;
 impl ColdStore {
     /// An empty store that belongs to no replica.
     pub(crate) fn in_scratch(scratch: &ScratchDir) -> io::Result<ColdStore> {
-        let store = ColdStore::without_files(&ColdDir::new(AnyDisk::Os, "(temporary)"), 0, 0);
+        let mut store = ColdStore::without_files(&ColdDir::new(AnyDisk::Os, "(temporary)"), 0, 0);
         store.lookup.use_scratch(scratch.block_store());
         let (records, index) = (AnyFile::Os(scratch.create()?), AnyFile::Os(scratch.create()?));
         store.inner.lock().files = Some(Arc::new(ColdFiles { records, index }));

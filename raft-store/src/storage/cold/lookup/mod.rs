@@ -40,8 +40,10 @@ use std::{
 };
 use trees::{Change, ColdTrees};
 
-/// A rebuild, a transfer or a restore merges after this many times `merge_after` records.
+/// A rebuild or a transfer merges after this many times `merge_after` records.
 const BULK_FACTOR: u64 = 256;
+/// A restore merges after this many records. Tests of its memory must cross that limit.
+const SCRATCH_BATCH_RECORDS: u64 = if cfg!(test) { 128 } else { 8_192 };
 /// An append, or a seller that is learned, changes two keys.
 const CHANGES_PER_RECORD: u64 = 2;
 
@@ -52,6 +54,7 @@ pub(super) struct ColdLookup {
     /// The number of records that the latest snapshot refers to.
     in_snapshot: AtomicU64,
     merge_after: u64,
+    bulk_merge_after: u64,
 }
 
 impl ColdLookup {
@@ -61,10 +64,12 @@ impl ColdLookup {
             pins: PinTable::default(),
             in_snapshot: AtomicU64::new(0),
             merge_after,
+            bulk_merge_after: merge_after.saturating_mul(BULK_FACTOR),
         }
     }
 
-    pub(super) fn use_scratch(&self, store: Store) {
+    pub(super) fn use_scratch(&mut self, store: Store) {
+        self.bulk_merge_after = SCRATCH_BATCH_RECORDS;
         *self.trees.lock() = Arc::new(ColdTrees::in_scratch(store));
     }
 
@@ -228,7 +233,7 @@ impl ColdStore {
         trees.change(ColdTable::Sellers, sellers::key(entry.seller, &entry.id), change);
         let covered = trees.covered();
         let unmerged = number + 1 - covered.count;
-        if unmerged.is_multiple_of(self.lookup.merge_after.saturating_mul(BULK_FACTOR)) {
+        if unmerged.is_multiple_of(self.lookup.bulk_merge_after) {
             let extended = self.extend_summary(covered, number + 1);
             if let Err(error) = extended.and_then(|(summary, _)| trees.merge(summary)) {
                 tracing::warn!(shard = self.group, %error, "cannot write the lookup trees of finished auctions; their ids stay in memory");
