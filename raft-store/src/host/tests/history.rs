@@ -9,7 +9,7 @@ use crate::{
     state::store::WriteReason,
 };
 use auction::{Action, AuctionId, Id, Reason, Reply};
-use futures_util::FutureExt as _;
+use futures_util::{FutureExt as _, future::join_all};
 use marketplace::record::{Change, RecordCommit, RecordRequest, RecordWrite};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{ops::Range, os::unix::fs::FileExt as _, path::Path, time::Duration};
@@ -20,6 +20,7 @@ const MIB: u64 = 1024 * 1024;
 async fn open(dir: &Path) -> Host {
     let mut options = options(dir);
     options.wal.segment_bytes = 4 * MIB;
+    options.raft.log_memory_bytes = u64::MAX;
     options.raft.merge_bytes = 0;
     options.raft.block_cache_bytes = 0;
     options.raft.cold_scan_interval = Duration::ZERO;
@@ -62,6 +63,25 @@ async fn create_merged_auction(host: &Host) -> AuctionId {
     let cold = host.group(ONE).unwrap().replica.cold.clone();
     wait_until("the pager has merged", || cold.find_cached(&auction, 1).is_err()).await;
     auction
+}
+
+/// Adds enough cold auctions for several leaves. With one, the head's filter would answer for an absent id.
+async fn grow_lookup_tree(host: &Host) {
+    let auctions: Vec<_> = (0..300)
+        .map(|number| Id::parse(&format!("{number:064}")).unwrap())
+        .collect();
+    for (key, action) in [
+        ("create", Action::Create(Box::new(definition()))),
+        ("start", Action::Start { schedule_version: None }),
+        ("end", Action::Cancel { reason: "over".into() }),
+    ] {
+        let send = |auction| submit(host, ONE, command(auction, "seller", key, action.clone()));
+        assert_eq!(join_all(auctions.iter().map(send)).await, [Ok(()); 300]);
+    }
+    wait_until("all are cold", || status(host, ONE).unwrap().cold > 300).await;
+    persist(host).await;
+    let cold = host.group(ONE).unwrap().replica.cold.clone();
+    wait_until("the pager has merged", || !cold.is_merge_due()).await;
 }
 
 /// Flips a bit in the last byte of the shard's file.
@@ -118,7 +138,7 @@ async fn the_wal_drops_what_a_snapshot_covers_whatever_its_size() {
         assert_eq!(records(&host), before, "the entry after the snapshot is replayed");
         close(host).await;
     };
-    tokio::join!(Box::pin(shrinks(44)), Box::pin(shrinks(440)));
+    tokio::join!(Box::pin(shrinks(35)), Box::pin(shrinks(350)));
 }
 
 #[test]
@@ -139,8 +159,9 @@ fn a_bid_does_not_wait_for_the_lookup_of_a_new_or_cold_auction() {
             let dir = tempfile::tempdir().unwrap();
             let host = open(dir.path()).await;
             let cold = create_merged_auction(&host).await;
+            grow_lookup_tree(&host).await;
             let live = start(&host, ONE, 1).await;
-            // It sorts before the cold auction, so the tree's root alone cannot rule it out.
+            // It sorts before the last cold auction, so the tree's root alone cannot rule it out.
             let new = Id::parse("a-new-lot").unwrap();
             let create = |auction| command(auction, "seller", "again", Action::Create(Box::new(definition())));
             let held = hold_reads();

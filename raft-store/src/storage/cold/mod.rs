@@ -271,10 +271,6 @@ impl ColdStore {
         if cold.count > 0 {
             store.recover_marked(cold)?;
             store.remove_predecessors();
-            if store.is_merge_due() {
-                // The pager tries again, and reports a failure.
-                let _ = store.merge();
-            }
         } else if let Ok(files) = store.open_existing_files() {
             let mut inner = store.inner.lock();
             (inner.files, inner.has_uncommitted_tail) = (Some(Arc::new(files)), true);

@@ -67,7 +67,6 @@ fn a_start_reads_and_keeps_no_more_with_ten_times_the_auctions() {
         assert!(disk.bytes_read() - bytes_read < 16 * 1024, "a lookup reads one path");
         bytes_read
     });
-    println!("a start read {small} and {large} bytes");
     assert!(large * 2 <= small * 3, "{small} and {large} bytes");
 }
 
