@@ -7,6 +7,9 @@
 //!
 //! If the file is corrupt or needs a full repair scan, the node starts without it, and the next operation tries to open
 //! it.
+//!
+//! redb verifies no checksum on a read, and may panic on a corrupt page. After a panic, the file is reopened with a
+//! check of every page, and stays closed for as long as that fails.
 
 mod indexer;
 mod lists;
@@ -23,9 +26,12 @@ use async_trait::async_trait;
 use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
 use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, Value, WriteTransaction};
 use std::{
-    panic::catch_unwind,
+    panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 use tokio::sync::{oneshot, watch};
@@ -67,6 +73,16 @@ struct QueuedPut {
     reply: oneshot::Sender<Result<(), ArchiveError>>,
 }
 
+/// Whether opening the file reads all of it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FullScan {
+    /// Opening fails if the file needs a repair.
+    Never,
+    ForRepair,
+    /// Verifies every page's checksum.
+    Always,
+}
+
 struct Inner {
     dir: PathBuf,
     cache_bytes: usize,
@@ -75,6 +91,8 @@ struct Inner {
     /// Earliest time of the next reopen attempt.
     reopen_at: Mutex<Instant>,
     reopen_count: Arc<watch::Sender<u64>>,
+    /// Set by a sign of corruption, until the file has been verified.
+    is_suspect: AtomicBool,
     synced: Mutex<Instant>,
     /// One entry for each waiting caller.
     puts: Mutex<Vec<QueuedPut>>,
@@ -90,7 +108,7 @@ impl Embedded {
         cache_bytes: usize,
         reopen_count: Arc<watch::Sender<u64>>,
     ) -> Result<Embedded, ArchiveError> {
-        let db = match open(dir, cache_bytes, false) {
+        let db = match open(dir, cache_bytes, FullScan::Never) {
             Ok(db) => Ok(db),
             // Another process uses this directory, so starting would be a mistake.
             Err(error @ redb::Error::DatabaseAlreadyOpen) => return Err(failed(error)),
@@ -105,6 +123,7 @@ impl Embedded {
             db: RwLock::new(db),
             reopen_at: Mutex::new(Instant::now()),
             reopen_count,
+            is_suspect: AtomicBool::new(false),
             synced: Mutex::new(Instant::now()),
             puts: Mutex::default(),
             index: indexer::IndexState::default(),
@@ -123,7 +142,7 @@ impl Embedded {
         work: impl FnOnce(&Inner) -> Result<T, redb::Error> + Send + 'static,
     ) -> Result<T, ArchiveError> {
         let inner = self.0.clone();
-        self.1.read(move || inner.recover(work(&inner))).await?
+        self.1.read(move || inner.with_recovery(work)).await?
     }
 
     /// Runs a write on the writer thread.
@@ -132,21 +151,21 @@ impl Embedded {
         work: impl FnOnce(&Inner) -> Result<T, redb::Error> + Send + 'static,
     ) -> Result<T, ArchiveError> {
         let inner = self.0.clone();
-        self.1.write(move || inner.recover(work(&inner))).await?
+        self.1.write(move || inner.with_recovery(work)).await?
     }
 }
 
-/// Opens the file. Without `allow_repair`, fails instead of running a full repair scan.
-fn open(dir: &Path, cache_bytes: usize, allow_repair: bool) -> Result<Database, redb::Error> {
+fn open(dir: &Path, cache_bytes: usize, scan: FullScan) -> Result<Database, redb::Error> {
     // redb may panic on a corrupt file.
-    let opened = catch_unwind(|| open_tables(dir, cache_bytes, allow_repair));
+    let opened = catch_unwind(|| open_tables(dir, cache_bytes, scan));
     opened.unwrap_or_else(|_| Err(redb::Error::Corrupted("its tables cannot be read".into())))
 }
 
-fn open_tables(dir: &Path, cache_bytes: usize, allow_repair: bool) -> Result<Database, redb::Error> {
+fn open_tables(dir: &Path, cache_bytes: usize, scan: FullScan) -> Result<Database, redb::Error> {
     std::fs::create_dir_all(dir)?;
     let mut builder = Database::builder();
-    if !allow_repair {
+    builder.set_check_integrity_on_open(scan == FullScan::Always);
+    if scan == FullScan::Never {
         builder.set_repair_callback(|repair| repair.abort());
     }
     let db = builder.set_cache_size(cache_bytes).create(dir.join(FILE))?;
@@ -206,10 +225,17 @@ impl Inner {
             .map_err(|db| closed(db.as_ref().err().map_or("", String::as_str)))
     }
 
-    /// Reopens the file after an I/O error.
-    fn recover<T>(&self, result: Result<T, redb::Error>) -> Result<T, ArchiveError> {
-        if let Err(redb::Error::Io(_) | redb::Error::PreviousIo) = &result {
-            self.reopen();
+    /// Runs `work`, and reopens the file after a failure that can leave its handle unusable.
+    fn with_recovery<T>(&self, work: impl FnOnce(&Inner) -> Result<T, redb::Error>) -> Result<T, ArchiveError> {
+        let result = catch_unwind(AssertUnwindSafe(|| work(self)))
+            .unwrap_or_else(|_| Err(redb::Error::Corrupted("an operation on the file panicked".into())));
+        match &result {
+            Err(redb::Error::Io(_) | redb::Error::PreviousIo) => self.reopen(),
+            Err(redb::Error::Corrupted(_) | redb::Error::LockPoisoned(_)) => {
+                self.is_suspect.store(true, Ordering::Relaxed);
+                self.reopen();
+            }
+            _ => {}
         }
         result.map_err(failed)
     }
@@ -224,21 +250,29 @@ impl Inner {
             return;
         }
         let mut db = self.db.write();
-        // Close the old handle first, since it holds the file lock.
-        let previous_error = std::mem::replace(&mut *db, Err(String::new())).err();
-        *db = open(&self.dir, self.cache_bytes, true).map_err(|error| error.to_string());
-        let delay = match &*db {
+        // Close the old handle first, since it holds the file lock. Closing commits, so it can panic too.
+        let previous = std::mem::replace(&mut *db, Err(String::new()));
+        let previous_error = catch_unwind(AssertUnwindSafe(move || previous.err())).unwrap_or_default();
+        let is_suspect = self.is_suspect.load(Ordering::Relaxed);
+        let scan = if is_suspect {
+            FullScan::Always
+        } else {
+            FullScan::ForRepair
+        };
+        *db = open(&self.dir, self.cache_bytes, scan).map_err(|error| error.to_string());
+        match &*db {
             Ok(_) => {
+                self.is_suspect.store(false, Ordering::Relaxed);
                 self.reopen_count.send_modify(|count| *count += 1);
-                REOPEN_DELAY
             }
-            Err(error) => {
-                if previous_error.as_ref() != Some(error) {
-                    tracing::warn!(%error, "cannot reopen the archive; will retry");
-                }
-                // The attempt may have scanned the whole file on the WAL's disk, so back off in proportion.
-                REOPEN_DELAY.max(began.elapsed() * 10)
-            }
+            Err(error) if previous_error.as_ref() == Some(error) => {}
+            Err(error) => tracing::warn!(%error, "cannot reopen the archive; will retry"),
+        }
+        let delay = if is_suspect || db.is_err() {
+            // The attempt may have scanned the whole file on the WAL's disk, so back off in proportion.
+            REOPEN_DELAY.max(began.elapsed() * 10)
+        } else {
+            REOPEN_DELAY
         };
         *reopen_at = Instant::now() + delay;
     }
@@ -262,7 +296,7 @@ impl Inner {
         if puts.is_empty() {
             return;
         }
-        let result = self.recover(self.put(&puts));
+        let result = self.with_recovery(|inner| inner.put(&puts));
         for put in puts {
             let _ = put.reply.send(result.clone());
         }
@@ -510,6 +544,45 @@ mod tests {
         assert_eq!(archive.list("live", None, 9).await.unwrap().len(), 0);
     }
 
+    fn put_body(inner: &Inner, body: &str) -> Result<(), redb::Error> {
+        inner.write_durably(|txn| {
+            txn.open_table(BODIES)?.insert("jar", body)?;
+            Ok(())
+        })
+    }
+
+    #[tokio::test]
+    async fn an_intact_file_is_usable_after_a_panic_in_a_write() {
+        let dir = tempfile::tempdir().unwrap();
+        let (archive, reopen_count) = embedded(dir.path());
+        put_body(&archive.0, "before").unwrap();
+        let panics = archive.run_write(|inner| inner.write_durably(|_| panic!("injected")));
+        assert!(panics.await.is_err());
+        assert_eq!(*reopen_count.borrow(), 1, "writers are notified");
+        let bodies = archive.bodies(vec!["jar".into()]).await.unwrap();
+        assert_eq!(bodies[0].as_deref(), Some("before"));
+        archive.run_write(|inner| put_body(inner, "after")).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_flipped_bit_that_panics_a_read_takes_the_file_out_of_service() {
+        const BODY: &str = "a celadon jar";
+        let dir = tempfile::tempdir().unwrap();
+        let (archive, _) = embedded(dir.path());
+        put_body(&archive.0, BODY).unwrap();
+        drop(archive);
+        let file = dir.path().join(FILE);
+        let mut bytes = std::fs::read(&file).unwrap();
+        let offset = bytes.windows(BODY.len()).position(|window| window == BODY.as_bytes());
+        // redb panics on text that is not UTF-8.
+        bytes[offset.unwrap()] ^= 0x80;
+        std::fs::write(&file, bytes).unwrap();
+
+        let (archive, _) = embedded(dir.path());
+        assert!(archive.bodies(vec!["jar".into()]).await.is_err());
+        assert!(archive.list("live", None, 9).await.is_err());
+    }
+
     #[tokio::test]
     async fn single_events_of_release_0_1_0_are_read_together_with_blocks() {
         let dir = tempfile::tempdir().unwrap();
@@ -559,6 +632,6 @@ mod tests {
         }
         let left = tempfile::tempdir().unwrap();
         std::fs::copy(dir.path().join(FILE), left.path().join(FILE)).unwrap();
-        open(left.path(), crate::EMBEDDED_CACHE_BYTES, false).unwrap();
+        open(left.path(), crate::EMBEDDED_CACHE_BYTES, FullScan::Never).unwrap();
     }
 }

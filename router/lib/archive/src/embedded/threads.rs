@@ -23,7 +23,7 @@ impl Threads {
         let (writer, jobs) = mpsc::sync_channel::<Job>(1);
         std::thread::Builder::new().name("archive".into()).spawn(move || {
             for job in jobs {
-                // redb may panic on a corrupt file. The caller then finds its channel closed.
+                // The thread outlives a job that panics. Its caller finds its channel closed.
                 let _ = catch_unwind(AssertUnwindSafe(job));
             }
         })?;
