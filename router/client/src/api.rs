@@ -10,7 +10,9 @@
 //!
 //! Requests use the route and field names of release 0.1.0, which every server understands.
 
+mod auctions;
 pub mod bank;
+mod bids;
 mod cluster;
 mod lists;
 mod moderation;
@@ -25,9 +27,8 @@ pub use crate::compat::{
     show::{Lot, Show, ShowDetails},
 };
 use crate::{
-    bidders::{BidderStatus, Bidders},
     rng::SeededRng,
-    wire::{Auction, AuctionDetails, ChatMessage, Cluster, Event, NewAuction, Page, Problem, Verdict},
+    wire::{Cluster, Problem},
 };
 pub use api::admin;
 pub use api::{BidderLevel, Lot as LotView, LotStatus, Show as ShowView, ShowPhase};
@@ -213,255 +214,6 @@ impl Api {
         self.post("/api/v1/auth/guest", body, None).await
     }
 
-    /// Lists auctions. `state` is a comma-separated subset of `live,scheduled,closed`, or empty for all.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn auctions(&self, state: &str, limit: u32, cursor: Option<&str>) -> Result<Page<Auction>, ApiError> {
-        let state = Some(state).filter(|state| !state.is_empty());
-        let query = serde_json::json!({ "state": state, "limit": limit, "cursor": cursor });
-        self.get(&with_query("/api/v1/auctions", &query)).await
-    }
-
-    /// Creates a draft auction.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn create(&self, auction: &NewAuction) -> Result<Auction, ApiError> {
-        self.post("/api/v1/auctions", to_value(auction)?, None).await
-    }
-
-    /// Replaces an auction's definition, provided that `version` is still the current one.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn edit(&self, id: &str, version: u32, auction: &NewAuction) -> Result<Auction, ApiError> {
-        let mut body = to_value(auction)?;
-        body["version"] = version.into();
-        let key = self.key();
-        let path = format!("/api/v1/auctions/{id}");
-        self.call(Call {
-            method: Method::PUT,
-            path: &path,
-            body: Some(body),
-            key: Some(&key),
-        })
-        .await
-    }
-
-    /// Reads an auction. The read is linearizable.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn auction(&self, id: &str) -> Result<Auction, ApiError> {
-        self.get(&format!("/api/v1/auctions/{id}")).await
-    }
-
-    /// Like [`Api::auction`], but returns every field, including buy-now, approval and the revealed reserve.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn auction_details(&self, id: &str) -> Result<AuctionDetails, ApiError> {
-        self.get(&format!("/api/v1/auctions/{id}")).await
-    }
-
-    /// Reads an auction from any replica that has reached version `seq`.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn auction_at_least(&self, id: &str, seq: u64) -> Result<Auction, ApiError> {
-        self.get(&format!("/api/v1/auctions/{id}?at_least={seq}")).await
-    }
-
-    /// Schedules an auction to start at a Unix time.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn schedule(&self, id: &str, start_at_ms: u64) -> Result<Auction, ApiError> {
-        self.post_action(id, "schedule", serde_json::json!({ "start_at_ms": start_at_ms }))
-            .await
-    }
-
-    /// Starts an auction now.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn start(&self, id: &str) -> Result<Auction, ApiError> {
-        self.post_action(id, "start", serde_json::json!({})).await
-    }
-
-    /// Pauses the countdown, for `for_ms` or until resumed.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn pause(&self, id: &str, for_ms: Option<u64>) -> Result<Auction, ApiError> {
-        let body = for_ms.map_or_else(|| serde_json::json!({}), |ms| serde_json::json!({ "for_ms": ms }));
-        self.post_action(id, "pause", body).await
-    }
-
-    /// Resumes a paused countdown.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn resume(&self, id: &str) -> Result<Auction, ApiError> {
-        self.post_action(id, "resume", serde_json::json!({})).await
-    }
-
-    /// Extends the countdown by `ms`.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn extend(&self, id: &str, ms: u64) -> Result<Auction, ApiError> {
-        self.post_action(id, "extend", serde_json::json!({ "ms": ms })).await
-    }
-
-    /// Cancels an auction.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn cancel(&self, id: &str, reason: &str) -> Result<Auction, ApiError> {
-        self.post_action(id, "cancel", serde_json::json!({ "reason": reason }))
-            .await
-    }
-
-    /// Places a bid with idempotency key `key`. A bid that the shard rejects returns a [`Verdict`] with `ok: false`.
-    /// One that the edge rejects returns [`ApiError::Refused`].
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn bid(&self, id: &str, amount: u64, key: &str) -> Result<Verdict, ApiError> {
-        self.retry_bid(id, amount, key, None).await
-    }
-
-    /// Retries a bid whose key was sent before. `sent` is the value given on the first attempt, or else the latest
-    /// shard time that the caller had seen by then.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn retry_bid(&self, id: &str, amount: u64, key: &str, sent: Option<u64>) -> Result<Verdict, ApiError> {
-        let body = match sent {
-            Some(sent) => serde_json::json!({ "amount": amount, "sent": sent }),
-            None => serde_json::json!({ "amount": amount }),
-        };
-        self.post_bid(id, body, key).await
-    }
-
-    /// Sets a hidden maximum bid. The server bids as much of it as is needed to lead.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn max_bid(&self, id: &str, maximum: u64, key: &str) -> Result<Verdict, ApiError> {
-        let body = serde_json::json!({ "amount": maximum, "max": true });
-        self.post_bid(id, body, key).await
-    }
-
-    async fn post_bid(&self, id: &str, body: serde_json::Value, key: &str) -> Result<Verdict, ApiError> {
-        let path = format!("/api/v1/auctions/{id}/bids");
-        let call = Call {
-            method: Method::POST,
-            path: &path,
-            body: Some(body),
-            key: Some(key),
-        };
-        match self.call(call).await {
-            Err(ApiError::Refused(mut problem)) => match problem.verdict.take() {
-                Some(verdict) => Ok(verdict),
-                None => Err(ApiError::Refused(problem)),
-            },
-            other => other,
-        }
-    }
-
-    /// Lists the bidders' approval statuses. The seller sees all of them, other users only their own.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn bidders(&self, id: &str) -> Result<Bidders, ApiError> {
-        self.get(&format!("/api/v1/auctions/{id}/bidders")).await
-    }
-
-    /// Requests the seller's approval to bid.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn request_approval(&self, id: &str) -> Result<Bidders, ApiError> {
-        let path = format!("/api/v1/auctions/{id}/bidders");
-        self.call(Call {
-            method: Method::POST,
-            path: &path,
-            body: None,
-            key: None,
-        })
-        .await
-    }
-
-    /// Removes all bids of a banned bidder who leads the auction.
-    ///
-    /// # Errors
-    /// See [`ApiError`]. The code is `stale` if the bidder does not lead.
-    pub async fn remove_bids(&self, id: &str, who: &str) -> Result<Auction, ApiError> {
-        let path = format!("/api/v1/auctions/{id}/bidders/{who}/bids");
-        let key = self.key();
-        self.call(Call {
-            method: Method::DELETE,
-            path: &path,
-            body: None,
-            key: Some(&key),
-        })
-        .await
-    }
-
-    /// Approves or bans a bidder. [`BidderStatus::None`] clears the status.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn set_bidder_status(&self, id: &str, who: &str, status: &BidderStatus) -> Result<Bidders, ApiError> {
-        let path = format!("/api/v1/auctions/{id}/bidders/{who}");
-        let body = serde_json::to_value(status).unwrap_or_default();
-        self.call(Call {
-            method: Method::PUT,
-            path: &path,
-            body: Some(body),
-            key: None,
-        })
-        .await
-    }
-
-    /// Lists an auction's events after sequence number `after`.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn events(&self, id: &str, after: u64, limit: u32) -> Result<Page<Event>, ApiError> {
-        self.get(&format!("/api/v1/auctions/{id}/events?after={after}&limit={limit}"))
-            .await
-    }
-
-    /// Exports an auction as JSON Lines. With `local`, reads the node's own replica (use with [`Api::pinned`]).
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn export(&self, id: &str, local: bool) -> Result<String, ApiError> {
-        let query = if local { "?replica=local" } else { "" };
-        let path = format!("/api/v1/auctions/{id}/export{query}");
-        let bytes = self
-            .send_call(&Call {
-                method: Method::GET,
-                path: &path,
-                body: None,
-                key: None,
-            })
-            .await?;
-        String::from_utf8(bytes).map_err(|e| ApiError::Malformed(e.to_string()))
-    }
-
-    /// Lists the most recent chat messages.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn chat(&self, id: &str) -> Result<Page<ChatMessage>, ApiError> {
-        self.get(&format!("/api/v1/auctions/{id}/chat")).await
-    }
-
     /// Returns the responding node's view of the cluster. [`Api::cluster_status`] returns every field.
     ///
     /// # Errors
@@ -495,10 +247,6 @@ impl Api {
             key: None,
         };
         self.pinned(node).send_call(&call).await.is_ok()
-    }
-
-    async fn post_action(&self, id: &str, verb: &str, body: serde_json::Value) -> Result<Auction, ApiError> {
-        self.post(&format!("/api/v1/auctions/{id}/{verb}"), body, None).await
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ApiError> {

@@ -3,6 +3,8 @@
 //! The export is never truncated. Lists are read page by page under backpressure from the client. If a read fails, the
 //! response is aborted and is not valid JSON.
 
+mod dto;
+
 use super::profile;
 use auction::{EventKind, Id};
 use axum::{
@@ -18,6 +20,7 @@ use commerce::{
     site::{applications, consents::Consents},
     wallet::Wallet,
 };
+use dto::{BidBody, ExportBody, ExportedPhoto, ExportedRecord, RelatedAuctionBody, WaitingPreBid};
 use futures_util::{StreamExt, stream};
 use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
 use router_auth::TokenUser;
@@ -25,7 +28,7 @@ use router_core::{
     http::problem::{Problem, Problems},
     options::Options,
     ports::Freshness,
-    records::{OwnChatRecord, SaleRecord},
+    records::OwnChatRecord,
     routing::{RouteError, ShardRouter},
 };
 use router_history::{HistoryState, archive_unavailable};
@@ -33,7 +36,7 @@ use router_inbox::{activity, email_settings::EmailSettings};
 use router_live::{auctions::lists::AuctionLists, bidders_api::standing::BidderRecord};
 use router_orders::{
     aftersale::dto::{OrderMessage, OrderRating},
-    orders::{OrdersState, privacy::CheckoutExport, settings::SellerSettings},
+    orders::{OrdersState, settings::SellerSettings},
     payments_api::{payout_account::PayoutAccountBody, wallet::WalletBody},
 };
 use router_shows::search::{SearchState, scatter_gather::ListReader};
@@ -43,37 +46,14 @@ use router_site::{
 };
 use router_users::account_store::AccountStore;
 use serde::Serialize;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    io, mem,
-    sync::Arc,
-};
+use std::{collections::BTreeSet, io, mem, sync::Arc};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use utoipa::ToSchema;
 
 /// Rows per list read.
 const PAGE_SIZE: u32 = 100;
 /// Events per read.
 const EVENT_BATCH: usize = 500;
-
-/// A photo of an order's message.
-#[derive(Serialize, ToSchema)]
-struct ExportedPhoto {
-    auction: String,
-    #[schema(value_type = u32)]
-    number: usize,
-    /// A `data:` URL.
-    url: String,
-}
-
-/// A record as it is stored. Its fields can change between releases.
-#[derive(Serialize, ToSchema)]
-struct ExportedRecord {
-    name: String,
-    /// The record's JSON text.
-    json: String,
-}
 
 /// State of the export endpoint.
 pub struct ExportState {
@@ -85,103 +65,6 @@ pub struct ExportState {
     pub search: Arc<SearchState>,
     pub history: Arc<HistoryState>,
     pub social: Arc<Social>,
-}
-
-/// An account and all of its data.
-#[derive(ToSchema)]
-#[schema(as = AccountExport)]
-#[expect(dead_code, reason = "schema only: `ExportWriter` streams it")]
-pub(crate) struct ExportBody {
-    #[serde(flatten)]
-    account: profile::AccountBody,
-    bio: String,
-    /// The last handles that the user claimed.
-    recent_handles: Vec<String>,
-    /// The address that the identity provider reported, if any.
-    email: Option<String>,
-    email_settings: EmailSettings,
-    /// The inbox, newest first.
-    activity: Vec<activity::InboxItem>,
-    following: Vec<follows::FollowedSeller>,
-    /// The `photo` and the `banner`, as `data:` URLs.
-    images: BTreeMap<String, String>,
-    reminders: Vec<reminders::LotReminder>,
-    saved_shows: Vec<saved_shows::SavedShowEntry>,
-    /// The versions of the terms and the privacy policy that the user has accepted.
-    consents: Vec<AcceptedDocument>,
-    seller_application: Option<ApplicationBody>,
-    auctions: Vec<RelatedAuctionBody>,
-    /// Newest first.
-    orders: Vec<SaleRecord>,
-    checkouts: Vec<CheckoutExport>,
-    seller_settings: SellerSettings,
-    /// The threads of the user's purchases and sales, each oldest first.
-    order_messages: Vec<OrderMessage>,
-    /// The photos of those messages.
-    order_photos: Vec<ExportedPhoto>,
-    /// The ratings that the user gave.
-    ratings: Vec<OrderRating>,
-    wallet: WalletBody,
-    payout_account: PayoutAccountBody,
-    bidding: BidderRecord,
-    /// Further records by their kind, such as balances, payout batches and statements about open chargebacks.
-    records: BTreeMap<String, Vec<ExportedRecord>>,
-    /// Grouped by auction, oldest first within each.
-    bids: Vec<BidBody>,
-    /// The pre-bids on auctions that have not opened.
-    pre_bids: Vec<WaitingPreBid>,
-    /// The user's chat messages, newest first.
-    said: Vec<OwnChatRecord>,
-}
-
-/// An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`.
-#[derive(Serialize, ToSchema)]
-#[schema(as = RelatedAuction)]
-pub(crate) struct RelatedAuctionBody {
-    auction: String,
-    /// Unix milliseconds.
-    since_ms: u64,
-    watching: bool,
-    bids: bool,
-    sells: bool,
-}
-
-impl RelatedAuctionBody {
-    fn of(auction: &Id, related: AuctionRef) -> RelatedAuctionBody {
-        RelatedAuctionBody {
-            auction: auction.into(),
-            since_ms: related.since_ms,
-            watching: related.relations.any(Relations::WATCHES),
-            bids: related.relations.any(Relations::BIDS),
-            sells: related.relations.any(Relations::SELLS),
-        }
-    }
-}
-
-/// A bid placed by the user.
-#[derive(Serialize, ToSchema)]
-#[schema(as = AccountBid)]
-pub(crate) struct BidBody {
-    auction: String,
-    /// Sequence number of the bid's event.
-    seq: u64,
-    /// Unix milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    at_ms: Option<u64>,
-    /// In minor units. For a maximum bid, the resulting price.
-    amount: u64,
-    /// The maximum, revealed once the auction has closed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    max: Option<u64>,
-}
-
-/// A pre-bid placed by the user.
-#[derive(Serialize, ToSchema)]
-#[schema(as = AccountPreBid)]
-pub(crate) struct WaitingPreBid {
-    auction: String,
-    /// The maximum, in minor units.
-    amount: u64,
 }
 
 /// Export all data of the caller's account.
@@ -310,7 +193,8 @@ impl ExportWriter {
 
     /// Writes the auctions in the account's index and older ones from the archive. Returns those that the user bid on.
     async fn auctions(&mut self) -> Result<BTreeSet<Id>, Problem> {
-        let (state, account) = (self.state.clone(), self.account.clone());
+        let state = self.state.clone();
+        let account = self.account.clone();
         self.begin("auctions");
         let mut bid_on = BTreeSet::new();
         for (id, related) in &account.auctions {
@@ -320,8 +204,9 @@ impl ExportWriter {
             }
         }
         for (kind, relations) in [("seller", Relations::SELLS), ("bidder", Relations::BIDS)] {
-            let (list, mut lists, mut after) =
-                ([format!("{kind}/{}", account.id)], ListReader::of(&state.search)?, None);
+            let list = [format!("{kind}/{}", account.id)];
+            let mut lists = ListReader::of(&state.search)?;
+            let mut after = None;
             loop {
                 let chunk = lists.next_batch(&list, after.as_ref(), PAGE_SIZE as usize).await?;
                 if !lists.missing.is_empty() {
@@ -349,7 +234,9 @@ impl ExportWriter {
     }
 
     async fn orders(&mut self) -> Result<(), Problem> {
-        let (orders, who, mut next) = (self.state.orders.clone(), self.account.id.clone(), None::<String>);
+        let orders = self.state.orders.clone();
+        let who = self.account.id.clone();
+        let mut next = None::<String>;
         self.begin("orders");
         loop {
             let (rows, more) = orders
@@ -368,7 +255,8 @@ impl ExportWriter {
 
     /// Writes the user's chat messages from the archive.
     async fn messages(&mut self, name: &str) -> Result<(), Problem> {
-        let (list, mut next) = (format!("said/{}", self.account.id), None::<String>);
+        let list = format!("said/{}", self.account.id);
+        let mut next = None::<String>;
         self.begin(name);
         loop {
             let page = router_history::handlers::page::<OwnChatRecord>(
@@ -392,7 +280,8 @@ impl ExportWriter {
 
     /// Writes the user's shipping addresses and seller settings.
     async fn checkouts(&mut self) -> Result<(), Problem> {
-        let (orders, who) = (self.state.orders.clone(), self.account.id.clone());
+        let orders = self.state.orders.clone();
+        let who = self.account.id.clone();
         self.begin("checkouts");
         for checkout in orders.checkouts(&who).await? {
             self.row(&checkout);
@@ -456,8 +345,10 @@ impl ExportWriter {
 
     /// Writes the threads of the user's orders, and the user's ratings.
     async fn after_sale(&mut self, who: &Id) -> Result<(), Problem> {
-        let (commerce, mut ratings) = (self.state.orders.commerce.clone(), Vec::new());
-        let (orders, mut photos) = (orders_to_export(&commerce, who).await?, Vec::new());
+        let commerce = self.state.orders.commerce.clone();
+        let orders = orders_to_export(&commerce, who).await?;
+        let mut ratings = Vec::new();
+        let mut photos = Vec::new();
         self.begin("order_messages");
         for read in &orders {
             let order = commerce.call(read).await?;
@@ -514,7 +405,8 @@ impl ExportWriter {
             Err(RouteError::NotFound | RouteError::Lost) => return Ok(()),
             read => read?,
         };
-        let (mut after_seq, mut epoch_ms) = (0, None);
+        let mut after_seq = 0;
+        let mut epoch_ms = None;
         while after_seq < view.seq {
             // Share the permits with list requests, so that an export cannot starve them.
             let permit = state.auction_lists.page_permits.acquire().await.ok();
@@ -528,8 +420,8 @@ impl ExportWriter {
                         epoch_ms = event.at_ms.map(|at_ms| at_ms.saturating_sub(event.shard_time.0));
                         continue;
                     }
-                    EventKind::ClockStall { duration_ms: dms } => {
-                        epoch_ms = epoch_ms.map(|epoch_ms| epoch_ms + dms);
+                    EventKind::ClockStall { duration_ms } => {
+                        epoch_ms = epoch_ms.map(|epoch_ms| epoch_ms + duration_ms);
                         continue;
                     }
                     _ => continue,
