@@ -164,6 +164,7 @@ pub(crate) async fn erase(
     commerce::accounts::check_erasable(&state.commerce, &before).await?;
     Box::pin(commerce::accounts::withdraw_pre_bids(&state.commerce, &before)).await?;
     Box::pin(commerce::shows::end_all(&state.commerce, &user.id)).await?;
+    Box::pin(state.revoke_claimed_guests(&user.id)).await?;
     Box::pin(state.social.erase_report_notes(&user.id)).await?;
     state.redactions.erase_guest_names(&user.id).await?;
     Box::pin(commerce::accounts::erase_records(&state.commerce, &user.id)).await?;

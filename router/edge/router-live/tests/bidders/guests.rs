@@ -3,7 +3,10 @@
 use super::{bid, shop};
 use auction::{Id, Rights};
 use reqwest::Method;
-use router_testkit::harness::{TestEdge, TestUser, options};
+use router_testkit::{
+    harness::{TestEdge, TestUser, options},
+    shop::Shop,
+};
 use serde_json::json;
 use std::time::Duration;
 
@@ -172,4 +175,30 @@ async fn an_order_names_its_guests_before_checkout() {
     let order = shop.get("orders/jar", &guest).await;
     assert_eq!(order["buyer"]["name"], "bidder");
     assert_eq!(order["seller"]["name"], "seller");
+}
+
+#[tokio::test]
+async fn erasing_an_account_revokes_its_claimed_guests_on_every_edge() {
+    let shop = Shop::at_version(8).await;
+    let ann = shop.edge.member("ann");
+    let guest = shop.edge.guest("bidder").await;
+    let stranger = shop.edge.guest("bidder").await;
+    let unaware = TestEdge::over(shop.edge.fake.clone(), options(), |ports| ports).await;
+    shop.post("me/guests", &ann, json!({"token": guest.token})).await;
+    shop.ok(Method::DELETE, "me", &ann, json!({})).await;
+    assert_eq!(shop.send(Method::GET, "me/bidding", &guest, json!({})).await.0, 401);
+
+    let (_, session) = unaware
+        .call(Method::POST, "/api/v1/auth/guest", Some(&guest), json!({}))
+        .await;
+    let renewed = TestUser {
+        token: session["token"].as_str().unwrap().into(),
+        id: guest.id.clone(),
+    };
+    let mut polling = options();
+    polling.intervals.revocations_poll_ms = 10;
+    let other = TestEdge::over(shop.edge.fake.clone(), polling, |ports| ports).await;
+    for (user, status) in [(&guest, 401), (&renewed, 401), (&stranger, 200)] {
+        wait_for_renewal(&other, user, status).await;
+    }
 }

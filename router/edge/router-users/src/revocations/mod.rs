@@ -86,6 +86,15 @@ impl PlannedRevocation {
     }
 }
 
+/// Makes every edge reject a guest's tokens that expire at or before `until_ms`.
+#[erased::boxed]
+pub async fn revoke_guest_tokens(cx: &Context, guest: &Id, until_ms: u64) -> Result<()> {
+    if !is_enabled(cx) {
+        return Ok(());
+    }
+    token_log::append(cx, guest, until_ms).await
+}
+
 async fn schedule(cx: &Context, user: &Id, job: Revoke, delay_ms: u64) -> Result<()> {
     if !is_enabled(cx) {
         return Ok(());
