@@ -3,6 +3,9 @@
 //! Reads are linearizable. A write whose response is lost is sent again, so a conditional write can fail on its own
 //! first attempt, and callers must treat a conflict as "read again". An unconditional write can be applied twice, and
 //! so undo a concurrent one. Use `update` where that matters.
+//!
+//! These records are also written at cluster version 5, whose nodes cannot run a `commerce_core::context::Operation`.
+//! Write every new kind of record through an operation.
 
 use crate::http::problem::{EdgeCode, Problem};
 use auction::Id;

@@ -1,6 +1,6 @@
 //! The terms of sale that bidders see. A whole audience wants them when a lot starts, so an edge reads them once.
 
-use crate::orders::OrdersState;
+use crate::orders::{CachedTerms, OrdersState, TermsKey};
 use auction::{AuctionView, Phase};
 use axum::extract::State;
 use commerce::orders::{model, terms};
@@ -40,10 +40,16 @@ fn without_exclusions(
 /// A lot's terms. Frozen ones are cached. Others are shared only by concurrent callers.
 #[erased::boxed]
 pub async fn of_lot(state: &OrdersState, view: &AuctionView) -> Result<SaleTerms, Problem> {
-    let key = (view.id.clone(), !matches!(view.phase, Phase::Draft | Phase::Scheduled));
-    let is_fresh = |(_, is_frozen): &(model::SaleTerms, bool), age: Duration| *is_frozen || age.is_zero();
-    let load = async { Ok(terms::of_lot(&state.commerce, view).await?) };
-    let (terms, frozen) = state.sale_terms.get(&key, is_fresh, load).await?;
+    let key = TermsKey {
+        lot: view.id.clone(),
+        has_started: !matches!(view.phase, Phase::Draft | Phase::Scheduled),
+    };
+    let is_fresh = |cached: &CachedTerms, age: Duration| cached.frozen || age.is_zero();
+    let load = async {
+        let (terms, frozen) = terms::of_lot(&state.commerce, view).await?;
+        Ok(CachedTerms { terms, frozen })
+    };
+    let CachedTerms { terms, frozen } = state.sale_terms.get(&key, is_fresh, load).await?;
     let mut rates = None;
     if terms.has_rate_table || (!frozen && commerce::site::ships_by_destination(&state.commerce)) {
         rates = state.destinations.rates(view).await?;

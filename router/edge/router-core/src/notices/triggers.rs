@@ -42,7 +42,7 @@ impl PollState {
 
     /// The baseline for the first poll: unchanged, except that an imminent start is still announced.
     #[must_use]
-    pub fn at_first(&self) -> PollState {
+    pub fn initial_baseline(&self) -> PollState {
         PollState {
             is_soon: false,
             ..self.clone()
@@ -54,7 +54,7 @@ impl PollState {
     /// Only the opening has a Unix time, so the latest `events` are dated from it. A clock stall makes them seem older,
     /// and never makes an old one seem new.
     pub fn rewound(&self, opening: Option<&Event>, events: &[Arc<Event>], since_ms: u64) -> (PollState, Vec<Id>) {
-        let mut before = self.at_first();
+        let mut before = self.initial_baseline();
         let Some((opened_ms, opened)) = opening.and_then(|event| Some((event.at_ms?, event.shard_time))) else {
             return (before, Vec::new());
         };
@@ -186,11 +186,11 @@ mod tests {
         let live = |leader| polled(Phase::Live, leader, false);
         let closed = |outcome, leader| polled(Phase::Closed(outcome), leader, false);
         check(&scheduled, &near, &[], Some(ActivityKind::AuctionSoon));
-        check(&near.at_first(), &near, &[], Some(ActivityKind::AuctionSoon));
+        check(&near.initial_baseline(), &near, &[], Some(ActivityKind::AuctionSoon));
         check(&near, &near, &[], None);
         // The first poll notices a user who was outbid before it.
         check(
-            &live("eve").at_first(),
+            &live("eve").initial_baseline(),
             &live("eve"),
             &["ann", "eve"],
             Some(ActivityKind::Outbid),

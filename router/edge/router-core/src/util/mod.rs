@@ -7,6 +7,7 @@ pub mod error_chain;
 pub mod frame_buffer;
 pub mod home_shard;
 pub mod ids;
+pub mod polling;
 pub mod rate_limit;
 pub mod renamed_fields;
 pub mod shared_cache;

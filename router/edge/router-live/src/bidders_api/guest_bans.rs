@@ -15,7 +15,7 @@ use router_core::{
         text::invalid,
     },
     sentence,
-    util::{ids::is_guest, text::checked_line},
+    util::{ids::is_guest, polling::next_poll, text::checked_line},
 };
 use router_users::revocations::{PlannedRevocation, Reach};
 use serde::Deserialize;
@@ -94,9 +94,7 @@ async fn set_ban(
 /// Copies the bans to this edge until it is dropped. After a failed read it keeps those that it has.
 #[erased::boxed]
 pub async fn poll(state: Weak<BiddersState>, interval: Duration) {
-    loop {
-        tokio::time::sleep(interval).await;
-        let Some(state) = state.upgrade() else { return };
+    while let Some(state) = next_poll(&state, interval).await {
         match guest_bans::list(&state.auctions.commerce).await {
             Ok(banned) => state.tokens.set_banned_guests(banned),
             Err(error) => tracing::debug!(%error, "cannot read the banned guests"),

@@ -4,6 +4,7 @@ use super::BiddersState;
 use auction::standing;
 use commerce_core::bidders::restrictions::{self, Restriction};
 use router_auth::StandingOverride;
+use router_core::util::polling::next_poll;
 use std::{sync::Weak, time::Duration};
 
 fn override_of(restriction: &Restriction) -> StandingOverride {
@@ -18,9 +19,7 @@ fn override_of(restriction: &Restriction) -> StandingOverride {
 /// Copies the restrictions to this edge until it is dropped. After a failed read it keeps those that it has.
 #[erased::boxed]
 pub async fn poll(state: Weak<BiddersState>, interval: Duration) {
-    loop {
-        tokio::time::sleep(interval).await;
-        let Some(state) = state.upgrade() else { return };
+    while let Some(state) = next_poll(&state, interval).await {
         match restrictions::list(&state.auctions.commerce).await {
             Ok(entries) => {
                 let overrides = entries.iter().map(|entry| (entry.bidder.clone(), override_of(entry)));

@@ -58,7 +58,7 @@ pub struct NoticeFeed {
 impl NoticeFeed {
     /// `None` if the room has no auction.
     pub fn new(room: Arc<Room>, user: Id) -> Option<NoticeFeed> {
-        let last = RoomPoll::of(&room)?.state.at_first();
+        let last = RoomPoll::of(&room)?.state.initial_baseline();
         Some(NoticeFeed { room, user, last })
     }
 

@@ -62,8 +62,21 @@ pub struct OrdersState {
     pub legacy: Arc<OrderService>,
     pub identities: IdentityCache,
     pub destinations: Arc<DestinationGate>,
-    /// A lot's terms and whether they are frozen, by the lot and whether it has started.
-    pub sale_terms: SharedCache<(AuctionId, bool), (SaleTerms, bool), Problem>,
+    pub sale_terms: SharedCache<TermsKey, CachedTerms, Problem>,
+}
+
+/// A caller who has seen a lot start must not share a read of its terms that began before that.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct TermsKey {
+    pub(crate) lot: AuctionId,
+    pub(crate) has_started: bool,
+}
+
+/// A lot's terms of sale, which can change until they are frozen.
+#[derive(Clone)]
+pub struct CachedTerms {
+    pub(crate) terms: SaleTerms,
+    pub(crate) frozen: bool,
 }
 
 impl OrdersState {

@@ -43,7 +43,7 @@ use router_core::{
     http::{problem::Problem, public_json::PublicJson, static_files::WebApp},
     options::Options,
     routing::ShardRouter,
-    util::shared_cache::SharedCache,
+    util::{polling::next_poll, shared_cache::SharedCache},
 };
 use router_users::account_store::AccountStore;
 use std::{
@@ -92,9 +92,7 @@ impl SiteState {
 pub async fn poll(commerce: Weak<Context>, interval: Duration) {
     // Without a copy, this node can start no lot while the settings' shard is down, so the first read comes early.
     let mut delay = interval / 10;
-    loop {
-        tokio::time::sleep(delay).await;
-        let Some(commerce) = commerce.upgrade() else { return };
+    while let Some(commerce) = next_poll(&commerce, delay).await {
         match commerce_core::site::refresh(&commerce, Consistency::Leader).await {
             Ok(_) if commerce.has_outbox() => delay = interval,
             Ok(_) => {}

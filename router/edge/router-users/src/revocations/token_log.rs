@@ -1,7 +1,8 @@
 //! The site-wide log of revoked access tokens. Each edge tails it, so that a bid needs only a lookup in memory.
 //!
 //! Entries are named by the partition's sequence, which never goes back, even in a restore. The log has no size limit,
-//! because a dropped entry would make tokens valid again. Each append deletes expired entries instead.
+//! because a dropped entry would make tokens valid again. Each append deletes the oldest entries instead, if they have
+//! expired. The log therefore spans about the longest lifetime of a token, which is a guest's.
 //!
 //! A chat tombstone appends an expired entry as a marker, so that an idle edge needs no second poll.
 
@@ -14,6 +15,7 @@ use commerce_core::{
 };
 use commerce_types::error::{Error, Result};
 use router_auth::Tokens;
+use router_core::util::polling::next_poll;
 use serde::{Deserialize, Serialize};
 use std::{
     sync::{Arc, Weak},
@@ -132,9 +134,7 @@ pub async fn poll(
     interval: Duration,
 ) {
     let mut cursor = None;
-    loop {
-        tokio::time::sleep(interval).await;
-        let Some(commerce) = commerce.upgrade() else { return };
+    while let Some(commerce) = next_poll(&commerce, interval).await {
         if !is_enabled(&commerce) {
             continue;
         }

@@ -29,7 +29,8 @@ export function sourceColumns({ sheet, headings, rows }: Table): Required<Candid
   const all = headings.map((heading, index) => {
     const values = rows.flatMap(({ cells }) => cells[index] || []);
     const examples = examplesOf(values);
-    const [key, isHidden] = [letters(index), sheet.hiddenColumns.has(index)];
+    const key = letters(index);
+    const isHidden = sheet.hiddenColumns.has(index);
     return { key, label: [key, ...heading].join(' · '), examples, index, heading, values, isHidden };
   });
   // The second half of a merged column is no alternative to the first.
@@ -39,29 +40,48 @@ export function sourceColumns({ sheet, headings, rows }: Table): Required<Candid
   );
 }
 
-/** A single result is the suggestion. With none or several, the seller is asked. */
-function fittingColumns(column: Column, free: readonly Candidate[]): Candidate[] {
-  const filled = free.filter(({ values }) => values.length > 0);
-  const named = (...fits: Fit[]): Candidate[] =>
-    filled.filter(({ heading }) => fits.some((fit) => fit === fitOf(heading, column)));
-  const exact = named('exact');
-  const likely = exact.length > 0 ? exact : named('usual');
-  const rivals = exact.length > 0 ? [] : named('possible');
-  if (column === 'title') {
-    const texts = filled.filter((one) => !mostly(one, isCode));
-    const titles = likely.filter((one) => !one.isHidden && (exact.length > 0 || texts.includes(one)));
-    if (titles.length > 0) return titles;
-    return texts.length > 1 ? texts : [...free];
+const isFilled = ({ values }: Candidate): boolean => values.length > 0;
+const areVisible = (candidates: readonly Candidate[]): boolean =>
+  candidates.length > 0 && candidates.every(({ isHidden }) => !isHidden);
+
+/** The filled columns whose heading is the field's exact name, or else one of its usual names. */
+function matchHeadings(column: Column, free: readonly Candidate[]): { likely: Candidate[]; isExact: boolean } {
+  const named = (fit: Fit): Candidate[] => free.filter((one) => isFilled(one) && fitOf(one.heading, column) === fit);
+  const isExact = named('exact').length > 0;
+  return { likely: named(isExact ? 'exact' : 'usual'), isExact };
+}
+
+/** A column of codes is suggested as the title only under the exact name. */
+function titleColumns(free: readonly Candidate[]): Candidate[] {
+  const { likely, isExact } = matchHeadings('title', free);
+  const texts = free.filter((one) => isFilled(one) && !mostly(one, isCode));
+  const titles = likely.filter((one) => !one.isHidden && (isExact || texts.includes(one)));
+  if (titles.length > 0) return titles;
+  return texts.length > 1 ? texts : [...free];
+}
+
+/** Without the exact name, other amounts that could be the start price are offered too. */
+function startPriceColumns(free: readonly Candidate[]): Candidate[] {
+  const { likely, isExact } = matchHeadings('start', free);
+  const amounts = free.filter(({ values }) => values.some(isNumeric));
+  if (areVisible(likely)) {
+    return isExact ? likely : [...likely, ...amounts.filter(({ heading }) => fitOf(heading, 'start') === 'possible')];
   }
-  const isVisible = likely.length > 0 && likely.every(({ isHidden }) => !isHidden);
-  if (column !== 'start') {
-    const fitting = likely.filter((one) => column !== 'label' || mostly(one, isLotNumber));
-    return isVisible && fitting.length === 1 ? fitting : [...fitting, NONE];
-  }
-  const amounts = filled.filter(({ values }) => values.some(isNumeric));
-  if (isVisible) return [...likely, ...amounts.filter((one) => rivals.includes(one))];
   const offered = amounts.filter(({ heading }) => fitOf(heading, 'quantity') !== 'exact');
   return offered.length > 0 ? [...offered, NONE] : [];
+}
+
+function optionalColumns(column: Column, free: readonly Candidate[]): Candidate[] {
+  const { likely } = matchHeadings(column, free);
+  const fitting = likely.filter((one) => column !== 'label' || mostly(one, isLotNumber));
+  return areVisible(likely) && fitting.length === 1 ? fitting : [...fitting, NONE];
+}
+
+/** A single result is the suggestion. With none or several, the seller is asked. */
+function fittingColumns(column: Column, free: readonly Candidate[]): Candidate[] {
+  if (column === 'title') return titleColumns(free);
+  if (column === 'start') return startPriceColumns(free);
+  return optionalColumns(column, free);
 }
 
 export function chooseColumns(table: Table, decide: Decide): ColumnMap {
