@@ -124,9 +124,13 @@ export const unratedCurrencies = ({ shipping }: SellerSettings, inUse: readonly 
   [...new Set(inUse)].filter((currency) => !shipping.some((rate) => rate.currency === currency));
 
 export interface SetupStep {
-  name: 'payouts' | 'instructions' | 'shipping';
+  name: 'identity' | 'payouts' | 'instructions' | 'shipping';
   isDone: boolean;
 }
+
+/** The step of the seller's legal identity. There is none while they may sell without one. */
+export const identitySteps = (standing: Body<'/api/v1/me/seller-identity'>['standing'] | undefined): SetupStep[] =>
+  standing === undefined || standing === 'optional' ? [] : [{ name: 'identity', isDone: standing === 'complete' }];
 
 /** What a seller needs before a show. `inUse` are the currencies of their lots. */
 export function setupSteps(

@@ -13,6 +13,7 @@ import { SellerStatement } from '../ui/books/statement';
 import { Download } from '../ui/icons';
 import { UnreadSummary } from '../ui/inbox/summary';
 import { saveFile } from '../ui/kit/forms';
+import { OwnIdentity } from '../ui/identity/lazy';
 import { lazy } from '../ui/kit/lazy';
 import { ErrorLine, SkeletonRows } from '../ui/kit/states';
 import { currentTab, Tabs } from '../ui/kit/tabs';
@@ -25,7 +26,6 @@ import { PayoutAccountPanel } from '../ui/payments/payoutaccount';
 import { Parcels } from '../ui/sales/parcels';
 import { withoutUnusedTax } from '../ui/tax/tabs';
 
-const OwnIdentity = lazy(async () => (await withStrings(import('../ui/identity/own'), 'identity')).OwnIdentity);
 const TaxDocuments = lazy(async () => (await withStrings(import('../ui/tax/own'), 'identity', 'tax')).TaxDocuments);
 
 const BASIC_TABS = ['parcels', 'orders', 'earnings', 'statement', 'tax', 'settings'] as const;

@@ -1,9 +1,11 @@
-/** What a seller has set up in order to be paid and to charge for shipping. */
+/** What a seller has set up in order to sell, to be paid and to charge for shipping. */
 import type { SellerSettings } from '../core/order';
-import { type PayoutStatus, type SetupStep, setupSteps, unratedCurrencies } from '../core/payments';
+import { identitySteps, type PayoutStatus, type SetupStep, setupSteps, unratedCurrencies } from '../core/payments';
+import { getOwnIdentity } from '../net/identity';
 import { getSellerSettings } from '../net/orders';
 import { getPayoutStatus } from '../net/payments';
 import { hasAccount } from '../net/session';
+import { site } from './branding';
 import { usePolling } from './polling';
 import { usePaymentSetup } from './payments';
 import { useOnReturn } from './returning';
@@ -27,6 +29,7 @@ export interface SellerSetup {
   setSettings: (settings: SellerSettings) => void;
   payouts: PayoutStatus;
   reloadPayouts: () => void;
+  reloadIdentity: () => void;
   currencies: readonly string[];
   /** Those of `currencies` that have no shipping rate. */
   unrated: string[];
@@ -34,18 +37,22 @@ export interface SellerSetup {
 
 /** `currencies` are those of the seller's lots. `undefined` while it loads. */
 export function useSellerSetup(currencies: readonly string[]): SellerSetup | undefined {
-  const site = usePaymentSetup();
+  const payments = usePaymentSetup();
   const { status, reload: reloadPayouts } = usePayoutStatus();
   const { data: settings, setData: setSettings, reload } = usePolling(POLL_MS, getSellerSettings, []);
   useOnReturn(reload);
-  if (!site || !settings || (site.takes_cards && !status)) return undefined;
+  const collectsIdentity = Boolean(site.value.identity?.sellers) && hasAccount.value;
+  const identity = usePolling(POLL_MS, collectsIdentity ? getOwnIdentity : undefined, [collectsIdentity]);
+  useOnReturn(identity.reload);
+  if (!payments || !settings || (payments.takes_cards && !status)) return undefined;
   const payouts = status ?? 'none';
   return {
-    steps: setupSteps(site, settings, payouts, currencies),
+    steps: [...identitySteps(identity.data?.standing), ...setupSteps(payments, settings, payouts, currencies)],
     settings,
     setSettings,
     payouts,
     reloadPayouts,
+    reloadIdentity: identity.reload,
     currencies,
     unrated: unratedCurrencies(settings, currencies),
   };

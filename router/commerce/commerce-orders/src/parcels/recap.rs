@@ -24,6 +24,9 @@ pub struct SoldLot {
     pub price: Money,
     /// Its state, where any ended sale is `Canceled` and a dispute changes nothing.
     pub status: LineState,
+    /// Whether a dispute is open.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_disputed: bool,
 }
 
 /// One consistent view of a show's orders. It holds no personal data.
@@ -54,6 +57,7 @@ impl Recap {
             buyer: line.buyer.clone(),
             price: line.price.get(),
             status: first_api_status(line),
+            is_disputed: line.state() == LineState::Disputed,
         }));
         for group in LotGroup::all_of(order).iter().filter(|group| !group.is_ended()) {
             self.buyers.insert(group.buyer().clone());

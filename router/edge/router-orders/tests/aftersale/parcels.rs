@@ -101,6 +101,20 @@ async fn a_reference_changes_with_the_contents_or_the_address_but_not_by_shippin
 }
 
 #[tokio::test]
+async fn a_recap_marks_a_disputed_lot() {
+    let shop = Shop::at_version(7).await;
+    let ann = &shop.edge.member("ann");
+    shop.sell_in_show(&[("a", ann)]).await;
+    pay(&shop, "a", ann).await;
+    shop.act("a", &shop.seller, "ship", "shipped").await;
+    shop.act("a", ann, "open_dispute", "shipped").await;
+    let show = only_show(&shop).await;
+    let recap = shop.get(&format!("shows/{show}/recap"), &shop.seller).await;
+    assert_eq!(recap["lots"][0]["status"], "shipped");
+    assert_eq!(recap["lots"][0]["disputed"], true);
+}
+
+#[tokio::test]
 async fn a_recap_follows_a_second_chance_offer() {
     let shop = Shop::at_version(7).await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));

@@ -17,7 +17,11 @@ use router_core::{
     },
     ports::top_auctions,
     routing::ShardRouter,
-    util::{best_effort::optional, ids::is_registered, shared_cache::SharedCache},
+    util::{
+        best_effort::{optional, optional_uncached},
+        ids::is_registered,
+        shared_cache::SharedCache,
+    },
 };
 use router_live::auctions::queries::auction_body;
 use router_media::item_media::gallery;
@@ -171,7 +175,8 @@ async fn build(state: &Arc<PublicPagesState>) -> Result<Arc<PublicJson>, Problem
         });
     }
     let scheduled = views.iter().filter(|view| view.phase == Phase::Scheduled).count();
-    let (more_live, more_scheduled) = (views.len() - scheduled > SECTION_MAX, scheduled > SECTION_MAX);
+    let more_live = views.len() - scheduled > SECTION_MAX;
+    let more_scheduled = scheduled > SECTION_MAX;
     let views = top_auctions(views, SECTION_MAX);
     let mut auctions: Vec<api::Auction> = views.iter().map(|view| auction_body(&state.routes, view).0).collect();
     let archive_unavailable = closed.is_none();
@@ -180,9 +185,13 @@ async fn build(state: &Arc<PublicPagesState>) -> Result<Arc<PublicJson>, Problem
         auctions.retain(|listed| listed.id != auction.id);
         auctions.push(auction);
     }
-    for auction in &mut auctions {
-        let show = shows.iter().find(|show| show.current.as_ref() == Some(&auction.id));
-        auction.show = show.map(|show| show.id.clone());
+    let mut lookups = Vec::new();
+    for auction in &auctions {
+        lookups.push(listed_show_of(state, auction, &shows));
+    }
+    let show_ids = join_all(lookups).await;
+    for (auction, show) in auctions.iter_mut().zip(show_ids) {
+        auction.show = show;
     }
     let sellers = registered_sellers(&auctions, &shows);
     let (items, sellers_without_photo) = join(cards(state, auctions), without_photo(state, sellers)).await;
@@ -268,9 +277,29 @@ async fn shows(state: &Arc<PublicPagesState>) -> Vec<api::ShowCard> {
     state.home.last_shows.lock().clone()
 }
 
+fn is_running(auction: &api::Auction) -> bool {
+    auction.outcome.is_none() && auction.phase != Phase::Scheduled.as_str()
+}
+
+/// The id of the show among `listed` whose current lot this is.
+async fn listed_show_of(state: &PublicPagesState, auction: &api::Auction, listed: &[api::ShowCard]) -> Option<String> {
+    if let Some(card) = listed.iter().find(|card| card.current.as_ref() == Some(&auction.id)) {
+        return Some(card.id.clone());
+    }
+    if !is_running(auction) || listed.iter().all(|card| card.seller != auction.seller) {
+        return None;
+    }
+    // A lot opens before its show records that, and the show's card may be older still.
+    let commerce = state.show_directory.commerce.clone();
+    let lot = Id::parse(&auction.id)?;
+    let read = async move { commerce_shows::show_of(&commerce, &lot).await.ok().flatten() };
+    let show = optional_uncached(&state.routes.roster(), read).await.flatten()?;
+    let id = String::from(&show.id);
+    listed.iter().any(|card| card.id == id).then_some(id)
+}
+
 async fn viewers(state: &Arc<PublicPagesState>, auction: &api::Auction) -> Option<u64> {
-    let is_running = auction.outcome.is_none() && auction.phase != Phase::Scheduled.as_str();
-    let id = Id::parse(&auction.id).filter(|_| is_running && auction.show.is_none())?;
+    let id = Id::parse(&auction.id).filter(|_| is_running(auction) && auction.show.is_none())?;
     let state = state.clone();
     let count = async move {
         let is_fresh = |_: &u64, age: Duration| state.is_fresh(age / VIEWERS_TTL_FACTOR);

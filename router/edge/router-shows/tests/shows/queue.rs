@@ -1,6 +1,6 @@
 //! Running a long queue: lot numbers, starting a chosen lot, and removing many lots.
 
-use super::{TestShow, create_show, queue};
+use super::{TestShow, create_show, home_until, queue};
 use auction::{Action, Phase};
 use futures_util::future::join_all;
 use reqwest::Method;
@@ -118,4 +118,24 @@ async fn the_home_page_has_a_live_shows_next_lots() {
     let card = &home["shows"][0];
     assert_eq!(card["current_number"], 3, "{home}");
     assert_eq!(numbers(&json!({"lots": card["next_lots"]})), [1, 4, 5]);
+}
+
+#[tokio::test]
+async fn the_home_page_names_the_show_of_a_lot_before_the_show_has_recorded_its_start() {
+    let show = TestShow::with_lots(&["a", "b"]).await;
+    let kit = &show.kit;
+    run_now(&show, "a").await;
+    show.close_lot();
+    kit.fake.finish_jobs().await;
+    kit.live(&show.seller, "standalone").await;
+    let start = Action::Start { schedule_version: None };
+    assert!(kit.fake.act("b", &show.seller.id, start).outcome.is_ok());
+
+    let card = |page: &Value, id: &str| {
+        let items = page["items"].as_array().unwrap();
+        items.iter().find(|item| item["id"] == id).unwrap().clone()
+    };
+    let page = home_until(kit, |page| card(page, "b")["show"] == show.id.as_str()).await;
+    assert_ne!(page["shows"][0]["current"], "b");
+    assert_eq!(card(&page, "standalone")["show"], Value::Null);
 }

@@ -14,6 +14,7 @@ import {
   setupSteps,
   unratedCurrencies,
   allowedCurrencies,
+  identitySteps,
   initialCountry,
   withParameter,
 } from '../payments';
@@ -119,6 +120,14 @@ it('asks a seller for what the payment provider needs', () => {
   expect(open({ provider: 'fake', takes_cards: false }, blank, 'none', [])).toEqual(['shipping']);
   expect(open({ provider: 'stripe', takes_cards: true }, blank, 'incomplete', [])).toEqual(['payouts', 'shipping']);
   expect(open({ provider: 'stripe', takes_cards: true }, freeInWon, 'ready', ['KRW'])).toEqual([]);
+});
+
+it('asks a seller for a legal identity only once the site requires it', () => {
+  expect(identitySteps(undefined)).toEqual([]);
+  expect(identitySteps('optional')).toEqual([]);
+  expect(identitySteps('due')).toEqual([{ name: 'identity', isDone: false }]);
+  expect(identitySteps('suspended')).toEqual([{ name: 'identity', isDone: false }]);
+  expect(identitySteps('complete')).toEqual([{ name: 'identity', isDone: true }]);
 });
 
 it('counts a rate of zero as a choice, and a currency without a rate as missing', () => {

@@ -104,7 +104,7 @@ export function SellerSettingsForm({
         </div>
         {unrated.length > 0 && (
           <p class="banner warn" data-testid="unrated">
-            {t('setup.unrated', { currencies: unrated.join(', ') })}
+            {t('golive.unrated', { currencies: unrated.join(', ') })}
           </p>
         )}
         {capNotices(settings).map((notice) => (

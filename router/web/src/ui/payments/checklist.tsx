@@ -1,4 +1,4 @@
-/** The studio's reminders of what a seller needs before a show: a way to be paid, and shipping rates. */
+/** The studio's reminders of what a seller needs before a show: a legal identity, a way to be paid, and shipping rates. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { SetupStep } from '../../core/payments';
@@ -14,8 +14,8 @@ type StepName = SetupStep['name'];
 
 const warningOf = (name: StepName, { unrated }: SellerSetup): string =>
   name === 'shipping' && unrated.length > 0
-    ? t('setup.unrated', { currencies: unrated.join(', ') })
-    : t(`setup.${name}.text`);
+    ? t('golive.unrated', { currencies: unrated.join(', ') })
+    : t(`golive.${name}.text`);
 
 /** Once every step is done it disappears, unless it has a `doneTitle`. It then stays, and its steps can be changed. */
 export function SetupChecklist({
@@ -27,7 +27,7 @@ export function SetupChecklist({
 }): VNode | null {
   const setup = useSellerSetup(currencies);
   const [open, setOpen] = useState<StepName | undefined>(undefined);
-  const title = setup?.steps.every(({ isDone }) => isDone) ? doneTitle : t('setup.title');
+  const title = setup?.steps.every(({ isDone }) => isDone) ? doneTitle : t('golive.title');
   if (!setup || title === undefined) return null;
   return (
     <section class="panel stack" aria-labelledby="setup-title" data-testid="checklist">
@@ -39,8 +39,8 @@ export function SetupChecklist({
               {isDone ? <Check /> : index + 1}
             </span>
             <p>
-              <strong id={`setup-${name}`}>{t(`setup.${name}`)}</strong>
-              <span class="hint">{isDone ? t('setup.done') : warningOf(name, setup)}</span>
+              <strong id={`setup-${name}`}>{t(`golive.${name}`)}</strong>
+              <span class="hint">{isDone ? t('golive.done') : warningOf(name, setup)}</span>
             </p>
             {!isDone && (
               <button
@@ -49,7 +49,7 @@ export function SetupChecklist({
                 aria-describedby={`setup-${name}`}
                 onClick={() => setOpen(name)}
               >
-                {t('setup.start')}
+                {t('golive.start')}
               </button>
             )}
             {isDone && doneTitle !== undefined && (
@@ -86,7 +86,7 @@ export function SetupReminder({ currency }: { currency: string }): VNode | null 
         onClick={() => setOpen(step)}
       >
         <Warning />
-        <span>{t(`setup.${step}.short`, { currency })}</span>
+        <span>{t(`golive.${step}.short`, { currency })}</span>
         <Forward />
       </button>
       {open && <SetupDialog step={open} setup={setup} keepsPage onClose={() => setOpen(undefined)} />}

@@ -3,8 +3,10 @@ import type { VNode } from 'preact';
 import type { SellerSettings } from '../../core/order';
 import type { SetupStep } from '../../core/payments';
 import { t } from '../../i18n';
+import { site } from '../../state/branding';
 import { usePaymentSetup } from '../../state/payments';
 import type { SellerSetup } from '../../state/sellersetup';
+import { OwnIdentity } from '../identity/lazy';
 import { Dialog } from '../kit/dialog';
 import { SellerSettingsForm } from '../orders/settings';
 import { BankAccountSetup, Onboarding } from './payoutaccount';
@@ -29,6 +31,18 @@ export function SetupDialog({
     onClose();
     setup.reloadPayouts();
   };
+  if (step === 'identity') {
+    const rules = site.value.identity?.sellers;
+    const close = (): void => {
+      onClose();
+      setup.reloadIdentity();
+    };
+    return (
+      <Dialog title={t('golive.title')} class="setup-dialog" testId="setup-dialog" onClose={close}>
+        {rules && <OwnIdentity rules={rules} />}
+      </Dialog>
+    );
+  }
   return (
     <Dialog
       title={t(step === 'payouts' ? 'payouts.title' : 'sales.tab.settings')}

@@ -104,7 +104,7 @@ function LotResult({ lot, sale }: { lot: Lot; sale: RecapLot | undefined }): VNo
         )}
       </div>
       {sale ? (
-        <OrderBadge order={{ offer: sale.offer, state: sale.status }} />
+        <OrderBadge order={{ offer: sale.offer, state: sale.disputed ? 'disputed' : sale.status }} />
       ) : (
         <span class="badge">{t(`outcome.${lot.outcome ?? 'unsold'}`)}</span>
       )}

@@ -24,6 +24,9 @@ pub(crate) struct RecapLot {
     /// The price without shipping, in minor units.
     amount: u64,
     status: OrderStatus,
+    /// Present while a dispute is open, which does not change `status`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    disputed: bool,
 }
 
 /// A show's money in one currency, in minor units. Canceled and refunded sales count for neither sum.
@@ -60,6 +63,7 @@ impl From<Recap> for ShowRecap {
             buyer: String::from(&lot.buyer),
             amount: lot.price,
             status: lot.status.into(),
+            disputed: lot.is_disputed,
         });
         let totals = recap.totals.iter().map(|(currency, amounts)| RecapTotal {
             currency: currency.clone(),
