@@ -9,12 +9,13 @@
 //!   parcels    a seller's parcels, and a show's recap       aftersale messages, disputes and ratings
 //!   staff      the staff's changes of a seller's balance    import    the orders of sales whose close wrote no job
 //!   tax        quotes, and a tax service's records          pages     payment pages as the usual way to pay
-//!   bank       payouts by bank file
+//!   bank       payouts by bank file                         access    who may see an order, and in which role
 //! ```
 //!
 //! `commerce-settlement` stores the orders and moves their money. This crate re-exports it, except for the modules that
 //! write an order without checking who asks.
 
+mod access;
 pub mod actions;
 pub mod aftersale;
 pub mod bank;
@@ -34,7 +35,7 @@ pub mod staff;
 mod tax;
 pub mod terms;
 
-pub use actions::{Caller, OrderRef, OrderView};
+pub use access::{Caller, OrderRef, OrderView};
 pub use commerce_settlement::{
     activities, balances, debts, effects, first_api_status, guests, holder, jobs::tax::FileTax, key_names,
     order_number, outcomes, provider, records, reviews, risk, sales_report, sellers,

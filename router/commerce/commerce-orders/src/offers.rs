@@ -1,7 +1,8 @@
 //! Second-chance offers. Each is a new order, and the earlier ones stay as they are.
 
 use super::{
-    actions::{self, Access, Caller, OrderRef, OrderView},
+    access::{Access, Caller, OrderRef, OrderView},
+    actions,
     handover::add_line,
     records::{LineRef, Offer},
     store,

@@ -7,7 +7,7 @@ pub use commerce_settlement::related::disputes::{OpenDispute, SyncDispute};
 
 use super::{prune, set_index_entry, thread::ProblemReason};
 use crate::{
-    actions::OrderView,
+    access::OrderView,
     handler::Handler,
     records::LineRef,
     related::disputes::{NO_PERSONAL_DATA, UNTIL_RESOLVED, record_name, write},

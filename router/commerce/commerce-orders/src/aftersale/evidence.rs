@@ -4,7 +4,8 @@
 
 use super::{evidence_text, messages::read_page, thread::Message};
 use crate::{
-    actions::{self, Caller, OrderRef, OrderView},
+    access::{Caller, OrderRef, OrderView},
+    actions,
     handler::Handler,
     jobs::payments::HOUR_MS,
     provider,

@@ -4,7 +4,7 @@
 
 use super::call;
 use crate::{
-    actions::{Access, Caller, OrderRef, OrderView},
+    access::{Access, Caller, OrderRef, OrderView},
     records::sortable,
     store,
 };

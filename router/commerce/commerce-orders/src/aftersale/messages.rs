@@ -8,7 +8,7 @@ use super::{
     unread::{NotifyParticipant, SyncUnread},
 };
 use crate::{
-    actions::{Access, Caller, OrderRef, OrderView},
+    access::{Access, Caller, OrderRef, OrderView},
     records::sortable,
 };
 use async_trait::async_trait;

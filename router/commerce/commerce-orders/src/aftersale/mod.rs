@@ -26,7 +26,7 @@ pub mod unread;
 
 pub use commerce_settlement::{records::LotLink, related::thread};
 
-use super::{actions::Access, handover::await_handover};
+use super::{access::Access, handover::await_handover};
 use commerce_core::{
     context::{Context, Operation, Transaction},
     records::RecordKind,

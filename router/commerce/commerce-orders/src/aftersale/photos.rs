@@ -4,7 +4,7 @@
 pub use commerce_settlement::related::thread::Photo;
 
 use super::call;
-use crate::actions::{Access, Caller, OrderRef};
+use crate::access::{Access, Caller, OrderRef};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{

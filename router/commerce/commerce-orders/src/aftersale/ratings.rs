@@ -5,7 +5,7 @@ pub use commerce_settlement::related::ratings::{OrderRating, Rating, Reputation}
 
 use super::call;
 use crate::{
-    actions::{Access, Caller, OrderRef, OrderView},
+    access::{Access, Caller, OrderRef, OrderView},
     records::sortable,
     related::{
         ratings::{MAX_RECENT, read, reputation, was_paid},

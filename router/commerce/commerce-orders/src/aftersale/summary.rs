@@ -2,7 +2,7 @@
 
 use super::{call, ratings::check_can_rate, thread::Thread};
 use crate::{
-    actions::{Access, Caller, OrderRef},
+    access::{Access, Caller, OrderRef},
     records::{LineRef, sortable},
     related::{
         disputes::{self, OpenDispute},
