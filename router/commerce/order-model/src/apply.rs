@@ -66,7 +66,8 @@ pub fn add_line(order: &Order, line: Line, actor: &Actor, format: OrderFormat, n
 
 /// Replaces an order with one that extends it by lines from a release before 0.3.0, in any state.
 pub fn import(before: &Order, imported: Order, format: OrderFormat, now_ms: u64) -> Result<Transition> {
-    let (actor, added) = (Actor::system(), imported.line_indexes().skip(before.lines.len()));
+    let actor = Actor::system();
+    let added = imported.line_indexes().skip(before.lines.len());
     let draft = Draft::new(imported, &actor, PaymentMode::Direct, now_ms);
     transition::run(before, draft, format, |draft| {
         checkout::reset_parcels_without_base_fee(draft);

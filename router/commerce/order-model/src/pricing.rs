@@ -89,7 +89,8 @@ mod tests {
 
     #[test]
     fn shills_cannot_extract_a_hidden_maximum() {
-        let (ann, shill) = (("ann", 500_000, true), ("shill", 600_000, false));
+        let ann = ("ann", 500_000, true);
+        let shill = ("shill", 600_000, false);
         assert_eq!(price(None, &[ann, shill]), (10_000, false));
         assert_eq!(
             price(None, &[ann, ("accomplice", 490_000, false), shill]),

@@ -161,7 +161,8 @@ fn references(before: &Order, order: &Order) -> Vec<String> {
             ids.push(hold);
         }
         ids.extend(changed.iter().map(|at| order.transfers[*at].reference.as_str()));
-        let (facts, known) = (&payment.facts, old.map(|old| old.facts.clone()).unwrap_or_default());
+        let facts = &payment.facts;
+        let known = old.map(|old| old.facts.clone()).unwrap_or_default();
         let disputes = facts.disputes.iter().filter(|one| !known.disputes.contains(one));
         ids.extend(disputes.map(|one| one.id.as_str()));
         let refunds = (facts.outside_refunds.iter()).filter(|one| !known.outside_refunds.contains(one));

@@ -124,7 +124,8 @@ impl Order {
     }
 
     fn flow(&self, at: LineIndex, position: usize) -> Option<Flow> {
-        let (line, funding) = (&self.lines[at], self.lines[at].funding[position]);
+        let line = &self.lines[at];
+        let funding = self.lines[at].funding[position];
         let hold = self.payments[funding.payment].hold()?;
         let is_ended = line.undisputed_state().is_ended();
         let mut flow = Flow {

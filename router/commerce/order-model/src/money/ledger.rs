@@ -190,7 +190,8 @@ fn post_tax(balances: &mut Balances, order: &Order, at: LineIndex) {
 
 /// Posts only what the provider has done, so `ProviderBalance` follows its balance.
 fn post_hold(balances: &mut Balances, order: &Order, at: PaymentIndex) {
-    let (payment, flows) = (&order.payments[at], order.flows_of_payment(at));
+    let payment = &order.payments[at];
+    let flows = order.flows_of_payment(at);
     let mut own = Balances::default();
     flows.iter().for_each(|flow| post_flow(&mut own, order, flow));
 
@@ -229,7 +230,8 @@ fn post_flow(balances: &mut Balances, order: &Order, flow: &Flow) {
         balances.post(Account::Fees, Account::CommissionOwed, flow.processing_fee);
         balances.post(Account::Fees, Account::Debt, line.processing_fee - flow.processing_fee);
     }
-    let (received, sent) = (flow.amount + flow.reversed, flow.paid + flow.refunded);
+    let received = flow.amount + flow.reversed;
+    let sent = flow.paid + flow.refunded;
     balances.post(Account::ProviderBalance, Account::ProviderFunds, received);
     balances.post(Account::ProviderFunds, Account::ProviderBalance, sent);
 }

@@ -114,7 +114,8 @@ impl Order {
             }
             _ => format!("{:?} {}", own.kind, own.hold),
         };
-        let (line, hash) = (self.lines[own.line].transfer_name(), short_hash(&details, 8));
+        let line = self.lines[own.line].transfer_name();
+        let hash = short_hash(&details, 8);
         match refusals {
             0 => format!("{line}.transfer-{hash}"),
             _ => format!("{line}.transfer-{hash}.{refusals}"),

@@ -36,10 +36,8 @@ impl Order {
     /// Whether recording `activity` for a payment would change nothing.
     #[must_use]
     pub fn has_recorded(&self, payment: PaymentIndex, activity: &ChargeActivity) -> bool {
-        let (actor, revision) = (
-            Actor::system(),
-            self.payments.get(payment.0).map(|own| own.facts.revision),
-        );
+        let actor = Actor::system();
+        let revision = self.payments.get(payment.0).map(|own| own.facts.revision);
         let mut draft = Draft::new(self.clone(), &actor, PaymentMode::Provider, 0);
         revision.is_some_and(|revision| record(&mut draft, payment, revision, activity).is_ok()) && draft.order == *self
     }
@@ -129,7 +127,8 @@ fn adopt_outside_refunds(draft: &mut Draft<'_>, payment: PaymentIndex, seen: &[&
     for refund in seen {
         let known = &mut draft.order.payments[payment].facts.outside_refunds;
         if known.iter().all(|own| own.id != refund.id) {
-            let (id, amount) = (refund.id.clone(), Money::new(refund.amount));
+            let id = refund.id.clone();
+            let amount = Money::new(refund.amount);
             known.push(OutsideRefund { id, amount });
             let line = line_named(&draft.order, payment, &refund.line);
             account_for_outside_returns(draft, payment, line);

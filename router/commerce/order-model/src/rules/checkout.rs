@@ -174,7 +174,9 @@ pub(crate) fn check_out(
     draft.order.parcels[parcel].address = Some(address.clone());
     for (at, (fee, has_base_fee)) in lines.iter().zip(fees) {
         let line = &mut draft.order.lines[*at];
-        (line.parcel, line.shipping_fee, line.has_base_fee) = (Some(parcel), fee, has_base_fee);
+        line.parcel = Some(parcel);
+        line.shipping_fee = fee;
+        line.has_base_fee = has_base_fee;
         if line.is_payable() {
             if line.state() == LineState::AwaitingPayment && due > before.amount_due(*at) {
                 line.amount_raised_ms = Some(draft.now_ms);
@@ -187,7 +189,8 @@ pub(crate) fn check_out(
     }
     let order = &mut draft.order;
     order.parcels[parcel].checkout_ms = Some(draft.now_ms);
-    (order.personal_data_ms, order.is_erasure_pending) = (Some(draft.now_ms), false);
+    order.personal_data_ms = Some(draft.now_ms);
+    order.is_erasure_pending = false;
     if !guest_name.is_empty() {
         order.guest_name = guest_name.into();
     }
@@ -227,7 +230,9 @@ pub(crate) fn reset_parcels_without_base_fee(draft: &mut Draft<'_>) {
     }
     for at in &stranded {
         let line = &mut draft.order.lines[*at];
-        (line.progress.stage, line.parcel, line.shipping_fee) = (Stage::AwaitingCheckout, None, Money::ZERO);
+        line.progress.stage = Stage::AwaitingCheckout;
+        line.parcel = None;
+        line.shipping_fee = Money::ZERO;
     }
     draft.record(EventKind::CheckoutReset, &stranded);
 }

@@ -68,7 +68,8 @@ impl Order {
 
 /// Advances every line whose time is up.
 pub(crate) fn expire(draft: &mut Draft<'_>) {
-    let (order, now_ms) = (draft.order.clone(), draft.now_ms);
+    let order = draft.order.clone();
+    let now_ms = draft.now_ms;
     let is_up = |at: &LineIndex| order.ends_ms(*at).is_some_and(|ends_ms| ends_ms <= now_ms);
     let (unpaid, paid): (Vec<_>, Vec<_>) =
         (order.line_indexes().filter(is_up)).partition(|at| order.lines[*at].is_payable());

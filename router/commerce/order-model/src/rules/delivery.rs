@@ -33,7 +33,8 @@ pub(crate) fn ship(
     if parcel.shipped_ms.is_some() && parcel.carrier == carrier && parcel.tracking_number == tracking_number {
         return Ok(());
     }
-    (parcel.carrier, parcel.tracking_number) = (carrier.into(), tracking_number.into());
+    parcel.carrier = carrier.into();
+    parcel.tracking_number = tracking_number.into();
     parcel.shipped_ms.get_or_insert(draft.now_ms);
     if !tracking_number.is_empty() {
         order.personal_data_ms.get_or_insert(draft.now_ms);
@@ -106,12 +107,14 @@ pub(crate) fn settle(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
 /// The first order API has no step to confirm a direct payment. Settling or refunding a lot implies that its share
 /// arrived, and says nothing about the other lots of the payment.
 pub(crate) fn accept_pay_step(draft: &mut Draft<'_>, line: LineIndex) {
-    let (order, own) = (&draft.order, &draft.order.lines[line]);
+    let order = &draft.order;
+    let own = &draft.order.lines[line];
     let reported = own.payment().filter(|_| own.state() == LineState::PaymentReported);
     let Some(mut payment) = reported.filter(|at| order.payments[*at].is_pay_step) else {
         return;
     };
-    let (amount, order) = (own.total(), &mut draft.order);
+    let amount = own.total();
+    let order = &mut draft.order;
     if order.payments[payment].amount > amount {
         order.payments[payment].amount -= amount;
         let share = order.payments[payment].clone();
@@ -136,7 +139,9 @@ pub(crate) fn payout_delay_ms(line: &Line, role: Role) -> u64 {
 }
 
 pub(crate) fn deliver(draft: &mut Draft<'_>, lines: &[LineIndex]) {
-    let (order, role, now_ms) = (&mut draft.order, draft.actor.role, draft.now_ms);
+    let order = &mut draft.order;
+    let role = draft.actor.role;
+    let now_ms = draft.now_ms;
     for at in lines {
         let is_held =
             order.payments_for(*at).any(|payment| payment.hold().is_some()) || !order.marked_flows(*at).is_empty();
@@ -148,7 +153,8 @@ pub(crate) fn deliver(draft: &mut Draft<'_>, lines: &[LineIndex]) {
             _ => now_ms,
         });
         let is_unproven = role == Role::Seller && line.state() == LineState::Paid && line.terms.deadlines.is_some();
-        (line.progress.stage, line.delivered_ms) = (Stage::Delivered, Some(now_ms));
+        line.progress.stage = Stage::Delivered;
+        line.delivered_ms = Some(now_ms);
         line.payout = match line.payout {
             // A restore has lost the delivery, but not its payout.
             PayoutState::Made => PayoutState::Made,
@@ -162,7 +168,8 @@ pub(crate) fn deliver(draft: &mut Draft<'_>, lines: &[LineIndex]) {
 
 /// Confirms a delivery that another party has reported, so that the payout waits less.
 fn accept(draft: &mut Draft<'_>, line: LineIndex) {
-    let (role, now_ms) = (draft.actor.role, draft.now_ms);
+    let role = draft.actor.role;
+    let now_ms = draft.now_ms;
     let earliest_ms = |line: &Line| now_ms.max(line.delivered_ms.unwrap_or(0) + payout_delay_ms(line, role));
     let waiting = draft.order.parcel_lines(line, |other| match other.payout {
         _ if other.state() != LineState::Delivered => false,

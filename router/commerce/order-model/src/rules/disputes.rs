@@ -42,7 +42,8 @@ pub(crate) fn end_dispute(draft: &mut Draft<'_>, at: LineIndex) {
 }
 
 pub(crate) fn open_dispute(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
-    let (own, role) = (&draft.order.lines[line], draft.actor.role);
+    let own = &draft.order.lines[line];
+    let role = draft.actor.role;
     // A bank transfer can cross with the deadline, or with the seller's cancellation.
     let may_have_paid = draft.mode == PaymentMode::Direct
         && own.parcel.is_some()
@@ -78,7 +79,8 @@ pub(crate) fn open_dispute(draft: &mut Draft<'_>, line: LineIndex) -> Result<()>
 
 pub(crate) fn resolve_dispute(draft: &mut Draft<'_>, line: LineIndex, refund: bool) -> Result<()> {
     let own = &draft.order.lines[line];
-    let (state, opener) = (own.undisputed_state(), own.progress.dispute);
+    let state = own.undisputed_state();
+    let opener = own.progress.dispute;
     let is_sold_twice = own.is_replaced && opener.is_some() && state.is_paid();
     let is_contested = own.open_return() == Some(ReturnStage::Contested);
     if (refund || is_sold_twice || is_contested || opener == Some(DisputeOpener::Staff))

@@ -58,7 +58,8 @@ fn begin(draft: &mut Draft<'_>, line: LineIndex, method: PaymentMethod) -> Resul
     for at in order.payable_with(line) {
         let line = &mut order.lines[at];
         if line.state() == LineState::AwaitingCheckout {
-            (line.shipping_fee, line.has_base_fee) = (line.terms.base_fee, true);
+            line.shipping_fee = line.terms.base_fee;
+            line.has_base_fee = true;
         }
         line.limit_hold = None;
         line.funding = line.funded_by(payment);
@@ -79,12 +80,14 @@ fn advance(draft: &mut Draft<'_>, payment: PaymentIndex, stage: Option<Stage>, e
 /// `reference` is the payment's id at the provider or in the operator's system, or empty.
 pub(crate) fn receive(draft: &mut Draft<'_>, payment: PaymentIndex, reference: &str) {
     let received = &mut draft.order.payments[payment];
-    (received.state, received.received_ms) = (PaymentState::Received(reference.into()), Some(draft.now_ms));
+    received.state = PaymentState::Received(reference.into());
+    received.received_ms = Some(draft.now_ms);
     let has_fee = received.method == PaymentMethod::Provider;
     let lines = draft.order.lines_where(|line| line.payment() == Some(payment));
     for at in &lines {
         let line = &mut draft.order.lines[*at];
-        (line.earlier_charge, line.awaits_payout_account) = (None, false);
+        line.earlier_charge = None;
+        line.awaits_payout_account = false;
         if has_fee {
             let fixed = (*at == lines[0]).then_some(line.terms.processing_fixed);
             line.processing_fee = line.total().share(line.terms.processing_bps) + fixed.unwrap_or_default();
@@ -100,9 +103,12 @@ pub(crate) fn fail(draft: &mut Draft<'_>, payment: PaymentIndex, event: EventKin
     draft.record(event, &lines);
     for at in lines {
         let line = &mut draft.order.lines[at];
-        (line.progress.stage, line.funding) = (Stage::AwaitingPayment, Vec::new());
+        line.progress.stage = Stage::AwaitingPayment;
+        line.funding = Vec::new();
         if line.parcel.is_none() {
-            (line.progress.stage, line.shipping_fee, line.has_base_fee) = (Stage::AwaitingCheckout, Money::ZERO, false);
+            line.progress.stage = Stage::AwaitingCheckout;
+            line.shipping_fee = Money::ZERO;
+            line.has_base_fee = false;
         }
         if let (EventKind::PaymentRejected, Deadline::Expires(due_ms)) = (event, &mut line.deadline) {
             *due_ms = (*due_ms).max(draft.now_ms + RETRY_PERIOD_MS);
@@ -144,7 +150,8 @@ pub(crate) fn begin_by_buyer(
     }
     let payment = begin(draft, line, PaymentMethod::Direct)?;
     let reported = &mut draft.order.payments[payment];
-    (reported.note, reported.reported_ms) = (text.into(), Some(draft.now_ms));
+    reported.note = text.into();
+    reported.reported_ms = Some(draft.now_ms);
     if !text.is_empty() {
         draft.order.personal_data_ms.get_or_insert(draft.now_ms);
     }

@@ -25,7 +25,8 @@ pub(crate) fn erase_if_due(draft: &mut Draft<'_>) {
 fn erase_now(draft: &mut Draft<'_>) {
     let order = &mut draft.order;
     for parcel in &mut order.parcels {
-        (parcel.address, parcel.tracking_number) = (None, String::new());
+        parcel.address = None;
+        parcel.tracking_number = String::new();
     }
     for withdrawal in order.lines.iter_mut().filter_map(|line| line.withdrawal.as_mut()) {
         withdrawal.tracking_number.clear();
@@ -34,7 +35,8 @@ fn erase_now(draft: &mut Draft<'_>) {
         payment.note.clear();
         payment.facts.card = None;
     }
-    (order.guest_name, order.is_erasure_pending) = (String::new(), false);
+    order.guest_name = String::new();
+    order.is_erasure_pending = false;
     if order.personal_data_ms.take().is_some() {
         draft.record(EventKind::PersonalDataErased, &[]);
     }

@@ -19,7 +19,8 @@ const MAX_PARTIAL_REFUNDS: usize = 10;
 /// Takes the amount from the line's own payment first, so that what is left of it always covers the commission.
 pub(crate) fn refund_part(draft: &mut Draft<'_>, line: LineIndex, amount: Money) -> Result<()> {
     check_refundable(draft, line, amount)?;
-    let (order, mut missing) = (&mut draft.order, amount);
+    let order = &mut draft.order;
+    let mut missing = amount;
     for funding in &mut order.lines[line].funding {
         let share = missing.min(funding.remainder());
         let is_external = order.payments[funding.payment].method == PaymentMethod::External;
@@ -38,7 +39,8 @@ pub(crate) fn refund_part(draft: &mut Draft<'_>, line: LineIndex, amount: Money)
 }
 
 fn check_refundable(draft: &Draft<'_>, line: LineIndex, amount: Money) -> Result<()> {
-    let (order, own) = (&draft.order, &draft.order.lines[line]);
+    let order = &draft.order;
+    let own = &draft.order.lines[line];
     let is_reserved = own.state() == LineState::Disputed && draft.actor.role != Role::Operator;
     if !own.undisputed_state().is_paid() || is_reserved {
         return Err(wrong_state(own));
@@ -76,11 +78,12 @@ pub(crate) fn confirm_refund(draft: &mut Draft<'_>, line: LineIndex) -> Result<(
     if draft.order.lines[line].undisputed_state() == LineState::RefundDue {
         end_dispute(draft, line);
     }
-    let (order, own) = (&draft.order, &draft.order.lines[line]);
+    let order = &draft.order;
+    let own = &draft.order.lines[line];
     let is_operator = draft.actor.role == Role::Operator;
     let unfinished = order.transfers_of(line, TransferKind::Refund, TransferStatus::is_unfinished);
-    let is_stuck = order.transfers_of(line, TransferKind::Refund, |status| status == TransferStatus::Pending);
-    let is_stuck = is_stuck.is_empty()
+    let pending = order.transfers_of(line, TransferKind::Refund, |status| status == TransferStatus::Pending);
+    let is_stuck = pending.is_empty()
         || order.needs_funds(line)
         || (order.has_unfunded_refund(line) && order.has_stuck_transfer(line));
     let is_by_hand = match unfinished.is_empty() {
@@ -133,7 +136,8 @@ fn fund(draft: &mut Draft<'_>, line: LineIndex) {
 }
 
 pub(crate) fn advance_refund(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
-    let (order, own) = (&draft.order, &draft.order.lines[line]);
+    let order = &draft.order;
+    let own = &draft.order.lines[line];
     if order.is_v1() {
         return Err(Error::NeedsVersion(BALANCES_VERSION));
     }

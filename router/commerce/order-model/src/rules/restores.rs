@@ -73,7 +73,8 @@ fn hold(draft: &mut Draft<'_>, at: LineIndex, earlier: EarlierCharge) -> Result<
     if !line.state().is_unpaid() || line.earlier_charge == Some(earlier) {
         return Ok(());
     }
-    (line.earlier_charge, line.deadline) = (Some(earlier), Deadline::None);
+    line.earlier_charge = Some(earlier);
+    line.deadline = Deadline::None;
     draft.record(EventKind::DeadlineChanged, &[at]);
     withdraw_unprepared_charge(draft, at)
 }
@@ -117,7 +118,8 @@ fn adopt(draft: &mut Draft<'_>, hold: &str, lots: &[ChargedLot]) -> Result<()> {
     });
     for (at, lot) in lines.into_iter().zip(lots) {
         let line = &mut order.lines[at];
-        (line.shipping_fee, line.has_base_fee) = (Money::new(lot.shipping_fee), lot.has_base_fee);
+        line.shipping_fee = Money::new(lot.shipping_fee);
+        line.has_base_fee = lot.has_base_fee;
         line.terms.commission_bps = lot.commission_bps;
         line.terms.tax = lot.tax.as_ref().map(|tax| tax.terms);
         line.tax.amounts = lot.tax.as_ref().and_then(|tax| tax.amounts.clone());

@@ -162,15 +162,18 @@ pub(crate) fn account_for_outside_returns(draft: &mut Draft<'_>, payment: Paymen
 
 pub(crate) fn fail_refund(draft: &mut Draft<'_>, at: TransferIndex) {
     let refund = &mut draft.order.transfers[at];
-    (refund.status, refund.reference) = (TransferStatus::Failed, String::new());
-    let (line, amount) = (refund.line, refund.amount);
+    refund.status = TransferStatus::Failed;
+    refund.reference = String::new();
+    let line = refund.line;
+    let amount = refund.amount;
     draft.record_amount(EventKind::RefundFailed, line, amount);
 }
 
 /// Marks up to `available` of a refund as returned. Its amount cannot change, because its key covers that.
 fn cover(draft: &mut Draft<'_>, at: TransferIndex, available: Money) {
     let refund = draft.order.transfers[at].clone();
-    let (line, amount) = (refund.line, refund.amount.min(available));
+    let line = refund.line;
+    let amount = refund.amount.min(available);
     if amount == refund.amount {
         draft.order.transfers[at].status = TransferStatus::Skipped;
     } else {
@@ -207,7 +210,8 @@ fn grant(draft: &mut Draft<'_>, payment: PaymentIndex, amount: Money, preferred:
     let Some(flow) = flows.filter(|flow| !left(flow).is_zero()).min_by_key(rank) else {
         return false;
     };
-    let (line, share) = (flow.line, left(&flow).min(amount));
+    let line = flow.line;
+    let share = left(&flow).min(amount);
     let is_whole = share == left(&flow) || (Some(line) == preferred && is_cancellation(&draft.order, &flow, share));
     if is_whole && draft.order.lines[line].payment() == Some(payment) {
         let reason = match draft.order.payments[payment].withdrawn(Chargeback::Lost).is_zero() {

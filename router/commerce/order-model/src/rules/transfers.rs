@@ -137,7 +137,9 @@ pub(crate) fn withdraw_payout(draft: &mut Draft<'_>, transfer: TransferIndex) ->
 pub(crate) fn record_refusal(draft: &mut Draft<'_>, transfer: TransferIndex, attempt: u32, reason: &str) -> Result<()> {
     let is_v1 = draft.order.is_v1();
     let refused = draft.transfer(transfer)?;
-    let (kind, line, amount) = (refused.kind, refused.line, refused.net());
+    let kind = refused.kind;
+    let line = refused.line;
+    let amount = refused.net();
     if !refused.status.is_active() || refused.refusals != attempt {
         return Ok(());
     }
@@ -182,7 +184,9 @@ pub(crate) fn finish(draft: &mut Draft<'_>, transfer: TransferIndex, reference: 
     if !is_v1 {
         made.reference = reference.into();
     }
-    let (kind, line, amount) = (made.kind, made.line, made.amount);
+    let kind = made.kind;
+    let line = made.line;
+    let amount = made.amount;
     match kind {
         TransferKind::Void => draft.record(EventKind::HoldReleased, &[line]),
         TransferKind::Reversal => draft.record_amount(EventKind::PayoutReversed, line, amount),
@@ -201,7 +205,8 @@ pub(crate) fn record_refund_sent(draft: &mut Draft<'_>, line: LineIndex, amount:
 
 /// Money from outside the provider is returned by hand, and confirmed with `Action::ConfirmRefund`.
 pub(crate) fn is_fully_refunded(draft: &Draft<'_>, line: LineIndex) -> bool {
-    let (own, flows) = (&draft.order.lines[line], draft.order.flows(line));
+    let own = &draft.order.lines[line];
+    let flows = draft.order.flows(line);
     own.state() == LineState::RefundDue
         && flows.len() == own.funding.len()
         && !flows.is_empty()
@@ -216,7 +221,8 @@ pub(crate) fn retry(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
     let stuck = draft.order.transfers_where(|made| made.line == line && is_stuck(made));
     for at in &stuck {
         let transfer = &mut draft.order.transfers[*at];
-        (transfer.status, transfer.requested_ms) = (TransferStatus::Pending, None);
+        transfer.status = TransferStatus::Pending;
+        transfer.requested_ms = None;
     }
     if !stuck.is_empty() {
         draft.record(EventKind::TransfersRetried, &[line]);
