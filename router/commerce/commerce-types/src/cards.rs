@@ -209,12 +209,15 @@ pub enum ProcessorEvent {
     Ignored,
 }
 
-/// Why a webhook was not accepted.
+/// Why a webhook or a form was not accepted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EventError {
     /// Its signature, its timestamp or its body is invalid.
     #[error("{0}")]
     Invalid(String),
+    /// Another submission of the form is in flight, which is no outage.
+    #[error("this payment is already being confirmed; retry")]
+    InFlight,
     /// The processor could not be reached to interpret it.
     #[error(transparent)]
     Provider(#[from] PaymentError),

@@ -114,7 +114,6 @@ pub enum PaymentError {
     Refused(String),
     /// The provider has accepted a refund, and will report its end. The text says why it waits, and may be empty.
     /// `processing` means that the wait is usual, and is not reported for a week.
-    /// From a form, it means that another submission is in flight, which is no outage.
     #[error("the refund is pending at the payment provider: {0}")]
     Pending(String),
     /// The outcome is unknown, and the call should be retried.

@@ -188,7 +188,7 @@ impl Charges for PortOne {
     ) -> Result<ProcessorEvent, EventError> {
         match page::confirm(&self.client, submission, charge).await {
             // A buyer can cause this at will, so it is no outage. The first copy reports one if there is one.
-            Err(error) if error.is_duplicate() => Err(EventError::Provider(PaymentError::Pending(String::new()))),
+            Err(error) if error.is_duplicate() => Err(EventError::InFlight),
             result => for_sender(result),
         }
     }

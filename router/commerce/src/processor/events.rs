@@ -59,6 +59,7 @@ pub async fn read_form(
     };
     page.map_err(|error| match error {
         EventError::Invalid(why) => Error::NotFound(why),
+        EventError::InFlight => Error::Unavailable(error.to_string()),
         EventError::Provider(error) => error.into(),
     })
 }
@@ -84,10 +85,6 @@ pub async fn submit_form(
     let event = require_charges(cx)?.confirm(&by_payer, &open.charge).await;
     if event == Err(EventError::Provider(PaymentError::Unavailable)) {
         forms::excuse_payer(cx, &payment).await?;
-    } else if matches!(event, Err(EventError::Provider(PaymentError::Pending(_)))) {
-        return Err(Error::Unavailable(
-            "this payment is already being confirmed; retry".into(),
-        ));
     }
     follow(cx, event, "fields").await
 }
@@ -105,6 +102,7 @@ async fn follow(cx: &Context, event: std::result::Result<ProcessorEvent, EventEr
         Ok(ProcessorEvent::Payouts(seller)) => refresh_payouts(cx, &seller).await,
         Ok(ProcessorEvent::Ignored) => Ok(()),
         Err(EventError::Invalid(why)) => Err(Error::invalid(field, why)),
+        Err(error @ EventError::InFlight) => Err(Error::Unavailable(error.to_string())),
         Err(EventError::Provider(error)) => Err(error.into()),
     }
 }

@@ -127,7 +127,7 @@ async fn a_buyer_cannot_feign_an_outage() {
         second
     });
     assert_invalid(first, "not completed");
-    assert_eq!(second, Err(EventError::Provider(PaymentError::Pending(String::new()))));
+    assert_eq!(second, Err(EventError::InFlight));
 
     fields.insert("paymentToken".into(), "x".repeat(5_000));
     assert_invalid(store.confirm(&page, &fields).await, "exceeds");

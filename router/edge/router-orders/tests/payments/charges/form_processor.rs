@@ -25,7 +25,7 @@ pub(super) struct ProcessorState {
     /// By form, which is also the hold.
     prepared: BTreeMap<String, ChargeRecord>,
     pub(super) paid: BTreeMap<String, ChargeRecord>,
-    pub(super) confirmation_error: Option<PaymentError>,
+    pub(super) confirmation_error: Option<EventError>,
     /// What a refund returns after it has been made.
     pub(super) refund_error: Option<PaymentError>,
 }
@@ -162,7 +162,7 @@ impl Charges for FormProcessor {
 
     async fn confirm(&self, _: &FormSubmission<'_>, charge: &PreparedCharge) -> Result<ProcessorEvent, EventError> {
         if let Some(error) = self.0.lock().confirmation_error.clone() {
-            return Err(error.into());
+            return Err(error);
         }
         let amount = self.0.lock().prepared[&charge.id].amount;
         self.take(&charge.id, amount);

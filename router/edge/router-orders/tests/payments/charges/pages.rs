@@ -2,7 +2,11 @@
 
 use super::form_processor::FormProcessor;
 use crate::payments::site::{CardSite, DAY_MS, MINUTE_MS, Site, clean_report};
-use commerce::ports::{cards::Chargeback, charge_activity::DisputeRecord, payments::PaymentError};
+use commerce::ports::{
+    cards::{Chargeback, EventError},
+    charge_activity::DisputeRecord,
+    payments::PaymentError,
+};
 use fake_stripe::Card;
 use futures_util::future::join_all;
 use reqwest::Method;
@@ -210,7 +214,7 @@ async fn the_wins_of_a_show_share_a_deadline_a_reminder_and_a_strike() {
 #[tokio::test]
 async fn a_buyer_whose_payment_met_an_outage_earns_no_strike() {
     let sale = PageSale::new().await;
-    sale.processor.0.lock().confirmation_error = Some(PaymentError::Unavailable);
+    sale.processor.0.lock().confirmation_error = Some(PaymentError::Unavailable.into());
     let form = sale.open_form("jar").await;
     assert_eq!(sale.submit(&form, &sale.buyer).await, 503);
     sale.site.skip(3 * DAY_MS).await;
@@ -221,7 +225,7 @@ async fn a_buyer_whose_payment_met_an_outage_earns_no_strike() {
 #[tokio::test]
 async fn a_confirmation_that_overlaps_another_excuses_no_strike() {
     let sale = PageSale::new().await;
-    sale.processor.0.lock().confirmation_error = Some(PaymentError::Pending(String::new()));
+    sale.processor.0.lock().confirmation_error = Some(EventError::InFlight);
     let form = sale.open_form("jar").await;
     assert_eq!(sale.submit(&form, &sale.buyer).await, 503);
     sale.site.skip(3 * DAY_MS).await;
