@@ -137,3 +137,15 @@ impl RunJob for ForgetRecipient {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::MailRecipient;
+
+    #[test]
+    fn an_index_entry_keeps_its_stored_format() {
+        let stored = r#"{"until_ms":1803196800000}"#;
+        let recipient: MailRecipient = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&recipient).unwrap(), stored);
+    }
+}

@@ -361,6 +361,9 @@ fn rewrite(kind: &str, json: &str) -> Option<Arc<[u8]>> {
         as_kind::<StaffCredits>,
         as_kind::<commerce::inbox::Inbox>,
         as_kind::<commerce::inbox::InboxEntry>,
+        as_kind::<commerce::inbox::contact::Contact>,
+        as_kind::<commerce::payout_accounts::WaitingTransfer>,
+        as_kind::<commerce::site::Site>,
     ];
     kinds.into_iter().find_map(|rewrite| rewrite(kind, json))
 }
@@ -469,4 +472,13 @@ fn records_and_jobs_keep_their_stored_formats() {
 fn records_and_jobs_of_version_8_keep_their_stored_formats() {
     let earlier = [SAMPLES_OF_0_3_0, SAMPLES_OF_VERSION_7].concat();
     assert_formats(EARNINGS_VERSION, &earlier, SAMPLES_OF_VERSION_8);
+}
+
+#[test]
+fn records_that_no_script_writes_keep_their_stored_formats() {
+    for line in include_str!("formats/unscripted.golden").lines() {
+        let (kind, json) = line.split_once(' ').unwrap();
+        let rewritten: Value = serde_json::from_slice(&rewrite(kind, json).unwrap()).unwrap();
+        assert_eq!(rewritten, serde_json::from_str::<Value>(json).unwrap());
+    }
 }

@@ -115,6 +115,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_counter_keeps_its_stored_format() {
+        let stored = r#"{"count":3,"until_ms":1800086400000}"#;
+        let lookups: HolderLookups = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&lookups).unwrap(), stored);
+    }
+
+    #[test]
     fn lookups_stop_at_the_daily_limit_and_resume_a_day_after_the_first() {
         let mut lookups = HolderLookups::default();
         for now_ms in 0..u64::from(LOOKUPS_PER_DAY) {
