@@ -2,21 +2,22 @@
 //!
 //! That is a consistent cut, in which each unfinished handover still has its job. Only wrong timestamps can break it, by
 //! leaving one shard behind the others. Each shard therefore compares its latest sales and its open auctions with their
-//! sellers' records, and starts the full scan if they disagree.
+//! parties' records, and starts the full scan if they disagree.
 
-use super::scan::{CONCURRENT_REPAIRS, repair, request_full_scan, start_migrations};
+use super::scan::{CONCURRENT_REPAIRS, purchase_entries, request_full_scan, start_migrations};
 use crate::{
     close,
-    records::{Sale, sortable},
+    records::{Purchase, Sale, sortable},
 };
 use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     context::{Context, Restore},
-    jobs::{Job, JobAttempt, JobOutcome, RunJob},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob, failures_of},
     ports::Consistency,
     records::Page,
     registry::Registry,
+    seller_status::SellerStatus,
 };
 use commerce_types::error::Result;
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
@@ -73,7 +74,7 @@ impl RunJob for VerifyCut {
         pair.extend(shard_partition(cx.ports.cluster.shard_count()));
         let verified = match is_intact(cx, &pair).await {
             Err(error) if error.is_transient() => return Ok(JobOutcome::RunAt(cx.now_ms() + INSTALL_POLL_MS)),
-            Ok(true) => self.agrees_with_sellers(cx, own).await,
+            Ok(true) => self.agrees_with_parties(cx, own).await,
             other => other,
         };
         match verified {
@@ -89,7 +90,7 @@ impl RunJob for VerifyCut {
 
 impl VerifyCut {
     #[erased::boxed]
-    async fn agrees_with_sellers(&self, cx: &Context, own: &Id) -> Result<bool> {
+    async fn agrees_with_parties(&self, cx: &Context, own: &Id) -> Result<bool> {
         let cluster = &cx.ports.cluster;
         let open = cluster.unclosed_auctions(cluster.shard_number(own)).await?;
         let open_checks: Vec<_> = open.iter().map(|view| has_no_sale(cx, view)).collect();
@@ -116,7 +117,7 @@ async fn has_no_sale(cx: &Context, open: &AuctionView) -> Result<bool> {
     Ok(current.is_some_and(|view| matches!(view.phase, Phase::Closed(_))))
 }
 
-/// Returns `false` if the handover has finished, but the seller's shard has not reached it.
+/// Returns `false` if the handover has finished, but the seller's or a buyer's shard has not reached it.
 async fn verify_sale(cx: &Context, auction: &AuctionId) -> Result<bool> {
     // The job is deleted after the sale is written, so it is read first.
     let job = job_name(AUCTION_QUEUE, AUCTION_CLOSED, "");
@@ -134,7 +135,23 @@ async fn verify_sale(cx: &Context, auction: &AuctionId) -> Result<bool> {
     if sale.is_none_or(|sale| sale.value.closing_hash != close::closing_hash(&view)) {
         return Ok(false);
     }
-    Box::pin(repair(cx, auction)).await.map(|()| true)
+    Box::pin(buyers_have_sale(cx, &view.definition.seller, auction)).await
+}
+
+/// A buyer's shard that lacks this sale may lack older ones too, so adding the one entry would only hide the gap.
+async fn buyers_have_sale(cx: &Context, seller: &Id, auction: &AuctionId) -> Result<bool> {
+    for entry in purchase_entries(cx, seller, auction).await? {
+        // The job, the entry and the erasure that deletes it are read in the order in which they are written.
+        let is_scheduled = failures_of(cx, seller, &entry).await?.is_some();
+        if is_scheduled || cx.records.get::<Purchase>(&entry.buyer, &entry.name).await?.is_some() {
+            continue;
+        }
+        let status = cx.records.get::<SellerStatus>(&entry.buyer, "").await?;
+        if status.is_none_or(|status| status.value.erased_ms.is_none()) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The record changes first, so that a repeated job comes here again after the scan has removed the evidence.

@@ -165,40 +165,42 @@ impl RunJob for ScanCluster {
 }
 
 /// Hands an auction over, and lists its offers among their buyers' purchases, which a restore may have lost too.
-pub(super) async fn repair(cx: &Context, auction: &AuctionId) -> Result<()> {
+async fn repair(cx: &Context, auction: &AuctionId) -> Result<()> {
     if !hand_over(cx, auction).await? {
         return Ok(());
     }
     let Some(seller) = cx.ports.cluster.seller_of(auction).await? else {
         return Ok(());
     };
-    for listed in offers_of(cx, &seller, auction).await? {
-        let (order, line) = (listed.order.id, &listed.order.lines[listed.line]);
-        let (buyer, name, at) = (
-            line.buyer.clone(),
-            list_name(line),
-            LineRef {
-                order,
-                line: listed.line,
-            },
-        );
-        let known = cx.records.get::<Purchase>(&buyer, &name).await?;
-        if known.is_none_or(|known| known.value.at != at) {
-            let purchase = Purchase {
-                seller: seller.clone(),
-                at,
-                added_ms: line.created_ms,
-            };
-            cx.call(&IndexPurchase {
-                buyer,
-                name,
-                purchase,
-                activity: None,
-            })
-            .await?;
+    for entry in purchase_entries(cx, &seller, auction).await? {
+        let known = cx.records.get::<Purchase>(&entry.buyer, &entry.name).await?;
+        if known.is_none_or(|known| known.value.at != entry.purchase.at) {
+            cx.call(&entry).await?;
         }
     }
     Ok(())
+}
+
+/// The entry that each offer of a sale should have among its buyer's purchases.
+pub(super) async fn purchase_entries(cx: &Context, seller: &Id, auction: &AuctionId) -> Result<Vec<IndexPurchase>> {
+    let mut entries = Vec::new();
+    for listed in offers_of(cx, seller, auction).await? {
+        let line = &listed.order.lines[listed.line];
+        entries.push(IndexPurchase {
+            buyer: line.buyer.clone(),
+            name: list_name(line),
+            purchase: Purchase {
+                seller: seller.clone(),
+                at: LineRef {
+                    order: listed.order.id,
+                    line: listed.line,
+                },
+                added_ms: line.created_ms,
+            },
+            activity: None,
+        });
+    }
+    Ok(entries)
 }
 
 /// Repairs one page of a shard's closed auctions.

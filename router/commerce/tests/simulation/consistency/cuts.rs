@@ -101,6 +101,22 @@ fn a_shard_that_wrong_timestamps_left_behind_causes_the_full_scan() {
 }
 
 #[test]
+fn a_buyers_shard_that_was_left_behind_causes_the_full_scan() {
+    simulate(scripted(), async |world| {
+        let lot = open_remote_lot(world).await;
+        let behind = shard_of(&id("m-ann"));
+        assert!(![shard_of(&lot), shard_of(&id(SELLER))].contains(&behind));
+        let earlier = back_up(world);
+        buy(world, &lot, "m-ann").await;
+        let mut backup = back_up(world);
+        backup[behind] = earlier[behind].clone();
+        restore_cut(world, &backup, 1);
+        check_after_restore(world, true).await;
+        assert_eq!(world.state().of_kind("purchase").count(), 1);
+    });
+}
+
+#[test]
 fn a_shard_from_another_restore_causes_the_full_scan() {
     for (shard, other_cut) in (0..SHARDS).flat_map(|shard| [(shard, None), (shard, Some(2))]) {
         simulate(scripted(), async |world| {
