@@ -3,7 +3,7 @@
 //! Like a ledger position, a [`Claim`] is derived from the order's state, so no rule has to maintain it.
 
 use super::flow::Flow;
-use crate::state::{Line, LineIndex, LineState, Money, Order, Party, PaymentIndex, PayoutState, is_default};
+use crate::state::{Line, LineIndex, LineState, Money, Order, Party, Payment, PaymentIndex, PayoutState, is_default};
 use commerce_types::activity::Chargeback;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -144,6 +144,16 @@ impl Order {
         self.lines.iter().any(|line| line.terms.earnings.is_some())
     }
 
+    /// The end of an inquiry may never be reported, so one stops counting once staff release or refund the lot.
+    fn awaits_bank(&self, at: LineIndex) -> bool {
+        let line = &self.lines[at];
+        if line.is_inquiry_waived || line.state().is_ended() {
+            self.payments_for(at).any(Payment::has_blocking_chargeback)
+        } else {
+            self.has_open_chargeback(at)
+        }
+    }
+
     /// Its claim on one party. Of the pending charges, those in `admitted` count.
     ///
     /// An order that `was_settled` stays so, or an accomplice could reopen old sales to have them refunded. An order
@@ -163,7 +173,7 @@ impl Order {
         }
         let held = self.lines.iter().filter(|line| line.awaits_limit() == Some(party));
         claim.held = held.map(Line::total).sum();
-        let is_open = |at: LineIndex| is_unfinished(&self.lines[at]) || self.has_open_chargeback(at);
+        let is_open = |at: LineIndex| is_unfinished(&self.lines[at]) || self.awaits_bank(at);
         if !was_settled && self.line_indexes().any(is_open) {
             claim.lasting += std::mem::take(&mut claim.expiring);
             claim.volume = Money::ZERO;

@@ -69,6 +69,18 @@ fn a_dispute_withholds_credited_earnings_once_and_the_reserve_ends_on_time() {
 }
 
 #[test]
+fn staff_release_a_reserve_that_an_inquiry_withholds_after_the_batch() {
+    let mut shop = available();
+    shop.ok(System, 0, release());
+    shop.ok(System, 0, Action::MarkPaidOut);
+    shop.observe(&inquiry());
+    shop.now_ms += 240 * HOUR_MS;
+    assert_eq!(payable(&shop), 60_800);
+    shop.ok(Operator, 0, Action::ReleasePayout);
+    assert_eq!(payable(&shop), 62_000);
+}
+
+#[test]
 fn a_sum_of_outlooks_does_not_grow_with_the_number_of_lots() {
     let first = available();
     let mut sum = Outlook::default();

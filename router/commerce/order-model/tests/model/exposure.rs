@@ -101,6 +101,28 @@ fn a_dispute_delays_settlement_but_cannot_undo_it() {
 }
 
 #[test]
+fn a_released_inquiry_settles_unless_it_becomes_a_chargeback() {
+    let mut shop = delivered(BALANCE_TERMS);
+    shop.observe(&inquiry());
+    assert_eq!(claim(&shop, Party::Seller).settles_ms, None);
+    shop.ok(Operator, 0, Action::ReleasePayout);
+    for party in [Party::Seller, Party::Buyer] {
+        assert_eq!(claim(&shop, party).settles_ms, Some(WINDOW_MS));
+    }
+    shop.observe(&disputed(Chargeback::Open, 13_000));
+    assert_eq!(claim(&shop, Party::Seller).settles_ms, None);
+}
+
+#[test]
+fn a_refunded_inquiry_settles() {
+    let mut shop = delivered(BALANCE_TERMS);
+    shop.observe(&inquiry());
+    shop.ok(Seller, 0, Action::RefundInFull);
+    shop.transfer();
+    assert_eq!(claim(&shop, Party::Buyer).settles_ms, Some(WINDOW_MS));
+}
+
+#[test]
 fn an_order_from_before_the_limits_settles_with_its_payout() {
     let mut shop = delivered(NEW_TERMS);
     assert_eq!(claim(&shop, Party::Seller).lasting, 13_000);

@@ -128,9 +128,7 @@ fn an_offer_binds_only_at_its_amount_and_until_staff_step_in() {
 #[test]
 fn a_released_payout_is_held_again_when_the_inquiry_becomes_a_chargeback() {
     let mut shop = shipped(OrderFormat::V3);
-    let mut inquiry = disputed(Chargeback::Open, 0);
-    inquiry.disputes[0].is_refundable = true;
-    shop.observe(&inquiry);
+    shop.observe(&inquiry());
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     shop.ok(Operator, 0, Action::ReleasePayout);
     assert_eq!(shop.clone().transfer(), [(Payout, WHOLE, 1_000)]);

@@ -154,6 +154,12 @@ fn disputed(status: Chargeback, amount: u64) -> ChargeActivity {
     }
 }
 
+fn inquiry() -> ChargeActivity {
+    let mut activity = disputed(Chargeback::Open, 0);
+    activity.disputes[0].is_refundable = true;
+    activity
+}
+
 /// An order, and the ledger that its transitions add up to.
 #[derive(Clone)]
 struct Shop {

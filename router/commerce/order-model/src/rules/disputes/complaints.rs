@@ -107,7 +107,9 @@ pub(crate) fn release_payout(draft: &mut Draft<'_>, line: LineIndex) -> Result<(
     if own.is_inquiry_waived {
         return Ok(());
     }
-    if !draft.order.has_open_chargeback(line) || !own.state().is_paid() || own.is_paid_out() {
+    // After a batch, the inquiry still withholds the lot's reserve.
+    let has_nothing_held = own.is_paid_out() && own.earning.is_none();
+    if !draft.order.has_open_chargeback(line) || !own.state().is_paid() || has_nothing_held {
         return Err(Error::WrongState("the payout is not held by an inquiry alone".into()));
     }
     draft.order.lines[line].is_inquiry_waived = true;
