@@ -5,6 +5,7 @@
 
 use super::{
     access::{Access, Caller, OrderRef, OrderView, is_unpaid_and_excluded},
+    bank::returned,
     handover::await_handover,
     pages::{self, CombinedPayment},
     provider,
@@ -91,7 +92,13 @@ impl Operation for ReadOrder {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<OrderView>> {
-        self.0.view(tx).await
+        let Some(mut view) = self.0.view(tx).await? else {
+            return Ok(None);
+        };
+        if view.actor.role != Role::Buyer && view.batch_wait.is_none() {
+            view.batch_wait = returned::wait_of_lot(tx, &view.order, view.line).await?;
+        }
+        Ok(Some(view))
     }
 }
 

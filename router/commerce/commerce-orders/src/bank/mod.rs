@@ -16,6 +16,7 @@ mod reads;
 mod records;
 mod restores;
 mod results;
+pub(crate) mod returned;
 
 pub use accounts::{account_of, set_account};
 pub use commerce_bank::{BANKS, Bank, MAX_TRANSFERS};

@@ -11,10 +11,11 @@ use crate::{
     scripts::{BUYER, SELLER, sell},
     world::{Config, World, id, simulate, sleep_ms},
 };
+use auction::Id;
 use commerce::{
     Commerce, Error, Result,
     bank::{self, BankAccount, BankDetails, BankFile, Outcome, TransferResult},
-    orders::{model::Action, staff::BalanceChange},
+    orders::{Caller, OrderRef, actions, balances::WaitReason, model::Action, staff::BalanceChange},
 };
 use commerce_types::EARNINGS_VERSION;
 use std::sync::Arc;
@@ -169,4 +170,49 @@ pub(crate) fn run_sale() -> Arc<World> {
 #[test]
 fn a_marked_payment_is_paid_out_and_a_direct_one_is_not() {
     assert_eq!(run_sale().state().of_kind("payout_batch_link").count(), 1);
+}
+
+async fn payout_wait(world: &World, lot: &Id) -> Option<WaitReason> {
+    let view = send(world, lot, |cx, auction| async move {
+        let target = OrderRef { auction, offer: None };
+        let seller = Caller {
+            id: id(SELLER),
+            is_operator: false,
+        };
+        actions::read(&cx, &target, &seller).await
+    });
+    view.await.unwrap().batch_wait.map(|wait| wait.reason)
+}
+
+#[test]
+fn a_lot_waits_again_from_the_return_of_its_transfer_until_the_next_one_is_paid() {
+    simulate(config(0), async |world| {
+        let lot = sell(world, 1).await.remove(0);
+        set_account(world, SELLER, "110-000-111111").await;
+        act(world, BUYER, &lot, checkout(&id(BUYER), 1, Vec::new()))
+            .await
+            .unwrap();
+        let payment = Action::MarkPaid {
+            reference: "pay_1".into(),
+            amount: None,
+        };
+        act(world, OPERATOR, &lot, payment).await.unwrap();
+        deliver(world, &lot).await;
+        sleep_ms(2 * crate::restores::HOUR_MS).await;
+        let first = export(world, "first").await.unwrap();
+        mark_all_paid(world, &first).await.unwrap();
+        sleep_ms(SETTLE_MS).await;
+        assert_eq!(payout_wait(world, &lot).await, None);
+
+        record(world, &first, &[(0, closed())]).await.unwrap();
+        sleep_ms(SETTLE_MS).await;
+        assert_eq!(payout_wait(world, &lot).await, Some(WaitReason::Returned));
+
+        change_balance(world, SELLER, BalanceChange::Release).await.unwrap();
+        sleep_ms(SETTLE_MS).await;
+        let second = export(world, "second").await.unwrap();
+        mark_all_paid(world, &second).await.unwrap();
+        sleep_ms(SETTLE_MS).await;
+        assert_eq!(payout_wait(world, &lot).await, None);
+    });
 }

@@ -34,9 +34,12 @@ impl From<&OrderView> for SellerState {
     }
 }
 
-/// `None` once the lot is paid out.
+/// `None` once the lot is paid out, unless the bank has returned the transfer.
 fn payout_wait(order: &Order, at: LineIndex, seller: SellerState, now_ms: u64) -> Option<Wait> {
-    let line = Some(&order.lines[at]).filter(|line| !line.is_paid_out())?;
+    let line = &order.lines[at];
+    if line.is_paid_out() {
+        return seller.batch_wait;
+    }
     let is_refused = |status| status == TransferStatus::Refused;
     let reason = match line.payout.due_ms() {
         _ if order.is_payout_held(at) => WaitReason::Dispute,

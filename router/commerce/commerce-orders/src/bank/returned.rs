@@ -1,0 +1,36 @@
+//! Finds out whether a lot's payout has come back from the bank. Only the balance records that, not the order.
+
+use crate::balances::{Funds, PayoutBlock, Wait};
+use commerce_core::{context::Transaction, records::Page, seller_status::SellerStatus};
+use commerce_types::error::Result;
+use order_model::{
+    LineIndex, Order,
+    batches::{BatchStatus, PayoutBatch},
+};
+
+/// A return pauses the payouts, so it is among the seller's latest batches until its money is sent again.
+const BATCHES_TO_READ: usize = 20;
+
+/// What a lot that was paid out waits for, if a transfer since its credit has failed and none stands as paid.
+pub(crate) async fn wait_of_lot(tx: &mut Transaction<'_>, order: &Order, at: LineIndex) -> Result<Option<Wait>> {
+    let line = &order.lines[at];
+    let was_transferred = tx.context().pays_by_bank_file() && line.is_paid_out() && order.debt_repaid(at).is_zero();
+    let Some(earning) = line.earning.filter(|_| was_transferred) else {
+        return Ok(None);
+    };
+    let mut batches = tx.list::<PayoutBatch>(Page::last(BATCHES_TO_READ)).await?;
+    batches.retain(|batch| batch.value.created_ms >= earning.credited_ms);
+    if batches.len() == BATCHES_TO_READ {
+        // An older batch may have paid it.
+        return Ok(None);
+    }
+    batches.retain(|batch| batch.value.currency == order.currency);
+    let statuses: Vec<BatchStatus> = batches.iter().map(|batch| batch.value.status).collect();
+    let is_paid = statuses.contains(&BatchStatus::Paid) || statuses.contains(&BatchStatus::ByHand);
+    if is_paid || !statuses.contains(&BatchStatus::Failed) {
+        return Ok(None);
+    }
+    let status = SellerStatus::read(tx).await?;
+    let destination = PayoutBlock::check(tx, status).await?;
+    Ok(Some(Funds::read(tx, order.currency).await?.wait_of_lot(&destination)))
+}
