@@ -6,6 +6,7 @@
 //!   results    what the bank did, and cancellation        holders    checks who holds an account
 //!   restores   lost files, and the block on exports       reads      files and waiting balances
 //!   ledgers    has the sellers' ledgers follow the files  records    the stored files
+//!   returned   the lots whose transfer has come back
 //! ```
 
 mod accounts;
