@@ -4,6 +4,7 @@ pub mod backup_store;
 pub mod clock;
 pub mod cluster;
 pub mod cpu_quota;
+pub mod pacing;
 pub mod process;
 pub mod services;
 mod tus;

@@ -1,6 +1,7 @@
 //! External fault injection: a small disk, slow fsync, a one-way partition and a fake metrics endpoint.
 //!
-//! None of it needs support in the node, so scenarios run the production binary.
+//! None of it needs support in the node, so scenarios run the production binary. Unlike the disk and network
+//! faults of `run::nemesis`, these need no sandbox, loop device or firewall.
 
 use anyhow::{Context as _, Result, ensure};
 use std::{
@@ -44,8 +45,7 @@ impl SmallDisk {
 
     /// Fills the disk until only `free` bytes remain.
     pub(super) fn fill_until(&self, free: u64) -> Result<()> {
-        let stat = rustix::fs::statvfs(&self.at)?;
-        let mut now = stat.f_bavail * stat.f_frsize;
+        let mut now = self.free()?;
         let mut filler = std::fs::OpenOptions::new()
             .create(true)
             .append(true)

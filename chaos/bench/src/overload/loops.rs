@@ -6,6 +6,7 @@ use super::{
     workload::Workload,
 };
 use anyhow::{Result, bail, ensure};
+use harness::pacing::{self, FAILURE_PAUSE, LATENESS_MAX};
 use parking_lot::Mutex;
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -13,11 +14,6 @@ use tokio::{
     time::{self, Instant},
 };
 use tokio_util::task::TaskTracker;
-
-/// A closed-loop client pauses after a failure, so that refusals do not take the CPU and lower the peak.
-const FAILURE_PAUSE: Duration = Duration::from_millis(100);
-/// An operation that cannot begin this soon after it was due is not sent. Sending it late would close the loop.
-const LATENESS_MAX: Duration = Duration::from_millis(250);
 
 /// The operations per second that `clients` complete when each waits for its last one.
 pub(super) async fn closed(workload: &Arc<Workload>, clients: u16, time: Duration) -> Result<f64> {
@@ -48,19 +44,16 @@ pub(super) async fn closed(workload: &Arc<Workload>, clients: u16, time: Duratio
 pub(super) async fn open(workload: &Arc<Workload>, schedule: &[(f64, Duration)]) -> Vec<Sample> {
     let (start, tasks) = (Instant::now(), TaskTracker::new());
     let samples = Arc::new(Mutex::new(Vec::new()));
-    let mut phase_start = Duration::ZERO;
+    let mut phase_start = start;
     for (rate, duration) in schedule {
-        for n in 0..(rate * duration.as_secs_f64()).ceil() as u64 {
-            let due = phase_start + Duration::from_secs_f64(n as f64 / rate);
-            if start.elapsed() < due {
-                time::sleep_until(start + due).await;
-            }
+        let spawn = |due: Instant| {
             let (workload, samples) = (workload.clone(), samples.clone());
             tasks.spawn(async move {
-                let sample = run_one(&workload, start, due).await;
+                let sample = run_one(&workload, start, due - start).await;
                 samples.lock().push(sample);
             });
-        }
+        };
+        pacing::open_loop(*rate, phase_start, *duration, spawn).await;
         phase_start += *duration;
     }
     tasks.close();

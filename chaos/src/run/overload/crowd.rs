@@ -3,7 +3,7 @@
 use anyhow::Result;
 use client::{Api, Role, wire::NewAuction};
 use futures_util::{SinkExt as _, StreamExt as _};
-use harness::clock;
+use harness::{clock, pacing::LATENESS_MAX};
 use judge::history::{CrowdRequest, Nanos};
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
@@ -22,8 +22,6 @@ const BUY_NOW_PRICE: u64 = 1_000;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Each request in flight takes an open file.
 const IN_FLIGHT_MAX: usize = 8_000;
-/// A request that cannot begin this soon after it was due is not sent.
-const LATENESS_MAX: Nanos = 250_000_000;
 /// One in this many operations is a sale, which costs about as much as all the others together.
 const SALE_INTERVAL: usize = 51;
 
@@ -189,7 +187,7 @@ impl Crowd {
 
     async fn send(&self, f: &str, a: String, n: usize, due: Nanos, request: impl Future<Output = Outcome>) -> Sent {
         let outcome = match self.in_flight.try_acquire() {
-            Ok(_permit) if clock::now() - due <= LATENESS_MAX => {
+            Ok(_permit) if clock::now() - due <= LATENESS_MAX.as_nanos() as Nanos => {
                 let response = tokio::time::timeout(TIMEOUT, request).await;
                 response.unwrap_or_else(|_| Err("no response".into()))
             }

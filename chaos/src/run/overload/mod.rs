@@ -14,19 +14,17 @@ use super::{Plan, Recorder, plan::OverloadSpec, testbed::Testbed};
 use anyhow::{Context as _, Result};
 use client::Api;
 use crowd::{Crowd, Sent};
-use harness::clock;
+use harness::{clock, pacing};
 use judge::history::{Nanos, OverloadPeriod, Record};
 use quiet::QuietAuctions;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep},
 };
 
 const CLOSED_LOOP_CLIENTS: usize = 32;
 const WARM_UP: Duration = Duration::from_secs(2);
-/// A closed-loop client pauses after a refusal, so that refusals do not take the CPU and lower the peak.
-const REFUSAL_PAUSE: Duration = Duration::from_millis(100);
 /// The load after the overload, relative to the peak.
 const RECOVERY_LOAD: f64 = 0.3;
 
@@ -108,7 +106,7 @@ async fn closed_loop(crowd: &Arc<Crowd>, from: Instant, until: Instant) -> f64 {
                 let is_counted = |sent: &&Sent| sent.is_served() && window.contains(&sent.record.until);
                 served += sent.iter().filter(is_counted).count();
                 if !sent.iter().all(Sent::is_served) {
-                    sleep(REFUSAL_PAUSE.min(until.duration_since(Instant::now()))).await;
+                    sleep(pacing::FAILURE_PAUSE.min(until.duration_since(Instant::now()))).await;
                 }
             }
             served
@@ -119,11 +117,9 @@ async fn closed_loop(crowd: &Arc<Crowd>, from: Instant, until: Instant) -> f64 {
 
 /// Starts operations at even intervals, whether or not earlier ones have ended.
 async fn open_loop(crowd: &Arc<Crowd>, operations: &mut JoinSet<Vec<Sent>>, per_s: f64, from: Instant, until: Instant) {
-    for n in 0..(per_s * (until - from).as_secs_f64()) as u64 {
-        let (due, crowd) = (from + Duration::from_secs_f64(n as f64 / per_s), crowd.clone());
-        if Instant::now() < due {
-            sleep_until(due).await;
-        }
+    let spawn = |due: Instant| {
+        let crowd = crowd.clone();
         operations.spawn(async move { crowd.act(nanos(due)).await });
-    }
+    };
+    pacing::open_loop(per_s, from, until - from, spawn).await;
 }
