@@ -1,12 +1,10 @@
 //! `rushroom admin` against a real cluster: output, refusals, membership changes and rolling restarts.
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, auction, run_admin};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, SHARDS, auction, run_admin};
 use client::Role;
 use serde_json::Value;
-use std::{
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::{process::Command, time::Duration};
 use testkit::timing;
 
 /// Runs an admin command, split at whitespace. Returns the exit code, stdout and stderr.
@@ -439,10 +437,9 @@ async fn a_node_is_reachable_after_an_address_change() {
     cluster.kill(&[1]);
     cluster.relocate(1);
     cluster.start_all().await;
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     while json(&cluster, "status")["nodes"][1]["http"] != cluster.nodes[1].http {
-        assert!(Instant::now() < deadline, "{}", cluster.logs());
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "{}", cluster.logs()).await;
     }
     let moved = format!("node 2 is at {} now", cluster.nodes[1].grpc);
     assert!(audit_log(&cluster).contains(&moved), "{moved}");

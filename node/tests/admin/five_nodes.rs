@@ -1,8 +1,8 @@
 //! The admin API on five nodes, where a node holds no replica of some shards: every node gives the same results.
 
-use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, http, run_admin};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, http, run_admin};
 use serde_json::Value;
-use std::time::{Duration, Instant};
 
 /// Five idle nodes, with every replica in its final place.
 async fn five_nodes() -> Cluster {
@@ -27,7 +27,7 @@ fn leaders(report: &Value) -> Vec<Option<u64>> {
 
 /// Waits until the command line and both HTTP routes of every node name the same leader for every shard.
 async fn agreed_leaders(cluster: &Cluster) -> Vec<u64> {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(200);
     loop {
         let mut views = Vec::new();
         for node in &cluster.nodes {
@@ -40,8 +40,7 @@ async fn agreed_leaders(cluster: &Cluster) -> Vec<u64> {
             assert_eq!(leaders.len(), SHARDS as usize + 1);
             return leaders;
         }
-        assert!(Instant::now() < deadline, "the nodes disagree: {views:?}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        retry!(poller, "the nodes disagree: {views:?}").await;
     }
 }
 
@@ -99,7 +98,7 @@ async fn every_node_lists_the_auctions_of_every_shard() {
         seller.create(&auction(&id, 3_600_000)).await.unwrap();
         seller.start(&id).await.unwrap();
     }
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(200);
     for node in &cluster.nodes {
         // Lists and counts come from replicas that may lag, so they converge rather than agree at once.
         loop {
@@ -112,12 +111,7 @@ async fn every_node_lists_the_auctions_of_every_shard() {
             if (listed, counted) == (Some(AUCTIONS), AUCTIONS) {
                 break;
             }
-            assert!(
-                Instant::now() < deadline,
-                "node {} lists {listed:?}, counts {counted}",
-                node.id
-            );
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            retry!(poller, "node {} lists {listed:?}, counts {counted}", node.id).await;
         }
     }
 }

@@ -1,10 +1,10 @@
 //! The HTTP admin API against a real cluster: dry runs of every change, server-sent events, versions, manual joins, and
 //! the backup and restore of a shard after the loss of all disks.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SECRET, SHARDS, TIMEOUT, admin_json, auction, create_users, http, run_admin, sample_bid};
 use reqwest::{Client, Method, RequestBuilder, Response};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 
 /// An admin API client with an operator's token.
 struct AdminClient {
@@ -37,7 +37,7 @@ impl AdminClient {
 
     /// The index of the node that considers itself the shard's leader.
     async fn leader(&self, cluster: &Cluster, shard: u32) -> usize {
-        let deadline = Instant::now() + TIMEOUT;
+        let poller = Poller::every_ms(50);
         loop {
             for at in 0..cluster.nodes.len() {
                 let path = format!("shards/{shard}/image?dry_run=true");
@@ -45,8 +45,7 @@ impl AdminClient {
                     return at;
                 }
             }
-            assert!(Instant::now() < deadline, "shard {shard} has no leader");
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            retry!(poller, "shard {shard} has no leader").await;
         }
     }
 
@@ -271,14 +270,14 @@ async fn a_shard_is_backed_up_and_restored_over_http() {
         std::fs::remove_dir_all(node.home.join("data")).unwrap();
     }
     cluster.start_all().await;
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     let (status, preview) = loop {
         let outcome = fetch(admin.restore(&cluster, shard, "?dry_run=true", &backup)).await;
         // The restore is refused until the shard has a leader that can confirm it is empty.
-        if outcome.0 == 200 || Instant::now() > deadline {
+        if outcome.0 == 200 || poller.is_expired() {
             break outcome;
         }
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        poller.pause().await;
     };
     assert_eq!(
         (status, &preview["done"], &preview["image"]["auctions"]),

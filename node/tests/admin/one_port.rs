@@ -1,13 +1,13 @@
 //! Admin commands through one forwarded port of a cluster with mutual TLS. A preloaded library makes every other address
 //! unreachable for the command line, as a cluster's private network is from outside.
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, auction, create_users};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, SHARDS, auction, create_users};
 use local_cluster::Signal;
 use proto::cluster::v1::{TunnelRequest, tunnel_client::TunnelClient, tunnel_request::Part};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
 use tokio::process::Command;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
@@ -101,13 +101,10 @@ async fn restart_first_node(cluster: &mut Cluster, cli: &RemoteCli<'_>) {
     let script = format!("touch {0}; while [ -e {0} ]; do sleep 0.05; done", flag.display());
     let mut command = cli.command(&["rolling-restart", "--nodes", "1", "--command", &script]);
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(20);
     while !flag.exists() {
-        assert!(
-            child.try_wait().unwrap().is_none() && Instant::now() < deadline,
-            "no restart was requested"
-        );
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        assert!(child.try_wait().unwrap().is_none(), "no restart was requested");
+        retry!(poller, "no restart was requested").await;
     }
     cluster.nodes[0].signal(Signal::TERM).unwrap();
     cluster.wait_for_exit(0).await;
@@ -215,12 +212,8 @@ async fn tunnels_lead_only_to_members_and_are_limited_in_number() {
     assert_eq!(greeting.data[3], 0x4);
 
     tunnels.pop();
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(20);
     while open(member.clone()).await.is_err() {
-        assert!(
-            Instant::now() < deadline,
-            "a closed tunnel still counts against the limit"
-        );
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        retry!(poller, "a closed tunnel still counts against the limit").await;
     }
 }

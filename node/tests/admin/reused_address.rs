@@ -1,18 +1,17 @@
 //! A new machine has the address of a dead member, in a cluster without TLS.
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, admin_json, auction, create_users, wait_for_readyz};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, SHARDS, admin_json, auction, create_users, wait_for_readyz};
 use serde_json::Value;
-use std::time::{Duration, Instant};
 
 async fn wait_for_status(cluster: &Cluster, is_wanted: impl Fn(&Value) -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(200);
     loop {
         let status = admin_json(&cluster.nodes[0], &["status"]);
         if is_wanted(&status) {
             return;
         }
-        assert!(Instant::now() < deadline, "{status:#}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        retry!(poller, "{status:#}").await;
     }
 }
 

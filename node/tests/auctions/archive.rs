@@ -1,5 +1,6 @@
 //! The archive: search and history on every node, after restarts, and with a shared Cassandra that hangs and crashes.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{
     Cluster, SECRET, SHARDS, TIMEOUT, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
@@ -12,11 +13,7 @@ use auction::{Id, Rights};
 use client::{Api, Session, Socket, SocketEvent, SocketOptions, wire::ChatMessage};
 use placement::shard_of;
 use serde_json::{Value, json};
-use std::{
-    collections::BTreeSet,
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, process::Command, time::Instant};
 use testkit::timing;
 
 /// Polls `/api/v1/{path}` until it lists exactly the auctions `wanted`, and returns the page.
@@ -27,7 +24,7 @@ pub(crate) async fn found(
     who: Option<&Session>,
     wanted: &[&str],
 ) -> Value {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let request = http::client().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));
         let request = match who {
@@ -46,11 +43,7 @@ pub(crate) async fn found(
         if ids == wanted {
             return page;
         }
-        assert!(
-            Instant::now() < deadline,
-            "{path} at {index}: {ids:?}, not {wanted:?}\n{page:#}"
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{path} at {index}: {ids:?}, not {wanted:?}\n{page:#}").await;
     }
 }
 
@@ -160,15 +153,14 @@ async fn search_works_on_every_node_and_after_restarts() {
 
 /// Polls `/api/v1/{path}` with `token` until the items satisfy `wanted`.
 async fn wait_for_items(cluster: &Cluster, index: usize, path: &str, token: &str, wanted: impl Fn(&[Value]) -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let request = http::client().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));
         let page: Value = request.bearer_auth(token).send().await.unwrap().json().await.unwrap();
         if page["items"].as_array().is_some_and(|items| wanted(items)) {
             return;
         }
-        assert!(Instant::now() < deadline, "{path} at {index}: {page:#}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{path} at {index}: {page:#}").await;
     }
 }
 
@@ -225,10 +217,9 @@ async fn wipe_last_message(cluster: &Cluster, archive: &Archive) {
         .wipe_chat_message("jar", position, message["at_ms"].as_u64())
         .await
         .unwrap();
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     while text_of(&last().await) == LAST_MESSAGE {
-        assert!(Instant::now() < deadline, "the message was not wiped");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "the message was not wiped").await;
     }
 }
 
@@ -290,7 +281,7 @@ pub(crate) async fn chat_and_audit_history_is_served_by_every_node(cluster: &Clu
 
 /// Waits until the archive holds at least `count` events of an auction, and checks for gaps and duplicates.
 async fn wait_for_archived(archive: &Archive, id: &str, count: u64) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     loop {
         let events = archive.events(id, 0, 10_000).await.unwrap_or_default();
         if events.len() as u64 >= count {
@@ -302,8 +293,7 @@ async fn wait_for_archived(archive: &Archive, id: &str, count: u64) {
             assert_eq!(seqs, (1..=events.len() as u64).collect::<Vec<_>>());
             return;
         }
-        assert!(Instant::now() < deadline, "{} of {count} events", events.len());
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "{} of {count} events", events.len()).await;
     }
 }
 
@@ -356,9 +346,9 @@ async fn bids_are_archived_once_and_only_after_the_close() {
     }
     // Each replica archives the closed auction's events and the live auction's opening event.
     let expected = 3 * (selling.auction(&pot).await.unwrap().seq + 1);
-    let deadline = Instant::now() + TIMEOUT;
-    while archived_events(&cluster).await < expected && Instant::now() < deadline {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+    let poller = Poller::every_ms(50);
+    while archived_events(&cluster).await < expected && !poller.is_expired() {
+        poller.pause().await;
     }
     assert_eq!(archived_events(&cluster).await, expected);
 }
@@ -392,13 +382,9 @@ async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
         cassandra.signal(stop_signal);
         let meanwhile = sell_after_bids(&selling, &bidding, stop_signal, 20).await;
         // The shard's leader reports the outage, and all nodes stay ready.
-        let deadline = Instant::now() + TIMEOUT;
+        let poller = Poller::every_ms(50);
         while !has_archive_warning(&cluster).await {
-            assert!(
-                Instant::now() < deadline,
-                "{stop_signal}: no node warns about the archive"
-            );
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            retry!(poller, "{stop_signal}: no node warns about the archive").await;
         }
         if resume_signal.is_empty() {
             cassandra.restart();
@@ -419,11 +405,10 @@ async fn the_archive_loses_nothing_when_cassandra_hangs_or_crashes() {
     chat_then_kill_all(&mut cluster, &bidders[0]).await;
     cassandra.restart();
     cluster.start_all().await;
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     let kept = async || archive.records("chat/jar", None, 9).await.unwrap_or_default();
     while !kept().await.iter().any(|note| note.body.contains(LAST_MESSAGE)) {
-        assert!(Instant::now() < deadline, "the last chat message was not archived");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "the last chat message was not archived").await;
     }
     wipe_last_message(&cluster, &archive).await;
     cluster.assert_no_panic();
@@ -439,10 +424,9 @@ async fn chat_then_kill_all(cluster: &mut Cluster, who: &Session) {
         let mut texts = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap());
         texts.any(|text| text.contains(LAST_MESSAGE))
     };
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(10);
     while !cluster.nodes.iter().any(written) {
-        assert!(Instant::now() < deadline, "the message is in no node's outbox");
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        retry!(poller, "the message is in no node's outbox").await;
     }
     cluster.kill(&[0, 1, 2]);
 }
@@ -516,18 +500,14 @@ async fn all_pages(node: &str, path: &str, token: &str) -> (Vec<String>, BTreeSe
 /// Waits until a node lists all `ids` except those on shards it reports missing. It must report none if and only if
 /// `is_caught_up`.
 async fn wait_for_listing(node: &str, path: &str, token: &str, ids: &[String], is_complete: bool) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let (found, missing) = all_pages(node, path, token).await;
         let is_known = |id: &&String| !missing.contains(&u64::from(shard_of(id, SHARDS).0));
         if missing.is_empty() == is_complete && found.iter().eq(ids.iter().filter(is_known)) {
             return;
         }
-        assert!(
-            Instant::now() < deadline,
-            "{path} at {node}: {found:?} without {missing:?}, of {ids:?}"
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{path} at {node}: {found:?} without {missing:?}, of {ids:?}").await;
     }
 }
 
@@ -584,7 +564,7 @@ pub(crate) async fn an_account_export_contains_orders_bids_and_chat(cluster: &Cl
     for (amount, key) in [(2_000, "k1"), (5_000, "k2")] {
         assert!(bidding.bid("jar", amount, key).await.unwrap().ok, "{amount}");
     }
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     let (node, token) = (&cluster.nodes[2].http, json!(dan.token));
     let all = loop {
         let (_, all) = call_api(node, "GET", "/api/v1/me/export", &token, json!({})).await;
@@ -592,8 +572,7 @@ pub(crate) async fn an_account_export_contains_orders_bids_and_chat(cluster: &Cl
         if ["orders", "said", "bids"].map(count) == [1, 1, 2] {
             break all;
         }
-        assert!(Instant::now() < deadline, "{all:#}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{all:#}").await;
     };
     let (order, line) = (&all["orders"][0], &all["said"][0]);
     assert_eq!((&order["auction"], &order["amount"]), (&json!("jar"), &json!(5_000)));

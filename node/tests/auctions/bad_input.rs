@@ -8,14 +8,16 @@
 //! Only the leader's clock decides whether a bid is late. So bidders keep bidding until they get `closed`, and each
 //! verdict is checked against its own timestamp.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http};
 use client::Api;
 use futures_util::{SinkExt as _, StreamExt as _};
 use router::auth::Tokens;
 use router::{Options, Secret};
+use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use testkit::timing;
 use tokio_tungstenite::tungstenite::Message;
 
@@ -59,10 +61,9 @@ pub(crate) async fn fixture(cluster: &Cluster) -> Fixture<'_> {
         .await
         .unwrap();
     assert!(verdict.ok, "{verdict:?}");
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     while !api.auction("over").await.unwrap().is_closed() {
-        assert!(Instant::now() < deadline, "the short auction does not close");
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        retry!(poller, "the short auction does not close").await;
     }
     let (kim, lee) = (bidders[0].token.clone(), bidders[1].token.clone());
     Fixture {
@@ -371,11 +372,6 @@ pub(crate) async fn a_websocket_is_closed_when_its_token_expires(fixture: &Fixtu
         "an idle socket must be closed too"
     );
     fixture.assert_unchanged_since(&before).await;
-}
-
-fn wall_ms() -> u64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    now.unwrap().as_millis() as u64
 }
 
 /// A bidder's token that expires in a few seconds, and its expiry time in Unix ms.

@@ -4,14 +4,14 @@
 //!   three nodes --GET export--> text --(unchanged, or one change)--> rushroom verify --> exit code, error code
 //! ```
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, auction, create_users};
 use client::{
     Api,
     wire::{NewAuction, Rush},
 };
 use serde_json::{Value, json};
 use std::process::Command;
-use std::time::{Duration, Instant};
 use testkit::timing;
 
 const YEAR_2100_MS: u64 = 4_102_444_800_000;
@@ -87,14 +87,13 @@ async fn exports(cluster: &Cluster) -> Exports {
 
 /// Waits for the local replica, which may apply the close later than the leader.
 async fn closed_export(api: &Api, id: &str) -> String {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let export = api.export(id, true).await.unwrap();
         if export.contains("\"ty\":\"close\"") {
             return export;
         }
-        assert!(Instant::now() < deadline, "auction {id} did not close");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "auction {id} did not close").await;
     }
 }
 

@@ -1,18 +1,16 @@
 //! The order flow on a real cluster: a declined payment, a second-chance offer, and payment and settlement after a node
 //! crash.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{
     Cluster, NO_CA_CERTIFICATES, SHARDS, TIMEOUT, admin_json, auction, browser::call_api, create_users, http,
     poll_json, run_admin,
 };
 use reqwest::StatusCode;
 use serde_json::{Value, json};
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::{Duration, Instant},
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
 };
 use tokio::sync::mpsc;
 
@@ -102,10 +100,9 @@ async fn assert_order_listed(node: &str, seller: &str, buyer: &str, who_declined
             response.json::<Value>().await.unwrap()["items"].clone(),
         )
     };
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     while sold(seller, "").await.1[0]["stage"] != "settled" || sold(buyer, "").await.1[0].is_null() {
-        assert!(Instant::now() < deadline, "{:#}", sold(seller, "").await.1);
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{:#}", sold(seller, "").await.1).await;
     }
     let (_, bought) = sold(buyer, "").await;
     assert_eq!(bought.as_array().map(Vec::len), Some(1), "{bought:#}");
@@ -230,14 +227,13 @@ async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
 
 /// Waits until `admin webhooks failed` lists this many events, and returns them.
 async fn wait_for_failed_webhooks(cluster: &Cluster, count: usize) -> Value {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(500);
     loop {
         let failed = admin_json(&cluster.nodes[0], &["webhooks", "failed"]);
         if failed["items"].as_array().unwrap().len() == count {
             return failed["items"].clone();
         }
-        assert!(Instant::now() < deadline, "{failed:#}");
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        retry!(poller, "{failed:#}").await;
     }
 }
 
@@ -288,7 +284,7 @@ pub(crate) async fn an_api_token_marks_an_order_paid_and_is_audited(cluster: &Cl
         (&json!("paid"), &Value::Null),
         "{order}"
     );
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let (_, audit) = call_api(node, "GET", "/api/v1/admin/audit", token, json!({})).await;
         let (_, purchases) = call_api(node, "GET", "/api/v1/me/purchases", &buyer, json!({})).await;
@@ -298,7 +294,6 @@ pub(crate) async fn an_api_token_marks_an_order_paid_and_is_audited(cluster: &Cl
         {
             break;
         }
-        assert!(Instant::now() < deadline, "{audit:#} {purchases:#}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{audit:#} {purchases:#}").await;
     }
 }

@@ -1,9 +1,9 @@
 //! What edges without a replica send to a shard's leader, and what they still receive after that leader fails.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, poll_json};
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, tungstenite::Message};
 
 /// The indexes of the two edge-only nodes.
@@ -78,14 +78,13 @@ async fn metric(cluster: &Cluster, index: usize, name: &str) -> u64 {
 
 /// The index of the node that leads `shard`.
 async fn leader(cluster: &Cluster, shard: u32) -> usize {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let overview = cluster.api(0).cluster().await.unwrap();
         if let Some(node) = overview.shards.iter().find(|s| s.id == shard).and_then(|s| s.leader) {
             return node as usize - 1;
         }
-        assert!(Instant::now() < deadline, "the shard has no leader");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "the shard has no leader").await;
     }
 }
 

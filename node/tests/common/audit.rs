@@ -1,8 +1,8 @@
 //! Writes and reads a test cluster's audit log.
 
-use super::{Node, SECRET, TIMEOUT, admin_json, http};
+use super::polling::{Poller, retry};
+use super::{Node, SECRET, admin_json, http};
 use serde_json::Value;
-use std::time::{Duration, Instant};
 
 /// The entries that [`take_audited_actions`] leaves.
 pub(crate) const AUDITED_ACTIONS: usize = 8;
@@ -26,10 +26,8 @@ pub(crate) async fn wait_for_audit_entries(node: &Node, who: &str, count: usize)
     };
     let (tokens, id) = (router::auth::Tokens::new(&options), auction::Id::parse("abe").unwrap());
     let (token, _) = tokens.mint(&id, "Abe", auction::Rights::AUDITOR).unwrap();
-    let (url, deadline) = (
-        format!("{}/api/v1/admin/audit?limit=100", node.http),
-        Instant::now() + TIMEOUT,
-    );
+    let url = format!("{}/api/v1/admin/audit?limit=100", node.http);
+    let poller = Poller::every_ms(100);
     loop {
         let response = http::client().get(&url).bearer_auth(&token).send().await;
         let page: Value = response.unwrap().json().await.unwrap();
@@ -38,10 +36,6 @@ pub(crate) async fn wait_for_audit_entries(node: &Node, who: &str, count: usize)
         if entries.len() >= count {
             return entries;
         }
-        assert!(
-            Instant::now() < deadline,
-            "fewer than {count} entries by {who}: {page:#}"
-        );
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "fewer than {count} entries by {who}: {page:#}").await;
     }
 }

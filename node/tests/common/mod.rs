@@ -9,6 +9,7 @@ pub(crate) mod certificates;
 pub(crate) mod http;
 pub(crate) mod oidc;
 pub(crate) mod photos;
+pub(crate) mod polling;
 pub(crate) mod s3;
 pub(crate) mod s3_proxy;
 #[path = "../../../.ci/services/service.rs"]
@@ -20,6 +21,7 @@ pub(crate) use local_cluster::Node;
 use client::media::{HttpSignaling, Publisher, PublisherOptions};
 use client::{Api, ApiOptions, Role, Session, wire::NewAuction};
 use local_cluster::{INITIAL_MEMBERS, Member, NodeConfig, PortBlock, Ports, Signal};
+use polling::{Poller, retry};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
@@ -66,16 +68,15 @@ fn owned(environment: &[(&str, &str)]) -> Vec<(String, String)> {
 
 /// Polls `condition` until it holds, and panics after `TIMEOUT`.
 pub(crate) async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     while !condition().await {
-        assert!(Instant::now() < deadline, "timed out waiting: {what}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "timed out waiting: {what}").await;
     }
 }
 
 /// Waits until the `/readyz` body mentions `what` (or, if `wanted` is false, no longer does). The node must stay ready.
 pub(crate) async fn wait_for_warning(node: &Node, what: &str, wanted: bool) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     loop {
         let ready = http::get(format!("{}/readyz", node.http)).await.unwrap();
         let (status, body) = (ready.status().as_u16(), ready.text().await.unwrap());
@@ -83,15 +84,14 @@ pub(crate) async fn wait_for_warning(node: &Node, what: &str, wanted: bool) {
         if body.contains(what) == wanted {
             return;
         }
-        assert!(Instant::now() < deadline, "{what}, {wanted}: {body}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "{what}, {wanted}: {body}").await;
     }
 }
 
 /// Waits until `/readyz` of `node` responds with `status` and a body that contains `text`.
 pub(crate) async fn wait_for_readyz(node: &Node, status: u16, text: &str) {
     let http = http::client();
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let (code, body) = match http.get(format!("{}/readyz", node.http)).send().await {
             Ok(response) => (response.status().as_u16(), response.text().await.unwrap()),
@@ -100,8 +100,7 @@ pub(crate) async fn wait_for_readyz(node: &Node, status: u16, text: &str) {
         if code == status && body.contains(text) {
             return;
         }
-        assert!(Instant::now() < deadline, "node {}: {code} {body}", node.id);
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "node {}: {code} {body}", node.id).await;
     }
 }
 
@@ -141,15 +140,14 @@ impl Cluster {
 
     /// Like `wait_for_preferred_leaders`, for the selected shards only.
     pub(crate) async fn wait_for_preferred_leaders_of(&self, is_selected: impl Fn(&Value) -> bool) {
-        let deadline = Instant::now() + TIMEOUT;
+        let poller = Poller::every_ms(200);
         loop {
             let mut shards = self.auction_shards();
             shards.retain(&is_selected);
             if shards.iter().all(|shard| shard["leader"] == shard["replicas"][0]) {
                 return;
             }
-            assert!(Instant::now() < deadline, "not the preferred leaders: {shards:?}");
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            retry!(poller, "not the preferred leaders: {shards:?}").await;
         }
     }
 
@@ -415,7 +413,7 @@ pub(crate) async fn poll_json(
     wanted: impl Fn(&Value) -> bool,
 ) -> serde_json::Value {
     let url = format!("{}/api/v1/auctions/{path}", cluster.nodes[index].http);
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     loop {
         // A restarting node may not be listening yet.
         let response = match http::get(&url).await {
@@ -425,8 +423,7 @@ pub(crate) async fn poll_json(
         if wanted(&response) {
             return response;
         }
-        assert!(Instant::now() < deadline, "{path}: {response:#}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "{path}: {response:#}").await;
     }
 }
 

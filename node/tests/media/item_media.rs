@@ -1,15 +1,13 @@
 //! Item media on a real cluster: resumable (tus) uploads across nodes, transcoding failover, direct uploads to S3,
 //! deletion and signed URLs.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, s3::S3, wait_for_warning};
 use client::Session;
 use object_store::{ObjectStoreExt as _, path::Path as ObjectPath};
 use reqwest::Response;
 use serde_json::{Value, json};
-use std::{
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::{process::Command, time::Instant};
 
 struct Seller<'a> {
     cluster: &'a Cluster,
@@ -73,7 +71,7 @@ impl Seller<'_> {
 
     /// Polls the auction's media list until it satisfies `wanted`.
     async fn gallery(&self, index: usize, wanted: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-        let deadline = Instant::now() + 2 * TIMEOUT;
+        let poller = Poller::every_ms(50).with_timeout(2 * TIMEOUT);
         loop {
             let request = http::client().get(self.url(index, "/api/v1/auctions/lot/goods"));
             let response = request.bearer_auth(&self.who.token).send().await;
@@ -85,8 +83,7 @@ impl Seller<'_> {
             if wanted(&items) {
                 return items;
             }
-            assert!(Instant::now() < deadline, "{page:#}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            retry!(poller, "{page:#}").await;
         }
     }
 }
@@ -298,10 +295,9 @@ async fn assert_deleted_everywhere(seller: &Seller<'_>, uploader: usize, photo: 
     let result = request.bearer_auth(&seller.who.token).send().await.unwrap();
     assert!(result.status().is_success(), "{result:?}");
     assert_eq!(result.text().await.unwrap(), left);
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     while status(&file).await != 404 {
-        assert!(Instant::now() < deadline, "the file is still served");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "the file is still served").await;
     }
 }
 

@@ -1,11 +1,11 @@
 //! Video through nodes that run one role each: a shard node, SFU-only nodes and an edge-only node.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SHARDS, TIMEOUT, admin_json, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, MediaClientError, Publisher, Signaling, Viewer, ViewerOptions};
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
@@ -162,7 +162,7 @@ impl VideoCluster {
     async fn capture_line(&self, session: &str) -> Value {
         let url = self.cluster.nodes[self.edge].http.replacen("http", "ws", 1) + "/ws";
         let (mut socket, _) = tokio_tungstenite::connect_async(url).await.unwrap();
-        let deadline = Instant::now() + TIMEOUT;
+        let poller = Poller::every_ms(100);
         loop {
             let request = json!({"t": "capture", "media": session}).to_string();
             socket.send(Message::text(request)).await.unwrap();
@@ -171,8 +171,7 @@ impl VideoCluster {
             if frame["line"].is_object() {
                 return frame["line"].clone();
             }
-            assert!(Instant::now() < deadline, "no capture mapping: {frame}");
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            retry!(poller, "no capture mapping: {frame}").await;
         }
     }
 }

@@ -2,13 +2,13 @@
 
 use super::reload::reload;
 use crate::common::photos::{add_photo, serves_photo};
+use crate::common::polling::{Poller, retry};
 use crate::common::s3_proxy::{Refusal, Refusal::*, S3Proxy};
-use crate::common::{Cluster, TIMEOUT, admin_json, auction, create_users, s3::S3, service::Service, wait_for_warning};
+use crate::common::{Cluster, admin_json, auction, create_users, s3::S3, service::Service, wait_for_warning};
 use futures_util::StreamExt as _;
 use object_store::{Error, PutMode};
 use rushroom_storage::{backup::BackupLocation, s3::S3Settings, wall_clock::wall_ms};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 fn backup_section(s3: &S3, proxy: &S3Proxy) -> String {
     let (bucket, endpoint, key, secret) = (s3.bucket(), &proxy.endpoint, s3.0.variable("S3_KEY"), s3.secret());
@@ -103,15 +103,15 @@ async fn doctor_sends_the_backups_requests_with_the_backups_key() {
 }
 
 async fn wait_until_backed_up(cluster: &Cluster) {
-    let (now_ms, deadline) = (wall_ms(), Instant::now() + TIMEOUT);
+    let now_ms = wall_ms();
+    let poller = Poller::every_ms(200);
     loop {
         let backup = admin_json(&cluster.nodes[0], &["status"])["backup"].take();
         let is_healthy = backup["error"].is_null() && backup["stale"] == false;
         if is_healthy && backup["restorable_until_ms"].as_u64() > Some(now_ms) {
             return;
         }
-        assert!(Instant::now() < deadline, "{backup:#}\n{}", cluster.logs());
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        retry!(poller, "{backup:#}\n{}", cluster.logs()).await;
     }
 }
 
@@ -151,10 +151,9 @@ async fn a_running_node_moves_its_backup_to_a_locked_bucket_of_another_provider(
     reload(&cluster).await;
     let after = sell("after").await;
     wait_for_warning(&cluster.nodes[0], "the backup of item media", false).await;
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(200);
     while !new_proxy.requests.lock().iter().any(|request| request == "!DELETE") {
-        assert!(Instant::now() < deadline, "retention has not tried to delete");
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        retry!(poller, "retention has not tried to delete").await;
     }
     wait_until_backed_up(&cluster).await;
     cluster.kill(&[0]);

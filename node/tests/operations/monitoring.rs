@@ -7,10 +7,10 @@
 //!
 //! `promtool` checks the rules' syntax and runs their unit tests (`.ci/stages lint`).
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, http};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, auction, create_users, http};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
@@ -157,7 +157,7 @@ async fn every_monitored_metric_is_exported() {
     bidding.bid("ops", 1_000, "b1").await.unwrap();
     let mut monitored = names(&expressions());
     monitored.retain(|name| !WITH_TLS.contains(&name.as_str()));
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(200);
     loop {
         let (mut exported, mut pages) = (BTreeSet::new(), Vec::new());
         for node in &cluster.nodes {
@@ -180,12 +180,8 @@ async fn every_monitored_metric_is_exported() {
             pages.iter().for_each(|page| assert_promtool_accepts(page));
             break;
         }
-        assert!(
-            Instant::now() < deadline,
-            "monitored, but exported by no node: {missing:?}"
-        );
         // The auction has not closed yet.
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        retry!(poller, "monitored, but exported by no node: {missing:?}").await;
     }
     cluster.assert_no_panic();
 }

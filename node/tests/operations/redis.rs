@@ -1,12 +1,10 @@
 //! State shared through Redis (chat history, viewer counts, rate limits), and the fallbacks while Redis is down.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, service::Service, wait_for_warning};
 use client::{Api, Session, Socket, SocketEvent, SocketEvents, SocketOptions};
 use serde_json::json;
-use std::{
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::{process::Command, time::Duration};
 use testkit::timing;
 
 async fn start(more: &str) -> (Cluster, tempfile::TempDir, Service) {
@@ -42,7 +40,7 @@ async fn wait_until<T>(notices: &mut SocketEvents, wanted: impl Fn(SocketEvent) 
 
 /// The index of the node that leads `shard`.
 async fn leader(api: &Api, shard: u32) -> usize {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let cluster = api.cluster().await;
         let led = cluster
@@ -51,8 +49,7 @@ async fn leader(api: &Api, shard: u32) -> usize {
         if let Some(node) = led {
             return node as usize - 1;
         }
-        assert!(Instant::now() < deadline, "the shard has no leader");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "the shard has no leader").await;
     }
 }
 
@@ -91,7 +88,7 @@ async fn count_until_limited(unpaced: usize, take: impl AsyncFn() -> bool) -> us
 
 /// Polls a Redis command until it returns at least `minimum`.
 async fn wait_for_redis_value(redis: &Service, command: [&str; 2], minimum: i64) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(20);
     loop {
         let result = Command::new("redis-cli")
             .args(["-u", redis.variable("REDIS")])
@@ -101,8 +98,7 @@ async fn wait_for_redis_value(redis: &Service, command: [&str; 2], minimum: i64)
         if result.trim().parse().is_ok_and(|number: i64| number >= minimum) {
             return;
         }
-        assert!(Instant::now() < deadline, "{command:?}: {result}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        retry!(poller, "{command:?}: {result}").await;
     }
 }
 
@@ -140,14 +136,13 @@ async fn chat_history_survives_failover_and_viewer_counts_are_summed() {
     wait_for_redis_value(&redis, ["zcard", "rushroom:{tea}:lines"], 3).await;
     cluster.kill(&[led]);
     let before = ["line 1", "line 2", "line 3"];
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let result = cluster.api(one).chat("tea").await.map(texts);
         if result.as_ref().is_ok_and(|result| *result == before) {
             break;
         }
-        assert!(Instant::now() < deadline, "{result:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{result:?}").await;
     }
     cluster.assert_no_panic();
 }
@@ -246,7 +241,7 @@ async fn redis_over_tls_requires_a_trusted_certificate() {
     drop(untrusting);
     // With the certificate in the trust store, the nodes connect.
     let cluster = Cluster::start_with(&settings, &[("SSL_CERT_FILE", cert)]).await;
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let result = Command::new("redis-cli")
             .args(["-u", redis.variable("REDIS"), "client", "list"])
@@ -256,8 +251,7 @@ async fn redis_over_tls_requires_a_trusted_certificate() {
         if String::from_utf8(result.stdout).unwrap().trim().lines().count() > 1 {
             break;
         }
-        assert!(Instant::now() < deadline, "no node is connected to Redis");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "no node is connected to Redis").await;
     }
     wait_for_warning(&cluster.nodes[0], "redis", false).await;
 }

@@ -1,15 +1,13 @@
 //! Each optional service hangs and then crashes during an auction. Bids succeed throughout, and nodes stay ready and
 //! warn about the service until it is back.
 
-use crate::common::{
-    Cluster, NO_ELECTIONS, Node, TIMEOUT, auction, create_users, http, oidc::Oidc, s3::S3, service::Service,
-};
-use std::time::{Duration, Instant};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, NO_ELECTIONS, Node, auction, create_users, http, oidc::Oidc, s3::S3, service::Service};
 
 /// Waits until some node's health endpoints mention `what` (or, if `wanted` is false, none does). All nodes must stay
 /// live and ready.
 async fn wait_for_health_text(cluster: &Cluster, what: &str, wanted: bool) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     loop {
         let mut bodies = String::new();
         let of = |node: &Node| ["healthz", "readyz"].map(|path| format!("{}/{path}", node.http));
@@ -22,8 +20,7 @@ async fn wait_for_health_text(cluster: &Cluster, what: &str, wanted: bool) {
         if bodies.contains(what) == wanted {
             return;
         }
-        assert!(Instant::now() < deadline, "{what}, {wanted}: {bodies}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "{what}, {wanted}: {bodies}").await;
     }
 }
 

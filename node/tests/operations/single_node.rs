@@ -1,7 +1,7 @@
 //! A single-node cluster.
 
-use crate::common::{Cluster, SHARDS, TIMEOUT, auction, create_users, http};
-use std::time::{Duration, Instant};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, SHARDS, auction, create_users, http};
 
 /// A quiesced shard with one replica sends no Raft message that would wake it. Its clock must still be reported as
 /// running once an auction starts.
@@ -12,7 +12,7 @@ async fn the_clock_advances_after_a_quiesced_shard_wakes() {
     let (seller, _) = create_users(&api, 0).await;
     let selling = api.with_token(&seller.token);
     selling.create(&auction("lamp", 600_000)).await.unwrap();
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     let all = format!(" {}", SHARDS + 1);
     loop {
         let metrics = http::get(format!("{}/metrics", cluster.nodes[0].http)).await.unwrap();
@@ -23,12 +23,10 @@ async fn the_clock_advances_after_a_quiesced_shard_wakes() {
         if quiesced.is_some_and(|line| line.ends_with(&all)) {
             break;
         }
-        assert!(Instant::now() < deadline, "the shards did not quiesce: {quiesced:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "the shards did not quiesce: {quiesced:?}").await;
     }
     selling.start("lamp").await.unwrap();
     while api.auction("lamp").await.unwrap().now < Some(2_000) {
-        assert!(Instant::now() < deadline, "the reported clock does not advance");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "the reported clock does not advance").await;
     }
 }

@@ -1,12 +1,12 @@
 //! A node serves and exits whatever the reader of its stdout and stderr does.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SHARDS, TIMEOUT, http, wait_for_readyz};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, ExitStatus};
-use std::time::{Duration, Instant};
 
 /// A node whose output goes to a socket, as with journald.
 struct Process(Child);
@@ -25,13 +25,12 @@ impl Process {
     }
 
     async fn exit_status(&mut self) -> ExitStatus {
-        let deadline = Instant::now() + TIMEOUT;
+        let poller = Poller::every_ms(20);
         loop {
             if let Some(status) = self.0.try_wait().unwrap() {
                 return status;
             }
-            assert!(Instant::now() < deadline, "the node does not exit");
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            retry!(poller, "the node does not exit").await;
         }
     }
 }
@@ -66,7 +65,8 @@ async fn wait_until_ready(cluster: &Cluster) {
 
 /// Sends SIGHUP, which makes the node log, until it reports dropped lines.
 async fn log_until_lines_are_dropped(cluster: &Cluster, node: &Process) {
-    let (url, deadline) = (format!("{}/metrics", cluster.nodes[0].http), Instant::now() + TIMEOUT);
+    let url = format!("{}/metrics", cluster.nodes[0].http);
+    let poller = Poller::every_ms(50);
     loop {
         let page = http::get(&url).await.unwrap().text().await.unwrap();
         let mut samples = page.lines();
@@ -74,9 +74,9 @@ async fn log_until_lines_are_dropped(cluster: &Cluster, node: &Process) {
         if dropped.unwrap() != "0" {
             return;
         }
-        assert!(Instant::now() < deadline, "no line was dropped");
+        assert!(!poller.is_expired(), "no line was dropped");
         node.signal(Signal::HUP);
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        poller.pause().await;
     }
 }
 

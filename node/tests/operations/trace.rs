@@ -4,6 +4,7 @@
 //! `RUSHROOM_TEST_OTLP_GRPC` and `RUSHROOM_TEST_OTLP_QUERY` select a running `.ci/services/otel`. Without them the test
 //! starts its own, which requires `.ci/services/otel install`.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, Viewer, ViewerOptions};
 use serde_json::Value;
@@ -274,7 +275,7 @@ async fn ancestor(collector: &Collector, id: &str) -> Value {
 /// An auction id whose shard is not led by node 1.
 async fn led_elsewhere(cluster: &Cluster) -> String {
     let me = cluster.nodes[0].id;
-    let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let known = cluster.api(0).pinned(0).cluster().await.unwrap();
         for n in 0..64 {
@@ -285,7 +286,6 @@ async fn led_elsewhere(cluster: &Cluster) -> String {
                 return id;
             }
         }
-        assert!(std::time::Instant::now() < deadline, "node {me} leads everything");
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        retry!(poller, "node {me} leads everything").await;
     }
 }

@@ -1,11 +1,11 @@
 //! Requests for media sessions and recordings that arrive at a node other than their owner.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, NO_ELECTIONS, TIMEOUT, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, MediaClientError, Publisher, Signaling, Viewer, ViewerOptions};
 use reqwest::Client;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// Signalling that reports the URL of each session.
@@ -70,10 +70,9 @@ pub(super) async fn assert_session_works_through(bases: [&str; 3]) {
         assert_eq!(stale_patch(&http, &format!("{url}x")).await, 404, "{url}");
     }
     assert_eq!(http.delete(&urls[2]).send().await.unwrap().status(), 200);
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     while stale_patch(&http, &urls[0]).await != 404 {
-        assert!(Instant::now() < deadline, "the session did not end");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "the session did not end").await;
     }
     viewer.stop().await;
 }

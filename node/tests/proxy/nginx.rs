@@ -1,13 +1,13 @@
 //! Three nodes behind a real nginx: round robin, no session affinity, and the default 1 MB limit on request bodies.
 
 use super::forwarding::{assert_file_served_through, assert_session_works_through, finish_recording, go_live};
-use crate::common::{Cluster, NO_ELECTIONS, PORT_RANGE, TIMEOUT, auction, http};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, NO_ELECTIONS, PORT_RANGE, auction, http};
 use local_cluster::PortBlock;
 use reqwest::RequestBuilder;
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Child, Command};
-use std::time::{Duration, Instant};
 
 const CHUNK_BYTES: usize = 512 << 10;
 
@@ -62,11 +62,10 @@ impl Nginx {
         let mut command = Command::new(program.unwrap_or("nginx"));
         command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(dir);
         let mut nginx = Nginx(command.spawn().expect("install nginx-light"));
-        let deadline = Instant::now() + TIMEOUT;
+        let poller = Poller::every_ms(50);
         while tokio::net::TcpStream::connect(address).await.is_err() {
             assert_eq!(nginx.0.try_wait().unwrap(), None, "nginx exited");
-            assert!(Instant::now() < deadline, "nginx does not listen");
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            retry!(poller, "nginx does not listen").await;
         }
         nginx
     }

@@ -1,6 +1,7 @@
 //! `rushroom admin backup` and `restore` against a live cluster and a real S3 server, including the detection of
 //! tampered objects.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{ClockSample, Cluster, SHARDS, assert_clock_continuous, auction, create_users, s3::S3, sample_bid};
 use object_store::ObjectStoreExt as _;
 use std::{path::Path, process::Command};
@@ -139,7 +140,7 @@ fn status(s3: &S3, node: &str) -> serde_json::Value {
 
 /// Waits until the shard has three replicas again, and checks that the restore was audited.
 async fn wait_for_three_replicas(s3: &S3, node: &str, shard: u32) {
-    let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+    let poller = Poller::every_ms(100);
     loop {
         let now = status(s3, node);
         let shards = now["shards"].as_array().unwrap();
@@ -149,8 +150,7 @@ async fn wait_for_three_replicas(s3: &S3, node: &str, shard: u32) {
             assert!(audit.contains(&format!("shard {shard}: closed")), "{audit}");
             break;
         }
-        assert!(std::time::Instant::now() < deadline, "no three replicas: {ours}");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        retry!(poller, "no three replicas: {ours}").await;
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, http, run_admin};
 use serde_json::json;
 use std::io::{PipeReader, Write as _};
@@ -76,12 +77,11 @@ async fn assert_photos_are_on_every_node(cluster: &Cluster, token: &str, photos:
         .unwrap()
         .error_for_status()
         .unwrap();
-    let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+    let poller = Poller::every_ms(100);
     for node in &cluster.nodes {
         let file = node.home.join(photos[0].replace("/item-media", "data/items/items"));
         while file.exists() || serves_photo(node, &photos[0]).await {
-            assert!(std::time::Instant::now() < deadline, "node {} keeps its copy", node.id);
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            retry!(poller, "node {} keeps its copy", node.id).await;
         }
     }
 }
@@ -100,10 +100,9 @@ impl StalledBackup {
         let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
         command.args(["admin", "--node", &node.grpc, "backup", "--all", "--to", &url(dir)]);
         let process = command.stdout(writer).spawn().unwrap();
-        let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+        let poller = Poller::every_ms(20);
         while !dir.join("shard-0000").exists() {
-            assert!(std::time::Instant::now() < deadline, "the backup has not begun");
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+            retry!(poller, "the backup has not begun").await;
         }
         StalledBackup { process, stdout }
     }
@@ -128,13 +127,10 @@ async fn trade_and_restart_a_node(cluster: &mut Cluster, seller: &str, lots: &[(
     cluster.kill(&[2]);
     cluster.start_all().await;
     // The transfer is refused until the node has caught up.
-    let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+    let poller = Poller::every_ms(200);
     while let (1.., _, stderr) = run_admin(&cluster.nodes[0], &["shard", "transfer-leader", "1", "--to", "3"]) {
-        assert!(
-            stderr.contains("[not_now]") && std::time::Instant::now() < deadline,
-            "{stderr}"
-        );
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        assert!(stderr.contains("[not_now]"), "{stderr}");
+        retry!(poller, "{stderr}").await;
     }
 }
 
@@ -230,10 +226,9 @@ async fn a_restore_brings_back_the_region_policy() {
     let at_ms = admin_json(node, &["backup", "--all", "--to", &manual])["at_ms"]
         .as_u64()
         .unwrap();
-    let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+    let poller = Poller::every_ms(100);
     while admin_json(node, &["status"])["backup"]["restorable_until_ms"].as_u64() < Some(at_ms) {
-        assert!(std::time::Instant::now() < deadline, "the backup does not advance");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        retry!(poller, "the backup does not advance").await;
     }
     drop(source);
     for from in [&manual, &continuous] {

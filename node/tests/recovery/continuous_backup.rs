@@ -1,16 +1,14 @@
 //! Continuous backup of real nodes to a directory, and `restore --all` from it into a new cluster.
 
 use crate::auctions::archive::found;
-use crate::common::{Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, run_admin};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, run_admin};
 use age::secrecy::ExposeSecret as _;
 use client::Session;
+use rushroom_storage::wall_clock::wall_ms;
 use serde_json::Value;
 use std::path::Path;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
-}
+use std::time::{Duration, UNIX_EPOCH};
 
 fn rfc3339(ms: u64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms)).to_string()
@@ -19,14 +17,15 @@ fn rfc3339(ms: u64) -> String {
 /// A moment that no earlier request is after, and no later one before, although the nodes' clocks may differ slightly.
 async fn quiet_moment() -> u64 {
     tokio::time::sleep(Duration::from_millis(200)).await;
-    let at_ms = now_ms();
+    let at_ms = wall_ms();
     tokio::time::sleep(Duration::from_millis(200)).await;
     at_ms
 }
 
 /// Waits until `backup list` shows a window that reaches the present. Returns that cluster's entry.
 async fn wait_until_backed_up(node: &Node, url: &str) -> Value {
-    let (wanted_ms, deadline) = (quiet_moment().await, Instant::now() + TIMEOUT);
+    let wanted_ms = quiet_moment().await;
+    let poller = Poller::every_ms(200);
     loop {
         let listed = admin_json(node, &["backup", "list", url]);
         let latest = listed["continuous"]
@@ -41,8 +40,7 @@ async fn wait_until_backed_up(node: &Node, url: &str) -> Value {
         if until_ms >= Some(wanted_ms) {
             return latest;
         }
-        assert!(Instant::now() < deadline, "{listed:#}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        retry!(poller, "{listed:#}").await;
     }
 }
 

@@ -10,12 +10,13 @@
 
 #![cfg(target_os = "linux")]
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, wait_for_readyz, wait_until};
 use client::{Api, wire::NewAuction};
 use serde_json::Value;
 use std::{
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 /// Demo mode makes `/api/v1/cluster`, which reports the leaders, public.
@@ -312,15 +313,14 @@ async fn a_node_restarts_on_a_full_disk() {
     cluster.spawn(2);
     wait_for_readyz(&cluster.nodes[2], 503, "its reserve in use").await;
     // Its replicas need both peers until they have leaders again.
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let response = http::get(format!("{}/readyz", cluster.nodes[2].http)).await.unwrap();
         let body = response.text().await.unwrap();
         if !body.contains("has no leader") {
             break;
         }
-        assert!(Instant::now() < deadline, "{body}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{body}").await;
     }
     // The bid commits only if the node with the full disk acknowledges it.
     cluster.kill(&[1]);

@@ -4,11 +4,12 @@ use crate::common::browser::call_api;
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
 use crate::common::{Cluster, Node, admin_json, auction, create_users, http, poll_json, run_admin, wait_until};
 use client::wire::NewAuction;
+use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 pub(super) const WEBHOOK_SECRET: &str = "whsec_Y29weS1vZi1hLXJ1bm5pbmctY2x1c3Rlci0wMTIzNDU=";
 
@@ -26,10 +27,6 @@ impl Tripwire {
     fn was_contacted(&self) -> bool {
         self.0.accept().is_ok()
     }
-}
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
 }
 
 fn files(path: &Path) -> BTreeSet<PathBuf> {
@@ -155,7 +152,7 @@ async fn a_drill_reaches_nothing_outside_until_it_is_promoted() {
     selling.create(&buy_now("lamp")).await.unwrap();
     selling.start("lamp").await.unwrap();
     let photo = add_photo(&source, 0, &seller.token, "lamp").await;
-    let wanted_ms = Some(now_ms());
+    let wanted_ms = Some(wall_ms());
     let until_ms = || admin_json(&source.nodes[0], &["status"])["backup"]["restorable_until_ms"].as_u64();
     wait_until("the backup", async || until_ms() >= wanted_ms).await;
 
@@ -220,7 +217,7 @@ async fn a_pause_holds_jobs_and_scheduled_starts_until_the_operator_resumes() {
         let path = format!("/api/v1/shows/{}/{action}", show["id"].as_str().unwrap());
         assert_eq!(call_api(http, "POST", &path, token, body).await.0, 200);
     }
-    let start_ms = now_ms() + testkit::timing::window_ms(5_000);
+    let start_ms = wall_ms() + testkit::timing::window_ms(5_000);
     selling.schedule("scheduled", start_ms).await.unwrap();
     admin_json(&source.nodes[0], &["backup", "--all", "--to", url]);
     drop(source);
@@ -237,7 +234,7 @@ async fn a_pause_holds_jobs_and_scheduled_starts_until_the_operator_resumes() {
     api.with_token(&seller.token).resume("live").await.unwrap();
     let verdict = api.with_token(&bidders[0].token).bid("live", 2_000, "win").await;
     assert!(verdict.unwrap().ok);
-    tokio::time::sleep(Duration::from_millis(start_ms.saturating_sub(now_ms()) + 1_500)).await;
+    tokio::time::sleep(Duration::from_millis(start_ms.saturating_sub(wall_ms()) + 1_500)).await;
     poll_json(&restored, 0, "scheduled", |lot| lot["phase"] == "scheduled").await;
     assert!(!hook.was_contacted() && !has_run_a_shows_job(node).await);
 

@@ -1,16 +1,14 @@
 //! Continuous backup of real nodes through a disk rollback, a clock step and restarts.
 
-use crate::common::{Cluster, Node, TIMEOUT, admin_json, auction, create_users, run_admin, wait_for_warning};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, Node, admin_json, auction, create_users, run_admin, wait_for_warning};
 use client::{Session, wire::NewAuction};
+use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
 use std::path::Path;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 const HOUR_MS: u64 = 3_600_000;
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
-}
 
 /// The URL and the nodes' config.
 pub(super) fn backup_in(dir: &Path) -> (String, String) {
@@ -22,7 +20,8 @@ pub(super) fn backup_in(dir: &Path) -> (String, String) {
 /// Waits until the status is healthy, with a window that ends just after the present on a clock that is this far ahead.
 /// Returns the history.
 pub(super) async fn wait_until_backed_up(node: &Node, ahead_ms: u64) -> String {
-    let (wanted_ms, deadline) = (now_ms() + ahead_ms + 200, Instant::now() + TIMEOUT);
+    let wanted_ms = wall_ms() + ahead_ms + 200;
+    let poller = Poller::every_ms(200);
     loop {
         let backup = admin_json(node, &["status"])["backup"].take();
         let until_ms = backup["restorable_until_ms"].as_u64().unwrap_or(0);
@@ -30,8 +29,7 @@ pub(super) async fn wait_until_backed_up(node: &Node, ahead_ms: u64) -> String {
         {
             return backup["cluster"].as_str().unwrap().to_owned();
         }
-        assert!(Instant::now() < deadline, "{backup:#}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        retry!(poller, "{backup:#}").await;
     }
 }
 

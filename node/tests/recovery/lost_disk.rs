@@ -3,14 +3,12 @@
 mod bad_sector;
 
 use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
-use crate::common::{
-    Cluster, Node, SHARDS, TIMEOUT, admin_json, auction, create_users, http, wait_for_readyz, wait_until,
-};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, http, wait_for_readyz, wait_until};
 use client::{Api, Session};
 use local_cluster::Signal;
 use std::os::unix::fs::FileExt as _;
 use std::process::{Command, Output};
-use std::time::{Duration, Instant};
 
 /// One live auction on each of three shards, and the bids that were acknowledged in each.
 struct Bidding {
@@ -70,7 +68,7 @@ fn wipe(node: &Node) {
 
 /// Waits until `/readyz` fails for this reason. It must not succeed before that.
 async fn assert_stays_unready(node: &Node, reason: &str) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         if let Ok(response) = http::get(format!("{}/readyz", node.http)).await {
             let (ready, body) = (response.status().is_success(), response.text().await.unwrap());
@@ -79,22 +77,20 @@ async fn assert_stays_unready(node: &Node, reason: &str) {
                 return;
             }
         }
-        assert!(Instant::now() < deadline, "node {} never reports {reason:?}", node.id);
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "node {} never reports {reason:?}", node.id).await;
     }
 }
 
 /// Waits until the node has taken over all its replicas, and nothing moves any more.
 async fn wait_until_rebuilt(cluster: &mut Cluster) {
     cluster.start_all().await;
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     loop {
         let status = admin_json(&cluster.nodes[0], &["status"]);
         if status["moves"].as_array().unwrap().is_empty() {
             return;
         }
-        assert!(Instant::now() < deadline, "the rebuild does not finish: {status:#}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "the rebuild does not finish: {status:#}").await;
     }
 }
 
@@ -316,13 +312,12 @@ async fn an_auction_that_is_corrupt_on_its_leader_is_exported_through_every_node
     let file = std::fs::File::options().write(true).open(&path).unwrap();
     file.write_all_at(&[LOT.as_bytes()[0] ^ 1], at).unwrap();
 
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(200);
     while path.exists() {
         for index in 0..3 {
             assert_eq!(export(index).await, intact);
         }
-        assert!(Instant::now() < deadline, "the corrupt file is not replaced");
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        retry!(poller, "the corrupt file is not replaced").await;
     }
     assert!(leader.read_log().contains("[cold_damaged]"));
     cluster.assert_no_panic();

@@ -8,7 +8,8 @@
 //! An edge extrapolates the time it displays, so a time displayed before the kill is not checked. One displayed after
 //! the restart must have reached the last acknowledged timestamp.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users};
+use crate::common::polling::{Poller, retry};
+use crate::common::{Cluster, auction, create_users};
 use client::wire::{Auction, Verdict};
 use client::{Api, Session};
 use std::time::{Duration, Instant};
@@ -24,14 +25,13 @@ const BIDS: usize = 12;
 
 /// Polls an auction until the edge reports the shard clock with it.
 async fn with_clock(api: &Api, id: &str) -> Auction {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(20);
     loop {
         let auction = api.auction(id).await.unwrap();
         if auction.now.is_some() {
             return auction;
         }
-        assert!(Instant::now() < deadline, "no clock of {id}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        retry!(poller, "no clock of {id}").await;
     }
 }
 

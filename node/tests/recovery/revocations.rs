@@ -1,14 +1,15 @@
 //! A restore to an earlier backup keeps the erasures, bans and revoked tokens of a later one, and can pause auctions.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{
-    Cluster, TIMEOUT, admin_json, auction,
+    Cluster, admin_json, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
     oidc::Oidc,
     poll_json, run_admin,
 };
 use serde_json::{Value, json};
 use std::path::Path;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 const DIRECTORY: &str = "/api/v1/admin/users?q=alice";
 
@@ -35,14 +36,13 @@ fn has_address(path: &Path) -> bool {
 
 /// Polls until the response no longer contains `text`.
 async fn wait_until_gone(node: &str, path: &str, token: &Value, text: &str) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     loop {
         let (status, body) = call_api(node, "GET", path, token, json!({})).await;
         if status == 200 && !body.to_string().contains(text) {
             return;
         }
-        assert!(Instant::now() < deadline, "{path}: {status} {body:#}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "{path}: {status} {body:#}").await;
     }
 }
 

@@ -1,13 +1,12 @@
 //! Unsafe recovery after two of three nodes are lost with their disks. The survivor recovers the meta shard and the
 //! auction shards, bidding continues, and new nodes replace the lost ones.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{
-    Cluster, SHARDS, TIMEOUT, admin_json, assert_clock_continuous, auction, create_users, poll_json, sample_bid,
-    wait_until,
+    Cluster, SHARDS, admin_json, assert_clock_continuous, auction, create_users, poll_json, sample_bid, wait_until,
 };
 use serde_json::Value;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 /// Runs `rushroom admin`. Returns the exit code and the combined output.
 fn admin(node: &str, args: &[&str]) -> (i32, String) {
@@ -137,10 +136,9 @@ async fn unsafe_recovery_restores_shards_from_one_survivor() {
     // The refused attempts did not affect the shard.
     before.push(sample_bid(&bob, "kept", 1_100, "b2").await);
     // A quorum has the bid, but the future survivor may still lag.
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(20);
     while !api.pinned(2).export("kept", true).await.unwrap().contains("\"b2\"") {
-        assert!(Instant::now() < deadline, "node 3 did not receive the last bid");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        retry!(poller, "node 3 did not receive the last bid").await;
     }
 
     cluster.kill(&[0, 1]);

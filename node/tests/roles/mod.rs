@@ -5,10 +5,10 @@ mod failover;
 mod features;
 mod readiness;
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, Node, SECRET, TIMEOUT, admin_json, http};
 use client::{Api, ApiOptions, Socket, SocketEvent, SocketEvents, SocketOptions};
 use serde_json::Value;
-use std::time::{Duration, Instant};
 
 /// The indexes of the stateless nodes in `Cluster::nodes`. Their ids are above the limit of 256 shard nodes.
 const EDGE: usize = 3;
@@ -66,14 +66,13 @@ async fn wait_for_event(events: &mut SocketEvents, is_wanted: impl Fn(&SocketEve
 
 /// Polls until `fetch` returns a value that satisfies `is_wanted`.
 async fn poll(mut fetch: impl AsyncFnMut() -> Value, is_wanted: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(100);
     loop {
         let value = fetch().await;
         if is_wanted(&value) {
             return value;
         }
-        assert!(Instant::now() < deadline, "{value:#}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        retry!(poller, "{value:#}").await;
     }
 }
 

@@ -1,7 +1,8 @@
 //! Role changes against a real node and identity provider. `router/tests/access` has the rule of every operation.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{
-    Cluster, SECRET, TIMEOUT, auction,
+    Cluster, SECRET, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
     create_users, http,
     oidc::Oidc,
@@ -10,7 +11,6 @@ use crate::common::{
 use auction::{Id, Rights};
 use router::auth::Tokens;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 
 /// A token issuer with the cluster's secret.
 fn tokens() -> Tokens {
@@ -108,10 +108,9 @@ async fn a_demotion_or_a_ban_disconnects_a_publisher() {
 
         let account = format!("/api/v1/admin/users/{}", seller["user"]["id"].as_str().unwrap());
         assert_eq!(call_api(node, "PUT", &account, &operator, change).await.0, 200);
-        let deadline = Instant::now() + TIMEOUT;
+        let poller = Poller::every_ms(50);
         while has_publisher().await {
-            assert!(Instant::now() < deadline, "{name} is still publishing");
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            retry!(poller, "{name} is still publishing").await;
         }
         publisher.stop().await;
     }

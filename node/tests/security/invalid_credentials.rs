@@ -20,11 +20,9 @@ use crate::common::{
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use ring::{digest, hmac};
 use router::Secret;
+use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
-use std::{
-    convert::identity,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::convert::identity;
 
 /// One sign-in scenario. In query changes, `name=value` sets a parameter and a bare `name` removes it.
 #[derive(Debug)]
@@ -260,8 +258,7 @@ fn altered(url: &str, changes: &str) -> String {
 
 /// The time `minutes` ago, in Unix ms.
 fn ago(minutes: u64) -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    now.as_millis() as u64 - minutes * 60_000
+    wall_ms() - minutes * 60_000
 }
 
 /// The HMAC of `text` for one purpose, derived from the cluster secret as in `router_auth::signer`.

@@ -1,7 +1,8 @@
 //! Sign-in with a real OpenID Connect provider: sessions, account management, linked identities, bans and key rotation.
 
+use crate::common::polling::{Poller, retry};
 use crate::common::{
-    Cluster, SECRET, TIMEOUT, auction,
+    Cluster, SECRET, auction,
     browser::{Browser, call_api, link_proof, link_ticket, me, post, refresh, refresh_token_of, whip_offer},
     create_users, http,
     oidc::Oidc,
@@ -14,7 +15,7 @@ use router::Secret;
 use serde_json::{Value, json};
 use std::{
     sync::{Arc, Mutex},
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tokio::task::JoinSet;
 
@@ -203,7 +204,7 @@ async fn a_user_renames_exports_and_deletes_their_account() {
 
 /// Waits for an auction's archived chat, and returns the author and text of the latest message.
 async fn last_chat_message(node: &str, auction: &str) -> (String, String) {
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let url = format!("{node}/api/v1/auctions/{auction}/chat/history");
         let page: Value = http::client().get(url).send().await.unwrap().json().await.unwrap();
@@ -211,8 +212,7 @@ async fn last_chat_message(node: &str, auction: &str) -> (String, String) {
             let word = |field: &str| line[field].as_str().unwrap().to_owned();
             return (word("name"), word("text"));
         }
-        assert!(Instant::now() < deadline, "{page:#}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{page:#}").await;
     }
 }
 
@@ -292,11 +292,10 @@ pub(crate) async fn signing_out_everywhere_revokes_tokens_on_every_node(cluster:
         401,
         "revoked at once on the same node"
     );
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     for node in &nodes[1..] {
         while me(node, &bob["token"]).await.0 != 401 {
-            assert!(Instant::now() < deadline, "{node} still accepts the token");
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            retry!(poller, "{node} still accepts the token").await;
         }
     }
 }
@@ -413,10 +412,10 @@ async fn secret_rotation_under_load_refuses_no_token() {
             let fresh = post(node, "/api/v1/auth/guest", &json!({})).await.1;
             assert!(is_signed(old, &keys) && is_signed(fresh["token"].as_str().unwrap(), &keys));
             // Before the next change, wait for 4 users to make 3 requests on each of 3 nodes.
-            let (made, deadline) = (calls.lock().unwrap().len(), Instant::now() + TIMEOUT);
+            let made = calls.lock().unwrap().len();
+            let poller = Poller::every_ms(10);
             while calls.lock().unwrap().len() < made + 36 {
-                assert!(Instant::now() < deadline, "the users stopped making requests");
-                tokio::time::sleep(Duration::from_millis(10)).await;
+                retry!(poller, "the users stopped making requests").await;
             }
         }
         now = then;
@@ -470,7 +469,7 @@ async fn wait_for_jwks(node: &str, secrets: &[&str]) -> Vec<Value> {
         BASE64.encode(pair.public_key())
     };
     let wanted: Vec<String> = secrets.iter().map(public).collect();
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let url = format!("{node}/.well-known/jwks.json");
         let reply: Value = http::client().get(url).send().await.unwrap().json().await.unwrap();
@@ -478,8 +477,7 @@ async fn wait_for_jwks(node: &str, secrets: &[&str]) -> Vec<Value> {
         if keys.iter().map(|key| &key["x"]).eq(&wanted) {
             return keys.clone();
         }
-        assert!(Instant::now() < deadline, "{node}: {reply:#} instead of {wanted:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{node}: {reply:#} instead of {wanted:?}").await;
     }
 }
 
@@ -541,7 +539,7 @@ async fn wait_for_search(api: &Api, text: &str, wanted: &[&str]) {
         limit: Some(1),
         ..Search::default()
     };
-    let deadline = Instant::now() + TIMEOUT;
+    let poller = Poller::every_ms(50);
     loop {
         let (mut found, mut cursor) = (Vec::new(), None::<String>);
         loop {
@@ -555,7 +553,6 @@ async fn wait_for_search(api: &Api, text: &str, wanted: &[&str]) {
         if found == wanted {
             return;
         }
-        assert!(Instant::now() < deadline, "{found:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        retry!(poller, "{found:?}").await;
     }
 }

@@ -11,12 +11,13 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use marketplace::account::{AccountOp, PushSubscription, Relations};
 use reqwest::Method;
 use router::Options;
+use router_core::util::time::wall_ms;
 use router_testkit::{
     fake::accounts::sign_in,
     harness::{TestEdge, TestUser, options},
 };
 use serde_json::{Value, json};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use testkit::timing;
 use tokio::{net::TcpListener, sync::mpsc, time::timeout};
 use web_push_native::{
@@ -109,8 +110,7 @@ async fn setup() -> (TestEdge, Browser) {
 /// An auction that begins in a minute.
 async fn begins_soon(kit: &TestEdge, seller: &TestUser) {
     kit.draft(seller, "tea").await;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    let body = json!({"start_at_ms": now.as_millis() as u64 + 60_000});
+    let body = json!({"start_at_ms": wall_ms() + 60_000});
     let path = "/api/v1/auctions/tea/schedule";
     let (status, response) = kit.call(Method::POST, path, Some(seller), body).await;
     assert_eq!(status, 200, "{response}");

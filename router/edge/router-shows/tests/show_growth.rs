@@ -5,19 +5,16 @@ use auction::{Action, Currency, Definition, Id, Terms};
 use commerce::ids::{ShowId, base32};
 use futures_util::future::join_all;
 use reqwest::Method;
+use router_core::util::time::wall_ms;
 use router_testkit::{
     fake::Fake,
     harness::{TestEdge, options, send_json, wait_for_records},
 };
 use serde_json::{Value, json};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::time;
 
 const NEXT_CENTURY_MS: u64 = 9_000_000_000_000;
-
-fn now_ms() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap().as_millis() as u64
-}
 
 fn put_show(fake: &Fake, id: &str, seller: &str, start_at_ms: u64, lots: &[Value]) {
     let show = json!({
@@ -84,7 +81,7 @@ async fn timers_unlist_an_overdue_show_and_end_an_abandoned_one() {
     let hour_ms = 3_600_000;
     for fake in [Fake::at_version_5(), Fake::new()] {
         fake.run_jobs();
-        schedule_show(&fake, 1, now_ms());
+        schedule_show(&fake, 1, wall_ms());
         let kit = TestEdge::over(fake.clone(), options(), |ports| ports).await;
         fake.finish_jobs().await;
         wait_for_records(&kit, "show_listing", 1).await;

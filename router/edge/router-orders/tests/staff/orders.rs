@@ -2,20 +2,16 @@
 
 use auction::Rights;
 use reqwest::Method;
+use router_core::util::time::wall_ms;
 use router_testkit::{
     harness::TestUser,
     shop::{STREET, Shop},
     staff::audit_log,
 };
 use serde_json::{Value, json};
-use std::time::UNIX_EPOCH;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
-
-fn now_ms() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap().as_millis() as u64
-}
 
 pub(super) async fn pay(shop: &Shop, lot: &str, buyer: &TestUser) {
     shop.check_out(lot, buyer).await;
@@ -40,7 +36,7 @@ pub(super) async fn search(shop: &Shop, who: &TestUser, query: &str) -> Vec<Stri
 async fn the_report_counts_payments_and_refunds_on_their_own_days() {
     let shop = Shop::at_version(7).await;
     let (ann, auditor) = (&shop.edge.member("ann"), &shop.staff(Rights::AUDITOR));
-    let from_ms = now_ms() - 2 * HOUR_MS;
+    let from_ms = wall_ms() - 2 * HOUR_MS;
     for lot in ["jar", "cup"] {
         shop.sell(lot, ann).await;
         pay(&shop, lot, ann).await;
@@ -99,7 +95,7 @@ async fn the_report_covers_every_page_of_every_shard_and_keeps_currencies_apart(
 /// Sells `jar` to Ann, who gets it shipped, and a day later `cup` to Bob. Returns a time between the two.
 async fn sell_two(shop: &Shop) -> u64 {
     let (ann, bob) = (&shop.edge.member("ann"), &shop.edge.member("bob"));
-    let minute = now_ms() / 60_000;
+    let minute = wall_ms() / 60_000;
     shop.sell_and_archive("jar", "=Moon 달항아리", ann, minute).await;
     pay(shop, "jar", ann).await;
     shop.act("jar", &shop.seller, "ship", "shipped").await;
@@ -165,7 +161,7 @@ async fn a_search_continues_after_a_page_without_matches() {
 async fn an_order_that_the_archive_dates_much_later_does_not_end_a_search() {
     let shop = Shop::at_version(7).await;
     let (amy, operator) = (&shop.edge.member("amy"), &shop.staff(Rights::OPERATOR));
-    let minute = now_ms() / 60_000;
+    let minute = wall_ms() / 60_000;
     shop.sell_and_archive("stalled", "Vase", amy, minute + 48 * 60).await;
     let between_ms = sell_two(&shop).await;
     let query = format!("from_ms={between_ms}&limit=1");
