@@ -72,7 +72,7 @@ bench: build ## run a benchmark: ARGS="core", "bids --clients 64 --seconds 10", 
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench $(ARGS)
 
 # The script runs `make build` itself, after it has checked that the tree has no uncommitted changes.
-bench-report: ## measure the headline figures in about 45 minutes after the builds, and write them into the docs; needs root (ARGS: "--short", "--help")
+bench-report: ## measure the figures of the README and docs/benchmarks.md; allow 90 minutes after the builds; needs root (ARGS: "--short", "--help")
 	PYTHONPATH=chaos/bench python3 -B -m report --target-dir $(TARGET) $(ARGS)
 
 bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.4.0 (built once per machine): ARGS="--costs sale --rounds 6"

@@ -22,6 +22,9 @@ LINKS = {
     "seller_400k": "Seller, 400 kbit/s",
     "seller_outage": "Seller, 5 s outage",
 }
+# The parts of `chaos bench growth`. They share their cached sites, so a failed part repeats only its own measurement.
+GROWTH_PARTS = ["start", "quiet-hour", "restore", "reads"]
+REQUEST_FIGURE = re.compile(r"_(cpu_ratio|(cpu_us|bytes|leader_calls|records|archive_rows)_(small|large))$")
 # Some media servers refuse a loopback address. This one exists only inside the benchmark's network namespace.
 MEDIA_ADDRESS = "192.0.2.1"
 INSTALL_MEDIA_PEERS = (
@@ -43,6 +46,18 @@ def parse_restore(stdout: str, status: int) -> Figures:
     figures = parse_json(stdout, status)
     size = max(int(match[1]) for key in figures if (match := re.fullmatch(r"seconds_(\d+)", key)))
     return figures | {"auctions": size} | {key: figures[f"{key}_{size}"] for key in ("seconds", "node_peak_mib")}
+
+
+def parse_growth_reads(stdout: str, status: int) -> Figures:
+    """Replaces the figures of each request, which stay in the log, with those of the search that grew most."""
+    figures = parse_json(stdout, status)
+    requests = [key.removesuffix("_cpu_ratio") for key in figures if key.endswith("_cpu_ratio")]
+    searches = [request for request in requests if request.startswith("search")]
+    worst = max(searches, key=lambda search: figures[f"{search}_cpu_ratio"])
+    dropped = set(requests) - {"idle_second", "page_load"}
+    kept = {key: value for key, value in figures.items() if REQUEST_FIGURE.sub("", key) not in dropped}
+    ends = ("cpu_us_small", "cpu_us_large", "cpu_ratio")
+    return kept | {f"worst_search_{end}": figures[f"{worst}_{end}"] for end in ends}
 
 
 def parse_delay(stdout: str, status: int) -> Figures:
@@ -114,6 +129,16 @@ def benchmarks(shards: int, *, short: bool) -> list[Benchmark]:
         return plan
     return [
         *plan,
+        *(
+            Benchmark(
+                f"growth-{part}",
+                f"chaos bench growth --only {part}",
+                parse_growth_reads if part == "reads" else parse_json,
+                prepare="type faketime age-keygen",
+                timeout_s=3_600,
+            )
+            for part in GROWTH_PARTS
+        ),
         Benchmark("bids", "chaos bench baselines", prepare="chaos/peers/install out/peers log"),
         Benchmark(
             "links",

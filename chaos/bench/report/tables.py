@@ -39,12 +39,38 @@ class Row:
     label: str
     value: str
     at_most: float = inf
-    in_readme: bool = False
+    at_least: float = -inf
 
     def cells(self, figures: Figures) -> list[str]:
-        return [fill(self.label, figures), judged(self.value, figures, at_most=self.at_most)]
+        return [fill(self.label, figures), judged(self.value, figures, self.at_least, self.at_most)]
+
+    def target(self) -> str:
+        if self.at_least > -inf:
+            return f"At least {number(self.at_least)}"
+        return f"At most {number(self.at_most)}" if self.at_most < inf else ""
 
 
+def growth_row(label: str, key: str, unit: str, at_most: float, ratio: str = "") -> Row:
+    """The larger site's figure relative to the smaller one's, followed by both."""
+    return Row(label, f"{{{ratio or key}_ratio}} ({{{key}_small}} and {{{key}_large}} {unit})", at_most)
+
+
+# These rows must be clear without another page, so they have no targets.
+README_ROWS = {
+    "bids": Row(
+        "Bids from 256 clients, each on disk on two of three nodes before its response",
+        "{ours_256_per_s} a second; 99% within {ours_256_p99_ms} ms",
+    ),
+    "failover": Row(
+        "Pause in bidding when a node is killed", "Median {failover_ms_p50} ms; longest {failover_ms_max} ms"
+    ),
+    "sales": Row("Sales from the listing to a simulated payment, on a RAM disk", "{sales_per_s} a second"),
+    "audience": Row("Viewers who follow one auction's price by WebSocket, without video", "{crowd_viewers}"),
+    "delay": Row(
+        "Video delay from camera to screen, over an emulated link with 40 ms of delay and 1% loss",
+        "Median {p50_ms} ms; 99% within {p99_ms} ms",
+    ),
+}
 ROWS = {
     "bids": [
         Row("Durable bids, 256 clients", "{ours_256_per_s}/s, p99 {ours_256_p99_ms} ms (etcd: {etcd_256_p99_ms} ms)"),
@@ -52,23 +78,19 @@ ROWS = {
         Row(
             "Durable bids relative to etcd's puts, 256 clients",
             "{ratio_etcd_256} times; {ratio_etcd_each_256} with a connection per etcd client",
-            in_readme=True,
+            at_least=2.2,
         ),
         Row("The same with 1,024 clients", "{ratio_etcd_1024} times; {ratio_etcd_each_1024}"),
         Row("The same with 64 clients", "{ratio_etcd_64} times"),
         Row("Durable bids relative to BullMQ's jobs, 256 clients", "{ratio_bullmq_256} times"),
     ],
     "failover": [
-        Row(
-            "Failover after `SIGKILL`, {shards} shards",
-            "p50 {failover_ms_p50} ms, p99 {failover_ms_p99} ms",
-            in_readme=True,
-        ),
+        Row("Failover after `SIGKILL`, {shards} shards", "p50 {failover_ms_p50} ms, p99 {failover_ms_p99} ms"),
         Row("Longest of {shards_lost} shard failovers", "{failover_ms_max} ms"),
         Row("Acknowledged bids lost in them", "{acked_lost} of {acked}", at_most=0),
     ],
     "sales": [
-        Row("Sales, from the listing to the payment", "{sales_per_s}/s", in_readme=True),
+        Row("Sales, from the listing to the payment", "{sales_per_s}/s"),
         Row("Log entries per sale", "{entries_per_sale}", at_most=8),
         Row("The same after a snapshot", "{entries_per_sale_after_snapshot}", at_most=8),
         Row(
@@ -93,26 +115,50 @@ ROWS = {
         ),
     ],
     "restore": [
-        Row(
-            "Restore of {auctions} sold auctions",
-            "{seconds} s; {node_peak_mib} MiB on the largest node",
-            in_readme=True,
-        ),
+        Row("Restore of {auctions} sold auctions", "{seconds} s; {node_peak_mib} MiB on the largest node"),
         Row("Its time relative to a restore of a tenth of them", "{seconds_ratio}", at_most=10),
     ],
     "audience": [
-        Row("Viewers of one auction, on {crowd_edges} edge processes", "{crowd_viewers}", in_readme=True),
+        Row("WebSocket viewers of one auction, without video, on {crowd_edges} edge processes", "{crowd_viewers}"),
         Row("Time until a killed edge's {crowd_displaced} viewers are all back", "{crowd_rejoin_s} s"),
         Row("Viewers with a wrong result", "{wrong_results}", at_most=0),
         Row("Gaps in the viewers' events", "{viewer_gaps}", at_most=0),
     ],
     "delay": [
-        Row("Video, glass to glass across two emulated regions", "p50 {p50_ms} ms, p99 {p99_ms} ms", in_readme=True),
+        Row("Video, glass to glass across two emulated regions", "p50 {p50_ms} ms, p99 {p99_ms} ms"),
     ],
     "media": [
         Row(
             "Time a packet spends in the SFU, {viewers} viewers", "p50 {residence_ms_p50} ms, p99 {residence_ms_p99} ms"
         ),
+    ],
+}
+GROWTH_ROWS = {
+    "growth-start": [
+        Row("Sales of the two sites", "{sales_small} and {sales_large}"),
+        growth_row("CPU time of a start", "start_cpu_ms", "ms", 1.5),
+        growth_row("Data read at a start", "start_read_kb", "kB", 1.5),
+        growth_row("Memory when idle", "idle_memory_mib", "MiB", 1.3),
+    ],
+    "growth-quiet-hour": [
+        growth_row("Data written in a quiet hour", "quiet_hour_written_kb", "kB", 1.5),
+        growth_row("Data backed up in that hour", "quiet_hour_backup_kb", "kB", 1.5),
+    ],
+    "growth-restore": [
+        growth_row("Peak memory of a node during a restore", "restore_node_peak_mib", "MiB", 1.5),
+        growth_row("Peak memory of the restore command", "restore_cli_peak_mib", "MiB", 1.5),
+        Row("CPU time of a restore per order, larger site", "{restore_cpu_us_per_order_large} µs"),
+    ],
+    "growth-reads": [
+        growth_row("CPU time of an idle second", "idle_second_cpu_us", "µs", 1.5, ratio="idle_second_cpu"),
+        growth_row("CPU time of a page load", "page_load_cpu_us", "µs", 1.5, ratio="page_load_cpu"),
+        growth_row("CPU time of the search that grew most", "worst_search_cpu_us", "µs", 3, ratio="worst_search_cpu"),
+        Row("Leader calls per page load, larger site", "{page_load_leader_calls_large}", at_most=2),
+        Row("Page loads, larger site", "{joins_per_s_large}/s"),
+        Row("Extra memory of an archive rebuild, larger site", "{rebuild_extra_mib_large} MiB", at_most=100),
+        Row("Archive per sale", "{archive_bytes_per_sale} bytes", at_most=3_000),
+        Row("Disk and memory per order", "{disk_bytes_per_order} and {memory_bytes_per_order} bytes"),
+        Row("Disk and memory per account", "{disk_bytes_per_account} and {memory_bytes_per_account} bytes"),
     ],
 }
 # Each peer, with the target for its CPU per viewer relative to ours.
@@ -149,14 +195,19 @@ def overload_figures(results: Results) -> dict[str, Figures]:
     return {load: with_prefix(results[f"overload-{load}"].figures, f"{load}_") for load in loads}
 
 
-def headline_table(results: Results) -> str:
-    rows = [
-        [*row.cells(results[name].figures), number(row.at_most) if row.at_most < inf else "", measured(results[name])]
-        for name in ROWS
-        if name in results
-        for row in ROWS[name]
+def targets_table(rows: dict[str, list[Row]], results: Results) -> str:
+    cells = [
+        [*row.cells(results[name].figures), row.target()] for name in rows if name in results for row in rows[name]
     ]
-    return table(["Measurement", "Result", "Target, at most", "Measured"], rows)
+    return table(["Measurement", "Result", "Target"], cells) if cells else "Not measured."
+
+
+def growth_table(results: Results) -> str:
+    text = targets_table(GROWTH_ROWS, results)
+    if (reads := results.get("growth-reads")) and (names := reads.figures["over_target"].split()):
+        text += "\n\nThe CPU time of these **grew more than its target allows**:\n"
+        text += "".join(f"\n- `{name}`" for name in names)
+    return text
 
 
 def overload_table(results: Results) -> str:
@@ -176,9 +227,9 @@ def overload_table(results: Results) -> str:
             judged("{close_late_max_ms} ms", figures, at_most=250),
             judged("{recovery_ms} ms", figures, at_most=3_000),
         ]
-        rows.append([f"`{load}`", *cells, measured(results[f"overload-{load}"])])
+        rows.append([f"`{load}`", *cells])
     header = ["Peak", "Goodput", "Refused", "Unanswered (not sent)", "Epochs", "Stall", "Latest close", "Recovery"]
-    return table(["Load", *header, "Measured"], rows)
+    return table(["Load", *header], rows)
 
 
 def peer_cell(template: str, figures: Figures, at_least: float = -inf) -> str:
@@ -205,16 +256,16 @@ def sfu_table(results: Results) -> str:
             fill(memory, figures),
             judged(first_frame, figures, at_most=min(peer.get("first_frame_ms_p50", inf) for peer in peers.values())),
         ]
-        rows.append(["Rushroom", *ours, measured(result)])
+        rows.append(["Rushroom", *ours])
         for peer, theirs in peers.items():
             cells = [peer_cell(template, theirs) for template in (memory, first_frame)]
-            rows.append([peer, peer_cpu(figures, peer), *cells, measured(result)])
+            rows.append([peer, peer_cpu(figures, peer), *cells])
     header = [
         "CPU per viewer, relative to ours",
         "Memory per viewer",
         "First frame, p50",
     ]
-    return table(["Server", *header, "Measured"], rows)
+    return table(["Server", *header], rows)
 
 
 def link_cells(figures: Figures, targets: dict[str, float]) -> list[str]:
@@ -257,7 +308,7 @@ def links_table(results: Results) -> str:
             targets |= {"sent_ratio": 1.15, "bid_ratio": 2}
         rows += [[label, "Rushroom", *link_cells(ours, targets)], ["", "LiveKit", *link_cells(theirs, {})]]
     header = ["Frozen", "Paused", "Total (control)", "Concealed (control)", "Sent", "Bid", "Top layer back", "Idle"]
-    return f"{table(['Link', 'Server', *header], rows)}\n\nMeasured: {measured(result)}."
+    return table(["Link", "Server", *header], rows)
 
 
 def notes(result: Result) -> str:
@@ -271,55 +322,43 @@ def notes(result: Result) -> str:
     return "; ".join(found)
 
 
+def sources(results: Results) -> set[tuple[str, str]]:
+    return {(result.commit, result.machine) for result in results.values()}
+
+
 def runs_table(results: Results) -> str:
-    rows = [[f"`{run.command}`", measured(run), run.machine, notes(run)] for _, run in sorted(results.items())]
+    """Names each result's commit and machine only if they differ."""
+    runs = [results[name] for name in sorted(results)]
+    if len(sources(results)) == 1:
+        return table(["Command", "Notes"], [[f"`{run.command}`", notes(run)] for run in runs])
+    rows = [[f"`{run.command}`", measured(run), run.machine, notes(run)] for run in runs]
     return table(["Command", "Measured", "Machine", "Notes"], rows)
 
 
 def provenance(results: Results) -> str:
-    sources = {(result.commit, result.machine) for result in results.values()}
-    if len(sources) != 1:
+    if len(sources(results)) != 1:
         return "These figures come from several commits or machines, so they cannot be compared with each other."
-    commit, machine = sources.pop()
-    return f"These figures were measured at commit {commit}, on one machine:\n{machine}."
-
-
-def overload_summary(loads: dict[str, Figures]) -> list[list[str]]:
-    """The README's rows, each of which gives the worst of the loads."""
-    lateness = [figures["close_late_max_ms"] for figures in loads.values()]
-    slowest = min(loads, key=lambda load: loads[load]["goodput_percent"])
-    least_answered = max(loads, key=lambda load: loads[load]["unanswered_percent"])
-    worst = {
-        "late": "never" if "never" in lateness else max(lateness),
-        "epochs": sum(figures["new_epochs"] for figures in loads.values()),
-    }
-    clock = [judged("{late} ms late", worst, at_most=250), judged("{epochs} leader changes", worst, at_most=0)]
-    service = [
-        fill("{goodput_percent}% of the peak", loads[slowest]) + f" ({slowest})",
-        judged("{unanswered_percent}%", loads[least_answered], at_most=5) + f" ({least_answered})",
-    ]
-    return [
-        [f"Latest close under {len(loads)} kinds of load, each at four times its peak", "; ".join(clock)],
-        ["Their lowest goodput; their largest share without a response", "; ".join(service)],
-    ]
+    last = max(results.values(), key=lambda result: result.date)
+    build = " with a dev build" if last.figures.get("debug_build") else ""
+    return f"Measured{build} on {last.date} at commit {last.commit}, on one machine:\n{last.machine}."
 
 
 def readme_table(results: Results) -> str:
     results = {name: result for name, result in results.items() if not result.figures.get("debug_build")}
-    rows = [row.cells(results[name].figures) for name in ROWS if name in results for row in ROWS[name] if row.in_readme]
-    if media := results.get("media"):
-        ratios = [f"{peer} {peer_cpu(media.figures, peer)}" for peer in ("str0m", "LiveKit", "MediaMTX")]
-        rows.append(["CPU per viewer of other SFUs, relative to ours", ", ".join(ratios)])
-    if loads := overload_figures(results):
-        rows += overload_summary(loads)
+    shown = {name: results[name] for name in README_ROWS if name in results}
+    rows = []
+    for name, result in shown.items():
+        label, value = README_ROWS[name].cells(result.figures)
+        rows.append([label, f"{value} (on a busy machine)" if result.figures.get("quiet") is False else value])
     violations = [name for name, result in results.items() if result.violates_guarantee]
     rows += [[f"The `{name}` benchmark", "**A guarantee was violated**"] for name in violations]
-    return f"{provenance(results)}\n\n{table(['Measurement', 'Result'], rows)}"
+    return f"{provenance(shown)}\n\n{table(['Measurement', 'Result'], rows)}"
 
 
 def benchmark_blocks(results: Results) -> dict[str, str]:
     return {
-        "headline": f"{provenance(results)}\n\n{headline_table(results)}",
+        "headline": f"{provenance(results)}\n\n{targets_table(ROWS, results)}",
+        "growth": growth_table(results),
         "overload": overload_table(results),
         "sfus": sfu_table(results),
         "links": links_table(results),

@@ -1,4 +1,4 @@
-// Measures the CPU time of the gateway and its child processes per stream (docs/benchmarks.md).
+// Measures the CPU time of the gateway and its child processes per stream (chaos/bench/README.md).
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

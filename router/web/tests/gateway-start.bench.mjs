@@ -1,4 +1,4 @@
-// Measures how long after an encoder connects its video is live, or its problem is reported (docs/benchmarks.md).
+// Measures how long after an encoder connects its video is live, or its problem is reported (chaos/bench/README.md).
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';

@@ -106,8 +106,8 @@ class RunnerTest(unittest.TestCase):
         done, _ = self.runner.run([printing("delay", '{"p50_ms": 1, "p99_ms": 2}'), printing("failover", status=2)])
         checkout.publish(self.root, done)
         self.assertEqual(results.load(self.root / checkout.PUBLISHED), before | {"delay": done["delay"]})
-        for page in (checkout.README, checkout.BENCHMARKS):
-            self.assertIn("p50 1 ms, p99 2 ms", (self.root / page).read_text())
+        self.assertIn("Median 1 ms; 99% within 2 ms", (self.root / checkout.README).read_text())
+        self.assertIn("p50 1 ms, p99 2 ms", (self.root / checkout.BENCHMARKS).read_text())
         self.assertIn("next", self.runner.run([printing("next")])[0])
 
     def test_a_dev_build_is_never_published(self) -> None:

@@ -1,5 +1,6 @@
 """Reading the benchmarks' output, and rendering it."""
 
+import json
 import unittest
 from dataclasses import replace
 from pathlib import Path
@@ -21,24 +22,39 @@ class TablesTest(unittest.TestCase):
             self.assertEqual(path.read_text(), text, "run `make bench-report ARGS=--render`")
 
     def test_every_benchmark_has_rows(self) -> None:
-        rendered = [*tables.ROWS, "links", *(f"overload-{load}" for load in plan.OVERLOADS)]
+        rendered = [*tables.ROWS, *tables.GROWTH_ROWS, "links", *(f"overload-{load}" for load in plan.OVERLOADS)]
         self.assertCountEqual([benchmark.name for benchmark in plan.benchmarks(16, short=False)], rendered)
 
     def test_a_missed_target_is_bold(self) -> None:
         for value, cell in [(250, "250 ms"), (1250.4, "**1,250 ms**"), (0.5, "**0.5 ms**"), ("never", "**Never**")]:
             self.assertEqual(tables.judged("{late} ms", {"late": value}, at_least=1, at_most=250), cell)
 
-    def test_the_readme_shows_the_worst_overload(self) -> None:
-        for late, text in [(99_000, "**99,000 ms late**"), ("never", "**Never**")]:
-            readme = tables.readme_table(
-                published_with("overload-joins", joins_close_late_max_ms=late, joins_goodput_percent=0)
-            )
-            self.assertIn(text, readme)
-            self.assertIn("| 0% of the peak (joins)", readme)
+    def test_the_readme_says_that_the_machine_was_busy(self) -> None:
+        for quiet, cell in [(True, "| 7 a second |"), (False, "| 7 a second (on a busy machine) |")]:
+            self.assertIn(cell, tables.readme_table(published_with("sales", sales_per_s=7, quiet=quiet)))
+
+    def test_growth_shows_the_worst_search_and_the_requests_over_their_target(self) -> None:
+        output: results.Figures = {
+            "over_target": "search?q=b sales",
+            "sales_large": 5_000,
+            "joins_per_s_large": 900,
+            "rebuild_extra_mib_large": 50,
+            "archive_bytes_per_sale": 2_000,
+        }
+        output |= {f"{kind}_bytes_per_{unit}": 1 for kind in ("disk", "memory") for unit in ("order", "account")}
+        for name, ratio in {"idle_second": 1, "page_load": 1.5, "search?q=a": 2, "search?q=b": 4, "sales": 9}.items():
+            costs = {"cpu_ratio": ratio, "cpu_us_small": 100, "cpu_us_large": 100 * ratio, "leader_calls_large": 2}
+            output |= {f"{name}_{key}": value for key, value in costs.items()}
+        figures = plan.parse_growth_reads(json.dumps(output), 0)
+        self.assertEqual([key for key in figures if key.startswith(("sales", "search"))], ["sales_large"])
+        text = tables.growth_table({"growth-reads": Result("aaaaaaa", "a laptop", "2030-01-01", "true", figures)})
+        self.assertIn("page load | 1.5 (100 and 150 µs) | At most 1.5 |", text)
+        self.assertIn("grew most | **4 (100 and 400 µs)** | At most 3 |", text)
+        self.assertIn("- `search?q=b`\n- `sales`", text)
 
     def test_the_readme_leaves_out_a_dev_build(self) -> None:
-        self.assertIn("Sales,", tables.readme_table(published_with("sales", debug_build=False)))
-        self.assertNotIn("Sales,", tables.readme_table(published_with("sales", debug_build=True)))
+        self.assertIn("Sales ", tables.readme_table(published_with("sales", debug_build=False)))
+        self.assertNotIn("Sales ", tables.readme_table(published_with("sales", debug_build=True)))
 
     def test_a_failed_peer_leaves_the_other_peers(self) -> None:
         blocks = tables.benchmark_blocks(published_with("media", ratio_janus=None, janus_failed=1, ratio_str0m=9))
@@ -64,6 +80,7 @@ class TablesTest(unittest.TestCase):
         self.assertIn("commit aaaaaaa, on one machine", tables.provenance({"a": first, "b": first}))
         for other in (replace(first, commit="bbbbbbb"), replace(first, machine="a server")):
             self.assertIn("several", tables.provenance({"a": first, "b": other}))
+            self.assertIn(f"{other.commit} | {other.machine}", tables.runs_table({"a": first, "b": other}))
 
     def test_a_page_without_its_end_marker_is_refused(self) -> None:
         with self.assertRaisesRegex(ReportError, "end of runs"):
