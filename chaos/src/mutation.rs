@@ -58,6 +58,7 @@ pub(crate) fn status(all_expected: bool) -> Status {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use judge::history::{Meta, Record};
     use std::collections::BTreeSet;
 
     fn expect(seed: u64, mutant: Mutant, status: Status, caught: &[&str]) {
@@ -84,6 +85,39 @@ mod tests {
         for row in MUTANTS {
             expect(4, row.mutant, row.status, row.caught);
         }
+    }
+
+    /// A correct run, which has no card payments for C21, with other metadata.
+    fn run_with(change: impl Fn(&mut Meta)) -> (History, Report) {
+        let mut records = model::simulate(1, Mutant::Correct);
+        for record in &mut records {
+            if let Record::Meta(meta) = record {
+                change(meta);
+            }
+        }
+        let history = History::of(&records);
+        let report = check(&history);
+        (history, report)
+    }
+
+    #[test]
+    fn a_checker_that_judged_nothing_or_only_measured_is_unchecked() {
+        let (history, report) = run_with(|meta| meta.neighbour_max_ms = None);
+        let mut text = String::new();
+        report.print(&history, &mut text).unwrap();
+        for (id, verdict) in [("C3", "pass"), ("C14", "unchecked"), ("C21", "unchecked")] {
+            assert_eq!(report.json()["checks"][id]["status"], verdict);
+            let line = text.lines().find(|line| line.starts_with(&format!("{id} "))).unwrap();
+            assert!(line.contains(verdict), "{line}");
+        }
+        assert_eq!(report.status(), Status::Pass);
+    }
+
+    #[test]
+    fn a_required_checker_that_judged_nothing_fails_the_run() {
+        let (_, report) = run_with(|meta| meta.required_checkers = vec!["C3".into(), "C21".into()]);
+        assert_eq!(report.status(), Status::Fail);
+        assert_eq!(report.failed(), ["C21"]);
     }
 
     #[test]

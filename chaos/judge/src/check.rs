@@ -6,7 +6,7 @@
 //!
 //! A checker reports each violation with the history lines that show it. *Unknown* means that the history is
 //! inconclusive (no end record, too little coverage, missing logs), and never counts as a pass. Every checker is O(n
-//! log n) or better, and is tested against injected bugs.
+//! log n) or better, and is tested against injected bugs. One that judged nothing is *unchecked*.
 //!
 //! The rules are reimplemented here instead of imported from `auction`, so that a bug in the product cannot mask
 //! itself. There is no search for a linearization: every response carries its version, and that witness is checked in
@@ -32,6 +32,9 @@ mod marketplace;
 mod recovery;
 mod regions;
 mod timestamps;
+mod verdict;
+
+pub use verdict::Verdict;
 
 /// The history format's hash chain, for code that generates histories.
 pub mod hash {
@@ -47,10 +50,13 @@ use std::fmt;
 /// How a finding of C12 begins if it concerns responses. Its other findings concern video.
 pub const NO_RESPONSE: &str = "no definite response";
 
+/// The checkers that have something to judge in every run with an accepted bid.
+pub const BID_CHECKERS: [&str; 10] = ["C1", "C2", "C3", "C4", "C5", "C6", "C7", "C8", "C9", "C13"];
+
 /// Findings stored per checker. Further ones are only counted.
 const MAX_FINDINGS: usize = 50;
 
-/// The result of a checker or of a whole report, ordered from best to worst.
+/// The result of a whole run, or the severity of a finding, ordered from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Status {
     /// No violation was found.
@@ -99,7 +105,7 @@ pub struct CheckResult {
     pub id: &'static str,
     /// The property's name in reports.
     pub name: &'static str,
-    /// Number of items examined. A pass over zero items proves nothing.
+    /// Number of items that could have failed. Those that were only measured do not count.
     pub judged: u64,
     /// The first findings, at most 50.
     pub findings: Vec<Finding>,
@@ -143,13 +149,21 @@ impl CheckResult {
         self.figures.push((name.into(), value));
     }
 
-    /// The worst status among the findings.
-    pub fn status(&self) -> Status {
-        self.findings
-            .iter()
-            .map(|finding| finding.status)
-            .max()
-            .unwrap_or(Status::Pass)
+    /// The verdict that reports show.
+    pub fn verdict(&self) -> Verdict {
+        self.verdict_on(|_| true)
+    }
+
+    /// The verdict if only some of the findings count.
+    pub fn verdict_on(&self, is_relevant: impl Fn(&Finding) -> bool) -> Verdict {
+        let relevant = self.findings.iter().filter(|finding| is_relevant(finding));
+        Verdict::new(self.judged, relevant.map(|finding| finding.status).max())
+    }
+
+    /// The worst finding, for tests of a checker's parts, which do not all count what they judge.
+    #[cfg(test)]
+    fn status(&self) -> Status {
+        self.verdict().status().unwrap_or(Status::Pass)
     }
 }
 
@@ -161,20 +175,36 @@ pub struct Report {
 }
 
 impl Report {
-    /// The worst status among the checkers.
+    /// The worst status among the checkers. It is unknown if all are unchecked.
     pub fn status(&self) -> Status {
         self.results
             .iter()
-            .map(CheckResult::status)
+            .filter_map(|result| result.verdict().status())
             .max()
             .unwrap_or(Status::Unknown)
+    }
+
+    /// Fails a passing run if one of these checkers judged nothing. Any other run already names a cause, such as a
+    /// fault that had no effect.
+    fn require(&mut self, ids: &[String]) {
+        if self.status() != Status::Pass {
+            return;
+        }
+        for result in &mut self.results {
+            if result.verdict() == Verdict::Unchecked && ids.iter().any(|id| id == result.id) {
+                result.fail(
+                    "the plan requires this checker, but it judged nothing".into(),
+                    Vec::new(),
+                );
+            }
+        }
     }
 
     /// Ids of the checkers that failed.
     pub fn failed(&self) -> Vec<&'static str> {
         self.results
             .iter()
-            .filter(|o| o.status() == Status::Fail)
+            .filter(|o| o.verdict() == Verdict::Fail)
             .map(|o| o.id)
             .collect()
     }
@@ -192,7 +222,7 @@ impl Report {
                     .collect();
                 let found: Vec<_> = o.findings.iter().take(5).map(|f| f.message.clone()).collect();
                 let value = serde_json::json!({
-                    "name": o.name, "status": o.status().as_str(), "judged": o.judged,
+                    "name": o.name, "status": o.verdict().as_str(), "judged": o.judged,
                     "findings": o.findings.len() as u64 + o.omitted, "first": found, "figures": figures,
                 });
                 (o.id.to_owned(), value)
@@ -206,10 +236,10 @@ impl Report {
         for o in &self.results {
             write!(
                 out,
-                "{:<4}{:<34}{:<8}{:>9} judged",
+                "{:<4}{:<34}{:<9}{:>9} judged",
                 o.id,
                 o.name,
-                o.status().as_str(),
+                o.verdict().as_str(),
                 o.judged
             )?;
             for (name, value) in &o.figures {
@@ -263,7 +293,9 @@ pub fn check(history: &History) -> Report {
     results.extend(regions::check(index));
     results.push(c27_overload::check(&full_index));
     results.extend(recovery::check(&full_index));
-    Report { results }
+    let mut report = Report { results };
+    report.require(&full_index.meta().required_checkers);
+    report
 }
 
 /// Converts nanoseconds to milliseconds.

@@ -95,6 +95,9 @@ pub struct Meta {
     /// Fault types that must each take effect at least once (C13).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub required_faults: Vec<String>,
+    /// Ids of the checkers that must each judge something.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub required_checkers: Vec<String>,
     /// Video viewers that the run started, including any that received no frame.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub video_viewers: Option<u64>,

@@ -1,5 +1,6 @@
 //! The TOML plan of a chaos run: its workload, faults and limits. A plan's first comment says what it tests.
 
+mod checkers;
 mod faults;
 mod payments;
 mod regions;
@@ -179,7 +180,7 @@ impl Plan {
     pub(crate) fn meta(&self, seed: u64, is_possible: impl Fn(FaultKind) -> bool) -> Meta {
         let (rule, workload, video) = (&self.rule, &self.workload, self.video.as_ref());
         let nodes = self.nodes.ids_with(Role::Shard);
-        let required = self.kinds().into_iter().filter(|kind| is_possible(*kind));
+        let faults: Vec<FaultKind> = self.kinds().into_iter().filter(|kind| is_possible(*kind)).collect();
         Meta {
             format: 1,
             run: format!("{}-{seed}-{}", self.name, clock::now()),
@@ -203,7 +204,8 @@ impl Plan {
             republish_max_ms: video.map(|video| video.republish_max_ms),
             viewers: (!workload.relist).then_some(workload.viewers * workload.auctions),
             auction_viewers: workload.relist.then_some(workload.viewers),
-            required_faults: required.map(|kind| kind.as_str().into()).collect(),
+            required_faults: faults.iter().map(|kind| kind.as_str().into()).collect(),
+            required_checkers: checkers::required(self, &faults),
             video_viewers: video.map(|video| video.viewers_per_node * self.nodes.client_nodes().len() as u64),
             // This is not configurable, so nodes use the default.
             refusals_ms: Some(auction::RejectionLimits::default().retention_ms),

@@ -5,7 +5,7 @@ mod timeline;
 
 use chart::escape;
 use judge::{
-    check::{CheckResult, Finding, NO_RESPONSE, Report, Status},
+    check::{CheckResult, NO_RESPONSE, Report, Status, Verdict},
     history::{History, Meta, Record},
 };
 use timeline::Timeline;
@@ -111,6 +111,7 @@ fn guarantees(report: &Report, meta: &Meta, timeline: &Timeline) -> String {
         .faults
         .iter()
         .any(|f| f.kind.starts_with("hang-") && f.effect == "installed");
+    let has_judged = |id: &str| report.results.iter().any(|it| it.id == id && it.judged > 0);
     let item = |(name, checkers): &(&str, &[&str])| {
         // Without a limit, these checkers only measure.
         let applies = match name.split(' ').next() {
@@ -118,21 +119,20 @@ fn guarantees(report: &Report, meta: &Meta, timeline: &Timeline) -> String {
             Some("G9") => meta.rto_max_ms.is_some(),
             Some("G10") => meta.frozen_max_ms.is_some(),
             Some("G11") => meta.rto_max_ms.is_some() && has_hang,
+            // C3 and C4 judge the bids of every run, also without the conditions of these guarantees.
+            Some("G21") => has_judged("C27"),
+            Some("G28") => has_judged("C32"),
             _ => true,
         };
         let results = report
             .results
             .iter()
             .filter(|result| applies && checkers.contains(&result.id));
-        let results = results.filter(|result| result.judged > 0 || result.status() != Status::Pass);
         // C12 covers both video, which is G10, and responses.
-        let status = |result: &CheckResult| {
-            let is_relevant =
-                |f: &&Finding| result.id != "C12" || f.message.starts_with(NO_RESPONSE) != name.starts_with("G10");
-            let findings = result.findings.iter().filter(is_relevant);
-            findings.map(|finding| finding.status).max().unwrap_or(Status::Pass)
+        let verdict_of = |result: &CheckResult| {
+            result.verdict_on(|f| result.id != "C12" || f.message.starts_with(NO_RESPONSE) != name.starts_with("G10"))
         };
-        let verdict = results.map(status).max().map_or("unchecked", Status::as_str);
+        let verdict = results.map(verdict_of).max().unwrap_or(Verdict::Unchecked).as_str();
         format!("<li>{} {name} <small>{}</small>", badge(verdict), checkers.join(" "))
     };
     GUARANTEES.iter().map(item).collect()
@@ -147,7 +147,7 @@ fn checker_row(result: &CheckResult) -> String {
         .map(|f| format!("<p>{}", escape(&f.message)));
     let details: String = result.figures.iter().map(figure).chain(findings).collect();
     let CheckResult { id, name, judged, .. } = result;
-    let verdict = badge(result.status().as_str());
+    let verdict = badge(result.verdict().as_str());
     format!("<tr><td>{id} {name}<td>{verdict}<td>{judged}<td>{details}")
 }
 
@@ -191,6 +191,8 @@ mod tests {
         };
         let page = html(&run, &history, &judge::check::check(&history));
         assert!(page.contains(">fail</span> G1 Durability") && page.contains(">unchecked</span> G10"));
+        assert!(page.contains(">unchecked</span> G21") && page.contains(">unchecked</span> G28"));
+        assert!(page.contains("C27 overload is shed<td><span class='badge unchecked'>"));
         for text in ["kill", "script", "img"] {
             assert!(page.contains(&format!("&lt;{text}&gt;")) && !page.contains(&format!("<{text}>")));
         }

@@ -67,7 +67,7 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         if ret.st == "unk" || ret.is_unsent() || disturbed(index, op.inv.t - WINDOW, ret.t, auction.shard) {
             continue;
         }
-        out.judged += 1;
+        out.judged += u64::from(limit.is_some());
         let waited = super::ms(ret.t - op.inv.t);
         worst = worst.max(waited);
         if let Some(limit) = limit.filter(|limit| waited > *limit as f64) {

@@ -10,7 +10,7 @@ use crate::{
 };
 use std::collections::HashMap;
 
-/// The documented limit, and 250 ms for heartbeats that arrived before the isolation but were processed after it.
+/// The node's own 3 s, and 250 ms for heartbeats that arrived before the isolation but were processed after it.
 const UNREADY_WITHIN: Nanos = 3_250_000_000;
 /// How long after its end a fault can still explain that a node stops being ready.
 const AFTERMATH: Nanos = 3_500_000_000;

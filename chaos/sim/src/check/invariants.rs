@@ -29,13 +29,14 @@
 //!
 //! At a distance, S6 and S7 grow with the longest round trip that a node has measured. On a LAN they never do.
 //!
-//! Only a violation fails a seed. Short runs often leave C8 or C13 inconclusive, which counts as a pass.
+//! A seed fails on a violation, or if a checker of bids judged nothing. Short runs often leave C8 or C13 inconclusive,
+//! which does not fail them.
 
 use super::{convert, recorder::Recorder};
 use crate::world::{distance::Topology, node::ClosedRejection};
 use auction::{AuctionId, Event};
 use judge::{
-    check::{Status, check},
+    check::{BID_CHECKERS, Status, Verdict, check},
     history::{FaultEvent, History, Log, Record},
 };
 use placement::rtt::RoundTrip;
@@ -256,10 +257,16 @@ pub(crate) fn log_records(node: u64, shard: u32, auction: &AuctionId, events: &[
     events.iter().map(line).collect()
 }
 
-/// Runs the checkers and writes each violation, with its evidence, to `out`. Returns true if there is none.
+/// Runs the checkers and writes each violation, with its evidence, to `out`. Returns whether the seed passed.
 pub(crate) fn check_history(history: &History, invariants: &Invariants, verbose: bool, out: &mut String) -> bool {
     let report = check(history);
-    let failed = report.status() == Status::Fail;
+    let mut failed = report.status() == Status::Fail;
+    for result in &report.results {
+        if result.verdict() == Verdict::Unchecked && BID_CHECKERS.contains(&result.id) {
+            let _ = writeln!(out, "    fail: {} judged nothing", result.id);
+            failed = true;
+        }
+    }
     if failed || verbose {
         let _ = report.print(history, out);
     }

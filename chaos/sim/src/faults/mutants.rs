@@ -425,6 +425,7 @@ pub(crate) fn run_one(name: &str, options: &SimOptions, out: &mut String) -> any
     } else {
         mutant.max_seeds
     };
+    anyhow::ensure!(within > 0, "the mutant {name} needs at least one seed");
     for n in 0..within {
         let seed = options.from + n;
         let (line, _) = run_in_child(seed, Some(name), options)?;

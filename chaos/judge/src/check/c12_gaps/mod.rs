@@ -80,8 +80,10 @@ fn longest_gap(index: &HistoryIndex<'_>, out: &mut CheckResult) -> (Nanos, Vec<L
             worst = (length, vec![gap.at, location]);
         }
     };
+    if index.meta().rto_max_ms.is_some() {
+        out.judged += points.values().map(Vec::len).sum::<usize>() as u64;
+    }
     for ((_, only_bids), points) in &mut points {
-        out.judged += points.len() as u64;
         points.sort_unstable_by_key(|(t, is_invocation, ..)| (*t, *is_invocation));
         let mut in_flight = 0u32;
         let mut gap: Option<Gap> = None;

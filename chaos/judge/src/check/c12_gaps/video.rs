@@ -29,7 +29,9 @@ struct Freeze {
 pub(super) fn check(index: &HistoryIndex<'_>, out: &mut CheckResult) {
     let meta = index.meta();
     let viewers: BTreeSet<_> = index.frames.iter().map(|(frame, _)| frame.p).collect();
-    out.judged += index.frames.len() as u64;
+    if meta.frozen_max_ms.is_some() {
+        out.judged += index.frames.len() as u64;
+    }
     if let Some(n) = meta.video_viewers.filter(|n| viewers.len() as u64 != *n) {
         let seen = viewers.len();
         out.fail(format!("only {seen} of {n} video viewers received a frame"), vec![]);

@@ -24,7 +24,9 @@ pub(super) fn check(index: &HistoryIndex<'_>, setup: &RegionSetup, out: &mut Che
             .filter(|(bid, _)| is_judged(bid))
             .collect();
         let sent = bids.len();
-        out.judged += sent as u64;
+        if setup.loss_percent == 0.0 {
+            out.judged += sent as u64;
+        }
         if (sent as u64) < setup.last_bids {
             out.unknown(format!(
                 "{region} sent only {sent} of {} last-moment bids",

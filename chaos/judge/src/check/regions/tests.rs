@@ -1,7 +1,7 @@
 //! Mutation tests of C23 to C26: a correct run passes, and each injected bug changes exactly one checker's verdict.
 
 use crate::{
-    check::{CheckResult, Status},
+    check::{CheckResult, Status, Verdict},
     history::{History, Record},
     index::HistoryIndex,
 };
@@ -99,7 +99,7 @@ fn a_correct_run_passes_and_reports_its_recovery_times() {
 #[test]
 fn a_run_without_regions_is_not_judged() {
     let results = check(mutate(&json!({"k": "meta"}), 0..1, &json!({"regions": null})));
-    assert!(results.iter().all(|it| it.status() == Status::Pass && it.judged == 0));
+    assert!(results.iter().all(|it| it.verdict() == Verdict::Unchecked));
 }
 
 #[test]
