@@ -17,7 +17,7 @@ use std::{collections::BTreeSet, io, sync::Arc};
 use zstd::bulk::Compressor;
 
 const PACK_MAGIC: &[u8] = b"RUSHPACK";
-const BUFFER_BYTES: usize = 256 << 10;
+const BUFFER_BYTES: usize = 64 << 10;
 /// Writing back more at once would delay the fsyncs of a WAL on the same disk.
 const MAX_UNSYNCED_BYTES: usize = 4 << 20;
 
