@@ -8,11 +8,9 @@ use crate::signaling::publisher_offer;
 use crate::signaling::sdp::Offer;
 use crate::signaling::subscriber_answer::{self, LocalParams, Ssrcs};
 use crate::signaling::trickle_ice::Fragment;
-use crate::stream::resolution;
 use crate::subscriber::rtcp::{self, RtcpMessage, SenderInfo};
 use crate::transport::{IceCredentials, stun};
 use crate::worker::tcp_listener;
-use forward::Codec;
 use futures_util::FutureExt as _;
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -90,11 +88,6 @@ pub fn sender_report() -> Vec<u8> {
         packets: 4,
         octets: 5,
     })
-}
-
-/// The width and height in an RTP payload.
-pub fn frame_size(codec: Codec, payload: &[u8]) -> Option<(u16, u16)> {
-    resolution::size(codec, payload)
 }
 
 /// Splits an ICE-TCP stream into datagrams, up to the first incomplete or oversized one.

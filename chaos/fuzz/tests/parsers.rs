@@ -7,7 +7,7 @@ use fuzz::{
     targets::{TARGETS, relay, sdp, wal, websocket},
 };
 use router_socket::ws::command::describe_ws_command;
-use sfu::fuzzing::{answer_offer, fragment_values, frame_size};
+use sfu::fuzzing::{answer_offer, fragment_values};
 
 /// A target that accepts fewer of its cases tests little more than the parser's first checks.
 const ACCEPTED_MIN_PERCENT: u64 = 10;
@@ -87,7 +87,7 @@ fn a_null_max_is_a_plain_bid_on_both_paths() {
 fn sps_data_after_an_emulation_prevention_byte_is_kept() {
     // The first three bytes, which do not affect the size, are 00 00 03 once unescaped.
     let sps = hex::decode("6700000303d901419f9f0110000003001000000303c0f142a480").unwrap();
-    assert_eq!(frame_size(Codec::H264, &sps), Some((320, 180)));
+    assert_eq!(Codec::H264.size(&sps), Some((320, 180)));
 }
 
 #[test]

@@ -29,7 +29,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("raft-store", &["auction", "block-tree", "disk", "marketplace", "placement", "proto", "erased", "metric-table"]),
     ("forward", &[]),
     ("sfu", &["forward", "placement", "proto", "erased", "metric-table"]),
-    ("gateway", &["erased", "media-sandbox", "metric-table"]),
+    ("gateway", &["erased", "forward", "media-sandbox", "metric-table"]),
     ("admission", &["erased", "metric-table"]),
     ("egress", &["placement"]),
     ("api", &[]),

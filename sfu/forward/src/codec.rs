@@ -3,6 +3,10 @@
 //! Covers VP8 (RFC 7741), H.264 (RFC 6184), VP9 (RFC 9628) and AV1 (AOM RTP payload format v1.0). Only headers are
 //! read. A malformed payload counts as not a keyframe.
 
+mod av1;
+mod bits;
+pub mod sps;
+
 /// A codec that the SFU forwards.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Codec {
@@ -54,17 +58,19 @@ impl Codec {
             Codec::Vp8 => vp8_is_keyframe(payload).unwrap_or(false),
             Codec::H264 => h264_is_keyframe(payload).unwrap_or(false),
             Codec::Vp9 => vp9_is_keyframe(payload).unwrap_or(false),
-            Codec::Av1 => av1_is_keyframe(payload).unwrap_or(false),
+            Codec::Av1 => av1::is_keyframe(payload).unwrap_or(false),
             Codec::Opus => true,
         }
     }
 
-    /// Width and height of the VP8 or VP9 keyframe that starts in this packet. `None` for other codecs.
+    /// Width and height of the keyframe that starts in this packet, if the packet states them.
     pub fn size(self, payload: &[u8]) -> Option<(u16, u16)> {
         match self {
             Codec::Vp8 => vp8_size(payload),
             Codec::Vp9 => vp9_size(payload),
-            Codec::H264 | Codec::Av1 | Codec::Opus => None,
+            Codec::H264 => sps::size(sps::find_in_payload(payload)?),
+            Codec::Av1 => av1::size(payload),
+            Codec::Opus => None,
         }
     }
 }
@@ -177,66 +183,6 @@ fn vp9_is_keyframe(payload: &[u8]) -> Option<bool> {
     Some((*payload.get(at)? >> 1) & 0x07 == 0)
 }
 
-/// Decodes a LEB128 integer. Returns its value and encoded length.
-fn leb128(bytes: &[u8]) -> Option<(usize, usize)> {
-    let mut value = 0;
-    for (at, byte) in bytes.iter().take(4).enumerate() {
-        value |= usize::from(byte & 0x7f) << (7 * at);
-        if byte & 0x80 == 0 {
-            return Some((value, at + 1));
-        }
-    }
-    None
-}
-
-/// Returns an AV1 OBU's type and its first payload byte.
-fn parse_obu(unit: &[u8]) -> Option<(u8, u8)> {
-    let head = *unit.first()?;
-    let (extended, sized) = (head & 0x04 != 0, head & 0x02 != 0);
-    let mut at = 1 + usize::from(extended);
-    if sized {
-        at += leb128(unit.get(at..)?)?.1;
-    }
-    Some(((head >> 3) & 0x0f, *unit.get(at)?))
-}
-
-fn av1_is_keyframe(payload: &[u8]) -> Option<bool> {
-    const SEQUENCE_HEADER: u8 = 1;
-    const FRAME_HEADER: u8 = 3;
-    const FRAME: u8 = 6;
-    let aggregation = *payload.first()?;
-    // Z bit: continues an OBU from the previous packet.
-    if aggregation & 0x80 != 0 {
-        return Some(false);
-    }
-    // N bit: first packet of a coded video sequence.
-    if aggregation & 0x08 != 0 {
-        return Some(true);
-    }
-    // For senders that do not set N: a sequence header, then a frame with `show_existing_frame` = 0 and `frame_type` =
-    // KEY_FRAME.
-    let (count, mut rest, mut sequence) = (usize::from((aggregation >> 4) & 0x03), payload.get(1..)?, false);
-    let mut index = 0;
-    while !rest.is_empty() {
-        index += 1;
-        let unit = if index == count {
-            // When W gives the OBU count, the last OBU has no length prefix.
-            core::mem::take(&mut rest)
-        } else {
-            let (length, size) = leb128(rest)?;
-            let (unit, after) = rest.get(size..)?.split_at_checked(length)?;
-            rest = after;
-            unit
-        };
-        match parse_obu(unit) {
-            Some((SEQUENCE_HEADER, _)) => sequence = true,
-            Some((FRAME_HEADER | FRAME, first)) => return Some(sequence && first >> 5 == 0),
-            _ => {}
-        }
-    }
-    Some(false)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -330,6 +276,18 @@ mod tests {
         ];
         for (codec, payload, expect) in table {
             assert_eq!(codec.size(payload), expect, "{codec:?} {payload:02x?}");
+        }
+    }
+
+    #[test]
+    fn an_sps_gives_the_size_from_any_place_in_a_packet() {
+        // Baseline profile, 640 x 368 cropped by 8 lines.
+        let sps: &[u8] = &[0x67, 0x42, 0xc0, 0x1e, 0xda, 0x02, 0x80, 0xbf, 0xe5, 0x84, 0x00];
+        // Alone, first in a STAP-A, and after an access unit delimiter.
+        let prefixes: [&[u8]; 3] = [&[], &[0x78, 0, 11], &[0x78, 0, 2, 0x09, 0xf0, 0, 11]];
+        for prefix in prefixes {
+            assert_eq!(Codec::H264.size(&[prefix, sps].concat()), Some((640, 360)));
+            assert_eq!(Codec::H264.size(prefix), None);
         }
     }
 

@@ -1,15 +1,16 @@
 //! A generation: the time for which one node extends a timeline, with each stream that the seller publishes there and
 //! with the slate between them.
 
+mod clock;
 mod feed;
 
 use crate::hls::audio::AacConverter;
 use crate::hls::window::Window;
 use crate::hls::{AacEncoder, HlsError, MS};
 use crate::record::mp4::{AudioCodec, BoxError};
-use crate::record::segment::{VIDEO_RATE, ticks};
 use crate::stream::{LiveStream, MediaClock, StreamHub};
-use feed::{Feed, TimelineClock};
+use clock::TimelineClock;
+use feed::Feed;
 use forward::Codec;
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
@@ -31,7 +32,7 @@ const CLOSE_NOTICE_MAX: Duration = Duration::from_secs(10);
 /// Resolution of the packager's timeouts.
 const TICK: Duration = Duration::from_millis(25);
 /// How far the slate stays behind the clock, to leave room for the first keyframe of the next stream.
-const SLATE_LAG: u64 = 300 * MS;
+const SLATE_LAG_TICKS: u64 = 300 * MS;
 
 /// What the latest requests have told a generation.
 struct Demand {
@@ -141,7 +142,7 @@ impl<'a> Producer<'a> {
             // Players cannot change the codec, so a timeline that began with Opus keeps it.
             aac: aac.filter(|_| window.audio == AudioCodec::Aac),
             window,
-            clock: TimelineClock::starting_at(clock, now_us),
+            clock: TimelineClock::starting_at(clock, Duration::from_micros(now_us)),
             feed: None,
         }
     }
@@ -158,10 +159,10 @@ impl<'a> Producer<'a> {
             if is_tick && self.generation.demand.lock().at.elapsed() >= IDLE_TIMEOUT {
                 return Ok("no requests");
             }
-            let now = ticks(self.clock.now_us(), VIDEO_RATE);
+            let now_ticks = self.clock.now_ticks();
             if !self.window.has_ended {
-                self.advance(now, is_tick)?;
-            } else if now >= self.window.end() + ENDED_RETAINED {
+                self.advance(now_ticks, is_tick)?;
+            } else if now_ticks >= self.window.end() + ENDED_RETAINED {
                 return Ok("the playlist has ended");
             }
             if self.feed.is_none() && self.window.segments.is_empty() {
@@ -170,17 +171,17 @@ impl<'a> Producer<'a> {
         }
     }
 
-    fn advance(&mut self, now: u64, is_tick: bool) -> Result<(), BoxError> {
+    fn advance(&mut self, now_ticks: u64, is_tick: bool) -> Result<(), BoxError> {
         let hinted = self.window.next_part;
         if is_tick {
             self.follow_stream()?;
         }
         if self.feed.is_none() && self.generation.closed_at().is_some() {
-            if self.window.end() + self.window.part_target <= now {
+            if self.window.end() + self.window.part_target <= now_ticks {
                 self.window.finish()?;
             }
         } else if !self.feed.as_ref().is_some_and(|feed| feed.packager.has_started) {
-            self.window.fill(now.saturating_sub(SLATE_LAG))?;
+            self.window.fill(now_ticks.saturating_sub(SLATE_LAG_TICKS))?;
         }
         if let Some(feed) = &mut self.feed {
             feed.advance(&mut self.window)?;

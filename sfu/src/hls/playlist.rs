@@ -4,6 +4,7 @@ use crate::hls::resource::{DIRECTORY, Resource};
 use crate::hls::window::{LISTED_SEGMENTS, Segment, Window};
 use crate::hls::{MS, slate};
 use std::fmt::{self, Display, Formatter};
+use std::time::{Duration, UNIX_EPOCH};
 
 /// Parts are listed for this many target durations.
 const PARTS_LISTED_TARGETS: u64 = 3;
@@ -147,19 +148,8 @@ fn seconds(duration: u64) -> String {
 
 /// Formats Unix time as in RFC 3339.
 pub(super) fn date_time(unix_ms: u64) -> String {
-    let is_leap = |year: u64| year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-    let (mut year, mut month, mut days) = (1970, 1, unix_ms / 86_400_000);
-    while days >= 365 + u64::from(is_leap(year)) {
-        days -= 365 + u64::from(is_leap(year));
-        year += 1;
-    }
-    for length in [31, 28 + u64::from(is_leap(year)), 31, 30, 31, 30, 31, 31, 30, 31, 30] {
-        if days < length {
-            break;
-        }
-        (days, month) = (days - length, month + 1);
-    }
-    let (day, ms) = (days + 1, unix_ms % 86_400_000);
-    let (hour, minute, second, ms) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1_000 % 60, ms % 1_000);
-    format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
+    // The time can come from another node's checkpoint, and the formatter fails after the year 9999.
+    const UNIX_MS_MAX: u64 = 253_402_300_799_999;
+    let time = UNIX_EPOCH + Duration::from_millis(unix_ms.min(UNIX_MS_MAX));
+    humantime::format_rfc3339_millis(time).to_string()
 }

@@ -3,8 +3,8 @@
 //! `mp4-atom` encodes the boxes.
 
 use crate::record::h264;
-use crate::stream::sps;
 use forward::Codec;
+use forward::codec::sps;
 use mp4_atom::esds::{DecoderConfig, DecoderSpecific, EsDescriptor};
 use mp4_atom::{
     Audio, Avc1, Avc3, Avcc, Codec as Entry, Dinf, Dops, Dref, DrefEntry, Encode as _, Esds, FourCC, Ftyp, Hdlr, Mdat,

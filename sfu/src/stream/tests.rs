@@ -1,8 +1,10 @@
 //! Tests of `StreamHub` without sockets. They count keyframe requests and the copies sent to child relays.
 
+use super::track::StartPoint;
 use super::*;
 use crate::Options;
 use crate::testing::fixtures::{CountedSource, Counts, audio_packet, audio_track, hub, packet, packet_of};
+use forward::Codec;
 use std::ops::RangeInclusive;
 
 #[test]

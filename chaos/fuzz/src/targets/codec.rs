@@ -7,18 +7,15 @@ use forward::{
         opus::{MERGED_LEN_MAX, Repacketizer},
     },
 };
-use sfu::{
-    fuzzing,
-    record::{
-        depacketizer::{Depacketizer, Packet},
-        mp4::Video,
-    },
+use sfu::record::{
+    depacketizer::{Depacketizer, Packet},
+    mp4::Video,
 };
 
 /// Rewriting a payload's picture id must not change its meaning, and the recorder's frames are bounded by the input.
 /// A payload counts as accepted if it starts a keyframe.
 pub fn check_video(codec: Codec, input: &[u8]) -> bool {
-    let describe = |payload: &[u8]| (codec.starts_keyframe(payload), fuzzing::frame_size(codec, payload));
+    let describe = |payload: &[u8]| (codec.starts_keyframe(payload), codec.size(payload));
     let (mut munger, mut rewritten) = (CodecMunger::default(), input.to_vec());
     munger.on_packet(codec, input);
     munger.splice(codec, input);
@@ -113,7 +110,7 @@ pub fn check_sps(input: &[u8]) -> bool {
     }
     let pixels = |macroblocks: u8| (u16::from(macroblocks) + 1) * 16;
     assert_eq!(
-        fuzzing::frame_size(Codec::H264, &sps),
+        Codec::H264.size(&sps),
         Some((pixels(width), pixels(height))),
         "{sps:02x?}"
     );

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use rtc::rtp::{Header, Packet};
 use std::collections::VecDeque;
 
-/// Fits the minimum IPv6 MTU on the way to a viewer.
-const MAX_PAYLOAD_BYTES: usize = 1_200;
+/// Fits the minimum IPv6 MTU on the way to a viewer, with the SFU's header extensions and as a retransmission.
+const MAX_PAYLOAD_BYTES: usize = 1_190;
 /// Holds a GOP of 2.5 s at 29 Mbit/s while the session connects.
 const MAX_QUEUED_PACKETS: usize = 8_192;
 pub(super) const NAL_TYPE_MASK: u8 = 0x1f;

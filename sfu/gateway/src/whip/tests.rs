@@ -7,6 +7,7 @@ use super::publisher::{BURST_INTERVAL, BURST_PACKETS, Publisher};
 use super::reports::SenderReports;
 use crate::tracks::{AudioFrame, Frame, Layer, VideoFrame};
 use bytes::Bytes;
+use forward::rtp::{ExtensionMap, Header, HeaderRewrite, PlayoutDelay, rewrite, rewrite_rtx};
 use rtc::peer_connection::RTCPeerConnection;
 use rtc::peer_connection::event::{RTCPeerConnectionEvent, RTCTrackEvent};
 use rtc::peer_connection::message::{RTCMessage, TaggedRTCMessage};
@@ -144,11 +145,38 @@ fn a_large_keyframe_is_fragmented_and_paced() {
             _ if is_last => 0x45,
             _ => 0x05,
         };
-        assert!(packet.payload.len() <= 1_200 && packet.payload.starts_with(&[0x7c, fragment_header]));
+        assert!(packet.payload.len() <= 1_190 && packet.payload.starts_with(&[0x7c, fragment_header]));
         assert_eq!(packet.header.marker, is_last);
         unit.extend_from_slice(&packet.payload[2..]);
     }
     assert_eq!(frame.nal_units[0], unit);
+}
+
+#[test]
+fn a_full_packet_fits_the_minimum_ipv6_mtu_when_the_sfu_forwards_it() {
+    const IPV6_UDP_AND_SRTP_BYTES: usize = 40 + 8 + 16;
+    let mut packetizer = Packetizer::default();
+    packetizer
+        .push(&Frame::Video(video(Layer::Main, 0, true, 5_000)))
+        .unwrap();
+    let mut raw: Vec<u8> = vec![0x80, 102, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1];
+    raw.extend_from_slice(&packetizer.queue[0].rtp.payload);
+    let header = Header::parse(&raw).unwrap();
+    let stamp = HeaderRewrite {
+        payload_type: 102,
+        sequence: 1,
+        timestamp: 0,
+        ssrc: 1,
+        twcc: Some((1, 1)),
+        playout_delay: Some(PlayoutDelay { id: 2, min_ms: 100 }),
+    };
+    let mut forwarded = Vec::new();
+    rewrite(&raw, &header, stamp, &ExtensionMap::NONE, &mut forwarded);
+    let mut resent = Vec::new();
+    rewrite_rtx(&raw, &header, stamp, 1, &mut resent);
+    for packet in [forwarded, resent] {
+        assert!(packet.len() + IPV6_UDP_AND_SRTP_BYTES <= 1_280, "{}", packet.len());
+    }
 }
 
 #[test]

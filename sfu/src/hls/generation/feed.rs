@@ -1,48 +1,24 @@
 //! Taps one of the seller's streams and feeds its packets to a packager.
 
-use crate::hls::MS;
+use super::clock::{TimelineClock, duration_of_ticks};
 use crate::hls::audio::AacConverter;
 use crate::hls::packager::Packager;
 use crate::hls::window::Window;
 use crate::metrics;
 use crate::record::depacketizer::Packet;
 use crate::record::mp4::BoxError;
-use crate::record::segment::{VIDEO_RATE, us};
 use crate::stream::tap::{Tap, TappedPacket};
-use crate::stream::{LiveStream, MediaClock, Track};
+use crate::stream::{LiveStream, Track};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
 
 /// Capacity of the tap, and the most packets that are handled between two checks for a finished part.
 const QUEUE_PACKETS: usize = 4_096;
 const BATCH_PACKETS: usize = 256;
 /// How much of the packet cache is packaged at the start, besides one target duration. It covers the hold-back.
-const REPLAY: u64 = 3_500 * MS;
-
-/// Maps the node's clock to a timeline.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct TimelineClock {
-    media: MediaClock,
-    /// The start of the timeline on the media clock.
-    zero_us: i64,
-}
-
-impl TimelineClock {
-    pub(super) fn starting_at(media: MediaClock, now_us: u64) -> TimelineClock {
-        let zero_us = media.us_at(Instant::now().into_std()) - now_us.cast_signed();
-        TimelineClock { media, zero_us }
-    }
-
-    fn us_at(self, at: std::time::Instant) -> u64 {
-        u64::try_from(self.media.us_at(at) - self.zero_us).unwrap_or(0)
-    }
-
-    pub(super) fn now_us(self) -> u64 {
-        self.us_at(Instant::now().into_std())
-    }
-}
+const REPLAY: Duration = Duration::from_millis(3_500);
 
 pub(super) struct Feed {
     pub(super) live: Arc<LiveStream>,
@@ -107,20 +83,18 @@ impl Feed {
     }
 
     fn recent_packets(&self, track: &Track, window: &Window) -> Vec<TappedPacket> {
-        let since_us = self
-            .clock
-            .now_us()
-            .saturating_sub(us(window.target() + REPLAY, VIDEO_RATE));
-        let since_us = since_us.max(us(window.end(), VIDEO_RATE));
+        let target = duration_of_ticks(window.target());
+        let packaged_until = duration_of_ticks(window.end());
+        let replay_from = self.clock.now().saturating_sub(target + REPLAY).max(packaged_until);
         track.read(|state| {
             // The segment of an older keyframe would end before the next keyframe can arrive.
-            let is_too_old = |at_ms: u64| self.clock.media.ms() > at_ms + window.target() / MS;
+            let is_too_old = |at_ms: u64| Duration::from_millis(self.clock.media.ms().saturating_sub(at_ms)) > target;
             if track.codec.is_video() && state.gop.since().is_some_and(is_too_old) {
                 return Vec::new();
             }
             let sequences = state.ring.oldest()..=state.ring.newest().unwrap_or(0);
             let cached = sequences.filter_map(|sequence| Some((sequence, state.ring.get(sequence)?)));
-            let recent = cached.filter(|(_, stored)| self.clock.us_at(stored.at) >= since_us);
+            let recent = cached.filter(|(_, stored)| self.clock.position_at(stored.at) >= replay_from);
             recent
                 .map(|(sequence, stored)| TappedPacket {
                     track: track.number,
@@ -142,11 +116,8 @@ impl Feed {
             marker: header.marker,
             payload: tapped.stored.raw.slice(header.payload.clone()),
         };
-        let mapping = track
-            .capture
-            .mapping()
-            .map(|mapping| mapping.shifted(-self.clock.zero_us));
-        let arrived_us = self.clock.us_at(tapped.stored.at);
+        let mapping = track.capture.mapping().map(|mapping| self.clock.rebase(mapping));
+        let arrived_us = self.clock.position_at(tapped.stored.at).as_micros() as u64;
         self.packager
             .push(track.number, track.codec, packet, mapping, arrived_us);
     }
@@ -157,7 +128,7 @@ impl Feed {
         if self.packets.len() >= BATCH_PACKETS {
             return Ok(());
         }
-        let now_us = self.clock.now_us();
+        let now_us = self.clock.now().as_micros() as u64;
         self.packager.advance(window, now_us)?;
         // These requests bypass the viewers' throttle, which would let the layers' keyframes drift apart.
         if self.packager.poll_keyframe_request(now_us) {

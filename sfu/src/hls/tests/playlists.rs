@@ -242,4 +242,5 @@ fn dates_follow_the_calendar() {
     assert_eq!(date_time(1_709_251_199_999), "2024-02-29T23:59:59.999Z");
     assert_eq!(date_time(1_735_689_599_001), "2024-12-31T23:59:59.001Z");
     assert_eq!(date_time(4_107_542_400_000), "2100-03-01T00:00:00.000Z");
+    assert_eq!(date_time(u64::MAX), "9999-12-31T23:59:59.999Z");
 }

@@ -1,14 +1,13 @@
 //! Converts H.264 between FLV tags (ISO/IEC 14496-15) and frames of NAL units, without decoding it.
 
-mod bits;
-mod sps;
+mod format;
 
-pub(super) use sps::{FrameSize, VideoFormat};
+pub(super) use self::format::{FrameSize, VideoFormat};
 
 use super::frame::{Layer, VideoFrame};
 use crate::flv::{Tag, TrackKind};
-use bits::BitReader;
 use bytes::{Buf, BufMut, Bytes};
+use forward::codec::sps::parameter_set_id;
 use std::collections::BTreeMap;
 
 const IDR: u8 = 5;
@@ -115,17 +114,13 @@ impl AvcReader {
     }
 
     fn store(&mut self, unit: &Bytes) -> Option<()> {
-        let mut reader = BitReader::new(unit);
-        match unit_type(unit) {
-            _ if unit.len() > MAX_PARAMETER_SET_BYTES => return None,
-            SPS => {
-                self.unparsed_sps = Some(unit.clone());
-                reader.bits(24)?; // profile and level
-            }
-            PPS => {}
-            _ => return None,
+        if unit.len() > MAX_PARAMETER_SET_BYTES {
+            return None;
         }
-        let key = (unit_type(unit), reader.unsigned()?);
+        if unit_type(unit) == SPS {
+            self.unparsed_sps = Some(unit.clone());
+        }
+        let key = (unit_type(unit), parameter_set_id(unit)?);
         // Some encoders use new ids for each IDR frame.
         if self.parameter_sets.len() >= MAX_PARAMETER_SETS && !self.parameter_sets.contains_key(&key) {
             let evicted = *self.parameter_sets.keys().find(|other| other.0 == key.0)?;

@@ -1,4 +1,4 @@
-//! Reads the bits and Exp-Golomb codes of a NAL unit (ITU-T H.264, sections 7.2 and 9.1).
+//! Reads the bits and Exp-Golomb codes of an H.264 NAL unit (sections 7.2 and 9.1) or an AV1 OBU.
 
 /// Every method returns `None` at the end of the unit.
 pub(super) struct BitReader<'a> {
@@ -6,23 +6,32 @@ pub(super) struct BitReader<'a> {
     byte: u8,
     bits_left: u8,
     zero_run: usize,
+    has_emulation_prevention: bool,
 }
 
 impl<'a> BitReader<'a> {
-    /// Starts after the unit's header.
-    pub(super) fn new(unit: &'a [u8]) -> BitReader<'a> {
+    pub(super) fn new(bytes: &'a [u8]) -> BitReader<'a> {
         BitReader {
-            rest: unit.get(1..).unwrap_or_default(),
+            rest: bytes,
             byte: 0,
             bits_left: 0,
             zero_run: 0,
+            has_emulation_prevention: false,
+        }
+    }
+
+    /// Starts after the unit's header, and skips emulation prevention bytes.
+    pub(super) fn for_nal_unit(unit: &'a [u8]) -> BitReader<'a> {
+        BitReader {
+            has_emulation_prevention: true,
+            ..BitReader::new(unit.get(1..).unwrap_or_default())
         }
     }
 
     pub(super) fn flag(&mut self) -> Option<bool> {
         while self.bits_left == 0 {
             self.byte = *self.rest.split_off_first()?;
-            let is_emulation_prevention = self.byte == 3 && self.zero_run >= 2;
+            let is_emulation_prevention = self.has_emulation_prevention && self.byte == 3 && self.zero_run >= 2;
             self.bits_left = if is_emulation_prevention { 0 } else { 8 };
             self.zero_run = if self.byte == 0 { self.zero_run + 1 } else { 0 };
         }
