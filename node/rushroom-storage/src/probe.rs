@@ -1,7 +1,7 @@
 //! Sends a bucket each kind of request that backup and restore send, for `rushroom doctor`.
 
-use crate::backup::BackupStore;
 use crate::backup::continuous::{BLOCKS, CONTINUOUS};
+use crate::backup::{BackupError, BackupStore};
 use crate::media_backup::Collection;
 use anyhow::{Context as _, Result, ensure};
 use futures_util::TryStreamExt as _;
@@ -22,7 +22,11 @@ impl BackupStore {
             let paths = ["a", "b"].map(|name| root.clone().join(name).join("probe"));
             let tested = write_and_read(&*self.store, &root, &paths).await;
             let deleted = self.delete_all(paths.into()).await;
-            tested.with_context(|| format!("in {directory}/"))?;
+            // Nodes upload whole shards then.
+            let is_unused = directory == BLOCKS && deleted.as_ref().is_err_and(BackupError::is_denied);
+            if !is_unused {
+                tested.with_context(|| format!("in {directory}/"))?;
+            }
             match deleted {
                 Err(error) if error.is_denied() => undeletable.push(directory),
                 deleted => deleted.with_context(|| format!("in {directory}/: cannot delete"))?,

@@ -120,7 +120,13 @@ async fn backup(config: &Config) -> Vec<Finding> {
         }
     };
     let mut findings = vec![judge("backup.url".into(), probe.boxed_local()).await];
-    if !undeletable.is_empty() {
+    if undeletable == ["blocks"] {
+        findings.push(Finding::warning(
+            "backup",
+            "the key may not delete in blocks/, so each snapshot uploads a whole shard",
+            "give the key the same permissions in blocks/ as in continuous/",
+        ));
+    } else if !undeletable.is_empty() {
         let directories = undeletable.join("/, ");
         findings.push(Finding::warning(
             "backup",

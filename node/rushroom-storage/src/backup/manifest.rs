@@ -49,6 +49,8 @@ pub(crate) struct CheckpointInfo {
     pub(crate) key: String,
     /// When all blocks were last known to exist.
     pub(crate) checked_ms: u64,
+    /// Where the next checkpoint continues to read the blocks back.
+    pub(crate) read_cursor: Vec<usize>,
 }
 
 /// The content of `manifest.json`.

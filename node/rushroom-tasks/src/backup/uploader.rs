@@ -55,7 +55,7 @@ impl<'a> SnapshotUploader<'a> {
         let anchors = store.prepare_checkpoints().await?;
         if anchors.is_none() {
             tracing::warn!(
-                "the backup's key may not write or delete in blocks/, so each snapshot uploads a whole shard"
+                "the backup's key may not delete, or may not write in blocks/, so each snapshot uploads a whole shard"
             );
             self.denied_at = Some(Instant::now());
         }
@@ -115,8 +115,8 @@ impl<'a> SnapshotUploader<'a> {
                 shard = shard.0,
                 lost = uploaded.lost_objects,
                 repaired = uploaded.repaired_objects,
-                "the backup store has lost objects in blocks/. The new snapshot is complete; `admin backup verify` shows \
-                 which earlier times can be restored"
+                "the backup store has lost objects in blocks/. Run `admin backup verify`, which shows the times that \
+                 can be restored"
             );
             self.backup.status.send_modify(|status| status.failures += 1);
         }

@@ -56,6 +56,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 pub(crate) const CONTINUOUS: &str = "continuous";
+/// An empty object in the directory of a checkpoint that has lost a block.
+const DAMAGED: &str = "damaged";
 /// Concurrent requests to the store.
 const CONCURRENCY: usize = 16;
 /// The entries after a snapshot are in segments later than the snapshot, give or take this much clock error.
@@ -256,11 +258,12 @@ fn is_finished(files: &[ObjectMeta]) -> bool {
     files.iter().any(|file| is_manifest(&file.location))
 }
 
-/// Whether a snapshot is finished, and has parts without a hole in their numbers.
+/// Whether a snapshot is finished, is not marked as damaged, and has parts without a hole in their numbers.
 fn is_usable(files: &[ObjectMeta]) -> bool {
     let number = |file: &ObjectMeta| file.location.filename()?.strip_prefix("part-")?.parse::<usize>().ok();
     let parts = || files.iter().filter(|file| number(file).is_some());
     is_finished(files)
+        && files.iter().all(|file| file.location.filename() != Some(DAMAGED))
         && parts()
             .filter_map(number)
             .max()

@@ -85,11 +85,7 @@ impl ContinuousStore {
             let files: Vec<ObjectMeta> = parent.snapshot_files().await?.into_values().flatten().collect();
             parent.delete_snapshots(files.into_iter()).await?;
             parent.delete_segments_before(end_ms.saturating_add(1)).await?;
-            match parent.delete_all_blocks().await {
-                // A key without access to the blocks has stored none.
-                Err(error) if error.is_denied() => {}
-                deleted => deleted?,
-            }
+            parent.delete_all_blocks().await?;
             child = parent;
         }
         Ok(())

@@ -30,13 +30,11 @@ pub struct AnchoredSnapshots {
 }
 
 impl ContinuousStore {
-    /// Creates an anchor if there is none. Returns `None` if the key may not write or delete blocks. Snapshots must then
-    /// be self-contained, because only their age can remove erased data from the store.
+    /// Creates an anchor if there is none. Returns `None` if the key may not write blocks, or not delete them and their
+    /// manifests. Snapshots must then be self-contained, because only their age can remove erased data from the store.
     #[erased::boxed]
     pub async fn prepare_checkpoints(&self) -> Result<Option<Anchors>, BackupError> {
-        // Any other failure to delete is for retention to report, and must not stop the backup.
-        let deleted = self.blocks.delete_all(vec![self.blocks.path("delete-probe")]).await;
-        if deleted.is_err_and(|error| error.is_denied()) {
+        if self.blocks.denies_deletes().await || self.location.denies_deletes().await {
             return Ok(None);
         }
         match self.ensure_anchor().await {
@@ -86,10 +84,17 @@ impl ContinuousStore {
 }
 
 impl BackupStore {
+    /// Any other failure to delete is for retention to report.
+    pub(super) async fn denies_deletes(&self) -> bool {
+        let deleted = self.delete_all(vec![self.path("delete-probe")]).await;
+        deleted.is_err_and(|error| error.is_denied())
+    }
+
     /// Describes each cluster of which only one of the two directories seems to have been copied or deleted.
     #[erased::boxed]
     pub async fn block_warnings(&self) -> Result<Vec<String>, BackupError> {
-        let with_blocks: Vec<ClusterId> = self.subdirectories(BLOCKS).await?;
+        // A backup of whole shards needs no access to the blocks. One with checkpoints fails below.
+        let with_blocks: Vec<ClusterId> = self.subdirectories(BLOCKS).await.unwrap_or_default();
         let clusters = self.continuous_clusters().await?;
         let mut warnings = Vec::new();
         for cluster in with_blocks {

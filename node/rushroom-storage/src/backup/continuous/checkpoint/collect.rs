@@ -154,6 +154,10 @@ impl ContinuousStore {
 
     /// Deletes the blocks and anchors of a directory that has no snapshot left.
     pub(in crate::backup::continuous) async fn delete_all_blocks(&self) -> Result<(), BackupError> {
+        // Such a key stores no blocks. It may also be unable to list them, which the S3 client reports as a generic error.
+        if self.blocks.denies_deletes().await {
+            return Ok(());
+        }
         let store = &self.blocks.store;
         for directory in store
             .list_with_delimiter(Some(&self.blocks.prefix))

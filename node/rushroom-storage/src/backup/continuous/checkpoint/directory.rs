@@ -81,7 +81,7 @@ impl BlockDirectory {
         Ok(expansion)
     }
 
-    /// Reads each index object that `roots` reach once. Within one tree, parents precede their children.
+    /// Reads each index object that `roots` reach once.
     pub(super) async fn walk(&self, roots: Vec<ObjectName>) -> Result<Expansion, BackupError> {
         let mut all = Expansion::default();
         let mut visited = BTreeSet::new();

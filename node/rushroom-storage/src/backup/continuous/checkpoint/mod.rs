@@ -13,10 +13,12 @@
 
 mod anchor;
 mod collect;
+mod damage;
 mod directory;
 mod download;
 mod marker;
 mod object;
+mod read_back;
 mod reuse;
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,10 @@
 //! Finds the objects of a stored checkpoint that a new one can reuse, and checks that they still exist.
 
 use super::UploadError;
+use super::damage::{Damage, find_damage};
 use super::directory::BlockDirectory;
 use super::object::{BlockId, NamingKey, ObjectName};
-use crate::backup::{BackupError, run_blocking};
+use crate::backup::run_blocking;
 use raft_store::SharedBlock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -19,46 +20,25 @@ pub(super) struct Reuse {
     pub(super) lost: usize,
 }
 
-/// The result of checking all objects of a checkpoint.
-#[derive(Default)]
-struct Damage {
-    lost: usize,
-    /// The lost objects and their ancestors.
-    incomplete: BTreeSet<ObjectName>,
-}
-
-/// Reads only the index objects that differ, unless `checks_all` is set or one of them is lost.
+/// Reads only the index objects that differ, unless `checks_all` is set or an object is lost.
 pub(super) async fn find(
     directory: &BlockDirectory,
     key: &NamingKey,
     base: u64,
     root: &SharedBlock,
     checks_all: bool,
+    unreadable: &BTreeSet<ObjectName>,
 ) -> Result<Reuse, UploadError> {
-    if !checks_all {
+    if !checks_all && unreadable.is_empty() {
         let reuse = compare(directory, key, base, root, &Damage::default()).await?;
         if reuse.lost == 0 {
             return Ok(reuse);
         }
     }
-    let damage = find_damage(directory, base).await?;
+    let damage = find_damage(directory, vec![ObjectName::root(base)], unreadable).await?;
     let mut reuse = compare(directory, key, base, root, &damage).await?;
     reuse.lost = reuse.lost.max(damage.lost);
     Ok(reuse)
-}
-
-async fn find_damage(directory: &BlockDirectory, upload: u64) -> Result<Damage, BackupError> {
-    let listed = directory.list(None).await?;
-    let tree = directory.walk(vec![ObjectName::root(upload)]).await?;
-    let mut incomplete: BTreeSet<ObjectName> = tree.unreadable.iter().copied().collect();
-    incomplete.extend(tree.children().into_iter().filter(|name| !listed.contains(name)));
-    let lost = incomplete.len();
-    for (parent, children) in tree.edges.iter().rev() {
-        if children.iter().any(|child| incomplete.contains(child)) {
-            incomplete.insert(*parent);
-        }
-    }
-    Ok(Damage { lost, incomplete })
 }
 
 /// Descends both trees level by level, where they differ.

@@ -5,6 +5,7 @@
 
 use super::directory::BlockDirectory;
 use super::object::{NamingKey, ObjectName};
+use super::read_back;
 use super::reuse::{self, Reuse};
 use super::writer::BlockWriter;
 use super::{Anchors, Marker, UploadError, random_id};
@@ -39,7 +40,7 @@ pub struct UploadRequest<'a> {
 #[derive(Debug)]
 pub struct Uploaded {
     pub bytes: u64,
-    /// The objects of the previous checkpoint that were found missing or corrupt. The new one is complete.
+    /// The objects of the previous checkpoint that were found missing or corrupt. The new one lacks none of them.
     pub lost_objects: usize,
     /// How many of them were stored again.
     pub repaired_objects: usize,
@@ -64,6 +65,8 @@ struct Attempt {
     marker: Marker,
     info: CheckpointInfo,
     is_resumed: bool,
+    /// How many leaves of the base to read back.
+    leaves_due: usize,
 }
 
 fn newest_of(snapshots: &[SnapshotName], shard: ShardId) -> Option<SnapshotName> {
@@ -91,13 +94,21 @@ impl ContinuousStore {
         let checkpoint = request.checkpoint;
         let name = self.snapshot_name(request.shard, checkpoint.taken_ms, &checkpoint.summary);
         let key = NamingKey::new(&request.secret, &self.location.recipients, self.cluster, name.shard);
-        let attempt = self.begin_upload(&name, &key, request, progress).await?;
+        let mut attempt = self.begin_upload(&name, &key, request, progress).await?;
         let marker = attempt.marker;
         let directory = BlockDirectory::of(self, name.shard);
-        let reuse = match marker.base {
-            Some(base) => reuse::find(&directory, &key, base, &checkpoint.root, marker.sweeps).await?,
-            None => Reuse::default(),
-        };
+        let mut reuse = Reuse::default();
+        let mut unreadable = BTreeSet::new();
+        if let Some(base) = marker.base {
+            let cursor = attempt.info.read_cursor.clone();
+            let slice = read_back::read_slice(&directory, base, cursor, attempt.leaves_due).await?;
+            attempt.info.read_cursor = slice.cursor;
+            unreadable = slice.unreadable;
+            reuse = reuse::find(&directory, &key, base, &checkpoint.root, marker.sweeps, &unreadable).await?;
+        }
+        for (repaired, _) in &reuse.repairs {
+            unreadable.remove(repaired);
+        }
         let lost_objects = reuse.lost;
         let repaired_objects = reuse.repairs.len();
         let earlier = match attempt.is_resumed {
@@ -123,6 +134,10 @@ impl ContinuousStore {
         );
         let manifest = head.await?.with_checkpoint(attempt.info);
         self.require(&name, &marker.to_string()).await?;
+        // Before the manifest, because no upload looks at this base afterwards.
+        if lost_objects > 0 {
+            self.mark_damaged(name.shard, &unreadable).await?;
+        }
 
         // A failed request may still take effect, and the root is never overwritten.
         progress.0 = None;
@@ -158,7 +173,7 @@ impl ContinuousStore {
         let resumed = progress.0.take().filter(|(_, earlier)| *earlier == start);
         let is_resumed = resumed.is_some();
         let upload = resumed.map_or_else(random_id, |(upload, _)| Ok(upload))?;
-        let checked_ms = base.map(|base| base.checked_ms);
+        let checked_ms = base.as_ref().map(|base| base.checked_ms);
         let checked_ms = checked_ms.filter(|checked_ms| checked_ms.abs_diff(name.taken_ms) < CHECK_INTERVAL_MS);
         let marker = Marker {
             upload,
@@ -183,11 +198,13 @@ impl ContinuousStore {
             anchor: marker.anchor,
             key: key.fingerprint(),
             checked_ms: checked_ms.unwrap_or(name.taken_ms),
+            read_cursor: base.map(|base| base.read_cursor).unwrap_or_default(),
         };
         Ok(Attempt {
             marker,
             info,
             is_resumed,
+            leaves_due: newest.map_or(0, |base| read_back::leaves_due(base.taken_ms, name.taken_ms)),
         })
     }
 

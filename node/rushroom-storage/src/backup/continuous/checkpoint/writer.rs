@@ -32,8 +32,8 @@ struct Walk {
 struct PreparedObject {
     name: ObjectName,
     object: BlockObject,
-    /// An earlier attempt has stored an object of this name.
-    exists: bool,
+    /// It is a repair, or an earlier attempt has stored an object of this name.
+    may_exist: bool,
 }
 
 impl BlockWriter {
@@ -77,7 +77,12 @@ impl Walk {
             }
             let object = self.visit(&block)?;
             bytes += object.body.len();
-            batch.push(PreparedObject { name, object, exists });
+            let may_exist = exists || name.upload != self.writer.upload;
+            batch.push(PreparedObject {
+                name,
+                object,
+                may_exist,
+            });
         }
         self.writer.reserve.check(bytes as u64).map_err(BackupError::Disk)?;
         Ok(batch)
@@ -118,13 +123,19 @@ async fn store_batch(directory: &BlockDirectory, batch: Vec<PreparedObject>) -> 
 }
 
 async fn store(directory: &BlockDirectory, prepared: PreparedObject) -> Result<u64, BackupError> {
-    let PreparedObject { name, object, exists } = prepared;
-    if exists {
-        // Its children have other names if the base has lost objects since.
-        let stored = directory.expand(vec![name]).await?;
-        if stored.children() == object.children {
-            return Ok(0);
+    let PreparedObject {
+        name,
+        object,
+        may_exist,
+    } = prepared;
+    if may_exist {
+        match directory.get(name).await {
+            // Its children have other names if the base has lost objects since.
+            Ok(stored) if stored.children == object.children => return Ok(0),
+            Ok(_) | Err(BackupError::Corrupt(_)) => {}
+            Err(error) => return Err(error),
         }
+        // A bucket's policy may deny overwrites.
         directory.delete(vec![name]).await?;
     }
     directory.put(name, object).await

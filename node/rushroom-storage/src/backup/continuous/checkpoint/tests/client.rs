@@ -20,6 +20,7 @@ pub(super) struct Client {
     budget: Arc<Semaphore>,
     stalled: Arc<Notify>,
     cost: Arc<AtomicUsize>,
+    denied_directory: Option<Path>,
 }
 
 impl Client {
@@ -29,7 +30,32 @@ impl Client {
             budget: Arc::new(Semaphore::new(requests)),
             stalled: Arc::default(),
             cost: Arc::default(),
+            denied_directory: None,
         }
+    }
+
+    /// Denies deletes and listings in a directory.
+    pub(super) fn denied_in(mut self, directory: &str) -> Client {
+        self.denied_directory = Some(Path::from(directory));
+        self
+    }
+
+    fn authorize(&self, path: Option<&Path>) -> Result<()> {
+        match (path, &self.denied_directory) {
+            (Some(path), Some(denied)) if path.prefix_matches(denied) => Err(Error::PermissionDenied {
+                path: path.to_string(),
+                source: "AccessDenied".into(),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Like the S3 client, it does not classify the refusal.
+    fn authorize_listing(&self, prefix: Option<&Path>) -> Result<()> {
+        self.authorize(prefix).map_err(|error| Error::Generic {
+            store: "S3",
+            source: Box::new(error),
+        })
     }
 
     /// The number of requests and of listed objects.
@@ -89,6 +115,7 @@ impl ObjectStore for Client {
         let deleted = paths.and_then(move |path| {
             let client = client.clone();
             async move {
+                client.authorize(Some(&path))?;
                 client.admit().await.delete(&path).await?;
                 Ok(path)
             }
@@ -101,6 +128,9 @@ impl ObjectStore for Client {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        if let Err(error) = self.authorize_listing(prefix) {
+            return stream::iter([Err(error)]).boxed();
+        }
         let client = self.clone();
         let prefix = prefix.cloned();
         let listing = async move {
@@ -112,6 +142,7 @@ impl ObjectStore for Client {
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.authorize_listing(prefix)?;
         self.admit().await.list_with_delimiter(prefix).await
     }
 }

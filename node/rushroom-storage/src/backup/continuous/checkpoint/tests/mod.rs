@@ -1,6 +1,7 @@
 //! Checkpoints of a model shard: their cost, retention, races, crashes and repair.
 
 mod client;
+mod damage;
 mod site;
 
 use super::UploadProgress;
