@@ -1,4 +1,4 @@
-//! Counts the I/O, digests and memory of routine work, with the default block sizes.
+//! Counts the I/O, digests and memory of routine work, mostly with the default block sizes.
 
 use crate::fixture::*;
 use block_tree::{BlockCache, BlockSource, StoreConfig, Table, join_key};
@@ -149,4 +149,30 @@ fn a_bulk_load_streams_to_the_disk_and_bypasses_the_cache() {
             .position,
         6_000
     );
+}
+
+#[test]
+fn compacting_recent_packs_does_not_read_the_index_of_older_ones() {
+    let replica = Replica::with(&puts(0..20_000, "old"));
+    let all = blocks(&replica.tree());
+    let index_blocks = all.iter().filter(|block| block.summary.level > 0).count() as u64;
+    let mut model = replica.contents();
+    let mut compactions = 0;
+    for round in 0..40 {
+        let changes = puts(
+            (30_000..30_020).chain(40_000 + 8 * round..40_008 + 8 * round),
+            &format!("round {round}"),
+        );
+        update(&mut model, &changes);
+        let mut transaction = replica.begin(&changes).unwrap();
+        transaction.end_run(RECORDS.name).unwrap();
+        let before = replica.io();
+        replica.commit(transaction).unwrap();
+        let after = replica.io();
+        compactions += u32::from(after.blocks_written > before.blocks_written);
+        let read = after.blocks_read - before.blocks_read;
+        assert!(read < index_blocks / 4, "{read} reads for {index_blocks} index blocks");
+    }
+    assert!(compactions > 0);
+    replica.restarted().assert_erases_to(&model);
 }

@@ -83,7 +83,7 @@ fn a_tree_that_loses_all_but_its_last_leaf_has_one_level() {
 
 #[test]
 fn keys_and_values_may_be_empty_or_at_their_limits() {
-    let mut changes: Changes = (0..20).map(|byte| (vec![byte; 16 << 10], Some(Vec::new()))).collect();
+    let mut changes: Changes = (1..=20).map(|byte| (vec![byte; 256 << 10], Some(Vec::new()))).collect();
     changes.insert(Vec::new(), Some(Vec::new()));
     let replica = Replica::with(&changes);
     let mut model = Model::new();
@@ -104,7 +104,7 @@ fn a_bad_change_fails_its_whole_transaction() {
     let bad = [
         (key(7), 1),
         (key(6), 1),
-        (vec![b'z'; (16 << 10) + 1], 1),
+        (vec![b'z'; (256 << 10) + 1], 1),
         (key(8), (16 << 20) + 1),
     ];
     for (key, value_len) in bad {

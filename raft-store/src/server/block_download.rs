@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 /// Keeps a message within gRPC's default limit, even with the longest keys.
-const REQUESTS_PER_MESSAGE: usize = 128;
+const REQUESTS_PER_MESSAGE: usize = 15;
 
 pub(super) type TreeResponses = mpsc::Sender<Result<pb::TreeSnapshotResponse, Status>>;
 

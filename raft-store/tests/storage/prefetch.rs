@@ -107,6 +107,11 @@ fn bids_get_verdicts_while_the_disk_holds_a_read() {
         let (cluster, host) = node_with_paged_out_user().await;
         let (_, lamp) = open_auction(&cluster, "lamp", 600_000).await;
         let hold = hold_reads().await;
+        // More than the writes that a shard admits at once. A cancelled one must free its place, and change nothing.
+        for _ in 0..200 {
+            let cancelled = host.execute_account_op(SHARD, id("kim"), sign_in("cancelled"));
+            assert!(tokio::task::unconstrained(cancelled).now_or_never().is_none());
+        }
         let mut account = Box::pin(host.execute_account_op(SHARD, id("kim"), sign_in("second")));
         let mut commit = Box::pin(host.execute_record_request(SHARD, create_address("home")));
         for number in 1..=3 {

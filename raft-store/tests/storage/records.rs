@@ -191,6 +191,29 @@ async fn erased_data_leaves_every_file_of_running_and_restarted_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_backup_is_revoked_by_a_scrub_and_the_replica_stays_healthy() {
+    let raft = RaftOptions {
+        erase_within: Duration::from_secs(2),
+        ..RaftOptions::default()
+    };
+    let mut cluster = TestCluster::with_nodes(1, 1, raft);
+    cluster.start_all().await;
+    assert!(write(&cluster, "home", None, Some(CANARY)).await && write(&cluster, "work", None, Some(KEPT)).await);
+    let host = cluster.running[&1].host.clone();
+    let checkpoint = host.checkpoint(SHARD).await.unwrap();
+    let leaf = checkpoint.root.children().unwrap().remove(0);
+    assert!(contains_text(&leaf.read().unwrap(), CANARY));
+
+    assert!(write(&cluster, "home", None, None).await);
+    cluster
+        .wait_until("the node has scrubbed", |cluster| !is_on_disk(cluster, 1, CANARY))
+        .await;
+    assert!(block_tree::is_revoked(&leaf.read().unwrap_err()));
+    assert!(host.damaged_replicas().is_empty());
+    assert_eq!(&*on_leader(&cluster, list).await.records[0].value, KEPT.as_bytes());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bids_alone_cause_no_scrub() {
     let erase_within = Duration::from_millis(800);
     let mut cluster = TestCluster::with_nodes(

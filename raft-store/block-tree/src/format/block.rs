@@ -11,7 +11,8 @@ use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use std::{io, ops::Range};
 
-pub(crate) const MAX_KEY_BYTES: usize = 16 << 10;
+/// Releases before 0.5.0 limit the name of a record only by the size of its request.
+pub(crate) const MAX_KEY_BYTES: usize = 256 << 10;
 pub(crate) const MAX_VALUE_BYTES: usize = 16 << 20;
 /// Bounds what decompressing a block can allocate.
 pub(super) const MAX_BLOCK_BYTES: usize = MAX_VALUE_BYTES + (1 << 20);

@@ -6,8 +6,8 @@ use super::{
 };
 use crate::error::{corrupt, invalid_block};
 use bytes::Bytes;
-use std::io;
-use zstd::zstd_safe;
+use std::{cell::RefCell, io};
+use zstd::{bulk::Decompressor, zstd_safe};
 
 /// The fastest regular level, because a node compresses while it serves bids.
 pub(crate) const COMPRESSION_LEVEL: i32 = 1;
@@ -15,6 +15,11 @@ pub(crate) const COMPRESSION_LEVEL: i32 = 1;
 pub const MAX_FRAME_BYTES: usize = MAX_BLOCK_BYTES + (1 << 20);
 /// More than the boundary rule ever puts into an index block.
 const MAX_CHILDREN: usize = 128;
+
+thread_local! {
+    /// Creating a context executes CPUID, which traps in a virtual machine. No result depends on an earlier frame.
+    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
+}
 
 /// The contents of a verified frame.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,7 +41,8 @@ pub(crate) fn decompress(frame: &[u8]) -> io::Result<Bytes> {
             "it does not declare a size of at most {MAX_BLOCK_BYTES} bytes"
         ))
     })?;
-    zstd::bulk::decompress(frame, len as usize)
+    DECOMPRESSOR
+        .with_borrow_mut(|decompressor| decompressor.decompress(frame, len as usize))
         .map(Bytes::from)
         .map_err(corrupt)
 }

@@ -22,6 +22,11 @@ impl Store {
         Ok(self.ledger.lock().is_erased_through(generation))
     }
 
+    /// Whether a pack could not be zeroed, so that erasure may need a `Transaction::compact`.
+    pub fn needs_evacuation(&self) -> bool {
+        !self.ledger.lock().unzeroable.is_empty()
+    }
+
     fn collect_garbage(&self, max_dead_extents: usize) -> io::Result<()> {
         let lock = self.lock_writer()?;
         lock.trim()?;

@@ -45,6 +45,10 @@ fn choose_victims(writer: &BlockWriter, unzeroable: &BTreeSet<u32>) -> BTreeSet<
 }
 
 fn evacuate(writer: &mut BlockWriter, block: &BlockRef, victims: &BTreeSet<u32>) -> io::Result<BlockRef> {
+    // A block is appended after its children, so none of them is in a later pack.
+    if victims.first().is_none_or(|oldest| block.location.pack < *oldest) {
+        return Ok(block.clone());
+    }
     let mut must_move = victims.contains(&block.location.pack);
     let mut children = Vec::new();
     if block.summary.level > 0 {

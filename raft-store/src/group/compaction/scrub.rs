@@ -170,9 +170,11 @@ impl<G: Fn() -> Vec<Arc<Group>>> Scrubber<G> {
     }
 }
 
-/// Merges the overlays, which may supersede erased values even if the log that wrote them is gone.
+/// Merges the overlays, which may supersede erased values even if the log that wrote them is gone. A merge also
+/// evacuates the packs that the previous round could not zero.
 async fn merge(group: &Group) -> io::Result<()> {
-    if group.replica.state.read().overlay_bytes() == 0 {
+    let overlay_bytes = group.replica.state.read().overlay_bytes();
+    if overlay_bytes == 0 && !group.replica.store.blocks.needs_evacuation() {
         return Ok(());
     }
     group.persist(WriteReason::Merge).await.map(drop)

@@ -180,3 +180,7 @@ fn begin_transaction(blocks: &Store, file: &SnapshotFile, reserved_bytes: u64) -
     transaction.set_throttle(move |bytes| file.check_space(reserved_bytes.saturating_add(bytes as u64)));
     Ok(transaction)
 }
+
+fn is_out_of_space(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}

@@ -1,6 +1,6 @@
 //! Opens a replica's files. A start reads a head and no block, or builds the trees from a file of version 2 or 3.
 
-use super::{ReplicaStore, StoreOptions, WAL_HEADROOM_BYTES, begin_transaction};
+use super::{ReplicaStore, StoreOptions, WAL_HEADROOM_BYTES, begin_transaction, is_out_of_space};
 use crate::{
     state::{ReplicatedState, snapshot},
     storage::snapshot::{SnapshotFile, SnapshotFormat, VerifiedSnapshot},
@@ -75,7 +75,7 @@ fn derive_trees(
         Ok(state)
     });
     let loaded = match loaded {
-        Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
+        Err(error) if is_out_of_space(&error) => {
             tracing::warn!(snapshot = ?stored, %error, "keeping a shard's records in memory until the disk has free space");
             snapshot::load_into_memory(stored, limits)
         }

@@ -1,9 +1,9 @@
 //! Writes a replica's snapshots, merges its overlays, and zeroes the blocks that merges have replaced.
 
-use super::{StoreWriter, WAL_HEADROOM_BYTES, begin_transaction};
+use super::{StoreWriter, WAL_HEADROOM_BYTES, begin_transaction, is_out_of_space};
 use crate::{
     state::{Overlays, ReplicatedState, snapshot::StateSnapshot},
-    storage::snapshot::SnapshotFormat,
+    storage::snapshot::{SnapshotFormat, VerifiedSnapshot},
     types::SnapshotMeta,
 };
 use block_tree::Prepared;
@@ -27,6 +27,16 @@ pub(crate) struct Written {
     pub(crate) merge_error: Option<io::Error>,
 }
 
+/// A write that is synced, but not committed.
+struct StagedWrite {
+    meta: SnapshotMeta,
+    file: Option<VerifiedSnapshot>,
+    prepared: Prepared,
+    /// The changes that `prepared` includes.
+    merged: Option<Overlays>,
+    written: Written,
+}
+
 impl StoreWriter {
     /// Makes the current state durable. `on_success` runs once a new file is, and before the store can close.
     pub(crate) fn write(
@@ -38,7 +48,46 @@ impl StoreWriter {
     ) -> io::Result<Written> {
         let store = &self.store;
         let format = store.format(cluster_version);
-        let (meta, mut copy, overlays) = self.capture(state, reason);
+        let file_format = (format == SnapshotFormat::Head || reason == WriteReason::Snapshot).then_some(format);
+        let overlay_bytes = state.read().overlay_bytes();
+        let should_merge = match reason {
+            WriteReason::Snapshot => overlay_bytes > store.options.merge_bytes,
+            WriteReason::Merge => overlay_bytes > 0 || store.blocks.needs_evacuation(),
+        };
+        let staged = match self.stage(state, should_merge, file_format) {
+            // The merge may have taken the file's space, and a replica whose snapshot fails stops.
+            Err(error) if should_merge && reason == WriteReason::Snapshot && is_out_of_space(&error) => {
+                let mut unmerged = self.stage(state, false, file_format)?;
+                unmerged.written.merge_error = Some(error);
+                unmerged
+            }
+            staged => staged?,
+        };
+        let written = staged.written;
+        let trees = match staged.file {
+            Some(file) => store.commit(staged.meta, Arc::new(file), staged.prepared, || {
+                on_success(&written.copy)
+            })?,
+            None => staged.prepared.commit(),
+        };
+        // `overlays` still refers to the merged values, so they are freed outside the lock.
+        match staged.merged {
+            Some(overlays) => state.write().finish_merge(&overlays, trees),
+            None => state.write().set_trees(trees),
+        }
+        store.reclaim();
+        Ok(written)
+    }
+
+    /// Writes the new blocks, and a temporary file if there is a `file_format`. An error leaves neither.
+    fn stage(
+        &self,
+        state: &RwLock<ReplicatedState>,
+        should_merge: bool,
+        file_format: Option<SnapshotFormat>,
+    ) -> io::Result<StagedWrite> {
+        let store = &self.store;
+        let (meta, mut copy, overlays) = self.capture(state, should_merge);
         let (prepared, merged, merge_error) = match overlays.as_ref().map(|overlays| self.merge(overlays)) {
             Some(Ok(prepared)) => (prepared, overlays, None),
             unmerged => (store.blocks.begin()?.prepare()?, None, unmerged.and_then(Result::err)),
@@ -48,39 +97,31 @@ impl StoreWriter {
             crate::testing::count_merge(&prepared.view());
             copy.finish_merge(overlays, prepared.view());
         }
-        let trees = if format == SnapshotFormat::Head || reason == WriteReason::Snapshot {
-            match copy.write_temporary(&store.file, &meta, format, prepared.state()) {
-                Ok(file) => store.commit(meta, Arc::new(file), prepared, || on_success(&copy))?,
-                Err(error) => {
-                    prepared.abort();
-                    return Err(error);
-                }
+        let file = file_format.map(|format| copy.write_temporary(&store.file, &meta, format, prepared.state()));
+        match file.transpose() {
+            Ok(file) => Ok(StagedWrite {
+                meta,
+                file,
+                prepared,
+                merged,
+                written: Written { copy, merge_error },
+            }),
+            Err(error) => {
+                prepared.abort();
+                Err(error)
             }
-        } else {
-            prepared.commit()
-        };
-        // `overlays` still refers to the merged values, so they are freed outside the lock.
-        match merged {
-            Some(overlays) => state.write().finish_merge(&overlays, trees),
-            None => state.write().set_trees(trees),
         }
-        store.reclaim();
-        Ok(Written { copy, merge_error })
     }
 
-    /// Copies the state between two entries, and begins a merge if one is due.
+    /// Copies the state between two entries. A merge begins at the same point.
     fn capture(
         &self,
         state: &RwLock<ReplicatedState>,
-        reason: WriteReason,
+        should_merge: bool,
     ) -> (SnapshotMeta, StateSnapshot, Option<Overlays>) {
-        let tolerated_bytes = match reason {
-            WriteReason::Snapshot => self.store.options.merge_bytes,
-            WriteReason::Merge => 0,
-        };
         let position = self.store.position.lock();
         let mut state = state.write();
-        let overlays = (state.overlay_bytes() > tolerated_bytes).then(|| state.begin_merge());
+        let overlays = should_merge.then(|| state.begin_merge());
         let copy = StateSnapshot::capture(&RwLockWriteGuard::downgrade(state));
         (position.clone(), copy, overlays)
     }

@@ -25,9 +25,10 @@ use disk::{
 use futures_util::FutureExt as _;
 use marketplace::{
     account::{AccountCommand, AccountOp},
-    record::{Change, RecordCommit, RecordWrite},
+    record::{ACTIVE_SHOW_KIND, Change, RecordCommit, RecordWrite},
 };
 use parking_lot::RwLock;
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{io, ops::Range, path::Path, sync::Arc};
 
 const CANARY: &str = "14 Canary Wharf";
@@ -299,6 +300,64 @@ fn a_prepared_install_excludes_other_writers_and_leaves_nothing_if_it_is_dropped
     replica.store.close().unwrap();
     assert!(prepared.commit(|| (), drop).is_err());
     assert!(!replica.has_canary());
+}
+
+#[test]
+fn a_snapshot_gives_up_its_merge_if_the_disk_cannot_hold_both() {
+    let replica = TestReplica::with_users(0, BLOCK_TREE_VERSION);
+    let mut rng = StdRng::seed_from_u64(1);
+    let mut put = |kind: &str, number: u32| {
+        let mut value = [0_u8; 2_000];
+        rng.fill(&mut value[..]);
+        replica.write_record(&format!("user-{number:03}"), kind, Change::Put(value.as_slice().into()));
+    };
+    (0..600).for_each(|number| put("address", number));
+    replica.write(WriteReason::Merge).unwrap();
+    // 400 kB of changes rewrite 800 kB of leaves, and 300 kB stay in the head either way.
+    (0..400).step_by(2).for_each(|number| put("address", number));
+    (0..150).for_each(|number| put(ACTIVE_SHOW_KIND, number));
+    replica.disk.set_faults(DiskFaults {
+        capacity: Some(replica.disk.total_bytes() as u64 + 950_000),
+        free: Some(u64::MAX),
+        ..DiskFaults::default()
+    });
+    let error = replica.write(WriteReason::Snapshot).unwrap().merge_error.unwrap();
+    assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+    replica.disk.set_faults(DiskFaults::default());
+    assert_eq!(replica.restarted().digest(), replica.digest());
+    assert!(replica.scrub().unwrap());
+    assert_eq!(replica.restarted().digest(), replica.digest());
+}
+
+#[test]
+fn an_idle_replica_evacuates_a_pack_that_it_could_not_zero() {
+    let replica = TestReplica::with_users(200, BLOCK_TREE_VERSION);
+    replica.erase_user("kim");
+    replica.write(WriteReason::Merge).unwrap();
+    let pack = replica.store.blocks.pack_paths().remove(0);
+    replica.disk.set_faults(DiskFaults {
+        sync_fails_at: Some(1),
+        ..DiskFaults::default()
+    });
+    replica.writer().erase_through(u64::MAX).unwrap_err();
+    replica.disk.set_faults(DiskFaults::default());
+    assert!(replica.scrub().unwrap() && !replica.has_canary());
+    assert!(!replica.store.blocks.pack_paths().contains(&pack));
+    assert!(!replica.store.blocks.needs_evacuation());
+    assert_eq!(replica.restarted().digest(), replica.digest());
+}
+
+#[test]
+fn a_long_key_from_an_older_release_is_loaded_merged_and_installed() {
+    let old = TestReplica::with_users(9, OLD_VERSION);
+    old.write_record("kim", &"x".repeat(70_000), Change::Put([1].into()));
+    old.write(WriteReason::Snapshot).unwrap();
+    let replica = TestReplica::open(old.disk.after_process_crash(), BLOCK_TREE_VERSION).unwrap();
+    assert_eq!(replica.digest(), old.digest());
+    replica.write_record("kim", &"y".repeat(70_000), Change::Put([2].into()));
+    assert!(replica.scrub().unwrap());
+    old.install(&replica).unwrap();
+    assert_eq!(old.restarted().digest(), replica.digest());
 }
 
 /// A replica with every part of a head: trees, a resident record, new entries and superseded ones.
