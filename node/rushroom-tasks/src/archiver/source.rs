@@ -56,10 +56,9 @@ impl ShardSource for ReplicaSource {
     }
 
     async fn page(&self, id: &AuctionId, cached: Option<AuctionSummary>) -> Result<Option<Page>, PassError> {
-        let shard = self.shard;
         // Every bid leads here.
         let is_indexed = self.indexed_live.lock().contains(id);
-        if is_indexed && self.host.is_running(shard, id) {
+        if is_indexed && self.host.is_running(self.shard, id) {
             return Ok(None);
         }
         self.indexed_live.lock().remove(id);
@@ -69,53 +68,13 @@ impl ShardSource for ReplicaSource {
             None => self.archive.summary(id.as_str()).await?,
             known => known,
         };
-        let after = summary.as_ref().map_or(0, |summary| summary.seq);
-        let events = match phase {
-            Phase::Closed => self.events(id, after, EVENTS_PER_PAGE).await?,
-            Phase::Live if after == 0 => self.events(id, 0, 1).await?,
-            Phase::Live | Phase::Scheduled => Vec::new(),
+        let state = match phase {
+            Phase::Scheduled => self.scheduled_state(&view, summary.as_ref()),
+            Phase::Live => self.live_state(&view, summary.as_ref()).await?,
+            Phase::Closed => self.closed_state(&view, summary.as_ref()).await?,
         };
-        let seq = events.last().map_or(after, |event| event.seq);
-        let has_more = phase == Phase::Closed && seq < view.seq;
-        let is_closed = phase == Phase::Closed && !has_more;
-        let bidders = match &summary {
-            // The bidders were written with the close.
-            Some(summary) if summary.phase == Phase::Closed => BTreeSet::new(),
-            _ if !is_closed => BTreeSet::new(),
-            _ if after == 0 => bidders(&events).collect(),
-            _ => self.bidders(id).await?,
-        };
-        let needs_order = is_closed && !self.archive.is_local_index();
-        let order = if needs_order {
-            self.order_row(&view).await?
-        } else {
-            None
-        };
-        let seen = AuctionState {
-            auction: String::from(id),
-            version: view.version,
-            seq,
-            phase: if has_more { Phase::Live } else { phase },
-            title: view.definition.title.clone(),
-            seller: String::from(&view.definition.seller),
-            currency: view.definition.terms.currency.as_str().into(),
-            price: view.price,
-            start_ms: view.start_wall_ms.filter(|_| phase == Phase::Scheduled),
-            shard_time_ms: events.last().map_or(view.shard_time.0, |event| event.shard_time.0),
-            started_at: events
-                .first()
-                .filter(|event| event.seq == 1)
-                .and_then(|first| Some((first.at_ms?, first.shard_time.0))),
-            stalled_ms: events.iter().map(stall_ms).sum(),
-            body: router_core::records::auction(&view, shard.0),
-            bidders,
-            events: events
-                .iter()
-                .map(|event| (event.seq, router_core::records::event(event)))
-                .collect(),
-            order,
-        };
-        let write = project(summary.as_ref(), seen, self.host.wall_ms());
+        let has_more = phase == Phase::Closed && state.seq < view.seq;
+        let write = project(summary.as_ref(), state, self.host.wall_ms());
         if write.is_none() && phase == Phase::Live {
             self.indexed_live.lock().insert(id.clone());
         }
@@ -132,6 +91,77 @@ impl ReplicaSource {
             fanout,
             reads: Semaphore::new(CONCURRENT_READS),
             indexed_live: Mutex::default(),
+        }
+    }
+
+    fn scheduled_state(&self, view: &AuctionView, stored: Option<&AuctionSummary>) -> AuctionState {
+        AuctionState {
+            phase: Phase::Scheduled,
+            start_ms: view.start_wall_ms,
+            ..self.state_with_events(view, archived_seq(stored), &[])
+        }
+    }
+
+    async fn live_state(&self, view: &AuctionView, stored: Option<&AuctionSummary>) -> Result<AuctionState, PassError> {
+        let after = archived_seq(stored);
+        let opening = if after == 0 {
+            self.events(&view.id, 0, 1).await?
+        } else {
+            Vec::new()
+        };
+        Ok(self.state_with_events(view, after, &opening))
+    }
+
+    /// The next page of a closed auction. It stays live in the archive until the last, which adds its bidders and order.
+    async fn closed_state(
+        &self,
+        view: &AuctionView,
+        stored: Option<&AuctionSummary>,
+    ) -> Result<AuctionState, PassError> {
+        let after = archived_seq(stored);
+        let events = self.events(&view.id, after, EVENTS_PER_PAGE).await?;
+        let mut state = self.state_with_events(view, after, &events);
+        if state.seq < view.seq {
+            return Ok(state);
+        }
+        state.phase = Phase::Closed;
+        state.bidders = match stored {
+            // The bidders were written with the close.
+            Some(summary) if summary.phase == Phase::Closed => BTreeSet::new(),
+            _ if after == 0 => bidders(&events).collect(),
+            _ => self.bidders(&view.id).await?,
+        };
+        if !self.archive.is_local_index() {
+            state.order = self.order_row(view).await?;
+        }
+        Ok(state)
+    }
+
+    /// The auction as a live one, with the `events` that follow the sequence number `after`.
+    fn state_with_events(&self, view: &AuctionView, after: u64, events: &[Arc<Event>]) -> AuctionState {
+        AuctionState {
+            auction: String::from(&view.id),
+            version: view.version,
+            seq: events.last().map_or(after, |event| event.seq),
+            phase: Phase::Live,
+            title: view.definition.title.clone(),
+            seller: String::from(&view.definition.seller),
+            currency: view.definition.terms.currency.as_str().into(),
+            price: view.price,
+            start_ms: None,
+            shard_time_ms: events.last().map_or(view.shard_time.0, |event| event.shard_time.0),
+            started_at: events
+                .first()
+                .filter(|event| event.seq == 1)
+                .and_then(|first| Some((first.at_ms?, first.shard_time.0))),
+            stalled_ms: events.iter().map(stall_ms).sum(),
+            body: router_core::records::auction(view, self.shard.0),
+            bidders: BTreeSet::new(),
+            events: events
+                .iter()
+                .map(|event| (event.seq, router_core::records::event(event)))
+                .collect(),
+            order: None,
         }
     }
 
@@ -166,10 +196,14 @@ impl ReplicaSource {
     }
 }
 
+fn archived_seq(stored: Option<&AuctionSummary>) -> u64 {
+    stored.map_or(0, |summary| summary.seq)
+}
+
 /// The length of the clock stall that the event records, in milliseconds, or 0.
 fn stall_ms(event: &Arc<Event>) -> u64 {
     match event.kind {
-        EventKind::ClockStall { duration_ms: dms } => dms,
+        EventKind::ClockStall { duration_ms } => duration_ms,
         _ => 0,
     }
 }
