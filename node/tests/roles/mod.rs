@@ -4,6 +4,7 @@ mod admission;
 mod failover;
 mod features;
 mod readiness;
+mod warnings;
 
 use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, Node, SECRET, TIMEOUT, admin_json, http};

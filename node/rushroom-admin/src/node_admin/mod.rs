@@ -3,6 +3,7 @@
 mod changes;
 mod decommission;
 mod leaders;
+mod stateless_warnings;
 mod stop_waiting;
 
 pub(crate) use changes::apply_change;
@@ -168,6 +169,9 @@ impl NodeAdmin {
         let mut warnings = rushroom_tasks::run_state::notices(&map.run_state, &map.run_state.source_url);
         warnings.extend(voter_waits::notice(&self.host).map(|text| format!("node {}: {text}", self.shards.me.0)));
         warnings.extend(self.settings.cluster_warnings(&map));
+        if !local_only {
+            warnings.extend(self.stateless_warnings().await);
+        }
         warnings.extend(placement::region_warnings(&map, placement::PlacementRules::default()));
         ClusterOverview {
             may_be_stale,

@@ -1,0 +1,15 @@
+//! The config warnings of stateless nodes in `admin status`.
+
+use super::{EDGE_ID, poll, start_cluster};
+use crate::common::admin_json;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_lists_the_config_warnings_of_stateless_nodes() {
+    let cluster = start_cluster("").await;
+    let expected = format!("node {EDGE_ID}: items.store: is empty");
+    poll(
+        async || admin_json(&cluster.nodes[0], &["status"]),
+        |status| status["warnings"].to_string().contains(&expected),
+    )
+    .await;
+}
