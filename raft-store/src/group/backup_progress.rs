@@ -100,6 +100,11 @@ impl BackupProgress {
         self.needs_fence.store(false, Ordering::Release);
     }
 
+    /// Whether this node takes a continuous backup. Compaction starts before `enable` names the store.
+    fn is_configured(&self) -> bool {
+        self.needs_fence() || self.positions.lock().store.is_some()
+    }
+
     pub(crate) fn enable(&self, store: u32) {
         self.positions.lock().store = Some(store);
     }
@@ -149,7 +154,7 @@ impl Group {
     /// An urgent purge waits only briefly, so that an unreachable store cannot fill the memory or the disk. The backup
     /// then has a gap, and resumes from a new snapshot.
     pub(crate) fn backup_hold(&self, is_urgent: bool) -> Option<u64> {
-        if self.shard == ShardId::META || self.backup_progress.positions.lock().store.is_none() {
+        if self.shard == ShardId::META || !self.backup_progress.is_configured() {
             return None;
         }
         let epoch = self.replica.state.read().feed_epoch;

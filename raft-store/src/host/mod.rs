@@ -279,13 +279,15 @@ impl Host {
         let auction = &command.command().auction;
         let unresolved = local.as_ref().filter(|local| local.group.replica.needs_lookup(auction));
         // The pin lasts until the command is applied, so the bids behind it never wait for this lookup.
-        let _pin = unresolved.map(|local| local.group.replica.cold.pin(auction));
-        if let Some(local) = unresolved
+        let pin = unresolved.map(|local| local.group.replica.cold.pin(auction));
+        let mut turn = None;
+        if let Some((local, pin)) = unresolved.zip(pin.as_ref())
             && !mutant_skips_dedup()
         {
             if local.group.replica.cold.pin_count() > MAX_PINNED_LOOKUPS {
                 return Reply::Busy { retry_after_ms: 100 };
             }
+            turn = local.group.replica.cold.wait_for_turn(pin).await;
             match local.group.replica.cold_verdict(command.command()).await {
                 // The auction is final, so the leader would return the same verdict.
                 Ok(Some(verdict)) => return Reply::Verdict(verdict),
@@ -305,7 +307,15 @@ impl Host {
             return self.redirect_or_retry(local);
         }
         match local.as_ref().and_then(|local| local.proposer.as_ref()) {
-            Some(proposer) => proposer.submit(command).await,
+            Some(proposer) => {
+                let mut reply = std::pin::pin!(proposer.submit(command));
+                std::future::poll_fn(|context| {
+                    // The first poll queues the command, and the next one for its auction may then follow.
+                    let _turn = turn.take();
+                    reply.poll_unpin(context)
+                })
+                .await
+            }
             None => Reply::NotLeader {
                 hint: map.preferred_leader(shard).map(|node| node.0),
                 term: 0,
@@ -335,7 +345,7 @@ impl Host {
         let host = self.clone();
         let submission = async move { reply_to.send(host.submit(shard, epoch, command).await) };
         let mut submission = Box::pin(submission.in_current_span());
-        // If its lookup is cached, the command reaches the proposer now, and keeps its place among the sender's.
+        // The first poll takes the command's place in the proposer's queue, or among those that wait for its lookup.
         if submission.as_mut().now_or_never().is_none() {
             tokio::spawn(submission);
         }

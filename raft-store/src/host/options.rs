@@ -32,6 +32,7 @@ pub struct Options {
     /// The cluster's mode at bootstrap. Any but the default needs cluster version 7.
     pub initial_mode: placement::ClusterMode,
     /// Whether the node's map holds jobs and payments until `Host::rule_out_rollback` has returned.
+    /// Compaction then keeps entries for the backup even before `Host::enable_log_backup`.
     pub starts_unverified: bool,
     /// The write-ahead log.
     pub wal: wal::WalOptions,

@@ -267,6 +267,12 @@ impl TestCluster {
         self.running.insert(id, RunningNode { host, server, end });
     }
 
+    /// Starts a node on another listener than the one that its peers dial.
+    pub async fn start_on(&mut self, id: u64, listener: std::net::TcpListener) {
+        self.listeners.insert(id, listener);
+        self.start(id).await;
+    }
+
     /// Adds a new node to the cluster and starts it.
     pub async fn join(&mut self, id: u64) {
         let any = *self.running.keys().next().unwrap();

@@ -34,6 +34,9 @@ async fn batch_after_outage(is_rolled_back: bool) -> LogBatch {
     let options = RaftOptions {
         snapshot_bytes: 1,
         keep_bytes: 0,
+        // Memory pressure purges even the entries that are not backed up.
+        log_memory_bytes: 1,
+        backup_hold: Duration::ZERO,
         ..RaftOptions::default()
     };
     let mut cluster = TestCluster::new(1, options);

@@ -157,3 +157,15 @@ async fn a_cut_replaces_the_scan_unless_one_is_due_or_the_cluster_version_is_old
         assert_eq!(Vec::from_iter(migrations), [expected]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_deletes_the_blocks_that_the_old_replica_was_receiving() {
+    let (cluster, host) = restored_node(BLOCK_TREE_VERSION).await;
+    let spool = cluster.data_dir(1).join("snapshots/shard-0001-ffffff.spool");
+    std::fs::write(&spool, "an address").unwrap();
+    let backup = backup_of(&host, SHARD).await;
+    host.recover_shard(SHARD, backup, "test", Some("a drill"))
+        .await
+        .unwrap();
+    assert!(!spool.exists());
+}

@@ -2,7 +2,7 @@
 //!
 //! Each test runs its cluster on one thread, so that a thread-local recorder sees only that cluster's metrics.
 
-use super::records::on_leader;
+use super::{records::on_leader, stalling_proxy::start_behind_proxy};
 use crate::common::{TestCluster, id};
 use marketplace::record::{Change, RecordCommit, RecordRequest, RecordWrite};
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
@@ -31,6 +31,11 @@ struct ReceivedBytes(Arc<AtomicU64>);
 impl ReceivedBytes {
     fn take(&self) -> u64 {
         self.0.swap(0, Ordering::Relaxed)
+    }
+
+    async fn wait_for(&self, cluster: &TestCluster, bytes: u64) {
+        let has_arrived = |_: &TestCluster| self.0.load(Ordering::Relaxed) >= bytes;
+        cluster.wait_until("part of the blocks has arrived", has_arrived).await;
     }
 }
 
@@ -63,14 +68,6 @@ fn eager() -> RaftOptions {
         keep_bytes: 0,
         snapshot_chunk_bytes: 16 * 1024,
         ..RaftOptions::default()
-    }
-}
-
-/// Leaves a test the chance to interrupt a transfer between any two chunks.
-fn throttled() -> RaftOptions {
-    RaftOptions {
-        snapshot_bytes_per_s: ALL_BYTES / 2,
-        ..eager()
     }
 }
 
@@ -126,15 +123,10 @@ async fn with_empty_replica(mut cluster: TestCluster) -> TestCluster {
     cluster
 }
 
-async fn wait_for_spool(cluster: &TestCluster, bytes: u64) {
-    let has_grown = |cluster: &TestCluster| {
-        let spools = files(cluster, LAGGING, "snapshots", "spool");
-        spools
-            .iter()
-            .flat_map(std::fs::metadata)
-            .any(|spool| spool.len() >= bytes)
-    };
-    cluster.wait_until("part of the blocks has arrived", has_grown).await;
+async fn wait_for_leader(cluster: &TestCluster) -> u64 {
+    let has_leader = |cluster: &TestCluster| cluster.leader_of(SHARD).is_some();
+    cluster.wait_until("the shard has a leader", has_leader).await;
+    cluster.leader_of(SHARD).unwrap()
 }
 
 /// Waits for equal digests, and for the deletion of the transfer's files.
@@ -181,11 +173,12 @@ async fn catching_up_costs_the_same_with_ten_times_the_records() {
 async fn an_empty_replica_keeps_its_blocks_across_crashes() {
     let received = ReceivedBytes::default();
     let _recording = metrics::set_default_local_recorder(&received);
-    let mut cluster = with_empty_replica(TestCluster::new(1, throttled())).await;
+    let mut cluster = with_empty_replica(TestCluster::new(1, eager())).await;
     received.take();
-    for bytes in [0, ALL_BYTES / 4, ALL_BYTES / 2] {
-        cluster.start(LAGGING).await;
-        wait_for_spool(&cluster, bytes).await;
+    for fifths in 1..=3 {
+        let proxy = start_behind_proxy(&mut cluster, LAGGING, ALL_BYTES / 4).await;
+        received.wait_for(&cluster, ALL_BYTES * fifths / 5).await;
+        proxy.shutdown().await;
         cluster.crash(LAGGING).await;
     }
     cluster.start(LAGGING).await;
@@ -199,29 +192,65 @@ async fn an_empty_replica_keeps_its_blocks_across_crashes() {
 async fn a_new_leader_sends_only_the_remaining_blocks() {
     let received = ReceivedBytes::default();
     let _recording = metrics::set_default_local_recorder(&received);
-    let mut cluster = with_empty_replica(TestCluster::new(1, throttled())).await;
+    let mut cluster = with_empty_replica(TestCluster::new(1, eager())).await;
     received.take();
-    cluster.start(LAGGING).await;
-    wait_for_spool(&cluster, ALL_BYTES / 2).await;
-    let has_leader = |cluster: &TestCluster| cluster.leader_of(SHARD).is_some();
-    cluster.wait_until("the shard has a leader", has_leader).await;
-    cluster.crash(cluster.leader_of(SHARD).unwrap()).await;
+    let proxy = start_behind_proxy(&mut cluster, LAGGING, ALL_BYTES * 3 / 4).await;
+    received.wait_for(&cluster, ALL_BYTES / 2).await;
+    let can_vote = |cluster: &TestCluster| cluster.running[&LAGGING].host.voter_waits().is_empty();
+    cluster.wait_until("the restarted node can vote", can_vote).await;
+    let sender = wait_for_leader(&cluster).await;
+    cluster.crash(sender).await;
+    proxy.end_stalls();
     wait_for_install(&cluster).await;
     let total = received.take();
     assert!((ALL_BYTES..ALL_BYTES * 5 / 4).contains(&total), "{total}");
 }
 
-#[tokio::test]
-async fn a_sender_with_a_corrupt_block_is_rebuilt() {
+/// Corrupts the leader's blocks, and waits until a transfer has had its replica replaced. Returns `None` if an election
+/// has made the intact replica the sender.
+async fn replace_corrupt_sender() -> Option<TestCluster> {
     let mut cluster = with_empty_replica(TestCluster::new(1, eager())).await;
-    let sender = cluster.leader_of(SHARD).unwrap();
+    let sender = wait_for_leader(&cluster).await;
+    let term = |cluster: &TestCluster| {
+        let leaders = cluster.running.values().flat_map(|node| node.host.leaders());
+        leaders
+            .filter(|(shard, ..)| *shard == SHARD)
+            .map(|(_, term, _)| term)
+            .max()
+    };
+    let GroupStatus {
+        applied: written,
+        term: sender_term,
+        ..
+    } = status(&cluster, sender).unwrap();
     let corrupt = cluster.map().assigned_replica(SHARD, NodeId(sender));
     let pack = files(&cluster, sender, "blocks", "pack").into_iter().max().unwrap();
     let pack = std::fs::File::options().write(true).open(pack).unwrap();
     pack.write_all_at(&[7; 100_000], ALL_BYTES / 2).unwrap();
     cluster.start(LAGGING).await;
     let is_replaced = |cluster: &TestCluster| cluster.map().assigned_replica(SHARD, NodeId(sender)) != corrupt;
+    let is_found = |cluster: &TestCluster| status(cluster, sender).is_none() || is_replaced(cluster);
+    let has_ended = |cluster: &TestCluster| {
+        is_found(cluster) || status(cluster, LAGGING).is_some_and(|group| group.applied >= written)
+    };
+    cluster.wait_until("the transfer has ended", has_ended).await;
+    if !is_found(&cluster) {
+        assert!(term(&cluster) > Some(sender_term), "the corruption went unnoticed");
+        return None;
+    }
     cluster.wait_until("the sender has a new replica", is_replaced).await;
+    Some(cluster)
+}
+
+#[tokio::test]
+async fn a_sender_with_a_corrupt_block_is_rebuilt() {
+    let mut replaced = None;
+    for _ in 0..3 {
+        if replaced.is_none() {
+            replaced = Box::pin(replace_corrupt_sender()).await;
+        }
+    }
+    let mut cluster = replaced.expect("the corrupt replica was never the sender");
     cluster.wait_for_three_replicas(SHARD).await;
     assert_records_survive_a_restart(&mut cluster).await;
 }

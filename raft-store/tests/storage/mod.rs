@@ -11,3 +11,4 @@ pub(crate) mod records;
 pub(crate) mod rollback;
 pub(crate) mod snapshots;
 pub(crate) mod stale_log;
+mod stalling_proxy;

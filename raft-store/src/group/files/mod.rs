@@ -54,7 +54,15 @@ impl Group {
     /// Reads the snapshot file again, and checks its checksum.
     pub(crate) async fn verify_snapshot_file(&self) -> io::Result<()> {
         let store = self.replica.store.clone();
-        run_blocking(move || store.file.read().map(drop)).await
+        let must_exist = store.file_bytes() > 0;
+        let exists = run_blocking(move || Ok(store.file.read()?.is_some())).await?;
+        if must_exist && !exists && !self.stopping.is_cancelled() {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the snapshot file is missing",
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -112,6 +120,7 @@ async fn open_store(
         let file = SnapshotFile::new(&snapshots, shard.0);
         if is_new {
             file.remove()?;
+            snapshots.remove_transfers(shard.0)?;
         } else {
             adopt_staged_snapshot(&snapshots, shard, id)?;
         }
@@ -136,7 +145,10 @@ async fn open_store(
 /// Renames the snapshot that a restore staged for `replica` to the group's snapshot file, unless that is done already.
 pub(crate) fn adopt_staged_snapshot(dir: &SnapshotDir, shard: ShardId, replica: u64) -> io::Result<()> {
     match SnapshotFile::staged(dir, shard.0, replica).read()? {
-        Some((_, stored)) => SnapshotFile::new(dir, shard.0).install(&stored, || ()),
+        Some((_, stored)) => {
+            dir.remove_transfers(shard.0)?;
+            SnapshotFile::new(dir, shard.0).install(&stored, || ())
+        }
         None => Ok(()),
     }
 }

@@ -6,12 +6,21 @@ use crate::storage::disk::remove_matching;
 use std::io;
 
 impl SnapshotDir {
-    /// Deletes the snapshots of groups whose replica was removed just before a crash. Blocks.
+    /// Deletes the snapshots and partial transfers of groups whose replica was removed just before a crash. Blocks.
     pub(crate) fn remove_orphans(&self, should_keep: impl Fn(u32) -> bool) -> io::Result<()> {
-        let group = |name: &str| name.strip_prefix("shard-")?.strip_suffix(".snap")?.parse().ok();
+        let group = |name: &str| match name.strip_prefix("shard-")?.rsplit_once('.')? {
+            (stem, "snap" | "part" | "spool") => stem.split('-').next()?.parse::<u32>().ok(),
+            _ => None,
+        };
         remove_matching(&self.disk, &self.dir, |name| {
             group(name).is_some_and(|group| !should_keep(group))
         })
+    }
+
+    /// Deletes the partial transfers to a group's earlier replica. After a restore, the new replica may never reach
+    /// their log indexes, so no scrub round would delete them. Blocks.
+    pub(crate) fn remove_transfers(&self, group: u32) -> io::Result<()> {
+        self.remove_obsolete_files(group, 0, u64::MAX)
     }
 
     /// Deletes unfinished snapshots. No replica may be open. Blocks.

@@ -288,6 +288,21 @@ fn an_older_file_opens_on_a_full_disk_and_is_converted_later() {
 }
 
 #[test]
+fn an_install_refuses_trees_that_are_not_those_of_the_head() {
+    let sender = TestReplica::with_users(9, BLOCK_TREE_VERSION);
+    let earlier_head = sender.disk.read(Path::new(HEAD_PATH)).unwrap();
+    sender.add_users(9..10);
+    sender.write(WriteReason::Merge).unwrap();
+    sender.disk.overwrite(Path::new(HEAD_PATH), earlier_head);
+    let replica = TestReplica::open(FaultyDisk::default(), BLOCK_TREE_VERSION).unwrap();
+    let before = replica.digest();
+    let error = replica.install(&sender).unwrap_err();
+    assert_eq!(error.to_string(), "the received trees are not those of the snapshot");
+    assert!(!replica.has_canary());
+    assert_eq!(replica.restarted().digest(), before);
+}
+
+#[test]
 fn a_prepared_install_excludes_other_writers_and_leaves_nothing_if_it_is_dropped() {
     let sender = TestReplica::with_users(50, BLOCK_TREE_VERSION);
     let replica = TestReplica::open(FaultyDisk::default(), BLOCK_TREE_VERSION).unwrap();

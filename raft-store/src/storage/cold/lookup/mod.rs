@@ -38,6 +38,7 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
 };
+use tokio::sync::OwnedMutexGuard;
 use trees::{Change, ColdTrees};
 
 /// A rebuild or a transfer merges after this many times `merge_after` records.
@@ -108,6 +109,15 @@ impl ColdStore {
     /// After the next successful lookup of `auction`, `find_cached` succeeds for as long as the pin exists.
     pub(crate) fn pin(&self, auction: &AuctionId) -> LookupPin {
         self.lookup.pins.pin(auction)
+    }
+
+    /// Waits for the earlier commands for the pinned auction, so that none overtakes one whose lookup needs a read.
+    /// An auction that is known to be cold never changes, so its commands need no order.
+    pub(crate) async fn wait_for_turn(&self, pin: &LookupPin) -> Option<OwnedMutexGuard<()>> {
+        if matches!(self.find_cached(&pin.auction, u64::MAX), Ok(Some(_))) {
+            return None;
+        }
+        Some(pin.turn().await)
     }
 
     pub(crate) fn pin_count(&self) -> usize {

@@ -3,12 +3,15 @@
 use auction::AuctionId;
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
+use tokio::{sync::OwnedMutexGuard, task::coop::unconstrained};
 
 #[derive(Default)]
 struct PinnedLookup {
     holders: usize,
     is_resolved: bool,
     number: Option<u64>,
+    /// A fair lock, which queues the commands for the auction.
+    turn: Option<Arc<tokio::sync::Mutex<()>>>,
 }
 
 /// The pinned lookups of one cold store.
@@ -18,7 +21,7 @@ pub(super) struct PinTable(Arc<Mutex<BTreeMap<AuctionId, PinnedLookup>>>);
 /// While it exists, the first lookup of its auction is remembered, and follows later appends.
 pub(crate) struct LookupPin {
     table: PinTable,
-    auction: AuctionId,
+    pub(super) auction: AuctionId,
 }
 
 impl PinTable {
@@ -56,6 +59,18 @@ impl PinTable {
             pinned.is_resolved = true;
             pinned.number = pinned.number.or(number);
         }
+    }
+}
+
+impl LookupPin {
+    pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
+        let turn = {
+            let mut table = self.table.0.lock();
+            let pinned = table.entry(self.auction.clone()).or_default();
+            pinned.turn.get_or_insert_default().clone()
+        };
+        // The first poll must join the queue, even if the task has used up its budget.
+        unconstrained(turn.lock_owned()).await
     }
 }
 

@@ -102,7 +102,12 @@ impl ColdTrees {
         if self.covered().count == 0 {
             return Ok(());
         }
-        read_head(self.store.config()).map(drop)
+        read_head(self.store.config())
+            .map(drop)
+            .map_err(|error| match error.kind() {
+                io::ErrorKind::NotFound => corruption_error("the head of the lookup trees is missing"),
+                _ => error,
+            })
     }
 
     /// The records that are in the trees. All later ones are in the overlay.
