@@ -175,8 +175,8 @@ async fn open_wal(
         }
         #[cfg(feature = "sim")]
         AnyDisk::Sim(disk) => {
-            let open =
-                |visit: &mut RecordVisitor<'_>| Wal::open_as_task(disk.clone(), &options.dir, options.wal, visit);
+            let dir = options.dir.join("wal");
+            let open = |visit: &mut RecordVisitor<'_>| Wal::open_as_task(disk.clone(), &dir, options.wal, visit);
             let (wal, recovered) = recover_wal(open)?;
             Ok((None, wal, recovered))
         }

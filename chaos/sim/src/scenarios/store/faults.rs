@@ -55,6 +55,7 @@ fn restart(load: &mut Load, at: usize) -> Result<(), String> {
 
 /// Runs until `fault` has struck a machine in the middle of its work on the packs.
 fn strike(load: &mut Load, at: usize, fault: WriteFault) -> Result<(), String> {
+    load.faults += 1;
     let operations = load.script.rng.below(MAX_OPERATIONS);
     load.disk(at).pack_faults(|faults| faults.schedule(fault, operations));
     // An exit replaces the machine's disk with what the crash has left.
@@ -92,6 +93,7 @@ pub(super) fn refuse_a_write(load: &mut Load, at: usize) -> Result<(), String> {
 pub(super) fn fill_a_disk(load: &mut Load, at: usize) -> Result<(), String> {
     load.disk(at)
         .pack_faults(|faults| faults.active = Some(WriteFault::DiskFull));
+    load.faults += 1;
     load.run_for(FULL_DISK_MS)?;
     load.disk(at).pack_faults(|faults| faults.active = None);
     wait_until_healthy(load)
@@ -100,12 +102,13 @@ pub(super) fn fill_a_disk(load: &mut Load, at: usize) -> Result<(), String> {
 /// Restarts a machine after its peers have purged the entries that it lacks, so that it needs a block transfer.
 pub(super) fn fall_behind(load: &mut Load, at: usize) -> Result<(), String> {
     load.script.cluster.kill(at, true);
+    load.faults += 1;
     load.run_for(ERASE_WITHIN_MS * 2 / 3)?;
     restart(load, at)
 }
 
-/// The faults of a random run, including a lost or rolled-back disk. Returns their number.
-pub(super) fn run_nemesis(load: &mut Load, seconds: u64) -> Result<u64, String> {
+/// The faults of a random run, including a lost or rolled-back disk.
+pub(super) fn run_nemesis(load: &mut Load, seconds: u64) -> Result<(), String> {
     let now_ms = load.script.cluster.now_ms;
     let mut nemesis = Nemesis::new(load.script.rng.fork(1), Recorder::default(), Vec::new(), now_ms);
     nemesis.begin_at(now_ms);
@@ -123,8 +126,8 @@ pub(super) fn run_nemesis(load: &mut Load, seconds: u64) -> Result<u64, String> 
     wait_until_healthy(load)?;
     // A replica with bit rot may not have been open when that fault ended.
     nemesis::scrub(&load.script.cluster);
-    wait_until_healthy(load)?;
-    Ok(nemesis.count.values().sum())
+    load.faults += nemesis.count.values().sum::<u64>();
+    wait_until_healthy(load)
 }
 
 /// T5. All replaced blocks must have been zeroed, so that the bit is in a live one.
@@ -133,6 +136,7 @@ pub(super) fn flip_a_bit(load: &mut Load, at: usize, is_read: bool) -> Result<()
     if !load.disk(at).corrupt_block() {
         return Err(format!("T7: node {} has no block", at + 1));
     }
+    load.faults += 1;
     if is_read {
         load.audit()?;
     }

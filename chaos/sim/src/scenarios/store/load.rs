@@ -36,6 +36,7 @@ pub(super) struct Load {
     /// Whether the clients make new requests.
     pub(super) is_running: bool,
     pub(super) responses: u64,
+    pub(super) faults: u64,
     pub(super) trace: Sha256,
     clients: Vec<StoreClient>,
 }
@@ -55,6 +56,7 @@ impl Load {
             secrets: Secrets::default(),
             is_running: true,
             responses: 0,
+            faults: 0,
             trace: Sha256::new(),
             clients,
         }

@@ -54,6 +54,7 @@ pub(crate) fn run(seed: u64, seconds: u64) -> RunOutcome {
     let Findings { text, violations } = findings;
     RunOutcome {
         bids,
+        faults: load.faults,
         snapshot_chunks: testing::snapshot_chunks(),
         ..RunOutcome::of_scenario(load.script.cluster.now_ms, load.trace, text, &violations)
     }
@@ -81,8 +82,7 @@ fn exercise(load: &mut Load, findings: &mut Findings, seconds: u64) -> Result<()
     check_erasure(load)?;
     // The nemesis may replace a disk, and its counters with it.
     check_disk_coverage(load, findings);
-    let injected = faults::run_nemesis(load, seconds)?;
-    findings.note(&format!("random faults: {injected}"));
+    faults::run_nemesis(load, seconds)?;
     load.pause()?;
     check_erasure(load)?;
     check_live_values(load)?;
