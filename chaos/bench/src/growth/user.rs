@@ -28,6 +28,18 @@ pub(super) fn text_at(response: &Value, pointer: &str) -> Result<String> {
         .to_owned())
 }
 
+/// Returns the refresh token. Sites that are filled at once can overload their nodes, which then refuse logins.
+async fn log_in(site: &Site, node: &str, name: &str) -> Result<String> {
+    for _ in 0..TRIES {
+        match site.login.sign_in(node, name, name).await {
+            Err(error) if error.to_string().contains("503 Service Unavailable") => {}
+            result => return result,
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    bail!("the login of {name} was refused {TRIES} times")
+}
+
 impl User {
     /// Signs in at the node at `position`, modulo their number. The first sign-in creates the account.
     pub(super) async fn sign_in(site: &Site, name: &str, position: usize) -> Result<User> {
@@ -35,7 +47,7 @@ impl User {
         let mut user = User {
             id: String::new(),
             token: String::new(),
-            refresh_token: site.login.sign_in(&node, name, name).await?,
+            refresh_token: log_in(site, &node, name).await?,
             http: site.http.clone(),
             node,
         };
