@@ -17,6 +17,7 @@ const MAX_FUTURE_MS: u64 = 60_000;
 
 /// The backups of the shards to restore.
 #[derive(Clone)]
+#[expect(clippy::large_enum_variant, reason = "a restore has only a few sources")]
 pub(super) enum Source {
     /// A moment of a continuous backup.
     Continuous { store: ContinuousStore, at_ms: u64 },
