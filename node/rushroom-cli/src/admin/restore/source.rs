@@ -20,7 +20,7 @@ const MAX_FUTURE_MS: u64 = 60_000;
 #[expect(clippy::large_enum_variant, reason = "a restore has only a few sources")]
 pub(super) enum Source {
     /// A moment of a continuous backup.
-    Continuous { store: Box<ContinuousStore>, at_ms: u64 },
+    Continuous { store: ContinuousStore, at_ms: u64 },
     /// Manual backups, with their names.
     Manual(BTreeMap<ShardId, (String, BackupManifest)>),
 }
@@ -159,7 +159,7 @@ impl Catalog {
         }
         logs.dedup_by_key(|survey| survey.store.history);
         later.extend(logs.into_iter().rev().map(|survey| Source::Continuous {
-            store: Box::new(survey.store.clone()),
+            store: survey.store.clone(),
             at_ms: u64::MAX,
         }));
         later
@@ -203,7 +203,7 @@ impl Catalog {
             );
             self.check_shard_count(survey.shards)?;
             return Ok(Source::Continuous {
-                store: Box::new(survey.store.clone()),
+                store: survey.store.clone(),
                 at_ms: moment_ms,
             });
         }
