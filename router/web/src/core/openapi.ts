@@ -10808,6 +10808,8 @@ export interface components {
             auction: string;
             /** @description The buyer's user id. */
             buyer: string;
+            /** @description Present while a dispute is open, which does not change `status`. */
+            disputed?: boolean;
             /**
              * Format: int32
              * @description 1 for the winner, and one more for each second-chance offer.
