@@ -153,10 +153,8 @@ class ReleasedCommerce(CommerceCase):
             with site.cluster:
                 # The upgrade is audited.
                 stored = [each for each in fixture.exchanges if each.source == "shard" and "/audit" not in each.path]
-                if not site.manifest.has_version(7):
-                    # Passing version 7 rewrites the orders, as a restore does.
-                    site.await_order("disputed", {"available_actions": ["refund", "offer_refund"]})
-                    stored = list(map(after_restore, stored))
+                site.await_order("disputed", {"available_actions": ["refund", "offer_refund"]})
+                stored = list(map(after_restore, stored))
                 self.assertEqual(check(stored, site.node.http, site.manifest.tokens), [])
 
             site.set_clock(LATER_S)

@@ -68,8 +68,9 @@ impl CachedSite {
     /// A stopped copy. Copies share their ports, so only one can exist at a time.
     pub(super) async fn open_copy(&self) -> Result<(TempDir, Site)> {
         let copy = tempfile::tempdir_in(self.dir.parent().context("the cache has no directory")?)?;
+        // Otherwise the copy would fill the WAL's unwritten space, and a start would read it at any size of site.
         let status = Command::new("cp")
-            .arg("-a")
+            .args(["-a", "--sparse=always"])
             .arg(self.dir.join("."))
             .arg(copy.path())
             .status()?;

@@ -246,9 +246,12 @@ pub fn available_actions(
     line: LineIndex,
     actor: &Actor,
     mode: PaymentMode,
+    format: OrderFormat,
     now_ms: u64,
 ) -> Vec<ActionName> {
     let mut current = Draft::new(order.clone(), actor, mode, now_ms);
+    transition::upgrade(order, &mut current, format);
+    current.events.clear();
     if let Some(charge) = closable_charge(&current, line) {
         cards::fail(&mut current, charge, DeclineReason::Abandoned);
         current.events.clear();

@@ -43,10 +43,7 @@ pub(crate) fn run<'a>(
 ) -> Result<Transition> {
     let refuse = |why: &str| Error::Unbalanced(format!("order {} of {}: {why}", before.id, before.seller));
     let attempt = AssertUnwindSafe(|| {
-        upgrade(&mut draft.order, format);
-        if draft.order.is_v3() && !before.is_v3() {
-            bank_grants::upgrade(&mut draft);
-        }
+        upgrade(before, &mut draft, format);
         change(&mut draft)?;
         settlement::settle(&mut draft);
         privacy::erase_if_due(&mut draft);
@@ -69,7 +66,15 @@ pub(crate) fn run<'a>(
     catch_unwind(attempt).unwrap_or_else(|_| Err(refuse("an amount is out of range")))
 }
 
-fn upgrade(order: &mut Order, format: OrderFormat) {
+/// Converts a draft of `before` to at least this format. A stored order keeps its format until its next change.
+pub(crate) fn upgrade(before: &Order, draft: &mut Draft<'_>, format: OrderFormat) {
+    raise_format(&mut draft.order, format);
+    if draft.order.is_v3() && !before.is_v3() {
+        bank_grants::upgrade(draft);
+    }
+}
+
+fn raise_format(order: &mut Order, format: OrderFormat) {
     let was_v1 = order.is_v1();
     order.format = order.format.max(format);
     if !was_v1 || order.is_v1() {

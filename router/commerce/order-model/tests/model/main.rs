@@ -295,7 +295,7 @@ impl Shop {
 
     fn actions(&self, role: Role) -> Vec<ActionName> {
         let actor = self.request(role, 0, Action::Cancel).actor;
-        available_actions(&self.order, LineIndex(0), &actor, self.mode, self.now_ms)
+        available_actions(&self.order, LineIndex(0), &actor, self.mode, self.format, self.now_ms)
     }
 
     /// All lots are in one parcel, and paid directly.
