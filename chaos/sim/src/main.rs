@@ -211,6 +211,15 @@ fn sim(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     }
 }
 
+fn needs_lan(scenario: Scenario) -> bool {
+    match scenario {
+        Scenario::IdlePowerLoss | Scenario::HotAuction | Scenario::BidCost | Scenario::Amnesia | Scenario::Store => {
+            true
+        }
+        Scenario::Distance | Scenario::SparseTicks | Scenario::PreBids => false,
+    }
+}
+
 fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
     std::panic::set_hook(Box::new(|info| {
         PANIC.lock().get_or_insert_with(|| info.to_string());
@@ -219,14 +228,7 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
         faults::mutants::enable(mutant)?;
     }
     let (scenario, topology, seconds) = (options.scenario, options.topology(seed), options.seconds);
-    if let Some(
-        scenario @ (Scenario::IdlePowerLoss
-        | Scenario::HotAuction
-        | Scenario::BidCost
-        | Scenario::Amnesia
-        | Scenario::Store),
-    ) = scenario
-    {
+    if let Some(scenario) = scenario.filter(|scenario| needs_lan(*scenario)) {
         anyhow::ensure!(
             topology.is_none(),
             "the scenario {} runs only on a LAN",

@@ -399,21 +399,7 @@ impl Replay<'_, '_> {
             }
             Err(what) => return Err(corruption_error(path, 0, what)),
         };
-        if header.seq != seq {
-            return Err(corruption_error(
-                path,
-                8,
-                "the header's sequence number does not match the file name",
-            ));
-        }
-        let previous = self.previous_format.replace(header.format);
-        if header.format.version > 1 && previous.is_some_and(|previous| previous.salt != header.previous_salt) {
-            return Err(corruption_error(
-                path,
-                24,
-                "the segment and its predecessor belong to different WALs",
-            ));
-        }
+        self.check_succession(seq, path, &header)?;
         self.out.group_index.pins.entry(seq).or_default();
         let mut scanner = self.out.scanner;
         let end = scanner.scan(&file, data_end, &header, is_tail, |item| match item {
@@ -455,6 +441,26 @@ impl Replay<'_, '_> {
             });
         }
         Ok(end.has_footer)
+    }
+
+    /// Checks that a segment is the one that its name says, and follows the previous one.
+    fn check_succession(&mut self, seq: u64, path: &Path, header: &SegmentHeader) -> Result<(), WalError> {
+        if header.seq != seq {
+            return Err(corruption_error(
+                path,
+                8,
+                "the header's sequence number does not match the file name",
+            ));
+        }
+        let previous = self.previous_format.replace(header.format);
+        if header.format.version > 1 && previous.is_some_and(|previous| previous.salt != header.previous_salt) {
+            return Err(corruption_error(
+                path,
+                24,
+                "the segment and its predecessor belong to different WALs",
+            ));
+        }
+        Ok(())
     }
 
     fn record(&mut self, seq: u64, path: &Path, file: &Bytes, found: ParsedRecord) -> Result<(), WalError> {
