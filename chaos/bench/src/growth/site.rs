@@ -23,6 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const QUIET_PERIOD: Duration = Duration::from_millis(1_200);
 /// The most that a node without work uses in that period. Indexing has no counter, so this detects it.
 const QUIET_CPU: Duration = Duration::from_millis(200);
+/// A quiet node releases the WAL segments that snapshots cover after a few seconds.
+const IDLE_AFTER_SNAPSHOTS: Duration = Duration::from_secs(10);
 /// What a node logs at the end of a scrub round.
 const SCRUBBED: &str = "scrubbed erased data";
 const WORK_COUNTERS: [&str; 3] = [
@@ -186,6 +188,7 @@ impl Site {
                 }
             }
         }
+        sleep(IDLE_AFTER_SNAPSHOTS).await;
         self.stop().await
     }
 

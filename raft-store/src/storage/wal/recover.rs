@@ -339,6 +339,14 @@ fn replay(
 }
 
 pub(super) fn is_blank_file(disk: &impl Disk, path: &Path) -> Result<bool, WalError> {
+    // The first sector of a used segment has records. If it cannot be read, `load` finds out why.
+    let mut first = [0; bad_sector::SECTOR_BYTES];
+    let read = disk
+        .open(path)
+        .and_then(|file| ::disk::read_exact_at(&file, &mut first, 0));
+    if read.is_ok() && !is_blank(&first) {
+        return Ok(false);
+    }
     let file = load(disk, path)?;
     let used = file.data_end.max(SEGMENT_HEADER_LEN).min(file.bytes.len());
     Ok(is_blank(&file.bytes[..used]))
