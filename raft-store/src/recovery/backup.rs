@@ -5,7 +5,7 @@
 //!   anywhere: file --> every auction's hash chain and rules verified --> digest
 //! ```
 //!
-//! A backup uses the snapshot encoding (`log.v1.State`), so a restore runs code that replication exercises every day.
+//! A backup uses the encoding of a whole snapshot (`log.v1.State`), so it needs no other file.
 //! The leader decodes and verifies each backup before returning it, so it never hands out one that cannot be restored.
 //!
 //! Finalized auctions, records and accounts are written and read one at a time. Only what a replica keeps in memory is

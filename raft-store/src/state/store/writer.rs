@@ -66,7 +66,7 @@ impl StoreWriter {
         let written = staged.written;
         let trees = match staged.file {
             Some(file) => store.commit(staged.meta, Arc::new(file), staged.prepared, || {
-                on_success(&written.copy)
+                on_success(&written.copy);
             })?,
             None => staged.prepared.commit(),
         };
