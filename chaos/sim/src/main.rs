@@ -159,6 +159,8 @@ struct SeedResult {
     seed: u64,
     passed: bool,
     failed: Vec<String>,
+    #[serde(default)]
+    unchecked: Vec<String>,
     hash: String,
     sim_ms: u64,
     bids: u64,
@@ -272,6 +274,7 @@ fn run_seed(seed: u64, mutant: Option<&str>, options: &SimOptions, out: &mut Str
         seed,
         passed: outcome.passed,
         failed: outcome.failed,
+        unchecked: outcome.unchecked,
         hash: outcome.hash,
         sim_ms: outcome.sim_ms,
         bids: outcome.bids,
@@ -359,6 +362,8 @@ struct Totals {
     snapshot_chunks: u64,
     cold: Counts,
     resent: Counts,
+    /// For each invariant, the number of seeds in which it had nothing to judge.
+    unchecked: Counts,
     /// Ordered by seed, so that the report does not depend on scheduling.
     failed: BTreeMap<u64, String>,
 }
@@ -400,6 +405,9 @@ fn run_seeds(options: &SimOptions, out: &mut String) -> anyhow::Result<Status> {
         "bids": totals.bids, "faults": totals.faults, "moves": totals.moves, "snapshot_pieces": totals.snapshot_chunks,
         "cold_met": totals.cold, "old_ids": totals.resent,
     });
+    for (id, seeds) in &totals.unchecked {
+        writeln!(out, "{id} unchecked in {seeds} of {ran} seeds")?;
+    }
     let missed = missed_floors(&totals, ran, options);
     for what in &missed {
         writeln!(out, "insufficient coverage: {what}")?;
@@ -471,6 +479,9 @@ fn tally_seed(seed: u64, options: &SimOptions, totals: &Mutex<Totals>) {
             totals.snapshot_chunks += line.snapshot_chunks;
             add_counts(&mut totals.cold, &line.cold);
             add_counts(&mut totals.resent, &line.resent);
+            for id in &line.unchecked {
+                *totals.unchecked.entry(id.clone()).or_default() += 1;
+            }
             let same = match again {
                 Some(Ok((Some(again), _))) => again.hash == line.hash,
                 Some(_) => false,

@@ -81,6 +81,8 @@ impl RunOptions {
 pub(super) struct RunOutcome {
     pub(super) passed: bool,
     pub(super) failed: Vec<String>,
+    /// The invariants that had nothing to judge.
+    pub(super) unchecked: Vec<String>,
     /// Hash of the whole trace. The same seed must always give the same hash.
     pub(super) hash: String,
     pub(super) sim_ms: u64,
@@ -107,6 +109,7 @@ impl RunOutcome {
         RunOutcome {
             passed: failed.is_empty(),
             failed: failed.into_iter().collect(),
+            unchecked: Vec::new(),
             hash: hex::encode(trace.finalize())[..16].to_owned(),
             sim_ms,
             bids: 0,
@@ -130,6 +133,8 @@ struct Simulation {
     retention: Retention,
     skew_checker: SkewChecker,
     invariants: Invariants,
+    /// Whether a node has reported a corrupt replica. Otherwise S12 has nothing to judge.
+    saw_corruption: bool,
     trace: Sha256,
 }
 
@@ -186,6 +191,7 @@ impl Simulation {
             retention,
             skew_checker: SkewChecker::new(rng.fork(9), options.round_trip_ms()),
             invariants: Invariants::new(options.topology),
+            saw_corruption: false,
             trace: Sha256::new(),
         }
     }
@@ -217,6 +223,7 @@ impl Simulation {
         self.skew_checker.check(&self.cluster, &mut self.invariants);
         self.boot_joined_node();
         let samples = self.cluster.query_hosts(|node, host| {
+            self.saw_corruption |= !host.damaged_replicas().is_empty();
             (
                 node,
                 host.leaders(),
@@ -228,6 +235,8 @@ impl Simulation {
         });
         let mut newest_timestamps: BTreeMap<u32, u64> = BTreeMap::new();
         for (node, leaders, readings, status, backlogs, round_trips) in samples.into_iter().flatten() {
+            self.invariants.tally.add("S5", 1);
+            self.invariants.tally.add("S9", status.len());
             self.invariants.note_round_trips(round_trips.into_values());
             for (shard, backlogs) in &backlogs {
                 self.recorder.backlog(node, shard.0, backlogs);
@@ -313,6 +322,7 @@ impl Simulation {
             "S12: waiting for the replica with bit rot to be replaced",
             Simulation::is_repaired,
         )?;
+        self.invariants.tally.add("S12", usize::from(self.saw_corruption));
         self.run_until(
             MOVES_DEADLINE_MS,
             "S1: waiting for all replica moves to finish",
@@ -324,10 +334,13 @@ impl Simulation {
             "S1: waiting for the replicas to converge",
             Simulation::replicas_converged,
         )?;
+        self.invariants.tally.add("S1", self.workload.closed().len());
         // Let the last events reach the viewers.
         self.run_for(2_000)?;
         *self.workload.stage.lock() = WorkloadStage::Finished;
-        self.check_skew_detection()
+        self.check_skew_detection()?;
+        self.invariants.tally.add("S10", 1);
+        Ok(())
     }
 
     fn compare_replicas(&mut self) -> Result<(), String> {
@@ -335,6 +348,7 @@ impl Simulation {
         while !comparison.sample(&self.cluster)? {
             self.tick()?;
         }
+        self.invariants.tally.add("S2", comparison.compared_shards());
         Ok(())
     }
 
@@ -463,6 +477,7 @@ impl Simulation {
         RunOutcome {
             passed,
             failed: invariants::failed(&history, &self.invariants),
+            unchecked: self.invariants.tally.unchecked(),
             hash: hex::encode(self.trace.finalize())[..16].to_owned(),
             sim_ms: self.cluster.now_ms,
             bids: records.iter().filter(bids).count() as u64,
@@ -476,7 +491,7 @@ impl Simulation {
         }
     }
 
-    /// S11: every replica has every created auction. Skipped unless the replicas have converged.
+    /// S11: every replica has every created auction. It stays unchecked unless the replicas have converged.
     fn check_nothing_missing(&mut self) {
         if !self.replicas_converged() {
             return;
@@ -484,6 +499,8 @@ impl Simulation {
         let missing = self.cluster.query_hosts(|node, host| {
             let map = host.map().borrow().clone();
             let here = map.shards_on(NodeId(node)).map(|(shard, _)| shard).collect();
+            let created = self.workload.knowledge.count_created(&here, &self.workload);
+            self.invariants.tally.add("S11", created);
             self.workload.knowledge.missing_at(host, &here, &self.workload)
         });
         for what in missing.into_iter().flatten().flatten() {

@@ -29,10 +29,14 @@
 //!
 //! At a distance, S6 and S7 grow with the longest round trip that a node has measured. On a LAN they never do.
 //!
-//! A seed fails on a violation, or if a checker of bids judged nothing. Short runs often leave C8 or C13 inconclusive,
-//! which does not fail them.
+//! A seed fails on a violation, or if any of C1-C9 and C13 is `unchecked` because it judged nothing. The verdict
+//! `unknown` does not fail a seed, whichever checker returns it: for example C8 if an auction never closed, or C13 if
+//! the run had too little activity.
+//!
+//! Any of S1-S12 that judged nothing is `unchecked` too (`tally`). That does not fail a seed, which may have no bit
+//! rot, stall or late bid. Each seed's result lists these invariants, and `--verbose` prints all counts.
 
-use super::{convert, recorder::Recorder};
+use super::{convert, recorder::Recorder, tally::InvariantTally};
 use crate::world::{distance::Topology, node::ClosedRejection};
 use auction::{AuctionId, Event};
 use judge::{
@@ -51,6 +55,7 @@ use std::{
 #[derive(Default)]
 pub(crate) struct Invariants {
     pub(crate) violations: Vec<String>,
+    pub(crate) tally: InvariantTally,
     /// The leader of each epoch: (shard, term, turn) -> node.
     epoch_leaders: BTreeMap<(u32, u64, u32), u64>,
     /// Each shard's newest timestamp on any replica, and the simulation time at which it last advanced.
@@ -113,6 +118,7 @@ impl Invariants {
     }
 
     pub(crate) fn report(&mut self, what: String) {
+        self.tally.note_violation(&what);
         if self.violations.len() < 20 {
             self.violations.push(what);
         }
@@ -120,6 +126,7 @@ impl Invariants {
 
     /// S3: records that a node leads an epoch. Terms alone would not do: openraft allows two leaders in one term.
     pub(crate) fn check_single_leader(&mut self, shard: u32, epoch: auction::LeaderEpoch, node: u64) {
+        self.tally.add("S3", 1);
         let key = (shard, epoch.term, epoch.sub_epoch);
         let first = *self.epoch_leaders.entry(key).or_insert(node);
         if first != node {
@@ -146,9 +153,12 @@ impl Invariants {
             *last_idle_ms = now;
         }
         let overdue_ms = stalled_ms.min(now - *last_idle_ms);
+        let is_recovery_due = now.saturating_sub(self.last_fault_ms) >= self.recovery_deadline_ms();
+        self.tally.add("S6", usize::from(timers && is_recovery_due));
         if newest > before {
             self.newest_timestamps.insert(shard, (newest, now));
             if stalled_ms > STALL_MS {
+                self.tally.add("S7", 1);
                 if newest - before > bounds::outage_loss_ms(self.allowance_ms) + OUTAGE_SLACK_MS {
                     self.report(format!(
                         "S7: shard {shard} stalled for {stalled_ms} ms at {now}, which consumed {} ms of bidding time",
@@ -160,7 +170,7 @@ impl Invariants {
                 record_stall(recorder, id, since, now, shard);
             }
         } else if overdue_ms > self.planned_stall_max_ms()
-            && now.saturating_sub(self.last_fault_ms) >= self.recovery_deadline_ms()
+            && is_recovery_due
             && self.reported_stalls.insert((shard, since))
         {
             self.report(format!(
@@ -183,6 +193,7 @@ impl Invariants {
         for id in logs.values().flatten().filter_map(|event| event.id.as_ref()) {
             *event_counts.entry(id.as_str()).or_default() += 1;
         }
+        self.tally.add("S8", event_counts.len());
         for (id, n) in event_counts.iter().filter(|(_, n)| **n > 1) {
             self.report(format!("S8: command {id} produced {n} events"));
         }
@@ -209,6 +220,7 @@ impl Invariants {
         rejections: &[ClosedRejection],
         logs: &BTreeMap<AuctionId, Vec<Arc<Event>>>,
     ) {
+        self.tally.add("S4", rejections.len());
         for rejection in rejections {
             let close = logs
                 .get(&rejection.auction)
@@ -270,10 +282,14 @@ pub(crate) fn check_history(history: &History, invariants: &Invariants, verbose:
     if failed || verbose {
         let _ = report.print(history, out);
     }
+    let passed = !failed && invariants.violations.is_empty();
+    if !passed || verbose {
+        invariants.tally.print(out);
+    }
     for violation in &invariants.violations {
         let _ = writeln!(out, "    fail: {violation}");
     }
-    !failed && invariants.violations.is_empty()
+    passed
 }
 
 /// The ids of the failed checks.

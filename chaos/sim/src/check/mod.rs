@@ -5,3 +5,4 @@ pub(crate) mod convert;
 pub(crate) mod invariants;
 pub(crate) mod recorder;
 pub(crate) mod replicas;
+pub(crate) mod tally;

@@ -55,6 +55,13 @@ impl ReplicaComparison {
         Ok(uncompared.is_empty())
     }
 
+    /// The number of shards of which at least two replicas were seen at the same index.
+    pub(crate) fn compared_shards(&self) -> usize {
+        let compared = self.digests.iter().filter(|(_, digests)| digests.len() > 1);
+        let shards: BTreeSet<ShardId> = compared.map(|((shard, _), _)| *shard).collect();
+        shards.len()
+    }
+
     /// Returns the host's shards.
     fn record(&mut self, at: usize, host: &Host) -> Vec<ShardId> {
         let groups = host.status();
@@ -71,11 +78,14 @@ impl ReplicaComparison {
     }
 }
 
-/// Runs a scenario's cluster until its replicas have been compared.
+/// Runs a scenario's cluster until its replicas have been compared. Fails if there were none to compare.
 pub(crate) fn compare(cluster: &mut Cluster) -> Result<(), String> {
     let mut comparison = ReplicaComparison::new(cluster);
     while !comparison.sample(cluster)? {
         cluster.tick_without_exits()?;
+    }
+    if comparison.compared_shards() == 0 {
+        return Err("S2: no shard has two running replicas to compare".into());
     }
     Ok(())
 }

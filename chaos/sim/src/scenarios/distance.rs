@@ -9,7 +9,7 @@
 //! | R1 | each node measures its round trips correctly | |
 //! | R2 | without faults, no replica campaigns, not even with a pre-vote, and no term changes | |
 //! | R3 | without faults, the shard clock never stalls, and every close is on time | G4 |
-//! | R4 | the median bid takes one round trip from the leader to a quorum | |
+//! | R4 | the median accepted bid takes one round trip from the leader to a quorum | |
 //! | R5 | an outage consumes and delays no more than its bounds | G5 |
 //! | R6 | every replica has every acknowledged bid | G1 |
 //!
@@ -178,11 +178,12 @@ impl Distance {
             .decided
             .iter()
             .filter(|decided| decided.sent_ms >= since_ms && matches!(decided.command.action, Action::Bid { .. }));
-        let mut latencies: Vec<u64> = bids.map(|bid| bid.decided_ms - bid.sent_ms).collect();
+        let accepted = bids.filter(|bid| bid.verdict.outcome.is_ok());
+        let mut latencies: Vec<u64> = accepted.map(|bid| bid.decided_ms - bid.sent_ms).collect();
         latencies.sort_unstable();
         let percentile = |percent: usize| latencies.get(latencies.len() * percent / 100).copied();
         let (Some(median), Some(p99)) = (percentile(50), percentile(99)) else {
-            return self.findings.violations.push("R4: no bid got a verdict".into());
+            return self.findings.violations.push("R4: no bid was accepted".into());
         };
         let followers = (0..NODES).filter(|at| *at != leader);
         let nearest = followers.map(|at| self.topology.link(leader, at).map_or(0, Link::round_trip_max_ms));
@@ -239,6 +240,9 @@ impl Distance {
                 decided.verdict.outcome.is_ok() && matches!(decided.command.action, Action::Bid { .. })
             });
         let accepted: BTreeSet<_> = accepted.map(|bid| (bid.verdict.seq, bid.verdict.hash)).collect();
+        if accepted.is_empty() {
+            self.findings.violations.push("R6: no bid was accepted".into());
+        }
         for at in 0..NODES {
             let stored = self
                 .events(at, auction)

@@ -77,6 +77,8 @@ struct Measurements {
     /// Bids on the hot auction that got a verdict. `shed` counts those that were shed.
     decided: AtomicU64,
     shed: AtomicU64,
+    /// The neighbours' accepted bids that were sent during the load.
+    accepted_under_load: AtomicU64,
     /// The highest bid latency of any neighbour before and during the load, in ms.
     max_latency_ms: Mutex<[u64; 2]>,
     /// The delay of each close, in ms.
@@ -244,6 +246,10 @@ impl HotAuction {
         let [baseline, loaded] = *self.stats.max_latency_ms.lock();
         // One round trip for the entry in flight, one for the bid's own entry, and one polling interval.
         let limit = 2 * ROUND_TRIP_MS + clock::ClockOptions::default().poll_ms;
+        if self.stats.accepted_under_load.load(Ordering::Relaxed) == 0 {
+            self.stats
+                .report("T1: no neighbour's bid was accepted under load".into());
+        }
         if loaded > limit {
             let what =
                 format!("T1: a neighbour's bid waited {loaded} ms; the limit is {limit}, and the baseline {baseline}");
@@ -325,6 +331,9 @@ async fn bid_on_neighbour(host: &Host, stats: &Measurements, lot: &AuctionId, mu
             stats.report(format!("T1: a bid on {lot} got {reply:?}"));
             return;
         };
+        if under_load && verdict.outcome.is_ok() {
+            stats.accepted_under_load.fetch_add(1, Ordering::Relaxed);
+        }
         let longest = &mut stats.max_latency_ms.lock()[usize::from(under_load)];
         *longest = (*longest).max(sent.elapsed().as_millis() as u64);
         if convert::is_closed(verdict.phase) {

@@ -56,6 +56,11 @@ fn measure(seed: u64, topology: Option<Topology>, findings: &mut Findings) -> Re
     let sparse = count_entries(&mut script, findings)?;
     let what = format!("entries of {SHARDS} shards in {COUNTED_MS} ms ({dense} without sparse ticks)");
     findings.at_most("P1", &what, sparse, dense / 5);
+    if dense == 0 || sparse == 0 {
+        findings
+            .violations
+            .push("P1: a cluster logged no entries to compare".into());
+    }
     for outage in [Outage::FollowersLosePower, Outage::AllLosePower] {
         let wait_ms = SETTLE_MS + script.rng.below(1_000);
         script.run_for(wait_ms)?;

@@ -87,6 +87,15 @@ impl ClientKnowledge {
         )
     }
 
+    /// The number of created auctions in `shards`.
+    pub(crate) fn count_created(&self, shards: &BTreeSet<ShardId>, workload: &Workload) -> usize {
+        let created = self.created.lock();
+        created
+            .iter()
+            .filter(|auction| shards.contains(&workload.shard(auction)))
+            .count()
+    }
+
     /// S11: describes each created auction in `shards` that this node cannot fully serve.
     pub(crate) fn missing_at(&self, host: &Host, shards: &BTreeSet<ShardId>, workload: &Workload) -> Vec<String> {
         let node = host.node().0;

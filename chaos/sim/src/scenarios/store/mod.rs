@@ -217,6 +217,9 @@ fn check_erasure(load: &mut Load) -> Result<(), String> {
 /// T6.
 fn check_live_values(load: &Load) -> Result<(), String> {
     let live: BTreeSet<String> = load.models().flat_map(Model::live_markers).collect();
+    if live.is_empty() {
+        return Err("T6: the run left no live value to look for".into());
+    }
     for at in 0..NODES {
         let mut files = secrets::markers_on(load.disk(at));
         files.retain(|(path, _)| path.extension().is_some_and(|extension| extension == "pack"));
