@@ -210,10 +210,21 @@ fn a_bad_sector_fails_only_what_needs_it_and_a_copy_repairs_it() {
             error_kind(replica.merge(&puts(0..1, "b"))),
             Some(ErrorKind::InvalidData)
         );
-        // Compaction walks the damaged index blocks, and is skipped in the second attempt.
-        let elsewhere = puts((400..900).step_by(7), "b");
-        assert_eq!(error_kind(replica.merge(&elsewhere)), Some(ErrorKind::InvalidData));
-        replica.merge(&elsewhere).unwrap();
+        // Compacting later packs does not read the damaged one.
+        replica.merge(&puts((400..900).step_by(7), "b")).unwrap();
+
+        // Replacing the rest of that pack makes it a victim. Compaction then fails, and is skipped in the second attempt.
+        let is_damaged = |number: &_| {
+            replica
+                .tree()
+                .reader(BlockSource::CacheOrFile)
+                .find(&key(*number))
+                .is_err()
+        };
+        let last_damaged = (0..400).rfind(is_damaged).unwrap();
+        let neighbours = puts(last_damaged + 1..400, "b");
+        assert_eq!(error_kind(replica.merge(&neighbours)), Some(ErrorKind::InvalidData));
+        replica.merge(&neighbours).unwrap();
 
         let mut transaction = replica.store.begin().unwrap();
         transaction.clear_all().unwrap();
