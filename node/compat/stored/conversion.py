@@ -1,6 +1,7 @@
 """Raises a stored cluster to the version with block trees, and kills it at each step of the conversion."""
 
 import contextlib
+import functools
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -27,8 +28,11 @@ def packs(node: Node) -> list[Path]:
 
 
 def await_heads(cluster: Cluster) -> None:
+    def is_converted(node: Node) -> bool:
+        return head_count(node) == shard_count(cluster)
+
     for node in cluster.nodes:
-        wait_for(f"the heads of node {node.id}", lambda node=node: head_count(node) == shard_count(cluster))
+        wait_for(f"the heads of node {node.id}", functools.partial(is_converted, node))
         assert packs(node), f"node {node.id} has no packs"
 
 

@@ -13,7 +13,7 @@ import { SellerStatement } from '../ui/books/statement';
 import { Download } from '../ui/icons';
 import { UnreadSummary } from '../ui/inbox/summary';
 import { saveFile } from '../ui/kit/forms';
-import { OwnIdentity } from '../ui/identity/lazy';
+import { OwnIdentity } from '../ui/identity/lazyown';
 import { lazy } from '../ui/kit/lazy';
 import { ErrorLine, SkeletonRows } from '../ui/kit/states';
 import { currentTab, Tabs } from '../ui/kit/tabs';

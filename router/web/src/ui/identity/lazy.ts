@@ -1,4 +1,4 @@
-/** The views of identities. Only a site that has some downloads them. */
+/** The public views of identities. Only a site that has some downloads them. */
 import { withStrings } from '../../i18n';
 import { lazy } from '../kit/lazy';
 
@@ -6,4 +6,3 @@ const load = () => withStrings(import('./details'), 'identity');
 
 export const OperatorDetails = lazy(async () => (await load()).OperatorDetails);
 export const SellerDetails = lazy(async () => (await load()).SellerDetails);
-export const OwnIdentity = lazy(async () => (await withStrings(import('./own'), 'identity')).OwnIdentity);

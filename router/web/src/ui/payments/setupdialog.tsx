@@ -6,7 +6,7 @@ import { t } from '../../i18n';
 import { site } from '../../state/branding';
 import { usePaymentSetup } from '../../state/payments';
 import type { SellerSetup } from '../../state/sellersetup';
-import { OwnIdentity } from '../identity/lazy';
+import { OwnIdentity } from '../identity/lazyown';
 import { Dialog } from '../kit/dialog';
 import { SellerSettingsForm } from '../orders/settings';
 import { BankAccountSetup, Onboarding } from './payoutaccount';
