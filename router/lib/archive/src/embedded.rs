@@ -11,6 +11,7 @@
 //! redb verifies no checksum on a read, and may panic on a corrupt page. After a panic, the file is reopened with a
 //! check of every page, and stays closed for as long as that fails.
 
+mod checksums;
 mod indexer;
 mod lists;
 mod packing;

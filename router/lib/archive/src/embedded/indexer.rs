@@ -4,8 +4,9 @@
 //! it to readers, and only then acknowledges it, by dequeuing the keys and storing a new random generation. A crash in
 //! between repeats the batch. An index that does not name the archive's generation belongs to other data, and is rebuilt.
 
+use super::checksums::UnverifiedMarker;
 use super::rows::{self, INDEXED_LISTS};
-use super::segments::{MERGE_DOCS_MAX, Progress, RowChange, RowKey, Segments};
+use super::segments::{Progress, RowChange, RowKey, SMALL_SEGMENT_DOCS, Segments};
 use super::{EVENTS, Embedded, GENERATION, Inner, LISTS, UNINDEXED};
 use crate::{ArchiveError, failed, search::WORD_LIST_PREFIX};
 use parking_lot::Mutex;
@@ -32,7 +33,7 @@ const COMMIT_DELAY: Duration = Duration::from_secs(30);
 /// The pause after an update, because its fsyncs share the WAL's disk.
 const COMMIT_PAUSE: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_secs(10);
-/// A start verifies only the segments that a merge could copy. All are verified after this delay, and then weekly.
+/// A start verifies only the small segments. All are verified after this delay, and then weekly.
 const FIRST_SCRUB_DELAY: Duration = Duration::from_secs(3_600);
 const SCRUB_INTERVAL: Duration = Duration::from_secs(7 * 86_400);
 
@@ -44,6 +45,7 @@ pub(super) struct IndexState {
     /// differ from `published`.
     must_verify: tokio::sync::Mutex<bool>,
     was_opened: AtomicBool,
+    unverified: Mutex<Option<UnverifiedMarker>>,
     changed: Notify,
     urgent: Notify,
 }
@@ -96,6 +98,19 @@ impl Inner {
             self.index.wake();
         }
         Ok(())
+    }
+
+    /// Verifies every segment, except at a start that no early crash preceded.
+    fn open_index(&self, generation: u64) -> tantivy::Result<Segments> {
+        let dir = self.dir.join(DIRECTORY);
+        let is_start = !self.index.was_opened.swap(true, Ordering::Relaxed);
+        if is_start && let Some(marker) = UnverifiedMarker::create(&dir) {
+            *self.index.unverified.lock() = Some(marker);
+            return open_or_create(&dir, generation, SMALL_SEGMENT_DOCS);
+        }
+        let segments = open_or_create(&dir, generation, u32::MAX)?;
+        UnverifiedMarker::clear(&dir);
+        Ok(segments)
     }
 
     /// Schedules an update if rows are queued. The index must be enabled.
@@ -205,8 +220,7 @@ impl Inner {
     }
 }
 
-fn open_or_create(dir: &Path, generation: u64, is_start: bool) -> tantivy::Result<Segments> {
-    let verified_docs_max = if is_start { MERGE_DOCS_MAX } else { usize::MAX };
+fn open_or_create(dir: &Path, generation: u64, verified_docs_max: u32) -> tantivy::Result<Segments> {
     let reason = match catch_unwind(|| Segments::open(dir, verified_docs_max)) {
         Ok(Ok(segments)) if segments.progress.generations.contains(&generation) => return Ok(segments),
         Ok(Ok(_)) => "it belongs to another state of the archive".to_owned(),
@@ -250,9 +264,8 @@ impl Embedded {
             let published = self.0.index.of_generation(generation).filter(|_| !must_verify);
             must_verify = false;
             let Some(segments) = published else {
-                let dir = self.0.dir.join(DIRECTORY);
-                let is_start = !self.0.index.was_opened.swap(true, Ordering::Relaxed);
-                let opened = spawn_blocking(move || open_or_create(&dir, generation, is_start)).await;
+                let inner = self.0.clone();
+                let opened = spawn_blocking(move || inner.open_index(generation)).await;
                 let opened = opened.map_err(failed)?.map_err(failed)?;
                 *self.0.index.published.lock() = Some(opened);
                 continue;

@@ -3,10 +3,18 @@
 //! Segments are sorted newest first, so a search stops after one page. tantivy's writer, with its threads and buffers,
 //! exists only during a commit.
 
+use super::checksums::{IndexFiles, VerifyingMergePolicy};
 use crate::terms::Condition;
 use crate::{Cursor, SearchFields, search::row_terms};
 use serde::{Deserialize, Serialize};
-use std::{io, path::Path};
+use std::{
+    io,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 use tantivy::{
     DocSet, Index, IndexSettings, IndexSortByField, IndexWriter, Order, ReloadPolicy, Searcher, SegmentReader,
     TERMINATED, TantivyDocument, TantivyError, Term,
@@ -19,12 +27,9 @@ use tantivy::{
 /// The version of the schema and the terms. An index of another version is rebuilt.
 const FORMAT: u32 = 2;
 /// Larger segments are not merged again, which bounds a merge's memory and duration.
-pub(super) const MERGE_DOCS_MAX: usize = 100_000;
-/// Smaller segments are merged with each other whatever their sizes.
-const SMALL_SEGMENT_DOCS: u32 = 500;
-
-/// The extensions of a segment's immutable files.
-const SEGMENT_FILES: [&str; 6] = ["idx", "pos", "term", "store", "fast", "fieldnorm"];
+const MERGE_DOCS_MAX: usize = 100_000;
+/// Smaller segments are merged with each other whatever their sizes, so there are only a few.
+pub(super) const SMALL_SEGMENT_DOCS: u32 = 500;
 
 /// The fields, in the order in which `schema` adds them.
 const TERMS: Field = Field::from_field_id(0);
@@ -81,6 +86,7 @@ pub(super) struct Progress {
 /// The index as of one commit.
 #[derive(Clone)]
 pub(super) struct Segments {
+    dir: Arc<Path>,
     searcher: Searcher,
     pub(super) progress: Progress,
 }
@@ -89,37 +95,26 @@ fn corrupt(what: &str) -> TantivyError {
     io::Error::new(io::ErrorKind::InvalidData, what).into()
 }
 
-fn is_intact(dir: &Path, index: &Index, docs_max: usize) -> tantivy::Result<bool> {
-    let directory = index.directory();
-    for segment in index.searchable_segment_metas()? {
-        let id = segment.id().uuid_string();
-        let mut names = Vec::from_iter(segment.delete_opstamp().map(|opstamp| format!("{id}.{opstamp}.del")));
-        if segment.num_docs() as usize <= docs_max {
-            names.extend(SEGMENT_FILES.map(|extension| format!("{id}.{extension}")));
-        }
-        for path in names.iter().map(Path::new) {
-            // A bad sector is an error here, but `SIGBUS` in the memory map that the checksum reads.
-            io::copy(&mut std::fs::File::open(dir.join(path))?, &mut io::sink())?;
-            if !directory.validate_checksum(path)? {
-                return Ok(false);
-            }
-        }
-    }
-    Ok(true)
-}
-
 impl Segments {
     /// Opens an index, and verifies the checksums of the segments with at most `verified_docs_max` documents.
-    pub(super) fn open(dir: &Path, verified_docs_max: usize) -> tantivy::Result<Segments> {
+    pub(super) fn open(dir: &Path, verified_docs_max: u32) -> tantivy::Result<Segments> {
         let index = Index::open_in_dir(dir)?;
         let payload = index.load_metas()?.payload.unwrap_or_default();
         let Ok((FORMAT, progress)) = serde_json::from_str::<(u32, Progress)>(&payload) else {
             return Err(corrupt("unknown index format"));
         };
-        if index.schema() != schema() || !is_intact(dir, &index, verified_docs_max)? {
-            return Err(corrupt("wrong schema or checksum"));
+        if index.schema() != schema() {
+            return Err(corrupt("wrong schema"));
         }
-        Segments::load(&index, progress)
+        let files = IndexFiles { dir: dir.into(), index };
+        for segment in files.index.searchable_segment_metas()? {
+            if segment.num_docs() <= verified_docs_max {
+                files.verify_segment(&segment)?;
+            } else {
+                files.verify_deletions(&segment)?;
+            }
+        }
+        Segments::load(files.dir, &files.index, progress)
     }
 
     /// Replaces the directory with an empty index whose rebuild has yet to start.
@@ -144,12 +139,13 @@ impl Segments {
             generations: [generation; 2],
             rebuild_from: Some(RowKey::default()),
         };
-        Segments::load(&index, progress)
+        Segments::load(dir.into(), &index, progress)
     }
 
-    fn load(index: &Index, progress: Progress) -> tantivy::Result<Segments> {
+    fn load(dir: Arc<Path>, index: &Index, progress: Progress) -> tantivy::Result<Segments> {
         let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual).try_into()?;
         Ok(Segments {
+            dir,
             searcher: reader.searcher(),
             progress,
         })
@@ -165,7 +161,15 @@ impl Segments {
         let mut policy = LogMergePolicy::default();
         policy.set_max_docs_before_merge(MERGE_DOCS_MAX);
         policy.set_min_layer_size(SMALL_SEGMENT_DOCS);
-        writer.set_merge_policy(Box::new(policy));
+        let found_corruption = Arc::new(AtomicBool::new(false));
+        writer.set_merge_policy(Box::new(VerifyingMergePolicy {
+            policy,
+            files: IndexFiles {
+                dir: self.dir.clone(),
+                index: index.clone(),
+            },
+            found_corruption: found_corruption.clone(),
+        }));
         for RowChange { key, search_fields } in changes {
             let id = format!("row::{}/{}/{}", key.auction, key.at_ms, key.list);
             writer.delete_term(Term::from_field_text(TERMS, &id));
@@ -178,7 +182,10 @@ impl Segments {
         commit.set_payload(&payload);
         commit.commit()?;
         writer.wait_merging_threads()?;
-        Segments::load(index, progress)
+        if found_corruption.load(Ordering::Relaxed) {
+            return Err(corrupt("a segment that is due for a merge is corrupt"));
+        }
+        Segments::load(self.dir.clone(), index, progress)
     }
 
     /// The rows that meet a condition and are no newer than `newest_ms`.

@@ -2,7 +2,11 @@
 
 use super::{names, state};
 use crate::{Archive, AuctionState, AuctionWrite, Checkpoint, Phase, Search, SearchFilter, ShardEpoch, project};
-use std::{fs, path::Path};
+use std::{
+    fs,
+    os::unix::fs::FileExt as _,
+    path::{Path, PathBuf},
+};
 
 fn sale(id: &str, title: &str, at_ms: u64) -> AuctionWrite {
     let sold = AuctionState {
@@ -332,24 +336,69 @@ async fn a_shared_archive_searches_its_local_index_once_that_has_caught_up() {
     assert_eq!(index.records("orders", None, 9).await.unwrap().len(), 0);
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_idle_archive_finds_a_corrupt_segment_by_itself() {
-    use std::os::unix::fs::FileExt as _;
-
-    let dir = tempfile::tempdir().unwrap();
-    let archive = open(dir.path()).await;
-    put_indexed(&archive, vec![sale("a", "Jar", 1_000), sale("b", "Bowl", 2_000)]).await;
-    let postings = fs::read_dir(dir.path().join("search"))
+/// Damages the index's only segment in place, and returns the damaged file.
+fn corrupt_postings(dir: &Path) -> PathBuf {
+    let postings = fs::read_dir(dir.join("search"))
         .unwrap()
         .map(|file| file.unwrap().path())
         .find(|path| path.extension().is_some_and(|extension| extension == "idx"))
         .unwrap();
     let file = fs::File::options().write(true).open(&postings).unwrap();
     file.write_all_at(&[0xff; 4], 0).unwrap();
+    postings
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_archive_finds_a_corrupt_segment_by_itself() {
+    let dir = tempfile::tempdir().unwrap();
+    let archive = open(dir.path()).await;
+    put_indexed(&archive, vec![sale("a", "Jar", 1_000), sale("b", "Bowl", 2_000)]).await;
+    let postings = corrupt_postings(dir.path());
     tokio::spawn(archive.clone().maintain_index());
     while postings.exists() {
         tokio::time::sleep(std::time::Duration::from_secs(600)).await;
     }
     archive.update_index().await.unwrap();
     assert_eq!(find(&archive, "jar").await, ["a"]);
+}
+
+#[tokio::test]
+async fn a_merge_does_not_copy_a_corrupt_segment() {
+    let dir = tempfile::tempdir().unwrap();
+    let archive = open(dir.path()).await;
+    put_indexed(&archive, vec![sale("a", "Jar", 1_000)]).await;
+    let postings = corrupt_postings(dir.path());
+    let mut errors = Vec::new();
+    for n in 0..10 {
+        archive.put(vec![sale(&format!("b{n}"), "Bowl", 2_000)]).await.unwrap();
+        errors.extend(archive.update_index().await.err());
+    }
+    assert_eq!(errors.len(), 1, "{errors:?}");
+    assert!(errors[0].to_string().contains("is corrupt"), "{errors:?}");
+    assert!(!postings.exists());
+    assert_eq!(find(&archive, "jar").await, ["a"]);
+}
+
+#[tokio::test]
+async fn a_start_verifies_large_segments_only_after_an_early_crash() {
+    let dir = tempfile::tempdir().unwrap();
+    let marker = dir.path().join("search/unverified");
+    let sales = (0..600).map(|n| sale(&format!("a{n}"), "Jar", 1_000)).collect();
+    put_indexed(&open(dir.path()).await, sales).await;
+    let postings = corrupt_postings(dir.path());
+    for _ in 0..2 {
+        drop(open(dir.path()).await);
+        assert!(postings.exists(), "a start after a clean stop read the segment");
+    }
+
+    let archive = open(dir.path()).await;
+    let at_crash = fs::read(&marker).unwrap();
+    drop(archive);
+    fs::write(&marker, &at_crash).unwrap();
+    drop(open(dir.path()).await);
+    assert!(!postings.exists(), "the index was not rebuilt");
+
+    fs::write(&marker, &at_crash).unwrap();
+    let _archive = open(dir.path()).await;
+    assert!(!marker.exists(), "an intact index is verified only once");
 }
