@@ -18,7 +18,7 @@
 
 pub(crate) mod meta_shard;
 
-use crate::storage::disk::{Disk, bad_sector::is_bad_sector, replace_file};
+use disk::{Disk, bad_sector::is_bad_sector, replace_file};
 use placement::NodeId;
 use std::{collections::BTreeMap, io, path::Path};
 
@@ -157,7 +157,7 @@ mod tests {
         DiskState::{Empty, Member},
         *,
     };
-    use crate::storage::disk::OsDisk;
+    use disk::OsDisk;
 
     fn roster(disk_ids: [u64; 3]) -> Roster {
         nodes(&[1, 2, 3]).into_iter().zip(disk_ids).collect()

@@ -13,9 +13,10 @@
 use crate::{
     group::Group,
     metrics,
-    storage::{disk::Disk, run_blocking, snapshot::SnapshotDir},
+    storage::{run_blocking, snapshot::SnapshotDir},
 };
 use auction::FinalizedAuction;
+use disk::Disk;
 use std::{
     collections::{BTreeMap, VecDeque},
     io,

@@ -8,13 +8,13 @@ use super::{Group, stickiness::NO_REPLICA};
 use crate::{
     state::term_jumps::spans_override,
     storage::{
-        disk::{Disk, replace_file},
         log_store::divergence::{DIVERGED_CODE, LogDiverged},
         run_blocking,
         snapshot::SnapshotDir,
     },
     types::{LeaderId, LogId, Vote},
 };
+use disk::{Disk, replace_file};
 use history::HistoryVerdict;
 use openraft::raft::VoteRequest;
 use placement::{ReplicaId, ShardId};

@@ -40,7 +40,6 @@ use crate::{
     storage::{
         blocks::BlockDir,
         cold::{self, ColdDir},
-        disk::AnyDisk,
         env::IoEnv,
         log_store::{RecoveredLog, replay::LogReplay},
         run_blocking,
@@ -51,6 +50,7 @@ use crate::{
     transport::{peers::PeerConnections, processes::NodeProcess, runtime},
     types::ReplicaNode,
 };
+use disk::AnyDisk;
 use erased::JoinSetExt as _;
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};

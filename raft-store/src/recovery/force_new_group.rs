@@ -26,7 +26,6 @@ use crate::{
     },
     storage::{
         cold::salvage::{UnreadableAuction, salvage},
-        disk::AnyDisk,
         log_store::{LogStore, RecoveredLog},
         run_blocking,
         scratch::ScratchDir,
@@ -38,6 +37,7 @@ use crate::{
 };
 use auction::{AuctionSnapshot, ColdSummary, FinalizedAuction, ShardEntry};
 use block_tree::View;
+use disk::AnyDisk;
 use openraft::vote::RaftLeaderId;
 use placement::{NodeId, ReplicaId, ShardId};
 use std::{

@@ -20,10 +20,8 @@
 
 pub use crate::codec::MAX_CLUSTER_VERSION;
 
-use crate::{
-    codec::MAX_ENTRY_FORMAT,
-    storage::disk::{Disk, replace_file},
-};
+use crate::codec::MAX_ENTRY_FORMAT;
+use disk::{Disk, replace_file};
 use parking_lot::Mutex;
 use placement::NodeId;
 use std::{
@@ -174,7 +172,7 @@ pub(crate) fn mark_data_dir(disk: &impl Disk, dir: &Path, version: u32) -> io::R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::disk::OsDisk;
+    use disk::OsDisk;
 
     #[test]
     fn data_dir_of_a_newer_version_is_refused() {

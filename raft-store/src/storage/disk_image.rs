@@ -1,6 +1,7 @@
 //! Copies of a simulated disk, from which the simulator rolls a node back or clones it.
 
-use super::{disk::Disk as _, simulated_disk::SimulatedDisk};
+use super::simulated_disk::SimulatedDisk;
+use disk::Disk as _;
 use std::{io, path::Path};
 
 impl SimulatedDisk {

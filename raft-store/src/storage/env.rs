@@ -10,7 +10,7 @@
 //!
 //! The host's logic is the same in both environments.
 
-use crate::storage::disk::AnyDisk;
+use disk::AnyDisk;
 
 /// A host's I/O environment.
 #[derive(Clone)]

@@ -20,7 +20,6 @@ mod simulated_disk;
 pub(crate) mod snapshot;
 pub mod wal;
 
-pub(crate) use ::disk;
 pub use disk::bad_sector::state_file_damage;
 #[cfg(feature = "sim")]
 pub use disk::slow::packs::{PackCounts, WriteFault};

@@ -1,16 +1,14 @@
 //! The simulator's handle to a node's disk, through which it injects latency, fsync errors, bit rot and crashes.
 
-use super::{
-    cold::FILE_HEADER_LEN,
-    disk::{
-        faulty::SectorFault,
-        slow::{
-            SlowDisk,
-            packs::{PackFaults, SkippedOperation},
-        },
+use super::cold::FILE_HEADER_LEN;
+use crate::testing::{Mutant, is_enabled};
+use disk::{
+    faulty::SectorFault,
+    slow::{
+        SlowDisk,
+        packs::{PackFaults, SkippedOperation},
     },
 };
-use crate::testing::{Mutant, is_enabled};
 use std::{io::Read as _, path::PathBuf, time::Duration};
 
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];

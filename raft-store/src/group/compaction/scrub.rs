@@ -22,13 +22,13 @@ use crate::{
     group::Group,
     state::store::WriteReason,
     storage::{
-        disk::AnyDisk,
         run_blocking,
         snapshot::time_allowance,
         wal::{self, DiskPressure, Wal},
     },
     types::LogId,
 };
+use disk::AnyDisk;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::{collections::BTreeSet, io, path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};

@@ -10,7 +10,6 @@ use crate::{
     storage::{
         blocks::BlockDir,
         cold::ColdStore,
-        disk::AnyDisk,
         log_store::LogStore,
         snapshot::{SnapshotDir, SnapshotFile},
         wal::{self, Wal},
@@ -18,6 +17,7 @@ use crate::{
     types::{LeaderId, LogEntry, LogId, LogPayload},
 };
 use auction::RejectionLimits;
+use disk::AnyDisk;
 use openraft::{
     RaftSnapshotBuilder,
     storage::{RaftStateMachine, Snapshot},

@@ -4,10 +4,8 @@
 //! A marked store still serves its other records. `host::repair` has the replica replaced.
 
 use super::{ColdStore, corruption_error};
-use crate::{
-    metrics,
-    storage::disk::{Disk, bad_sector::is_bad_sector},
-};
+use crate::metrics;
+use disk::{Disk, bad_sector::is_bad_sector};
 use std::{io, path::PathBuf};
 
 impl ColdStore {

@@ -17,8 +17,8 @@
 use super::{
     ColdDir, FILE_HEADER_LEN, INDEX_ENTRY_LEN, IndexEntry, corruption_error, is_other_replica, own_prefix, record,
 };
-use crate::storage::disk::{AnyFile, Disk, DiskFile, read_exact_at};
 use auction::{AuctionId, ColdSummary, DigestSum, FinalizedAuction, verify};
+use disk::{AnyFile, Disk, DiskFile, read_exact_at};
 use std::{cell::Cell, io};
 
 /// The reads that are tried in turn to get a header of unknown length.

@@ -1,11 +1,9 @@
 //! The cold store of a shard that is being restored. It is built in unlinked files, and then copied to the new replica.
 
 use super::{ColdDir, ColdFiles, ColdStore, FILE_HEADER_LEN, INDEX_ENTRY_LEN, is_other_replica, own_prefix, remove};
-use crate::storage::{
-    disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at},
-    scratch::ScratchDir,
-};
+use crate::storage::scratch::ScratchDir;
 use auction::AuctionId;
+use disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at};
 use std::{io, ops::Range, sync::Arc};
 
 const COPY_BYTES: usize = 256 * 1024;

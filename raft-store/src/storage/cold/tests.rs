@@ -5,10 +5,6 @@ use crate::{
     config::RaftOptions,
     state::machine::StateMachine,
     storage::{
-        disk::{
-            AnyDisk, Disk, DiskFile,
-            faulty::{DiskFaults, FaultyDisk},
-        },
         log_store::LogStore,
         snapshot::{SnapshotDir, SnapshotFile},
         wal::{self, Wal},
@@ -18,6 +14,10 @@ use crate::{
 use auction::{
     Action, Actor, AuctionId, ColdSummary, Command, Currency, Definition, FinalizedAuction, Id, LeaderEpoch,
     RULES_VERSION, RejectionLimits, Rights, Shard, ShardEntry, ShardTime, Terms, TimedCommand,
+};
+use disk::{
+    AnyDisk, Disk, DiskFile,
+    faulty::{DiskFaults, FaultyDisk},
 };
 use openraft::{RaftSnapshotBuilder, storage::RaftStateMachine, vote::RaftLeaderId};
 use rand::{RngExt, SeedableRng, rngs::StdRng};

@@ -4,7 +4,7 @@
 //! holes, so each record is verified against its index entry before it is adopted.
 
 use super::{ColdFiles, ColdStore, INDEX_ENTRY_LEN, IndexEntry};
-use crate::storage::disk::{DiskFile, read_exact_at};
+use disk::{DiskFile, read_exact_at};
 use std::io;
 
 impl ColdStore {

@@ -7,12 +7,10 @@ use super::{
 };
 use crate::{
     config::RaftOptions,
-    storage::{
-        disk::faulty::{DiskFaults, FaultyDisk},
-        wal::{self, Wal},
-    },
+    storage::wal::{self, Wal},
     types::Vote,
 };
+use disk::faulty::{DiskFaults, FaultyDisk};
 use futures_util::FutureExt;
 use openraft::{RaftLogReader, storage::RaftLogStorage};
 use rand::{SeedableRng, rngs::StdRng};

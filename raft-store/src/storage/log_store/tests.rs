@@ -65,7 +65,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, WalGuard> for Builder {
             .await
             .unwrap();
         let snapshot_dir = crate::storage::snapshot::SnapshotDir {
-            disk: crate::storage::disk::AnyDisk::Os,
+            disk: disk::AnyDisk::Os,
             dir: dir.path().to_owned(),
         };
         let file = SnapshotFile::new(&snapshot_dir, GROUP);
@@ -354,7 +354,7 @@ async fn corrupt_snapshot_is_refused_at_every_byte() {
     let current = machine.get_current_snapshot().await.unwrap().unwrap();
     current.snapshot.file.mark_suspect();
     let path = guard._dir.path().join("shard-0004.snap");
-    let (disk, dir) = (crate::storage::disk::AnyDisk::Os, guard._dir.path().to_owned());
+    let (disk, dir) = (disk::AnyDisk::Os, guard._dir.path().to_owned());
     let file = SnapshotFile::new(&crate::storage::snapshot::SnapshotDir { disk, dir }, GROUP);
     let whole = std::fs::read(&path).unwrap();
     for at in (0..whole.len()).filter(|at| !(28..32).contains(at)) {

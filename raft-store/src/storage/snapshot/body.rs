@@ -1,6 +1,6 @@
 //! Sequential, checksummed access to the body of a snapshot file.
 
-use crate::storage::disk::{DiskFile, bad_sector, read_exact_at};
+use disk::{DiskFile, bad_sector, read_exact_at};
 use std::{
     io::{self, Read, Write},
     ops::Range,

@@ -2,7 +2,7 @@
 //! shard's state, so they must not outlive an erasure.
 
 use super::SnapshotDir;
-use crate::storage::disk::remove_matching;
+use disk::remove_matching;
 use std::io;
 
 impl SnapshotDir {
@@ -48,7 +48,7 @@ impl SnapshotDir {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::disk::{AnyDisk, Disk};
+    use disk::{AnyDisk, Disk};
 
     #[test]
     fn files_that_can_still_be_installed_are_kept() {

@@ -32,16 +32,13 @@ pub(crate) mod records;
 
 use crate::{
     codec::{self, raft_proto},
-    storage::{
-        blocks::BLOCK_TREE_VERSION,
-        compression::COMPRESSION_VERSION,
-        disk::{AnyDisk, AnyFile, Disk, DiskFile, bad_sector, read_exact_at},
-    },
+    storage::{blocks::BLOCK_TREE_VERSION, compression::COMPRESSION_VERSION},
     types::SnapshotMeta,
 };
 use auction::ColdSummary;
 use body::{BodyReader, BodyWriter};
 use bytes::Bytes;
+use disk::{AnyDisk, AnyFile, Disk, DiskFile, bad_sector, read_exact_at};
 use parking_lot::Mutex;
 use prost::Message;
 use proto::raft::v1 as raft_pb;
@@ -455,9 +452,9 @@ mod tests {
     use super::{AnyDisk, ColdSummary, HEADER_LEN, SnapshotDir, SnapshotFile, SnapshotFormat, encode_header};
     use crate::{
         codec::raft_proto,
-        storage::disk::faulty::{DiskFaults, FaultyDisk, SectorFault},
         types::{LeaderId, LogId, SnapshotMeta},
     };
+    use disk::faulty::{DiskFaults, FaultyDisk, SectorFault};
     use openraft::vote::RaftLeaderId;
     use prost::Message;
     use rand::{SeedableRng, rngs::StdRng};

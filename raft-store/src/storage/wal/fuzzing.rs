@@ -6,10 +6,11 @@ use super::{
     writer::Batch,
 };
 use crate::{
-    storage::{disk::OsDisk, log_store::replay::LogReplay},
+    storage::log_store::replay::LogReplay,
     types::{EncodedPayload, LogPayload},
 };
 use bytes::Bytes;
+use disk::OsDisk;
 use std::{collections::BTreeMap, io, path::Path};
 
 /// A record's group, kind number and payload.

@@ -19,8 +19,8 @@ use super::{
     scan::{ScanItem, SegmentScanner},
     segment,
 };
-use crate::storage::disk::OsDisk;
 use bytes::Bytes;
+use disk::OsDisk;
 use std::{
     collections::{BTreeMap, BTreeSet},
     convert::Infallible,

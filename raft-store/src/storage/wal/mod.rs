@@ -59,8 +59,8 @@ pub(crate) use record::{RecordKind, WalRecord};
 pub(crate) use recover::RecordVisitor;
 
 #[cfg(feature = "sim")]
-use crate::storage::disk::slow::SlowDisk;
-use crate::storage::disk::{Disk, OsDisk, remove_matching};
+use disk::slow::SlowDisk;
+use disk::{Disk, OsDisk, remove_matching};
 use disk_status::DiskStatus;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{

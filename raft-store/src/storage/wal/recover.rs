@@ -36,11 +36,11 @@ use super::{
         durable_end::{self, WalPosition},
     },
 };
-use crate::storage::disk::{
+use bytes::Bytes;
+use disk::{
     Disk, DiskFile,
     bad_sector::{self, SalvagedFile},
 };
-use bytes::Bytes;
 use std::{
     collections::BTreeMap,
     io,
@@ -343,7 +343,7 @@ pub(super) fn is_blank_file(disk: &impl Disk, path: &Path) -> Result<bool, WalEr
     let mut first = [0; bad_sector::SECTOR_BYTES];
     let read = disk
         .open(path)
-        .and_then(|file| ::disk::read_exact_at(&file, &mut first, 0));
+        .and_then(|file| disk::read_exact_at(&file, &mut first, 0));
     if read.is_ok() && !is_blank(&first) {
         return Ok(false);
     }

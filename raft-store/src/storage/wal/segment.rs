@@ -27,7 +27,7 @@ use super::{
     mutants::{self, WalMutant},
     record::{SEGMENT_HEADER_LEN, SegmentFormat, SegmentHeader, VERSION},
 };
-use crate::storage::disk::{Disk, DiskFile};
+use disk::{Disk, DiskFile};
 use parking_lot::{Condvar, Mutex};
 use std::{
     io,

@@ -20,10 +20,10 @@ use super::{
         durable_end::{DurableEndWriter, WalPosition},
     },
 };
-#[cfg(feature = "sim")]
-use crate::storage::disk::slow::SlowDisk;
-use crate::storage::disk::{Disk, DiskFile};
 use bytes::Bytes;
+#[cfg(feature = "sim")]
+use disk::slow::SlowDisk;
+use disk::{Disk, DiskFile};
 use std::{
     collections::BTreeMap,
     io,

@@ -23,10 +23,8 @@
 pub(crate) mod blocks;
 
 use super::{SnapshotDir, VerifiedSnapshot};
-use crate::{
-    storage::disk::{Disk, DiskFile},
-    types::SnapshotMeta,
-};
+use crate::types::SnapshotMeta;
+use disk::{Disk, DiskFile};
 use std::{
     io,
     path::{Path, PathBuf},

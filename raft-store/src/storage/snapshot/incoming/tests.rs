@@ -1,12 +1,10 @@
 //! Snapshot transfers under interruption, corruption and a full disk end with an identical file or with none.
 
 use super::{ChunkError, IncomingSnapshot, SnapshotId};
-use crate::storage::{
-    disk::{
-        AnyDisk, Disk as _,
-        faulty::{DiskFaults, FaultyDisk},
-    },
-    snapshot::{SnapshotDir, SnapshotFile, tests::parts},
+use crate::storage::snapshot::{SnapshotDir, SnapshotFile, tests::parts};
+use disk::{
+    AnyDisk, Disk as _,
+    faulty::{DiskFaults, FaultyDisk},
 };
 use rand::{SeedableRng, rngs::StdRng};
 use std::path::Path;

@@ -14,7 +14,7 @@
 //! after a build that ignores the file has appended to the WAL. Without a valid file, recovery relies on the segments.
 
 use super::is_full;
-use crate::storage::disk::{Disk, DiskFile, bad_sector::is_bad_sector};
+use disk::{Disk, DiskFile, bad_sector::is_bad_sector};
 use std::{
     io,
     path::{Path, PathBuf},

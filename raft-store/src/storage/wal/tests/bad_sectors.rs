@@ -6,17 +6,15 @@ use super::{
     entry,
     model::{OpGenerator, WalModel},
 };
-use crate::storage::{
-    disk::{
-        Disk as _,
-        bad_sector::SECTOR_BYTES,
-        faulty::{DiskFaults, FaultyDisk, SectorFault},
-    },
-    wal::{
-        Wal, WalError, WalOptions, WriteOp,
-        segment::durable_end,
-        writer::{Batch, WalWriter},
-    },
+use crate::storage::wal::{
+    Wal, WalError, WalOptions, WriteOp,
+    segment::durable_end,
+    writer::{Batch, WalWriter},
+};
+use disk::{
+    Disk as _,
+    bad_sector::SECTOR_BYTES,
+    faulty::{DiskFaults, FaultyDisk, SectorFault},
 };
 use rand::{SeedableRng as _, rngs::StdRng};
 use std::{

@@ -8,15 +8,13 @@ use super::{
     crash::{DIR, TINY, commit_random_batch, open, open_with},
     model::{ModelState, OpGenerator, WalModel},
 };
-use crate::storage::{
-    disk::faulty::FaultyDisk,
-    wal::{
-        WalError, WalOptions,
-        record::{self, ParsedRecord, RecordKind, SegmentHeader},
-        segment::durable_end::{self, WalPosition},
-        writer::Batch,
-    },
+use crate::storage::wal::{
+    WalError, WalOptions,
+    record::{self, ParsedRecord, RecordKind, SegmentHeader},
+    segment::durable_end::{self, WalPosition},
+    writer::Batch,
 };
+use disk::faulty::FaultyDisk;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{
     collections::{BTreeMap, BTreeSet},

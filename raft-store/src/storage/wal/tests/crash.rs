@@ -5,16 +5,14 @@
 //! model.
 
 use super::model::{ModelState, OpGenerator, WalModel, apply};
-use crate::storage::{
-    disk::faulty::{DiskFaults, FaultyDisk},
-    wal::{
-        WalError, WalOptions, WriteOp,
-        disk_status::DiskStatus,
-        recover,
-        writer::{Batch, WalWriter},
-    },
+use crate::storage::wal::{
+    WalError, WalOptions, WriteOp,
+    disk_status::DiskStatus,
+    recover,
+    writer::{Batch, WalWriter},
 };
 use bytes::Bytes;
+use disk::faulty::{DiskFaults, FaultyDisk};
 use parking_lot::Mutex;
 use rand::{Rng, RngExt, SeedableRng, rngs::StdRng};
 use std::{collections::BTreeMap, path::Path, sync::Arc};

@@ -5,15 +5,13 @@ use super::{
     crash::{TINY, open, open_with},
     model::{ModelState, WalModel},
 };
-use crate::storage::{
-    disk::faulty::FaultyDisk,
-    wal::{
-        RecordKind, WalError, WalOptions, WalRecord, WriteOp,
-        record::SegmentHeader,
-        writer::{Batch, WalWriter},
-    },
+use crate::storage::wal::{
+    RecordKind, WalError, WalOptions, WalRecord, WriteOp,
+    record::SegmentHeader,
+    writer::{Batch, WalWriter},
 };
 use bytes::Bytes;
+use disk::faulty::FaultyDisk;
 use std::collections::BTreeMap;
 
 /// Disables the periodic tallies.

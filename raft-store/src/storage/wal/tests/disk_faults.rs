@@ -1,10 +1,8 @@
 //! Tests of the real writer thread on a disk that fails, fills up or hangs.
 
-use crate::storage::{
-    disk::faulty::{DiskFaults, FaultyDisk},
-    wal::{DiskPressure, RecordKind, Wal, WalOptions, WalRecord},
-};
+use crate::storage::wal::{DiskPressure, RecordKind, Wal, WalOptions, WalRecord};
 use bytes::Bytes;
+use disk::faulty::{DiskFaults, FaultyDisk};
 use rand::{SeedableRng as _, rngs::StdRng};
 use std::path::Path;
 use testkit::seeds;

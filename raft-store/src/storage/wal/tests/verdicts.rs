@@ -7,10 +7,8 @@ use super::{
     corruption::{GROUPS, build_wal_with},
     crash::open,
 };
-use crate::storage::{
-    disk::faulty::FaultyDisk,
-    wal::inspect::{self, WalVerdict},
-};
+use crate::storage::wal::inspect::{self, WalVerdict};
+use disk::faulty::FaultyDisk;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},

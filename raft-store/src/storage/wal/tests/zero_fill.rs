@@ -1,14 +1,12 @@
 //! Tests of incremental zero-filling, with segments of several chunks.
 
-use crate::storage::{
-    disk::faulty::{DiskFaults, FaultyDisk},
-    wal::{
-        RecordKind, Wal, WalOptions, WalRecord,
-        record::{SegmentFormat, SegmentHeader, VERSION},
-        segment::{Segment, ZERO_FILL_CHUNK as CHUNK},
-    },
+use crate::storage::wal::{
+    RecordKind, Wal, WalOptions, WalRecord,
+    record::{SegmentFormat, SegmentHeader, VERSION},
+    segment::{Segment, ZERO_FILL_CHUNK as CHUNK},
 };
 use bytes::Bytes;
+use disk::faulty::{DiskFaults, FaultyDisk};
 use rand::{SeedableRng as _, rngs::StdRng};
 use std::path::Path;
 
