@@ -9,8 +9,11 @@
 //! never reused: a later replica of the shard on this node has a new one.
 
 mod retention;
+mod start;
 
-use super::{HostInner, LocalReplica, open::open_replica, repair::remedy};
+pub(super) use start::open_replica;
+
+use super::{HostInner, LocalReplica, repair::remedy};
 use crate::{
     error::GroupOpError,
     group::GroupOpenError,

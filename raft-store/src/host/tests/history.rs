@@ -5,7 +5,7 @@ use super::{
     wait_until,
 };
 use crate::{
-    host::{Host, MAX_PINNED_LOOKUPS, repair::verifier::Verifier},
+    host::{Host, auctions::MAX_PINNED_LOOKUPS, repair::verifier::Verifier},
     state::store::WriteReason,
 };
 use auction::{Action, AuctionId, Id, Reason, Reply};

@@ -1,79 +1,47 @@
-//! Host startup: locks the data directory, recovers the WAL, and opens shard 0 and the shards assigned to this node.
-//!
-//! ```text
-//!   DIR/lock             held while the host lives
-//!   DIR/node             this node's id, so that no other node opens the directory
-//!   DIR/log-begun        marks that a WAL was created, so that a lost WAL is detected
-//!   DIR/disk-id, roster  see `bootstrap`
-//!   DIR/diverged         see `group::participation`
-//!   DIR/wal/             see `wal`
-//!   DIR/snapshots/       see `snapshot`
-//!   DIR/blocks/          see `blocks`
-//!   DIR/cold/            see `cold`
-//! ```
+//! Host startup: opens the data directory and shard 0, and starts the tasks that maintain this node's replicas.
+
+mod data_dir;
 
 use super::{
     Host, HostInner, Options,
     admission::{self, AdmissionState},
     confirmation::{self, Confirmations},
     health_monitor, repair,
-    replicas::{HostHandle, close_corrupt_replicas, reconcile_replicas},
+    replicas::{HostHandle, close_corrupt_replicas, open_replica, reconcile_replicas},
 };
 use crate::{
     bootstrap::{self, DiskState, meta_shard},
     clock::{cluster_time::ClusterTime, skew},
-    config::loss_allowance,
     error::OpenError,
     group::{
-        Group, GroupContext, GroupOpenError, GroupRegistry, LocalReplica,
+        Group, GroupContext, GroupOpenError, GroupRegistry,
         compaction::{self, scrub::Scrubber},
         pager, participation, shard_upgrade,
     },
     health::NodeHealth,
     liveness::{self, NodeLiveness},
-    proposer::{Proposer, WallClock, leader_state, rounds::Rounds},
+    proposer::rounds::Rounds,
     rebalance::{reconciler, rpc::MoveClient},
-    state::{
-        cluster_version::{self, ClusterVersion},
-        replicated_log::ReplicatedLog,
-    },
-    storage::{
-        blocks::BlockDir,
-        cold::{self, ColdDir},
-        env::IoEnv,
-        log_store::{RecoveredLog, replay::LogReplay},
-        run_blocking,
-        snapshot::SnapshotDir,
-        state_file_damage,
-        wal::{self, RecordVisitor, Wal, WalError},
-    },
+    state::cluster_version::{self, ClusterVersion},
+    storage::{cold, env::IoEnv, log_store::RecoveredLog, run_blocking},
     transport::{peers::PeerConnections, processes::NodeProcess, runtime},
     types::ReplicaNode,
 };
-use disk::AnyDisk;
+use data_dir::{data_dirs, disk_state, has_started_before, open_wal};
 use erased::JoinSetExt as _;
 use parking_lot::{Mutex, RwLock};
 use placement::{ClusterMap, NodeId, ReplicaId, ShardId};
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    fs::{File, TryLockError},
+    collections::{BTreeMap, BTreeSet},
     io,
-    path::Path,
     sync::{
         Arc, Weak,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
-use tokio::{
-    sync::watch,
-    task::{JoinSet, spawn_blocking},
-};
+use tokio::{sync::watch, task::JoinSet};
 
-/// Delay per rank before a replica other than the preferred leader initializes a new group itself.
-const INITIALIZE_AFTER: Duration = Duration::from_secs(2);
-/// How often a replica that waits to initialize its group reads the round trips again.
-const INITIALIZE_POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// How often a replaced replica asks its group again whether it may be deleted.
 const RETENTION_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -141,11 +109,6 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     start_or_halt(Host { inner }).await
 }
 
-/// Such a directory may be a snapshot from before its first replica, even if it has no log.
-fn has_started_before(options: &Options, disk: &AnyDisk) -> bool {
-    options.has_joined_before || bootstrap::has_disk_id(disk, &options.dir)
-}
-
 fn peer_connections(
     options: &Options,
     incarnation: u64,
@@ -159,33 +122,6 @@ fn peer_connections(
         address: options.address.clone().or_else(|| peers.address_of(options.node)),
     };
     Arc::new(peers.for_process(process, failed))
-}
-
-/// Locks the data directory, unless the disk is simulated, and recovers the WAL.
-async fn open_wal(
-    options: &Options,
-    env: &IoEnv,
-) -> Result<(Option<File>, Wal, HashMap<u32, RecoveredLog>), OpenError> {
-    match &env.disk {
-        AnyDisk::Os => {
-            let options = options.clone();
-            let opened = spawn_blocking(move || open_disk(&options)).await;
-            let (lock, wal, recovered) = opened.map_err(|error| OpenError::Raft(error.to_string()))??;
-            Ok((Some(lock), wal, recovered))
-        }
-        #[cfg(feature = "sim")]
-        AnyDisk::Sim(disk) => {
-            let dir = options.dir.join("wal");
-            let open = |visit: &mut RecordVisitor<'_>| Wal::open_as_task(disk.clone(), &dir, options.wal, visit);
-            let (wal, recovered) = recover_wal(open)?;
-            Ok((None, wal, recovered))
-        }
-        #[allow(
-            unreachable_patterns,
-            reason = "tests of other crates can enable the in-memory disks"
-        )]
-        _ => Err(OpenError::Raft("a node cannot run on a unit test's disk".into())),
-    }
 }
 
 async fn start_or_halt(host: Host) -> Result<Host, OpenError> {
@@ -207,55 +143,6 @@ fn skew_options(options: &Options) -> skew::SkewOptions {
     }
 }
 
-/// The directories for snapshots, packs and cold auctions.
-fn data_dirs(options: &Options, env: &IoEnv) -> (SnapshotDir, BlockDir, ColdDir) {
-    let disk = env.disk.with_immediate_sync();
-    let snapshots = SnapshotDir {
-        disk: disk.clone(),
-        dir: options.dir.join("snapshots"),
-    };
-    let blocks = BlockDir::new(disk.clone(), options.dir.join("blocks"), &options.raft);
-    let cold = ColdDir {
-        disk,
-        dir: options.dir.join("cold"),
-        cache: blocks.cache.clone(),
-        merge_after: (options.raft.merge_bytes / cold::MERGE_BYTES_PER_RECORD).max(1),
-    };
-    (snapshots, blocks, cold)
-}
-
-/// Reports whether the directory belongs to a cluster member.
-async fn disk_state(
-    options: &Options,
-    disk: &AnyDisk,
-    recovered: &HashMap<u32, RecoveredLog>,
-) -> Result<DiskState, OpenError> {
-    let meta = recovered.get(&ShardId::META.0);
-    let meta_replica = meta.and_then(RecoveredLog::owner);
-    if meta_replica
-        .zip(options.joined_replica)
-        .is_some_and(|(meta_replica, joined)| meta_replica < joined.0)
-    {
-        return Err(OpenError::Corrupt(
-            "the WAL is older than this node's membership".into(),
-        ));
-    }
-    let is_member = meta_replica.is_some();
-    if !is_member && recovered.values().any(|group| !group.is_unowned()) {
-        return Err(OpenError::Corrupt("the WAL has no replica of the meta shard".into()));
-    }
-    let is_member = is_member || options.joined_replica.is_some();
-    let (disk, dir) = (disk.clone(), options.dir.clone());
-    let state = run_blocking(move || match is_member {
-        true => bootstrap::load_roster(&disk, &dir).map(DiskState::Member),
-        false => bootstrap::load_or_create_disk_id(&disk, &dir).map(DiskState::Empty),
-    });
-    state.await.map_err(|source| OpenError::Io {
-        what: format!("reading the bootstrap state in {}", options.dir.display()),
-        source,
-    })
-}
-
 fn validate_options(options: &Options) -> Result<(), OpenError> {
     let bad = |what: &str| Err(OpenError::Options(what.to_owned()));
     let initial_members: std::collections::BTreeSet<NodeId> =
@@ -273,80 +160,6 @@ fn validate_options(options: &Options) -> Result<(), OpenError> {
         return bad("a cluster has at most 7 initial members; let further nodes join after it has started");
     }
     Ok(())
-}
-
-fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>), OpenError> {
-    let dir = &options.dir;
-    let io = |what: &str| {
-        let what = format!("{what} {}", dir.display());
-        move |source| OpenError::Io { what, source }
-    };
-    std::fs::create_dir_all(dir.join("snapshots")).map_err(io("creating"))?;
-    let lock = File::create(dir.join("lock")).map_err(io("locking"))?;
-    match lock.try_lock() {
-        Ok(()) => {}
-        Err(TryLockError::WouldBlock) => return Err(OpenError::InUse(dir.display().to_string())),
-        Err(TryLockError::Error(source)) => return Err(io("locking")(source)),
-    }
-    if let Some(damage) = ["node", "format"]
-        .iter()
-        .find_map(|name| state_file_damage(&dir.join(name)))
-    {
-        return Err(OpenError::Corrupt(damage));
-    }
-    claim_directory(&dir.join("node"), options.node)?;
-    cluster_version::check_data_dir(&AnyDisk::Os, dir).map_err(|error| match error {
-        cluster_version::DataDirError::Io(source) => io("reading")(source),
-        newer @ (cluster_version::DataDirError::Newer(_) | cluster_version::DataDirError::Unparsable(_)) => {
-            OpenError::NewerVersion(newer.to_string())
-        }
-    })?;
-    let wal_marker = dir.join("log-begun");
-    if wal_marker.exists() && !wal::exists(&dir.join("wal")) {
-        // With an empty log the replicas would open as if they had never voted.
-        return Err(OpenError::Corrupt(format!("the WAL of {} is gone", dir.display())));
-    }
-    let (wal, recovered) = recover_wal(|visit| Wal::open(&dir.join("wal"), options.wal, visit))?;
-    if !wal_marker.exists() {
-        let made = File::create(&wal_marker).and_then(|file| file.sync_all());
-        made.and_then(|()| File::open(dir)?.sync_all())
-            .map_err(io("writing the log-begun marker in"))?;
-    }
-    Ok((lock, wal, recovered))
-}
-
-/// Opens the WAL and collects the recovered state of each group.
-fn recover_wal(
-    open: impl FnOnce(&mut RecordVisitor<'_>) -> Result<Wal, WalError>,
-) -> Result<(Wal, HashMap<u32, RecoveredLog>), OpenError> {
-    let mut replay = LogReplay::default();
-    let mut visit = |group, kind, payload| replay.visit(group, kind, payload);
-    let wal = open(&mut visit).map_err(|error| match error {
-        WalError::Io { what, source } => OpenError::Io { what, source },
-        corrupt @ (WalError::Corrupt { .. } | WalError::Missing { .. }) => OpenError::Corrupt(corrupt.to_string()),
-    })?;
-    let recovered = replay.finish().inspect_err(|_| wal.close());
-    Ok((wal, recovered.map_err(|error| OpenError::Corrupt(error.to_string()))?))
-}
-
-/// Records this node's id in the data directory, or checks the id that is already there.
-fn claim_directory(path: &Path, node: NodeId) -> Result<(), OpenError> {
-    let io = |source| OpenError::Io {
-        what: path.display().to_string(),
-        source,
-    };
-    match std::fs::read_to_string(path) {
-        Ok(text) if text.trim() == node.0.to_string() => Ok(()),
-        Ok(text) => Err(OpenError::Options(format!(
-            "the data directory belongs to node {}",
-            text.trim().escape_debug()
-        ))),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            std::fs::write(path, format!("{}\n", node.0)).map_err(io)?;
-            File::open(path).and_then(|file| file.sync_all()).map_err(io)
-        }
-        Err(error) => Err(io(error)),
-    }
 }
 
 /// Deletes the snapshots, packs and cold files of replicas that no longer exist in the WAL.
@@ -601,84 +414,5 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
         if changed.is_err() {
             return;
         }
-    }
-}
-
-/// Opens a group, starts its proposer, and registers it with the host and the Raft service.
-pub(super) async fn open_replica(
-    inner: &Arc<HostInner>,
-    shard: ShardId,
-    id: u64,
-    members: BTreeMap<u64, ReplicaNode>,
-) -> Result<Arc<Group>, GroupOpenError> {
-    let opening = &inner.confirmations.opening;
-    opening.lock().insert(shard, id);
-    let recovered = inner.closed_logs.lock().remove(&shard.0);
-    let opened = Group::open(&inner.context, shard, id, recovered).await;
-    if matches!(opened, Err(GroupOpenError::Corrupt(..))) {
-        opening.lock().remove(&shard);
-    }
-    let group = opened?;
-    inner.begin_confirmation(&group, &members);
-    let options = leader_state::LeaderOptions {
-        clock: inner.options.clock,
-        queue: inner.options.queue,
-    };
-    let log: Arc<dyn ReplicatedLog> = group.clone();
-    let liveness = inner.liveness.clone();
-    let wall: WallClock = Arc::new(move || liveness.cluster_time().wall());
-    let (time, rounds) = (inner.options.time.clone(), inner.rounds.clone());
-    let proposer = (shard != ShardId::META).then(|| Proposer::spawn(shard, log, options, time, wall, rounds));
-    inner.replicas.write().insert(
-        shard,
-        Arc::new(LocalReplica {
-            group: group.clone(),
-            proposer,
-        }),
-    );
-    inner.replicas_version.fetch_add(1, Ordering::Release);
-    inner.registry.insert(group.clone());
-    opening.lock().remove(&shard);
-    // Rendezvous order for an auction shard, node order for shard 0.
-    let order: Vec<u64> = match inner.options.node {
-        _ if shard == ShardId::META => members.keys().copied().collect(),
-        _ => initialization_order(inner, shard, &members),
-    };
-    let rank = order.iter().position(|member| *member == id).unwrap_or(order.len());
-    inner
-        .tasks
-        .lock()
-        .spawn_boxed(initialize_group(group.clone(), members, rank));
-    Ok(group)
-}
-
-fn initialization_order(inner: &HostInner, shard: ShardId, members: &BTreeMap<u64, ReplicaNode>) -> Vec<u64> {
-    let meta = inner.replica(ShardId::META);
-    let map = meta.and_then(|local| local.group.replica.map.borrow().clone());
-    map.map_or_else(
-        || members.keys().copied().collect(),
-        |map| map.replicas_of(shard).iter().map(|(_, replica)| replica.0).collect(),
-    )
-}
-
-/// Initializes a new group's membership. The preferred replica does so at once and becomes leader; the others are a
-/// fallback. A replica that joins an existing group has empty `members`, and is added by the leader.
-async fn initialize_group(group: Arc<Group>, members: BTreeMap<u64, ReplicaNode>, rank: usize) {
-    if members.is_empty() || !group.confirmed().await {
-        return;
-    }
-    let (opened_at, rank) = (tokio::time::Instant::now(), u32::try_from(rank).unwrap_or(u32::MAX));
-    tokio::time::sleep(INITIALIZE_AFTER * rank).await;
-    // Distant members open their replicas later, and would refuse the vote. The first round trips can be overestimates.
-    let is_member = |node| members.values().any(|member| member.node() == node);
-    let delay = || loss_allowance(group.peers.round_trips.farthest_ms(is_member));
-    while opened_at.elapsed() < INITIALIZE_AFTER * rank + delay() * rank.saturating_add(1) {
-        tokio::time::sleep(INITIALIZE_POLL_INTERVAL).await;
-    }
-    if group.leadership().borrow().leader.is_some() {
-        return;
-    }
-    if let Err(error) = group.initialize(members).await {
-        tracing::debug!(shard = group.shard.0, %error, "the group is already initialized");
     }
 }
