@@ -23,6 +23,7 @@ compile_error!(
 
 mod check;
 mod faults;
+mod outcome;
 mod run;
 mod scenarios;
 mod workload;

@@ -9,7 +9,7 @@
 
 use crate::{
     check::replicas,
-    run,
+    outcome::RunOutcome,
     workload::clients::{self, MIN_INC, START_PRICE},
     world::{
         cluster::{Cluster, Machine},
@@ -53,7 +53,7 @@ const BUDGETS: [(&str, f64, f64); 7] = [
 type Counts = [u64; BUDGETS.len()];
 
 /// Runs the scenario for one seed. Call it once per process, on a new thread, after `libc_shim::enable`.
-pub(crate) fn run(seed: u64) -> run::RunOutcome {
+pub(crate) fn run(seed: u64) -> RunOutcome {
     raft_store::testing::start_simulation();
     let rng = SeededRng::new(seed);
     let (messages, observations) = (MessageStore::default(), Arc::new(Observations::default()));
@@ -64,9 +64,9 @@ pub(crate) fn run(seed: u64) -> run::RunOutcome {
         Err(reason) => (String::new(), vec![reason]),
     };
     violations.extend(replicas::compare(&mut cluster).err());
-    run::RunOutcome {
+    RunOutcome {
         bids: CLIENTS * BIDS_PER_CLIENT,
-        ..run::RunOutcome::of_scenario(cluster.now_ms, Sha256::new_with_prefix(&text), text, &violations)
+        ..RunOutcome::of_scenario(cluster.now_ms, Sha256::new_with_prefix(&text), text, &violations)
     }
 }
 

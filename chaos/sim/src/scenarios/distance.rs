@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     check::replicas,
-    run::RunOutcome,
+    outcome::RunOutcome,
     world::{
         cluster::LATENCY_MAX_MS,
         distance::{Link, Topology},

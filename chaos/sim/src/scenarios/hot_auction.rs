@@ -24,7 +24,7 @@ use super::idle_power_loss::ROUND_TRIP_MS;
 use crate::{
     check::convert,
     check::replicas,
-    run,
+    outcome::RunOutcome,
     workload::clients::{self, MIN_INC, START_PRICE},
     world::{
         cluster::Cluster,
@@ -104,7 +104,7 @@ struct HotAuction {
 }
 
 /// Runs the scenario for one seed. Call it once per process, on a new thread, after `libc_shim::enable`.
-pub(crate) fn run(seed: u64) -> run::RunOutcome {
+pub(crate) fn run(seed: u64) -> RunOutcome {
     raft_store::testing::start_simulation();
     let mut scenario = HotAuction::new(seed);
     if let Err(reason) = scenario.run() {
@@ -114,9 +114,9 @@ pub(crate) fn run(seed: u64) -> run::RunOutcome {
     let mut trace = Sha256::new();
     trace.update(&text);
     let bids = scenario.stats.decided.load(Ordering::Relaxed);
-    run::RunOutcome {
+    RunOutcome {
         bids,
-        ..run::RunOutcome::of_scenario(scenario.cluster.now_ms, trace, text, &violations)
+        ..RunOutcome::of_scenario(scenario.cluster.now_ms, trace, text, &violations)
     }
 }
 

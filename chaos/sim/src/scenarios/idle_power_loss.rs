@@ -20,7 +20,7 @@
 use crate::{
     check::replicas,
     faults::nemesis,
-    run,
+    outcome::RunOutcome,
     workload::clients,
     world::{
         cluster::{Cluster, LATENCY_MAX_MS},
@@ -107,15 +107,15 @@ struct IdlePowerLoss {
 }
 
 /// Runs the scenario for one seed. Call it once per process, on a new thread, after `libc_shim::enable`.
-pub(crate) fn run(seed: u64) -> run::RunOutcome {
+pub(crate) fn run(seed: u64) -> RunOutcome {
     raft_store::testing::start_simulation();
     let mut scenario = IdlePowerLoss::new(seed);
     if let Err(reason) = scenario.run(seed) {
         scenario.violations.push(reason);
     }
-    run::RunOutcome {
+    RunOutcome {
         faults: 1,
-        ..run::RunOutcome::of_scenario(
+        ..RunOutcome::of_scenario(
             scenario.cluster.now_ms,
             scenario.trace,
             scenario.report,

@@ -10,7 +10,7 @@
 use super::script::{Findings, NODES, Outage, SHARD, Script, parse_id};
 use crate::{
     check::replicas,
-    run::RunOutcome,
+    outcome::RunOutcome,
     workload::clients::{self, MIN_INC, START_PRICE},
     world::distance::Topology,
 };

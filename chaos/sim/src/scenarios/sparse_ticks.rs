@@ -11,7 +11,7 @@
 //! nodes, which loses the time since the last tick.
 
 use super::script::{Findings, NODES, Outage, SHARD, Script};
-use crate::{check::replicas, run::RunOutcome, world::distance::Topology};
+use crate::{check::replicas, outcome::RunOutcome, world::distance::Topology};
 use placement::ShardId;
 use raft_store::{
     Host,

@@ -20,7 +20,7 @@ mod trio;
 use super::script::SHARD;
 use crate::{
     check::replicas,
-    run::RunOutcome,
+    outcome::RunOutcome,
     world::node::{self, CORRUPT, DIVERGED_AT_OPEN},
 };
 use futures_util::FutureExt as _;

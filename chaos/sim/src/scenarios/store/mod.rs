@@ -17,7 +17,7 @@ mod model;
 mod secrets;
 
 use super::script::{Findings, NODES, SHARD, Script};
-use crate::{check::replicas, run::RunOutcome, world::node};
+use crate::{check::replicas, outcome::RunOutcome, world::node};
 use auction::Action;
 use load::Load;
 use model::Model;
