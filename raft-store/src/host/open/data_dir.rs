@@ -28,7 +28,7 @@ use crate::{
         wal::{self, RecordVisitor, Wal, WalError},
     },
 };
-use disk::AnyDisk;
+use disk::{AnyDisk, replace_file};
 use placement::{NodeId, ShardId};
 use std::{
     collections::HashMap,
@@ -37,6 +37,8 @@ use std::{
     path::Path,
 };
 use tokio::task::spawn_blocking;
+
+const OWNER_FILE: &str = "node";
 
 /// The directories for snapshots, packs and cold auctions.
 pub(super) fn data_dirs(options: &Options, env: &IoEnv) -> (SnapshotDir, BlockDir, ColdDir) {
@@ -132,13 +134,13 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
         Err(TryLockError::WouldBlock) => return Err(OpenError::InUse(dir.display().to_string())),
         Err(TryLockError::Error(source)) => return Err(io("locking")(source)),
     }
-    if let Some(damage) = ["node", "format"]
+    if let Some(damage) = [OWNER_FILE, "format"]
         .iter()
         .find_map(|name| state_file_damage(&dir.join(name)))
     {
         return Err(OpenError::Corrupt(damage));
     }
-    claim_directory(&dir.join("node"), options.node)?;
+    claim_directory(dir, options.node)?;
     cluster_version::check_data_dir(&AnyDisk::Os, dir).map_err(|error| match error {
         cluster_version::DataDirError::Io(source) => io("reading")(source),
         newer @ (cluster_version::DataDirError::Newer(_) | cluster_version::DataDirError::Unparsable(_)) => {
@@ -174,21 +176,46 @@ fn recover_wal(
 }
 
 /// Records this node's id in the data directory, or checks the id that is already there.
-fn claim_directory(path: &Path, node: NodeId) -> Result<(), OpenError> {
+fn claim_directory(dir: &Path, node: NodeId) -> Result<(), OpenError> {
+    let path = dir.join(OWNER_FILE);
     let io = |source| OpenError::Io {
         what: path.display().to_string(),
         source,
     };
-    match std::fs::read_to_string(path) {
-        Ok(text) if text.trim() == node.0.to_string() => Ok(()),
-        Ok(text) => Err(OpenError::Options(format!(
+    let claim = || replace_file(&AnyDisk::Os, dir, OWNER_FILE, format!("{}\n", node.0).as_bytes()).map_err(io);
+    let owner = match std::fs::read_to_string(&path) {
+        Ok(owner) => owner,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return claim(),
+        Err(error) => return Err(io(error)),
+    };
+    match owner.trim() {
+        "" if wal::exists(&dir.join("wal")) => Err(OpenError::Corrupt(format!("{} is empty", path.display()))),
+        // Releases up to 0.4.0 leave an empty file if their first start is interrupted.
+        "" => claim(),
+        owner if owner == node.0.to_string() => Ok(()),
+        owner => Err(OpenError::Options(format!(
             "the data directory belongs to node {}",
-            text.trim().escape_debug()
+            owner.escape_debug()
         ))),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            std::fs::write(path, format!("{}\n", node.0)).map_err(io)?;
-            File::open(path).and_then(|file| file.sync_all()).map_err(io)
-        }
-        Err(error) => Err(io(error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_owner_file_is_claimed_only_before_there_is_a_wal() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        File::create(dir.join(OWNER_FILE)).unwrap();
+        claim_directory(dir, NodeId(1)).unwrap();
+        assert!(matches!(claim_directory(dir, NodeId(2)), Err(OpenError::Options(_))));
+
+        let (wal, _) = recover_wal(|visit| Wal::open(&dir.join("wal"), wal::WalOptions::default(), visit)).unwrap();
+        wal.close();
+        claim_directory(dir, NodeId(1)).unwrap();
+        File::create(dir.join(OWNER_FILE)).unwrap();
+        assert!(matches!(claim_directory(dir, NodeId(1)), Err(OpenError::Corrupt(_))));
     }
 }

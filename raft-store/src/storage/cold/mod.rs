@@ -267,7 +267,7 @@ impl ColdStore {
         for (file, path) in [(&files.records, &self.records), (&files.index, &self.index)] {
             let mut header = [0; FILE_HEADER_LEN as usize];
             read_exact_at(file, &mut header, 0)
-                .map_err(|_| corruption_error(format!("{} has no header", path.display())))?;
+                .map_err(|error| corruption_error(format!("{} has no header: {error}", path.display())))?;
             if header != file_header() {
                 return Err(corruption_error(format!(
                     "{} has an unsupported header",
@@ -312,8 +312,9 @@ impl ColdStore {
                 .unwrap_or(ENTRIES_PER_READ)
                 .min(ENTRIES_PER_READ);
             let chunk = &mut vec![0; limit * INDEX_ENTRY_LEN];
-            read_exact_at(&files.index, chunk, INDEX_ENTRY_LEN as u64 * (1 + number))
-                .map_err(|_| corruption_error(format!("{} is truncated", self.index.display())))?;
+            read_exact_at(&files.index, chunk, INDEX_ENTRY_LEN as u64 * (1 + number)).map_err(|error| {
+                corruption_error(format!("{} is truncated or unreadable: {error}", self.index.display()))
+            })?;
             for bytes in chunk.chunks_exact(INDEX_ENTRY_LEN) {
                 let entry = IndexEntry::from_bytes(bytes).ok_or_else(|| {
                     corruption_error(format!("{}: index entry {number} is corrupt", self.index.display()))

@@ -60,7 +60,7 @@ fn strike(load: &mut Load, at: usize, fault: WriteFault) -> Result<(), String> {
     load.disk(at).pack_faults(|faults| faults.schedule(fault, operations));
     // An exit replaces the machine's disk with what the crash has left.
     let disk = load.disk(at).clone();
-    load.run_until("T7: waiting for a write to a pack", |_| {
+    load.run_until("K7: waiting for a write to a pack", |_| {
         disk.pack_faults(|faults| faults.active.is_some())
     })
 }
@@ -130,18 +130,18 @@ pub(super) fn run_nemesis(load: &mut Load, seconds: u64) -> Result<(), String> {
     wait_until_healthy(load)
 }
 
-/// T5. All replaced blocks must have been zeroed, so that the bit is in a live one.
+/// K5. All replaced blocks must have been zeroed, so that the bit is in a live one.
 pub(super) fn flip_a_bit(load: &mut Load, at: usize, is_read: bool) -> Result<(), String> {
     let before = replicas(load);
     if !load.disk(at).corrupt_block() {
-        return Err(format!("T7: node {} has no block", at + 1));
+        return Err(format!("K7: node {} has no block", at + 1));
     }
     load.faults += 1;
     if is_read {
         load.audit()?;
     }
     let damaged = before.into_iter().find(|(node, _)| node.0 == at as u64 + 1);
-    load.run_until("T5: waiting for the damaged replica to be replaced", |load| {
+    load.run_until("K5: waiting for the damaged replica to be replaced", |load| {
         damaged.is_some_and(|damaged| !replicas(load).contains(&damaged))
     })?;
     wait_until_healthy(load)

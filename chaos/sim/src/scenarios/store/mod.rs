@@ -2,13 +2,13 @@
 //!
 //! | check | property |
 //! |---|---|
-//! | T1 | every response equals the model's, and so do the contents of each replica at the end |
-//! | T2 | a torn write or a full disk costs no replica, although a rebuild would hide that |
-//! | T3 | an erased name or value is in no file after `erase_within`, compressed or not |
-//! | T4 | bids get their verdicts while reads of packs are slow, and no such read blocks an async thread |
-//! | T5 | a replica with a flipped bit is replaced, whether or not a client reads the block |
-//! | T6 | a scrubbed replica has every current value in its packs, which shows that T3 can find one |
-//! | T7 | the run had merges, trees of three levels, block transfers, scrub rounds and each fault |
+//! | K1 | every response equals the model's, and so do the contents of each replica at the end |
+//! | K2 | a torn write or a full disk costs no replica, although a rebuild would hide that |
+//! | K3 | an erased name or value is in no file after `erase_within`, compressed or not |
+//! | K4 | bids get their verdicts while reads of packs are slow, and no such read blocks an async thread |
+//! | K5 | a replica with a flipped bit is replaced, whether or not a client reads the block |
+//! | K6 | a scrubbed replica has every current value in its packs, which shows that K3 can find one |
+//! | K7 | the run had merges, trees of three levels, block transfers, scrub rounds and each fault |
 //! | S2 | all replicas have the same digest |
 
 mod faults;
@@ -104,11 +104,11 @@ fn exercise(load: &mut Load, findings: &mut Findings, seconds: u64) -> Result<()
     Ok(())
 }
 
-/// T7.
+/// K7.
 fn require(findings: &mut Findings, what: &str, count: u64) {
     findings.note(&format!("{what}: {count}"));
     if count == 0 {
-        findings.violations.push(format!("T7: the run had no {what}"));
+        findings.violations.push(format!("K7: the run had no {what}"));
     }
 }
 
@@ -141,10 +141,10 @@ fn check_disk_coverage(load: &Load, findings: &mut Findings) {
     );
 }
 
-/// T4.
+/// K4.
 fn check_async_thread_reads(load: &Load, findings: &mut Findings) {
     let reads = disk_count(load, |counts| counts.async_thread_reads);
-    findings.at_most("T4", "reads of packs on an async thread", reads, 0);
+    findings.at_most("K4", "reads of packs on an async thread", reads, 0);
 }
 
 fn verdict_times_ms(load: &Load, since_ms: u64) -> impl Iterator<Item = u64> {
@@ -153,7 +153,7 @@ fn verdict_times_ms(load: &Load, since_ms: u64) -> impl Iterator<Item = u64> {
     bids.map(|bid| bid.decided_ms - bid.sent_ms)
 }
 
-/// T4.
+/// K4.
 fn check_slow_reads(load: &mut Load, findings: &mut Findings) -> Result<(), String> {
     let began_ms = load.script.cluster.now_ms;
     for latency_ms in READ_LATENCIES_MS.into_iter().chain([0]) {
@@ -168,9 +168,9 @@ fn check_slow_reads(load: &mut Load, findings: &mut Findings) -> Result<(), Stri
     load.script.bidding = bidding;
     let slowest_ms = verdict_times_ms(load, began_ms)
         .max()
-        .ok_or("T7: the run had no bids")?;
+        .ok_or("K7: the run had no bids")?;
     findings.at_most(
-        "T4",
+        "K4",
         "slowest verdict during slow reads, ms",
         slowest_ms,
         VERDICT_LIMIT_MS,
@@ -178,7 +178,7 @@ fn check_slow_reads(load: &mut Load, findings: &mut Findings) -> Result<(), Stri
     Ok(())
 }
 
-/// T2.
+/// K2.
 fn check_write_faults(load: &mut Load) -> Result<(), String> {
     let before = faults::replicas(load);
     let mut rng = load.script.rng.fork(2);
@@ -195,43 +195,43 @@ fn check_write_faults(load: &mut Load) -> Result<(), String> {
     }
     let after = faults::replicas(load);
     if after != before {
-        return Err(format!("T2: the replicas were {before:?}, and are {after:?}"));
+        return Err(format!("K2: the replicas were {before:?}, and are {after:?}"));
     }
     Ok(())
 }
 
-/// T3.
+/// K3.
 fn check_erasure(load: &mut Load) -> Result<(), String> {
     let erased = load.secrets.erased.clone();
     load.run_for(ERASE_WITHIN_MS)?;
     for at in 0..NODES {
         for (path, markers) in secrets::markers_on(load.disk(at)) {
             if let Some(marker) = markers.intersection(&erased).next() {
-                return Err(format!("T3: node {} still has {marker} in {}", at + 1, path.display()));
+                return Err(format!("K3: node {} still has {marker} in {}", at + 1, path.display()));
             }
         }
     }
     Ok(())
 }
 
-/// T6.
+/// K6.
 fn check_live_values(load: &Load) -> Result<(), String> {
     let live: BTreeSet<String> = load.models().flat_map(Model::live_markers).collect();
     if live.is_empty() {
-        return Err("T6: the run left no live value to look for".into());
+        return Err("K6: the run left no live value to look for".into());
     }
     for at in 0..NODES {
         let mut files = secrets::markers_on(load.disk(at));
         files.retain(|(path, _)| path.extension().is_some_and(|extension| extension == "pack"));
         let stored: BTreeSet<String> = files.into_iter().flat_map(|(_, markers)| markers).collect();
         if let Some(marker) = live.difference(&stored).next() {
-            return Err(format!("T6: no pack of node {} has {marker}", at + 1));
+            return Err(format!("K6: no pack of node {} has {marker}", at + 1));
         }
     }
     Ok(())
 }
 
-/// T1. Digests are running sums, so equal ones do not show that the trees hold the same.
+/// K1. Digests are running sums, so equal ones do not show that the trees hold the same.
 fn audit_replica(load: &mut Load, at: usize) -> Result<(), String> {
     const ATTEMPTS: usize = 60;
     const TRANSFER_MS: u64 = 300;

@@ -1,4 +1,4 @@
-//! One client's records and accounts as ordered maps, which predict the response to each of its requests (T1).
+//! One client's records and accounts as ordered maps, which predict the response to each of its requests (K1).
 //!
 //! A client is the only writer of its data, and has one request at a time. Each commit is conditional on the version of
 //! a counter record, so it applies once however often it is resent. The account commands are idempotent.
@@ -217,7 +217,7 @@ impl Model {
             }
             (Request::Account(id, op), Response::Account(result)) => self.check_account(id, op, result, secrets),
             _ => Err(format!(
-                "T1: a commit of {} was refused, although its conditions held",
+                "K1: a commit of {} was refused, although its conditions held",
                 self.partition
             )),
         }
@@ -264,7 +264,7 @@ impl Model {
         let returned = reply.records.iter().map(|record| (&record.name, &*record.value));
         if reply.total != total || !returned.eq(expected.iter().copied()) {
             return Err(format!(
-                "T1: {} of {} returned {} of {} records, which differ from the model's {} of {total}",
+                "K1: {} of {} returned {} of {} records, which differ from the model's {} of {total}",
                 query.kind,
                 self.partition,
                 reply.records.len(),
@@ -301,7 +301,7 @@ impl Model {
         };
         if returned != expected {
             return Err(format!(
-                "T1: account {id} is {returned:?}, but the model has {expected:?}"
+                "K1: account {id} is {returned:?}, but the model has {expected:?}"
             ));
         }
         Ok(())
