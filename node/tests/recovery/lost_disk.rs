@@ -8,6 +8,7 @@ use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, ht
 use client::{Api, Session};
 use local_cluster::Signal;
 use std::os::unix::fs::FileExt as _;
+use std::path::PathBuf;
 use std::process::{Command, Output};
 
 /// One live auction on each of three shards, and the bids that were acknowledged in each.
@@ -279,6 +280,41 @@ const EAGER_PAGING: [(&str, &str); 2] = [
     ("RUSHROOM_RAFT_SNAPSHOT_AFTER_S", "1"),
 ];
 
+/// Flips a bit in the record of a finished auction once it is paged out, and returns the file.
+async fn corrupt_cold_auction(node: &Node, lot: &str) -> PathBuf {
+    let find_record = || {
+        let files = std::fs::read_dir(node.home.join("data/raft/cold")).ok()?.flatten();
+        let path = files
+            .map(|file| file.path())
+            .find(|path| path.extension() == Some("cold".as_ref()))?;
+        let at = std::fs::read(&path)
+            .ok()?
+            .windows(lot.len())
+            .position(|some| some == lot.as_bytes())?;
+        Some((path, at as u64))
+    };
+    wait_until("the auction is cold", async || find_record().is_some()).await;
+    let (path, at) = find_record().unwrap();
+    let file = std::fs::File::options().write(true).open(&path).unwrap();
+    file.write_all_at(&[lot.as_bytes()[0] ^ 1], at).unwrap();
+    path
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn admin_status_reports_a_corrupt_only_replica() {
+    const LOT: &str = "rotten-lot";
+    let cluster = Cluster::single_node("[raft]\ncold_after_ms = 100\n").await;
+    let (seller, _) = create_users(&cluster.api(0), 0).await;
+    let seller = cluster.api(0).with_token(&seller.token);
+    seller.create(&auction(LOT, 3_600_000)).await.unwrap();
+    seller.start(LOT).await.unwrap();
+    seller.cancel(LOT, "withdrawn").await.unwrap();
+    corrupt_cold_auction(&cluster.nodes[0], LOT).await;
+    wait_until("the export fails", async || seller.export(LOT, false).await.is_err()).await;
+    let warnings = admin_json(&cluster.nodes[0], &["status"])["warnings"].to_string();
+    assert!(warnings.contains("cannot read a finished auction"), "{warnings}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_auction_that_is_corrupt_on_its_leader_is_exported_through_every_node() {
     const LOT: &str = "rotten-lot";
@@ -296,21 +332,7 @@ async fn an_auction_that_is_corrupt_on_its_leader_is_exported_through_every_node
 
     let status = cluster.auction_shards().into_iter().find(|one| one["id"] == shard);
     let leader = &cluster.nodes[status.unwrap()["leader"].as_u64().unwrap() as usize - 1];
-    let find_record = || {
-        let files = std::fs::read_dir(leader.home.join("data/raft/cold")).ok()?.flatten();
-        let path = files
-            .map(|file| file.path())
-            .find(|path| path.extension() == Some("cold".as_ref()))?;
-        let at = std::fs::read(&path)
-            .ok()?
-            .windows(LOT.len())
-            .position(|some| some == LOT.as_bytes())?;
-        Some((path, at as u64))
-    };
-    wait_until("the auction is cold", async || find_record().is_some()).await;
-    let (path, at) = find_record().unwrap();
-    let file = std::fs::File::options().write(true).open(&path).unwrap();
-    file.write_all_at(&[LOT.as_bytes()[0] ^ 1], at).unwrap();
+    let path = corrupt_cold_auction(leader, LOT).await;
 
     let poller = Poller::every_ms(200);
     while path.exists() {

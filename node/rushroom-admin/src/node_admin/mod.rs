@@ -167,7 +167,11 @@ impl NodeAdmin {
             .filter_map(|s| Some((s, self.leader_from(&reports, s)?)))
             .collect();
         let mut warnings = rushroom_tasks::run_state::notices(&map.run_state, &map.run_state.source_url);
-        warnings.extend(voter_waits::notice(&self.host).map(|text| format!("node {}: {text}", self.shards.me.0)));
+        warnings.extend(
+            replica_warnings(&self.host)
+                .into_iter()
+                .map(|text| format!("node {}: {text}", self.shards.me.0)),
+        );
         warnings.extend(self.settings.cluster_warnings(&map));
         if !local_only {
             warnings.extend(self.stateless_warnings().await);
@@ -567,6 +571,13 @@ fn clock_status(host: &Host) -> proto::cluster::v1::Clock {
     }
 }
 
+/// The problems of this node's replicas that need an operator.
+fn replica_warnings(host: &Host) -> Vec<String> {
+    let mut warnings = host.damaged_replicas();
+    warnings.extend(voter_waits::notice(host));
+    warnings
+}
+
 /// The backend of the `Cluster` gRPC service.
 #[async_trait]
 impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
@@ -575,7 +586,7 @@ impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
     }
     fn settings(&self) -> Option<SettingsReport> {
         let mut report = self.settings.report();
-        report.warnings.extend(voter_waits::notice(&self.host));
+        report.warnings.extend(replica_warnings(&self.host));
         Some(SettingsReport {
             backup_error: self.backup.health().error,
             backup_history: self.host.joined_backup_history().unwrap_or(0),

@@ -81,6 +81,8 @@ pub(crate) struct AppliedReplica {
     pub(crate) corruptions: OnceLock<watch::Sender<u64>>,
     /// The corruption in its trees that a shard's only replica keeps running with.
     pub(crate) tree_damage: OnceLock<String>,
+    /// When a failed access to the trees was last logged.
+    damage_logged_at: Mutex<Option<Instant>>,
     pub(crate) store: Arc<ReplicaStore>,
 }
 
@@ -101,6 +103,7 @@ impl AppliedReplica {
             corruption: OnceLock::new(),
             corruptions: OnceLock::new(),
             tree_damage: OnceLock::new(),
+            damage_logged_at: Mutex::default(),
             store: Arc::new(store),
             state: RwLock::new(state),
         }

@@ -12,7 +12,14 @@ use crate::{
     types::{SnapshotMeta, TypeConfig},
 };
 use openraft::{RaftSnapshotBuilder, storage::Snapshot};
-use std::{io, sync::Arc, time::Instant};
+use std::{
+    io,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// Callers retry a failed read, so a line for each could fill the disk.
+const DAMAGE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 impl AppliedReplica {
     /// Fails with `StorageFull` if a snapshot might fill the disk. The log has `log_bytes`.
@@ -55,8 +62,7 @@ impl AppliedReplica {
         if block_tree::is_revoked(error) {
             return;
         }
-        let replica = &self.store.blocks.config().name;
-        tracing::error!(%replica, %error, "cannot read or write a shard's stored records and accounts");
+        self.log_damage(error);
         if error.kind() != io::ErrorKind::InvalidData {
             return;
         }
@@ -69,6 +75,15 @@ impl AppliedReplica {
         self.note_corruption(error);
         if let Some(corruptions) = self.corruptions.get() {
             corruptions.send_modify(|count| *count += 1);
+        }
+    }
+
+    fn log_damage(&self, error: &io::Error) {
+        let mut logged_at = self.damage_logged_at.lock();
+        if logged_at.is_none_or(|at| at.elapsed() >= DAMAGE_LOG_INTERVAL) {
+            *logged_at = Some(Instant::now());
+            let replica = &self.store.blocks.config().name;
+            tracing::error!(%replica, %error, "cannot read or write a shard's stored records and accounts");
         }
     }
 

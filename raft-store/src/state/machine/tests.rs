@@ -210,3 +210,18 @@ async fn long_replay_yields_to_other_tasks() {
     assert!(*count.borrow() >= 9, "{} yields", *count.borrow());
     other.abort();
 }
+
+#[tokio::test]
+async fn repeated_reads_of_a_corrupt_block_log_one_line() {
+    let fixture = Fixture::new().await;
+    let path = fixture.dir.path().join("log");
+    let log = std::fs::File::create(&path).unwrap();
+    let error = io::Error::new(io::ErrorKind::InvalidData, "a flipped bit");
+    tracing::subscriber::with_default(tracing_subscriber::fmt().with_writer(log).finish(), || {
+        for _ in 0..100 {
+            fixture.machine.replica.report_damage(&error);
+        }
+    });
+    let logged = std::fs::read_to_string(&path).unwrap();
+    assert_eq!(logged.matches("a flipped bit").count(), 1, "{logged}");
+}

@@ -36,7 +36,9 @@ pub struct RoutedCluster {
 fn to_error(error: RouteError) -> Error {
     match error {
         RouteError::Timeout => Error::Timeout,
-        RouteError::Unavailable => Error::Unavailable("a shard has no reachable leader".into()),
+        RouteError::Unavailable => {
+            Error::Unavailable("a shard has no reachable leader, or cannot read its data".into())
+        }
         RouteError::DiskFull => Error::DiskFull,
         RouteError::NotFound => Error::rejected(Reason::NotFound),
         RouteError::Lost => Error::rejected(Reason::Lost),
