@@ -45,6 +45,7 @@ pub(super) struct IndexState {
     /// differ from `published`.
     must_verify: tokio::sync::Mutex<bool>,
     was_opened: AtomicBool,
+    /// Held so that a clean shutdown removes the file.
     unverified: Mutex<Option<UnverifiedMarker>>,
     changed: Notify,
     urgent: Notify,
@@ -100,7 +101,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Verifies every segment, except at a start that no early crash preceded.
+    /// A start verifies only the small segments, unless a crash left the marker. Later calls verify all of them.
     fn open_index(&self, generation: u64) -> tantivy::Result<Segments> {
         let dir = self.dir.join(DIRECTORY);
         let is_start = !self.index.was_opened.swap(true, Ordering::Relaxed);
