@@ -166,13 +166,9 @@ async fn publish(tx: &mut Transaction<'_>, kind: &str, batch: &PayoutBatch) -> R
         status: batch.status.as_str().into(),
         sequence: tx.next_published_sequence().await?,
     };
-    // A batch that is adopted again after a restore repeats its event under the same id.
-    let occurrence = format!(
-        "{} {} {}",
-        batch.key,
-        batch.reference,
-        if kind == "payout.reversed" { data.reversed } else { 0 }
-    );
+    // The id covers the sequence. Otherwise a receiver would drop an event after a restore as a duplicate, and keep a
+    // state of the lost history.
+    let occurrence = format!("{} {} {}", batch.key, data.sequence, tx.now_ms());
     let event = WebhookEvent::new(kind, &occurrence, &data, tx.now_ms());
     webhooks::publish(tx, &event)
 }
