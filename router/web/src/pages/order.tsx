@@ -26,8 +26,6 @@ import { CopyButton, OrderActions } from '../ui/orders/actions';
 import { addressText, AddressView } from '../ui/orders/address';
 import { AfterSalePanels } from '../ui/orders/aftersale/panels';
 import { ParcelItems } from '../ui/orders/bill';
-import { AddressCorrection } from '../ui/orders/correction';
-import { SellerFollowUp } from '../ui/orders/followup';
 import { OrderHistory } from '../ui/orders/history';
 import { OtherWins } from '../ui/orders/otherwins';
 import { GuestWarning, isOpenOffer, OrderNotFound, SignInFirst } from '../ui/orders/parts';
@@ -37,8 +35,10 @@ import { headlineAmount, statusText } from '../ui/orders/wording';
 import { SimulatedNotice } from '../ui/payments/parts';
 import { Settlement } from '../ui/payments/settlement';
 import { Transfers } from '../ui/payments/transfers';
-import { ReportDialog } from '../ui/report';
 
+const AddressCorrection = lazy(async () => (await import('../ui/orders/correction')).AddressCorrection);
+const ReportDialog = lazy(async () => (await import('../ui/report')).ReportDialog);
+const SellerFollowUp = lazy(async () => (await import('../ui/orders/followup')).SellerFollowUp);
 const ReturnPanel = lazy(async () => (await withStrings(import('../ui/orders/returns/panel'), 'returns')).ReturnPanel);
 
 /** Checkout, payment reports and shipping are not pushed to the other party. */

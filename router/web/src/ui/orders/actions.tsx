@@ -15,13 +15,17 @@ import { Copy } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { submitted } from '../kit/forms';
 import { GuardedButton } from '../kit/guarded';
+import { lazy } from '../kit/lazy';
 import { copyText } from '../kit/share';
 import { toast } from '../kit/toast';
 import { CardPayment } from '../payments/charge';
-import { PARTIAL_ACTIONS, type PartialAction, PartialRefund } from '../payments/refund';
+import type { PartialAction } from '../payments/refund';
 import { MoneyError } from '../payments/refusal';
 import { ProblemButton } from './aftersale/problem';
 import { stepWarning } from './wording';
+
+const PARTIAL_ACTIONS: readonly PartialAction[] = ['refund_part', 'offer_refund'];
+const PartialRefund = lazy(async () => (await import('../payments/refund')).PartialRefund);
 
 /** A step with the order as it was on screen, which later polls do not change. `staleAmount`: the amount that the server refused. */
 interface Attempt<S = Step> {

@@ -13,8 +13,7 @@ import { Confirm, Dialog } from '../kit/dialog';
 import { toast } from '../kit/toast';
 import { MoneyError } from './refusal';
 
-export const PARTIAL_ACTIONS = ['refund_part', 'offer_refund'] as const;
-export type PartialAction = (typeof PARTIAL_ACTIONS)[number];
+export type PartialAction = 'refund_part' | 'offer_refund';
 
 export function PartialRefund({
   action,

@@ -5,11 +5,13 @@ import type { OrderPage } from '../../../core/order';
 import { getAfterSale } from '../../../net/aftersale';
 import type { Hat } from '../../../net/session';
 import { usePolling } from '../../../state/polling';
-import { Chargebacks } from './chargebacks';
+import { lazy } from '../../kit/lazy';
 import { DisputeLine, Evidence } from './dispute';
 import { RatingPanel } from './rating';
 import { Thread } from './thread';
 import '../../../styles/aftersale.css';
+
+const Chargebacks = lazy(async () => (await import('./chargebacks')).Chargebacks);
 
 const POLL_MS = 4_000;
 
