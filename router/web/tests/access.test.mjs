@@ -186,7 +186,7 @@ for (const lang of ['en', 'ko']) {
     await page.waitForSelector(`${b.at('cut-chip')}:not(#kept-cut)`, { state: 'detached' });
     const facts = ['maximum', 'leader', 'price', 'countdown', 'terms-line'].map(b.at);
     await assertApartOnPhones(page, '#kept-cut', [...facts, '.dock-item']);
-    await page.addStyleTag({ content: '#kept-cut { animation: none; }' });
+    await page.locator('#kept-cut').evaluate((badge) => badge.style.setProperty('animation', 'none'));
     await b.shot(page, `access-cut-${lang}-390`);
     await leave(ann);
   });

@@ -72,7 +72,7 @@ test('a visitor wins a lot in the demo, and confirms its delivery', { timeout: 3
   await awaitStatus(order, 'shipped');
   await step(order, 'confirm_delivery');
   // The bots have no address.
-  const mailbox = { directory: join(cluster.dir, 'data', 'mail'), chrome };
+  const mailbox = { directory: join(cluster.dir, 'data', 'simulated', 'mail'), chrome };
   const receipt = await openMail(mailbox, 'readme-receipt', undefined, 'Your receipt');
   assert.match(await receipt.page.textContent('body'), /Seller: .*Total.*VISA •••• 4242/s);
   assert.deepEqual([labels, visitor.errors], [[], []]);

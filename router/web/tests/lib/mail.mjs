@@ -23,10 +23,11 @@ const mailsIn = (directory) =>
     .map((file) => JSON.parse(readFileSync(join(directory, file), 'utf8')));
 
 /** Opens the first e-mail to this address, or to any, with such a subject, as a mail client would, and photographs it. */
-export async function openMail({ directory, chrome }, name, to, subject) {
+export async function openMail({ directory, chrome, lang = 'en' }, name, to, subject) {
   const find = () => mailsIn(directory).find((mail) => (!to || mail.to === to) && mail.subject.includes(subject));
-  await eventually(`${to ?? 'somebody'} gets "${subject}"`, find, Boolean, MAIL_TIMEOUT_MS);
-  const reader = await b.person(chrome, PHONE);
+  const sent = () => mailsIn(directory).map((mail) => `${mail.to}: ${mail.subject}`);
+  await eventually(`${to ?? 'somebody'} gets "${subject}"`, sent, find, MAIL_TIMEOUT_MS);
+  const reader = await b.person(chrome, { lang, ...PHONE });
   await reader.page.setContent(find().html);
   await b.fits(reader.page);
   await b.shot(reader.page, `mail-${name}`, { fullPage: true });
@@ -91,9 +92,10 @@ async function winWithDeclinedCard(site, seller, buyer) {
   return id;
 }
 
-/** The mail client's browser is not signed in. */
+/** The mail client's browser is not signed in. Once it is, its language becomes that of the buyer's e-mail. */
 async function payFromMail(site, buyer) {
-  const reader = await openMail(site, 'declined-ko', 'mina@shop.example', `카드 결제가 거절되었습니다: ${TITLE}`);
+  const subject = `카드 결제가 거절되었습니다: ${TITLE}`;
+  const reader = await openMail({ ...site, lang: 'ko' }, 'declined-ko', 'mina@shop.example', subject);
   await buyer.page.click(BELL);
   await site.capture(buyer.page, 'activity-buyer', '[data-kind=payment_declined][data-read=false]');
   const { page } = reader;
@@ -117,12 +119,13 @@ async function reportProblem(site, { buyer, seller, operator }, lot) {
   await operator.page.waitForSelector('main .empty-state');
   await site.post(buyer, `/orders/${lot}/problems`, { description: 'Where is it?', reason: 'not_received' });
   await operator.page.waitForSelector(`[data-dispute="${lot}"]`);
+  // A capture switches the page's language, and with it that of the e-mail.
+  const reader = await openMail(site, 'staff-en', 'olga@example.test', 'A dispute needs a decision');
+  await reader.context.close();
   await site.capture(operator.page, 'activity-staff-tabs', '[data-list=disputes][data-badge="1"]');
   await operator.page.click(BELL);
   await site.capture(operator.page, 'activity-staff', '[data-queue=disputes]');
   await operator.page.waitForSelector('[data-kind=dispute_queued]');
-  const reader = await openMail(site, 'staff-en', 'olga@example.test', 'A dispute needs a decision');
-  await reader.context.close();
   await seller.page.click('.main-nav [href="/sales"][data-badge="4"]');
   await site.capture(seller.page, 'activity-summary', b.at('inbox-summary'));
   await seller.page.click(`${b.at('inbox-summary')} a`);
