@@ -419,7 +419,7 @@ pub(crate) async fn delete(
 }
 
 /// The end of the year 9999. Start times appear on the front page, and browsers throw on an out-of-range date.
-const START_MAX_MS: u64 = 253_402_300_799_999;
+pub const START_MAX_MS: u64 = 253_402_300_799_999;
 /// Start times that are a date after 2001 in seconds, but before 1974 in milliseconds.
 const START_IN_SECONDS: std::ops::Range<u64> = 1_000_000_000..100_000_000_000;
 

@@ -25,7 +25,7 @@ use router_core::{
     },
     util::{best_effort::optional, shared_cache::SharedCache},
 };
-use router_live::auctions::{lists::find_active, queries::auction_body};
+use router_live::auctions::{commands::START_MAX_MS, lists::find_active, queries::auction_body};
 use router_media::item_media::gallery;
 use serde::{Deserialize, Serialize};
 use std::{cmp::Reverse, collections::HashSet, sync::Arc};
@@ -175,6 +175,9 @@ pub(crate) async fn search(
         if value.as_ref().is_some_and(|value| value.chars().count() > max) {
             return Err(Problem::edge(EdgeCode::BadRequest).with_detail(format!("{name}: at most {max} characters")));
         }
+    }
+    if params.from_ms.is_some_and(|from_ms| from_ms > START_MAX_MS) {
+        return Err(Problem::edge(EdgeCode::BadRequest).with_detail("from_ms: must be before the year 10000"));
     }
     let load = Box::pin(results(&state, &params));
     let cached = state

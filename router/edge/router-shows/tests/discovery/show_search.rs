@@ -50,6 +50,10 @@ async fn shows_and_queued_lots_are_found_by_title_seller_and_description() {
     let (status, problem) = kit.get(&format!("/api/v1/search/shows?q={}", "a".repeat(101))).await;
     assert_eq!(status, 400);
     assert_eq!(problem["detail"], "q: at most 100 characters");
+    assert_eq!(find(&kit, "from_ms=253402300799999").await, "||");
+    let (status, problem) = kit.get("/api/v1/search/shows?from_ms=253402300800000").await;
+    assert_eq!(status, 400);
+    assert_eq!(problem["detail"], "from_ms: must be before the year 10000");
 }
 
 #[tokio::test]
