@@ -117,6 +117,8 @@ fn postprocess(api: &mut Value) {
         "NewOffer",
         "NewPreBid",
         "ReadPosition",
+        "ChatRemovalRequest",
+        "ChatWipeRequest",
     ] {
         mark_unsigned(&mut api["components"]["schemas"][request]);
     }
@@ -270,9 +272,17 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
         }
         mark_unsigned(&mut parameter["schema"]);
     }
-    let keyless = ["/order", "/stream-key", "/media", "/{media}", "/goods", "/{good}"]
-        .iter()
-        .any(|end| path.ends_with(end));
+    let keyless = [
+        "/order",
+        "/stream-key",
+        "/media",
+        "/{media}",
+        "/goods",
+        "/{good}",
+        "/chat/removals",
+    ]
+    .iter()
+    .any(|end| path.ends_with(end));
     let changes = method != "get" && path.starts_with("/api/v1/auctions") && !keyless;
     if changes && all.iter().all(|parameter| parameter["name"] != "Idempotency-Key") {
         let what = "Requests with the same key are applied at most once.";

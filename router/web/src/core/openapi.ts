@@ -21962,10 +21962,7 @@ export interface operations {
     postAuctionChatRemovals: {
         parameters: {
             query?: never;
-            header?: {
-                /** @description Requests with the same key are applied at most once. */
-                "Idempotency-Key"?: string;
-            };
+            header?: never;
             path: {
                 id: string;
             };
