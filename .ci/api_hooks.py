@@ -11,6 +11,7 @@ import base64
 import collections
 import functools
 import itertools
+import json
 import os
 import struct
 import sys
@@ -19,6 +20,7 @@ import zlib
 
 import requests
 import schemathesis
+from websockets.sync.client import connect
 
 URL = os.environ.get("RUSHROOM_URL", "")
 HOUR_MS = 3_600_000
@@ -59,6 +61,7 @@ NEVER = {
     "POST /api/v1/payments/stripe/webhook": "needs a card processor (router/edge/router-orders/tests/payments)",
     "POST /api/v1/payments/{provider}/webhook": "needs a card processor (router/edge/router-orders/tests/payments)",
     "POST /api/v1/payments/{provider}/forms": "needs a card processor (router/edge/router-orders/tests/payments)",
+    "GET /api/v1/payments/{provider}/forms/{form}": "needs a card processor (router/edge/router-orders/tests/payments/charges/pages.rs)",
     "GET /api/v1/admin/payments/reconciliation": "needs a card processor (router/edge/router-orders/tests/payments)",
     "POST /api/v1/gateway/authorize": "needs a gateway key (router/edge/router-media/tests/gateway.rs)",
     "GET /auth/{provider}/callback": "needs a browser's cookie (node/tests/security/invalid_credentials.rs)",
@@ -319,6 +322,31 @@ def reported(house: House) -> dict[str, str]:
     return {"case": house.ask(house.me, "GET", "/api/v1/admin/reports")["items"][0]["id"]}
 
 
+def chat_message(house: House, room: str) -> dict:
+    """Posts a message as a new user, whom no earlier removal covers. Only the WebSocket API can post."""
+    who, token, _ = sign_in(URL, f"chatter{next(house.turns)}")
+    with connect(URL.replace("http", "ws", 1) + "/ws", proxy=None, close_timeout=0) as socket:
+        for frame in ({"t": "hello", "token": token}, {"t": "join", "a": room}, {"t": "chat", "a": room, "id": "m1", "text": "Hello"}):
+            socket.send(json.dumps(frame))
+        for _ in range(200):
+            for message in house.ask(house.me, "GET", f"/api/v1/auctions/{room}/chat")["items"]:
+                if message["from"] == who:
+                    return message
+            time.sleep(0.05)
+    raise RuntimeError(f"the message of {who} did not reach the chat of {room}")
+
+
+def chat_removal(house: House) -> dict[str, str]:
+    """A user who has posted in the auction that `before_call` puts in the path."""
+    return {"who": chat_message(house, house.live("POST /api/v1/auctions/{id}/chat/removals"))["from"]}
+
+
+def chat_wipe(house: House) -> dict[str, str | int]:
+    room = house.lot()
+    message = chat_message(house, room)
+    return {"room": room, "chat_epoch": message["chat_epoch"], "cseq": message["cseq"]}
+
+
 SITE = {"name": "Rushroom", "currencies": [], "categories": [{"id": "art", "name": "Art", "name_ko": ""}], "selling": "open"}
 LOGO = {"png": base64.b64encode(picture(192)).decode()}
 # Operations after which the site may have rules that would refuse the other operations' lots.
@@ -421,6 +449,9 @@ FITTING = {
     "DELETE /api/v1/admin/orders/{id}/rating": rated,
     "GET /api/v1/sellers/{id}/reputation": lambda house: {"id": house.needed[0]},
     "GET /api/v1/sellers/{id}/ratings": lambda house: {"id": house.needed[0]},
+    "GET /api/v1/sellers/{id}/moderation": lambda house: {"id": house.needed[1]},
+    "POST /api/v1/sellers/{id}/moderation": lambda house: {"id": house.needed[1]},
+    "POST /api/v1/shows/{id}/chat/moderation": queued,
     "POST /api/v1/shows": end_shows,
     "PUT /api/v1/shows/{id}": queued,
     "GET /api/v1/auctions/{id}/show": lambda house: {"id": queued(house)["lot"]},
@@ -495,6 +526,8 @@ BODIES = {
     "POST /api/v1/auth/refresh": lambda house: {"key": sign_in(URL, "carol")[2]},
     "POST /api/v1/auth/sign-out": lambda house: {"key": sign_in(URL, "carol")[2]},
     "POST /api/v1/me/identities": proof,
+    "POST /api/v1/auctions/{id}/chat/removals": chat_removal,
+    "POST /api/v1/admin/chat/wipes": chat_wipe,
     "PUT /api/v1/me/images/{image}": lambda house: picture(),
     "POST /api/v1/shows/{id}/lots": lambda house: {"auction": house.lot(live=False)},
     "POST /api/v1/shows/{id}/lot-batches": lambda house: {"lots": [{"auction": house.lot(live=False)}]},
@@ -517,6 +550,8 @@ FIRST = {
     "PUT /api/v1/shows/{id}/lots/{lot}/label": ("body", {"label": "1a"}),
     "PUT /api/v1/auctions/{id}/pre-bid": ("body", {"amount": PRICE}),
     "POST /api/v1/auctions": ("body", {"title": "Tea", "currency": "KRW", "start_price": PRICE, "duration_ms": HOUR_MS}),
+    "POST /api/v1/sellers/{id}/moderation": ("body", {"list": "words", "value": "spam", "listed": True}),
+    "POST /api/v1/orders/{id}/actions": ("body", {"action": "cancel"}),
     "POST /api/v1/orders/{id}/offers": ("body", {"offer": 2}),
     "POST /api/v1/orders/{id}/messages": ("body", {"text": "Thank you"}),
     "POST /api/v1/orders/{id}/problems": ("body", {"reason": "not_received", "description": "Where is it?"}),
@@ -598,6 +633,8 @@ def before_call(ctx, case, kwargs):
         return
     if name in FIRST and not broken and TURNS[name, broken] == 1:
         setattr(case, *FIRST[name])
+        # A generated offer number would not name the order that `FITTING` creates.
+        case.query.pop("offer", None)
     if name in FITTING:
         fitting = FITTING[name](HOUSE).items()
         case.path_parameters.update({key: value for key, value in fitting if "{" + key + "}" in name})
