@@ -17,12 +17,12 @@ pub(super) mod viewers;
 use crate::setup::{BidderPair, start_cluster};
 use anyhow::{Context as _, Result, ensure};
 use client::{Api, Role, wire::NewAuction};
-use harness::cluster::{Cluster, FIRST_STATELESS_ID};
-use serde_json::{Value, json};
-use std::{
-    path::PathBuf,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+use harness::{
+    clock::wall_ms,
+    cluster::{Cluster, FIRST_STATELESS_ID},
 };
+use serde_json::{Value, json};
+use std::{path::PathBuf, time::Duration};
 use tokio::time::{self, Instant};
 
 /// Options of `chaos bench audience`.
@@ -109,8 +109,8 @@ impl AudienceCluster {
             ..NewAuction::default()
         };
         seller.create(&new).await?;
-        let start_at = SystemTime::now().duration_since(UNIX_EPOCH)? + ONE_HOUR;
-        let shard = seller.schedule(AUCTION, start_at.as_millis() as u64).await?.shard;
+        let start_at_ms = wall_ms() + ONE_HOUR.as_millis() as u64;
+        let shard = seller.schedule(AUCTION, start_at_ms).await?.shard;
         Ok(AudienceCluster {
             bidders: BidderPair::new(&api, AUCTION.into(), 0).await?,
             cluster,

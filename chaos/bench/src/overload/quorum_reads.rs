@@ -14,10 +14,8 @@ use super::{
 };
 use anyhow::{Context as _, Result, ensure};
 use client::wire::NewAuction;
-use std::{
-    sync::Arc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use harness::clock::wall_ms;
+use std::{sync::Arc, time::Duration};
 use tokio::{
     task::JoinSet,
     time::{self, Instant},
@@ -68,8 +66,8 @@ async fn run_lot(site: &Site, lot: &'static str, audience: &[String]) -> Result<
         ..listing(lot)
     };
     seller.create(&draft).await?;
-    let in_an_hour = SystemTime::now().duration_since(UNIX_EPOCH)? + Duration::from_secs(3_600);
-    seller.schedule(lot, in_an_hour.as_millis() as u64).await?;
+    let in_an_hour_ms = wall_ms() + 3_600_000;
+    seller.schedule(lot, in_an_hour_ms).await?;
     let enter = async |n: usize| {
         let enter = || PageSocket::enter(&site.http, n, &audience[n], lot);
         Ok(Requests::new(Retry::LikePage).send(enter).await?)

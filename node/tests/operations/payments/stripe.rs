@@ -3,6 +3,7 @@
 use crate::common::{Cluster, http};
 use crate::operations::reload::reload;
 use fake_stripe::{Card, FakeStripe, Options, SECRET_KEY, WEBHOOK_SECRET};
+use rushroom_storage::wall_clock::unix_time;
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
@@ -75,7 +76,8 @@ async fn a_node_reloads_the_webhook_secret() {
     ))
     .await;
     let send_event = async || {
-        let (now_s, body) = (std::time::UNIX_EPOCH.elapsed().unwrap().as_secs(), r#"{"type":"ping"}"#);
+        let now_s = unix_time().as_secs();
+        let body = r#"{"type":"ping"}"#;
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, WEBHOOK_SECRET.as_bytes());
         let signature = hex::encode(ring::hmac::sign(&key, format!("{now_s}.{body}").as_bytes()));
         let request = http::client().post(format!("{}{WEBHOOK_PATH}", cluster.nodes[0].http));
