@@ -18,6 +18,7 @@ mod load;
 mod overload;
 mod prometheus;
 mod scenarios;
+mod storage;
 
 use anyhow::{Context as _, Result};
 use client::Api;
@@ -28,11 +29,14 @@ use std::{
     collections::BTreeMap,
     fmt::Write as _,
     path::PathBuf,
+    process::{Command, Output},
     time::{Duration, Instant},
 };
 
 /// Timeout for an alert to fire or resolve.
 const ALERT_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long a node may take to stop or to be ready.
+const NODE_TIMEOUT: Duration = Duration::from_secs(40);
 const SHARDS: u32 = 8;
 
 /// Options of `chaos alerts`.
@@ -137,6 +141,20 @@ impl AlertTest {
     fn scrape_all(&self) -> Result<()> {
         self.prometheus.scrape(&self.cluster.urls())
     }
+}
+
+fn admin(test: &mut AlertTest, args: &str) -> Result<Output> {
+    let grpc = test.cluster.grpc(1)?;
+    let out = Command::new(test.cluster.binary())
+        .args(["admin", "--node", &grpc, "--who", "alerts"])
+        .args(args.split_whitespace())
+        .output()?;
+    Ok(out)
+}
+
+fn ensure_success(out: &Output) -> Result<()> {
+    anyhow::ensure!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    Ok(())
 }
 
 /// Runs the scenarios and reports the result for each alert.
@@ -245,7 +263,8 @@ mod tests {
             include_str!("alerts/scenarios.rs"),
             include_str!("alerts/backup.rs"),
             include_str!("alerts/forged.rs"),
-            include_str!("alerts/overload.rs")
+            include_str!("alerts/overload.rs"),
+            include_str!("alerts/storage.rs")
         );
         let names = super::prometheus::names(&rules).unwrap();
         let missing: Vec<_> = names

@@ -4,23 +4,18 @@
 //! cannot be undone.
 
 use super::{
-    AlertTest, backup,
-    faults::{FakeMetrics, PartitionProxy, SlowDisk, SmallDisk},
+    AlertTest, NODE_TIMEOUT, admin, backup, ensure_success,
+    faults::{PartitionProxy, SmallDisk},
     forged::{self, forge},
-    load, overload,
+    load, overload, storage,
 };
 use anyhow::{Context as _, Result, ensure};
-use client::{Api, ApiOptions};
 use harness::cluster;
 use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
+    process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
-/// How long a node may take to stop or to be ready.
-const NODE_TIMEOUT: Duration = Duration::from_secs(40);
 /// Time for a media job to use up its five attempts and their backoff.
 const MEDIA_JOB_TIMEOUT: Duration = Duration::from_secs(120);
 /// More concurrent non-WebSocket connections than an edge accepts.
@@ -74,17 +69,17 @@ pub(super) async fn run_all(
             "rolled-back-disk" => forge(test, ROLLBACK_ALERTS, 1).await,
             "leader-churn" => leader_churn(test).await,
             "replica-lag" => replica_lag(test).await,
-            "wal-corruption" => wal_corruption(test).await,
-            "cold-corruption" => cold_corruption(test).await,
+            "wal-corruption" => storage::wal_corruption(test).await,
+            "cold-corruption" => storage::cold_corruption(test).await,
             "clock-stall" => clock_stall(test).await,
-            "slow-fsync" => slow_fsync(test).await,
-            "late-close" => late_close(test).await,
-            "stalled-fsync" => stalled_fsync(test).await,
-            "full-disk" => full_disk(test, disk).await,
+            "slow-fsync" => storage::slow_fsync(test).await,
+            "late-close" => storage::late_close(test).await,
+            "stalled-fsync" => storage::stalled_fsync(test).await,
+            "full-disk" => storage::full_disk(test, disk).await,
             "connection-limit" => connection_limit(test).await,
             "overload" => overload::starved_node(test).await,
             "failed-media-job" => failed_media_job(test).await,
-            "clamped-timestamps" => clamped_timestamps(test).await,
+            "clamped-timestamps" => forged::clamped_timestamps(test).await,
             "expiring-certificate" => expiring_certificate(test).await,
             "stuck-move" => stuck_move(test).await,
             "payments" => forged::payments(test).await,
@@ -133,20 +128,6 @@ async fn heal(test: &mut AlertTest, proxy: &PartitionProxy, disk: &SmallDisk) ->
 async fn restart(test: &mut AlertTest, id: u64) -> Result<()> {
     test.cluster.spawn(id)?;
     test.cluster.ready(id, NODE_TIMEOUT).await
-}
-
-fn admin(test: &mut AlertTest, args: &str) -> Result<Output> {
-    let grpc = test.cluster.grpc(1)?;
-    let out = Command::new(test.cluster.binary())
-        .args(["admin", "--node", &grpc, "--who", "alerts"])
-        .args(args.split_whitespace())
-        .output()?;
-    Ok(out)
-}
-
-fn ensure_success(out: &Output) -> Result<()> {
-    ensure!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
-    Ok(())
 }
 
 async fn node_crash(test: &mut AlertTest) -> Result<()> {
@@ -251,101 +232,6 @@ async fn replica_lag(test: &mut AlertTest) -> Result<()> {
     test.expect_resolved(&["RushroomReplicaLags"]).await
 }
 
-/// Corrupts a node's WAL. With moves paused, the damaged replica is not replaced.
-async fn wal_corruption(test: &mut AlertTest) -> Result<()> {
-    let alerts = ["RushroomMovesPaused", "RushroomForced"];
-    test.start_timer();
-    ensure_success(&admin(test, "pause --force alerts")?)?;
-    test.expect_firing("`pause --force`", &alerts).await?;
-    {
-        let _bids = load::bids(&test.api, "damage", 16).await?;
-        tokio::time::sleep(Duration::from_secs(3)).await;
-    }
-    test.cluster.stop(3, NODE_TIMEOUT).await?;
-    corrupt_wal(&test.dir.join("node3/data/raft/wal"))?;
-    test.start_timer();
-    test.cluster.spawn(3)?;
-    test.expect_firing("a flipped byte in the log, moves paused", &["RushroomReplicaShut"])
-        .await?;
-    test.start_timer();
-    ensure_success(&admin(test, "go")?)?;
-    test.cluster.ready(3, NODE_TIMEOUT).await?;
-    test.expect_resolved(&["RushroomReplicaShut", "RushroomMovesPaused", "RushroomForced"])
-        .await
-}
-
-/// Corrupts the on-disk record of a settled auction, then reads it.
-async fn cold_corruption(test: &mut AlertTest) -> Result<()> {
-    let dir = test.dir.join("node3/data/raft/cold");
-    let before = sizes(&dir)?;
-    let auction = load::closed_auction(&test.api, "rotten").await?;
-    let until = Instant::now() + NODE_TIMEOUT;
-    let grew = |(path, size): &(PathBuf, u64)| {
-        let records = path.extension().is_some_and(|extension| extension == "cold");
-        records && *size > before.get(path).copied().unwrap_or(0)
-    };
-    let (path, size) = loop {
-        if let Some(grown) = sizes(&dir)?.into_iter().find(grew) {
-            break grown;
-        }
-        ensure!(Instant::now() < until, "node 3 keeps {auction} in memory");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    };
-    flip_bit(
-        &path,
-        usize::midpoint(before.get(&path).copied().unwrap_or(0) as usize, size as usize),
-    )?;
-    test.start_timer();
-    let third = test.cluster.urls().into_iter().nth(2).context("a third node")?;
-    let own = Api::new(ApiOptions {
-        nodes: vec![third],
-        // A retry could reach the repaired replica.
-        patience: Duration::ZERO,
-        ..ApiOptions::default()
-    })?;
-    ensure!(own.export(&auction, true).await.is_err(), "a corrupt record was served");
-    test.expect_firing("a flipped byte in a record", &["RushroomColdDamaged"])
-        .await?;
-    test.start_timer();
-    test.expect_resolved(&["RushroomColdDamaged"]).await?;
-    own.export(&auction, true).await?;
-    Ok(())
-}
-
-/// The sizes of the files in a directory, which may not exist yet.
-fn sizes(dir: &Path) -> Result<BTreeMap<PathBuf, u64>> {
-    if !dir.exists() {
-        return Ok(BTreeMap::new());
-    }
-    let entries = std::fs::read_dir(dir)?.map(|entry| {
-        let entry = entry?;
-        Ok((entry.path(), entry.metadata()?.len()))
-    });
-    entries.collect()
-}
-
-/// Flips a bit in the middle of the fullest WAL segment's data.
-fn corrupt_wal(wal: &Path) -> Result<()> {
-    let mut best: (usize, PathBuf) = Default::default();
-    for path in sizes(wal)?.into_keys() {
-        let bytes = std::fs::read(&path)?;
-        let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
-        if used > best.0 {
-            best = (used, path);
-        }
-    }
-    let (used, path) = best;
-    ensure!(used > 4_096, "nothing to corrupt in {}", wal.display());
-    flip_bit(&path, used / 2)
-}
-
-fn flip_bit(path: &Path, at: usize) -> Result<()> {
-    let mut bytes = std::fs::read(path)?;
-    bytes[at] ^= 0x10;
-    tracing::info!(path = %path.display(), at, "a byte flipped");
-    Ok(std::fs::write(path, bytes)?)
-}
-
 async fn clock_stall(test: &mut AlertTest) -> Result<()> {
     let _bids = load::bids(&test.api, "frozen", 8).await?;
     test.start_timer();
@@ -363,77 +249,6 @@ async fn clock_stall(test: &mut AlertTest) -> Result<()> {
         .await?;
     test.start_timer();
     test.expect_resolved(&["RushroomClockHeld"]).await
-}
-
-async fn slow_fsync(test: &mut AlertTest) -> Result<()> {
-    let alerts = ["RushroomFsyncSlow", "RushroomBidsSlow"];
-    let _bids = load::bids(&test.api, "slow", 8).await?;
-    test.start_timer();
-    let slow = slow_disks(test, 400)?;
-    test.expect_firing("every fdatasync delayed by 400 ms", &alerts).await?;
-    test.start_timer();
-    drop(slow);
-    test.expect_resolved(&alerts).await
-}
-
-/// Delays fsync enough to make closes late, but not enough to stall the clock.
-async fn late_close(test: &mut AlertTest) -> Result<()> {
-    let _closes = load::closes(&test.api, "late", 6).await?;
-    test.start_timer();
-    let slow = slow_disks(test, 130)?;
-    test.expect_firing("every fdatasync delayed by 130 ms", &["RushroomCloseLate"])
-        .await?;
-    test.start_timer();
-    drop(slow);
-    test.expect_resolved(&["RushroomCloseLate"]).await
-}
-
-fn slow_disks(test: &AlertTest, delay_ms: u64) -> Result<Vec<SlowDisk>> {
-    test.cluster
-        .pids()
-        .iter()
-        .map(|pid| SlowDisk::of(*pid, delay_ms))
-        .collect()
-}
-
-async fn stalled_fsync(test: &mut AlertTest) -> Result<()> {
-    let _bids = load::bids(&test.api, "stalled", 8).await?;
-    let pid = *test.cluster.pids().get(2).context("three nodes")?;
-    test.start_timer();
-    let slow = SlowDisk::of(pid, 5_000)?;
-    test.expect_firing("one node's fdatasync delayed by 5 s", &["RushroomFsyncStalled"])
-        .await?;
-    test.start_timer();
-    drop(slow);
-    test.expect_resolved(&["RushroomFsyncStalled"]).await
-}
-
-async fn full_disk(test: &mut AlertTest, disk: &SmallDisk) -> Result<()> {
-    let _bids = load::bids(&test.api, "disk", 24).await?;
-    test.start_timer();
-    let until = Instant::now() + Duration::from_secs(60);
-    while !test.prometheus.is_firing("RushroomDiskFills").await? {
-        ensure!(Instant::now() < until, "the filling disk did not trigger the alert");
-        disk.fill_until(disk.free()?.saturating_sub(512 << 10).max(48 << 20))?;
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
-    test.expect_firing("a small disk that fills", &["RushroomDiskFills"])
-        .await?;
-    test.start_timer();
-    disk.fill_until(20 << 20)?;
-    test.expect_firing("a small disk, 20 MiB free", &["RushroomDiskLow"])
-        .await?;
-    test.start_timer();
-    // Leave less than one segment free, so that the WAL uses its preallocated ones. Bids alone would take minutes to
-    // get there. Many drafts would use up the spare segment, and stop the node, between two scrapes.
-    let _drafts = load::drafts(&test.api, "disk", 2).await?;
-    disk.fill_until(512 << 10)?;
-    test.expect_firing("a full disk, under bids and drafts", &["RushroomDiskFull"])
-        .await?;
-    test.start_timer();
-    disk.clear()?;
-    test.expect_resolved(&["RushroomDiskFull", "RushroomDiskLow", "RushroomDiskFills"])
-        .await
 }
 
 async fn connection_limit(test: &mut AlertTest) -> Result<()> {
@@ -478,37 +293,6 @@ async fn failed_media_job(test: &mut AlertTest) -> Result<()> {
     test.start_timer();
     image.delete().await?;
     test.expect_resolved(&["RushroomWorkGivenUp"]).await
-}
-
-/// Serves fake metrics, because neither a faulty leader nor a faulty system clock is available.
-async fn clamped_timestamps(test: &mut AlertTest) -> Result<()> {
-    clock_step(test).await?;
-    let metrics = FakeMetrics::serve("rushroom_shard_clamped_timestamps_total{shard=\"1\"}").await?;
-    let mut targets = test.cluster.urls();
-    targets.push(metrics.url.clone());
-    test.prometheus.scrape(&targets)?;
-    tokio::time::sleep(Duration::from_secs(4)).await;
-    test.start_timer();
-    metrics.set(1);
-    test.expect_firing("forged: a fake value of the counter", &["RushroomStampsClamped"])
-        .await?;
-    test.start_timer();
-    test.scrape_all()?;
-    test.expect_resolved(&["RushroomStampsClamped"]).await
-}
-
-async fn clock_step(test: &mut AlertTest) -> Result<()> {
-    let metrics = FakeMetrics::serve("rushroom_raft_degraded{reason=\"clock_step\"}").await?;
-    let mut targets = test.cluster.urls();
-    targets.push(metrics.url.clone());
-    test.prometheus.scrape(&targets)?;
-    test.start_timer();
-    metrics.set(1);
-    test.expect_firing("forged: a fake value of the gauge", &["RushroomClockUnfit"])
-        .await?;
-    test.start_timer();
-    test.scrape_all()?;
-    test.expect_resolved(&["RushroomClockUnfit"]).await
 }
 
 /// A child process that is killed on drop.
