@@ -63,7 +63,7 @@ async fn viewer_switches_up_without_discontinuities() {
     }
     let from = seen.frames;
     let seen = viewer.until("40 more frames", |seen| seen.frames >= from + 40).await;
-    assert!(seen.discontinuities.is_empty(), "{seen:?}");
+    seen.assert_continuous();
     assert_eq!(seen.missing, 0, "{seen:?}");
     viewer.stop().await;
     publisher.stop().await;
@@ -107,15 +107,20 @@ async fn layer_preference_caps_the_layer() {
     choose(LayerPreference::MaxHeight(200));
     let seen = viewer.until("the middle one", |seen| seen.height == 360).await;
     let from = seen.frames;
+    let earlier_steps = seen.steps.len();
     let seen = viewer
         .until("three seconds of it", |seen| seen.frames >= from + 60)
         .await;
-    assert_eq!(seen.height, 360, "{seen:?}");
+    let later_steps = &seen.steps[earlier_steps..];
+    assert!(later_steps.iter().all(|height| *height <= 360), "{seen:?}");
+    if timing::enforced() {
+        assert!(later_steps.is_empty(), "only congestion causes a step down: {seen:?}");
+    }
     choose(LayerPreference::Layer("q".into()));
     viewer.until("the smallest", |seen| seen.height == 180).await;
     choose(LayerPreference::Best);
     let seen = viewer.until("the largest", |seen| seen.height == 720).await;
-    assert!(seen.discontinuities.is_empty(), "{seen:?}");
+    seen.assert_continuous();
     let stranger = nodes[0]
         .media
         .set_layer_preference("v-none", LayerPreference::Best)
@@ -163,7 +168,7 @@ async fn overloaded_node_refuses_new_viewers() {
     );
     let from = first.seen.borrow().frames;
     let seen = first.until("the first goes on", |seen| seen.frames >= from + 30).await;
-    assert!(seen.discontinuities.is_empty(), "{seen:?}");
+    seen.assert_continuous();
     first.stop().await;
     publisher.stop().await;
     node.stop().await;

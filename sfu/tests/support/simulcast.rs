@@ -19,7 +19,8 @@ use rtc::rtp_transceiver::rtp_sender::{
 use rtc::rtp_transceiver::{RTCRtpTransceiverDirection, RTCRtpTransceiverInit};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use testkit::timing;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use webrtc::media_stream::track_local::TrackLocal;
@@ -36,6 +37,8 @@ pub(crate) const LAYERS: [(&str, u16, usize); 3] = [("q", 180, 150_000), ("h", 3
 /// Frames per second and per GOP.
 const FPS: usize = 20;
 const GOP_FRAMES: usize = 20;
+/// The RTP timestamp step of one frame.
+const FRAME_TICKS: i32 = 90_000 / FPS as i32;
 
 fn codec(payload_type: u8, name: &str, fmtp: &str) -> RTCRtpCodecParameters {
     let feedback = |typ: &str, parameter: &str| RTCPFeedback {
@@ -235,7 +238,7 @@ async fn send(track: Arc<TrackLocalStaticRTP>, ssrcs: Vec<u32>, (mid, rid): (u8,
         pace.tick().await;
         for (layer, ssrc) in ssrcs.iter().enumerate() {
             let (sequence, time, picture_id) = &mut counts[layer];
-            *time = time.wrapping_add(90_000 / FPS as u32);
+            *time = time.wrapping_add_signed(FRAME_TICKS);
             if !on[layer].load(Ordering::Relaxed) {
                 continue;
             }
@@ -276,9 +279,23 @@ pub(crate) struct ViewerStats {
     /// Packets still missing.
     pub(crate) missing: u64,
     /// Discontinuities in picture ids or timestamps, which a decoder would notice.
-    pub(crate) discontinuities: Vec<String>,
+    discontinuities: Vec<String>,
+    /// Jumps ahead to a keyframe, with which the node abandons video that has waited too long.
+    skips: Vec<String>,
     /// Payload bytes.
     pub(crate) bytes: u64,
+}
+
+impl ViewerStats {
+    /// A viewer that waits for the CPU reports late arrivals, so the node paces its video and then skips the backlog,
+    /// as on a congested link. The absence of skips is therefore a latency limit.
+    #[track_caller]
+    pub(crate) fn assert_continuous(&self) {
+        assert!(self.discontinuities.is_empty(), "{self:?}");
+        if timing::enforced() {
+            assert!(self.skips.is_empty(), "{self:?}");
+        }
+    }
 }
 
 /// A viewer that sends NACKs and TWCC feedback.
@@ -334,6 +351,7 @@ impl SimulcastViewer {
 }
 
 async fn observe(track: Arc<dyn TrackRemote>, stats: watch::Sender<ViewerStats>) {
+    let started = Instant::now();
     let mut frames = Frames::default();
     // Timestamp and picture id of the newest frame.
     let mut newest: Option<(u32, u16)> = None;
@@ -369,10 +387,14 @@ async fn observe(track: Arc<dyn TrackRemote>, stats: watch::Sender<ViewerStats>)
             if later <= 0 && next == 0 || next > 0x4000 {
                 return;
             }
-            // A frame lasts 4,500 ticks. A step of up to two frames is allowed.
-            if !(1..=2 * 4_500).contains(&later) || next != 1 {
-                let line = format!("picture {number} at {time}, then {picture} after {later}");
-                seen.discontinuities.push(line);
+            let is_smooth = (1..=2 * FRAME_TICKS).contains(&later);
+            // The layers' timestamps are unrelated, so a switch that fails to rewrite them jumps by hours.
+            let is_on_timeline = later > 0 && f64::from(later) / 90_000.0 <= started.elapsed().as_secs_f64() + 1.0;
+            let line = || format!("picture {number} at {time}, then {picture} after {later}");
+            if next != 1 || !(is_smooth || described.keyframe && is_on_timeline) {
+                seen.discontinuities.push(line());
+            } else if !is_smooth {
+                seen.skips.push(line());
             }
             newest = Some((header.timestamp, picture));
         });
