@@ -11,10 +11,7 @@
 //! cost about one frame. The append link closes after `link_idle_timeout` without traffic, because its keepalives would
 //! be a third of a quiesced cluster's network cost.
 //!
-//! Node heartbeats (`liveness`) use a separate one-way stream. They are dropped if they cannot be sent, because only
-//! the latest matters. When that stream ends it reconnects at once and then with a short backoff: a killed process
-//! closes its sockets one by one, so the first attempt may still reach its listener. A refused connection is reported
-//! to the failure detector.
+//! Node heartbeats use a separate stream (`heartbeat_stream`).
 //!
 //! Timeouts follow the peer's round trip (`round_trips`). A connection is needed to measure it, so the first attempts
 //! allow for the greatest supported distance. Links to a distant peer are kept open, because opening one costs three
@@ -22,6 +19,9 @@
 //!
 //! Each call has its own deadline, and a late response is dropped. openraft does the retries, and `connector` the
 //! encryption.
+
+mod heartbeat_stream;
+mod link;
 
 use crate::{
     config::{RaftOptions, TAKEOVER_LEASES, loss_allowance},
@@ -32,31 +32,26 @@ use crate::{
         round_trips::{Distance, RoundTrips},
     },
 };
+use heartbeat_stream::run_heartbeat_stream;
+use link::run_link;
 use parking_lot::{Mutex, RwLock};
 use placement::{NodeId, rtt::ALLOWANCE_MAX_MS};
-use proto::raft::v1::{
-    NodeHeartbeat, Request, Requests, Response, Responses, raft_client::RaftClient, request, response,
-};
+use proto::raft::v1::{NodeHeartbeat, Request, request, response};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    error::Error,
-    io,
     sync::{Arc, atomic::AtomicU64},
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tokio::{
     runtime::Handle,
     sync::{Notify, mpsc, oneshot, watch},
 };
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming, transport::Channel};
+use tonic::{Status, transport::Channel};
 
 /// Maximum message size. An append is limited to `append_bytes_max`, or to a single larger entry.
 pub(crate) const MESSAGE_MAX: usize = 64 * 1024 * 1024;
 /// Capacity of a peer's heartbeat queue. Older heartbeats would be stale.
 const HEARTBEAT_QUEUE: usize = 8;
-/// Initial reconnect backoff, which doubles on each attempt.
-const RECONNECT_BACKOFF_MIN: Duration = Duration::from_millis(2);
 /// HTTP/2 keepalive interval, and the keepalive timeout on a LAN.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// Round trips until the first response on a new connection: TCP, TLS and the request.
@@ -363,33 +358,6 @@ impl PeerConnections {
             channels.remove(&key);
         }
     }
-
-    async fn open(&self, node: NodeId, class: TrafficClass) -> Result<LinkStream, CallError> {
-        let channel = self.channel(node, class)?;
-        let unreachable = |error: Status| CallError::Unreachable(error.message().to_owned());
-        let mut client = RaftClient::new(channel)
-            .max_decoding_message_size(MESSAGE_MAX)
-            .max_encoding_message_size(MESSAGE_MAX);
-        let (tx, rx) = mpsc::channel(8);
-        let requests = self.named_request(ReceiverStream::new(rx));
-        let opened = async {
-            match class {
-                TrafficClass::Control => client.control(requests).await,
-                TrafficClass::Append | TrafficClass::Snapshot => client.append(requests).await,
-            }
-        };
-        let timeout = connect_timeout(&self.options, self.round_trips.distance(node));
-        let Ok(response) = tokio::time::timeout(timeout, opened).await else {
-            return Err(CallError::Unreachable("connecting timed out".into()));
-        };
-        let response = response.map_err(unreachable)?;
-        Ok(LinkStream {
-            tx,
-            responder: NodeProcess::from_headers(response.metadata()),
-            processes: self.processes.clone(),
-            rx: response.into_inner(),
-        })
-    }
 }
 
 fn connect_timeout(options: &RaftOptions, distance: Distance) -> Duration {
@@ -407,224 +375,6 @@ fn keep_alive_timeout(distance: Distance) -> Duration {
     match distance {
         Distance::Unmeasured | Distance::Lan => KEEP_ALIVE,
         Distance::Far => KEEP_ALIVE + loss_allowance(ALLOWANCE_MAX_MS),
-    }
-}
-
-/// Streams node heartbeats to one peer, and reconnects with backoff.
-async fn run_heartbeat_stream(
-    peers: std::sync::Weak<PeerConnections>,
-    node: NodeId,
-    mut heartbeats: mpsc::Receiver<NodeHeartbeat>,
-) {
-    let (mut backoff, mut has_reported) = (RECONNECT_BACKOFF_MIN, false);
-    let distance = || peers.upgrade().map(|peers| peers.round_trips.distance(node));
-    loop {
-        let Some(strong) = peers.upgrade() else { return };
-        let backoff_max = strong.options.heartbeat * 2;
-        let was_far = distance() == Some(Distance::Far);
-        let channel = strong.channel(node, TrafficClass::Control);
-        let (tx, rx) = mpsc::channel(HEARTBEAT_QUEUE);
-        let request = strong.named_request(ReceiverStream::new(rx));
-        drop(strong);
-        if let Ok(channel) = channel {
-            let mut client = RaftClient::new(channel);
-            let connected_at = Instant::now();
-            let mut sent = std::pin::pin!(client.pulse(request));
-            let reason = loop {
-                tokio::select! {
-                    ended = &mut sent => break ended.err(),
-                    heartbeat = heartbeats.recv() => match heartbeat {
-                        // This connection's keepalive would not survive packet loss at that distance.
-                        Some(_) if !was_far && distance() == Some(Distance::Far) => break None,
-                        // A blocked stream drops heartbeats, like a broken one.
-                        Some(heartbeat) => drop(tx.try_send(heartbeat)),
-                        None => return,
-                    },
-                }
-            };
-            tracing::debug!(node = node.0, ?reason, "the heartbeat stream to a peer ended");
-            let Some(strong) = peers.upgrade() else { return };
-            strong.drop_outdated_channel(node, TrafficClass::Control);
-            strong.stop_if_refused(node, reason.as_ref());
-            match reason {
-                Some(reason) if is_connection_refused(&reason) => {
-                    strong.refused.lock().insert(node);
-                    strong.ticker_wakeup.notify_one();
-                }
-                Some(reason) if !has_reported && distance() == Some(Distance::Unmeasured) => {
-                    has_reported = true;
-                    let address = strong.address_of(node);
-                    tracing::info!(node = node.0, address, ?reason, "cannot reach a peer; retrying");
-                }
-                _ => {}
-            }
-            // Reconnect at once after a working stream ends: a refusal proves that the process exited.
-            if connected_at.elapsed() >= backoff_max {
-                backoff = RECONNECT_BACKOFF_MIN;
-                continue;
-            }
-        }
-        tokio::time::sleep(backoff).await;
-        backoff = (backoff * 2).min(backoff_max);
-        // Discard heartbeats that went stale during the backoff.
-        while heartbeats.try_recv().is_ok() {}
-    }
-}
-
-/// Whether the error was caused by a refused connection.
-fn is_connection_refused(status: &Status) -> bool {
-    let mut cause: Option<&(dyn Error + 'static)> = Some(status);
-    while let Some(error) = cause {
-        if error
-            .downcast_ref::<io::Error>()
-            .is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
-        {
-            return true;
-        }
-        cause = error.source();
-    }
-    false
-}
-
-struct LinkStream {
-    tx: mpsc::Sender<Requests>,
-    rx: Streaming<Responses>,
-    responder: Option<NodeProcess>,
-    processes: Arc<PeerProcesses>,
-}
-
-/// Calls that were sent and await their response.
-#[derive(Default)]
-struct PendingCalls {
-    next: u64,
-    calls: HashMap<u64, oneshot::Sender<CallResult>>,
-}
-
-/// Number of pending calls at which the abandoned ones are purged.
-const PENDING_SWEEP: usize = 4096;
-
-impl PendingCalls {
-    fn register(&mut self, call: QueuedCall) -> Request {
-        if self.calls.len() >= PENDING_SWEEP {
-            self.calls.retain(|_, answer| !answer.is_closed());
-        }
-        self.next += 1;
-        self.calls.insert(self.next, call.responder);
-        Request {
-            call: self.next,
-            ..call.request
-        }
-    }
-
-    fn complete(&mut self, response: Response) {
-        // A late response has no receiver, and is dropped.
-        if let Some(answer) = self.calls.remove(&response.call) {
-            let _ = answer.send(match response.body {
-                Some(response::Body::Refused(reason)) => Err(CallError::Refused(reason)),
-                Some(body) => Ok(body),
-                None => Err(CallError::Refused("the response has no body".into())),
-            });
-        }
-    }
-
-    fn fail(&mut self, error: &CallError) {
-        for (_, answer) in self.calls.drain() {
-            let _ = answer.send(Err(error.clone()));
-        }
-    }
-}
-
-async fn run_link(
-    peers: std::sync::Weak<PeerConnections>,
-    node: NodeId,
-    class: TrafficClass,
-    mut calls: mpsc::Receiver<QueuedCall>,
-) {
-    while let Some(first) = calls.recv().await {
-        let Some(strong) = peers.upgrade() else { return };
-        let opened = strong.open(node, class).await;
-        let link_idle_timeout = strong.options.link_idle_timeout;
-        drop(strong);
-        let mut pending = PendingCalls::default();
-        let first = pending.register(first);
-        // The control connection also carries node heartbeats, so it is never idle.
-        let idle_timeout = (class == TrafficClass::Append).then_some(link_idle_timeout);
-        let error = match opened {
-            Ok(stream) => match run_stream(stream, first, &mut calls, &mut pending, idle_timeout).await {
-                Some(error) => {
-                    tracing::debug!(node = node.0, ?class, %error, "the stream to a peer ended");
-                    error
-                }
-                None => {
-                    if let Some(peers) = peers.upgrade() {
-                        peers.channels.lock().remove(&(node, class));
-                    }
-                    continue;
-                }
-            },
-            Err(error) => error,
-        };
-        if let Some(peers) = peers.upgrade() {
-            peers.drop_outdated_channel(node, class);
-        }
-        pending.fail(&error);
-        // Fail the queued calls too, because the peer is unreachable.
-        while let Ok(call) = calls.try_recv() {
-            let _ = call.responder.send(Err(error.clone()));
-        }
-    }
-}
-
-/// Stands in for no idle timeout.
-const FOREVER: Duration = Duration::from_secs(24 * 3600);
-/// Maximum calls per message.
-const FRAME_CALLS: usize = 64;
-
-/// Runs a link until its stream ends, and returns the error. Returns `None` after `idle_timeout` without traffic.
-async fn run_stream(
-    mut stream: LinkStream,
-    first: Request,
-    calls: &mut mpsc::Receiver<QueuedCall>,
-    pending: &mut PendingCalls,
-    idle_timeout: Option<Duration>,
-) -> Option<CallError> {
-    let ended = |what: &str| Some(CallError::Unreachable(what.to_owned()));
-    if stream.tx.send(Requests { requests: vec![first] }).await.is_err() {
-        return ended("the stream ended");
-    }
-    let (mut idle_checks, mut sent) = (tokio::time::interval(idle_timeout.unwrap_or(FOREVER)), false);
-    idle_checks.reset();
-    loop {
-        let next = async {
-            // Reserve first, so that a call is dequeued only when it can be sent.
-            let permit = stream.tx.reserve().await.ok()?;
-            let call = calls.recv().await?;
-            Some((permit, call))
-        };
-        tokio::select! {
-            next = next => {
-                let Some((permit, call)) = next else { return ended("the stream ended") };
-                let mut requests = vec![pending.register(call)];
-                // Yield, so that other groups' calls share this frame and its write.
-                tokio::task::yield_now().await;
-                while requests.len() < FRAME_CALLS && let Ok(call) = calls.try_recv() {
-                    requests.push(pending.register(call));
-                }
-                permit.send(Requests { requests });
-                sent = true;
-            }
-            _ = idle_checks.tick() => if !std::mem::take(&mut sent) && idle_timeout.is_some() {
-                return None;
-            },
-            message = stream.rx.message() => match message {
-                Ok(Some(_)) if stream.processes.is_refused(stream.responder.as_ref()) => {
-                    return ended("another process runs as the peer's node");
-                }
-                Ok(Some(message)) => message.responses.into_iter().for_each(|response| pending.complete(response)),
-                Ok(None) => return ended("the peer closed the stream"),
-                Err(status) => return ended(status.message()),
-            },
-        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests that calls of many groups are batched on one stream, as seen by the receiving peer.
 
 use super::{fake::Frame, *};
-use proto::raft::v1::AppendRequest;
+use proto::raft::v1::{AppendRequest, Response};
 use std::{ops::Range, sync::Arc};
 
 const PEER: NodeId = NodeId(2);
