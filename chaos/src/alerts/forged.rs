@@ -64,31 +64,8 @@ pub(super) async fn gateway(test: &mut AlertTest) -> Result<()> {
 
 /// Serves fake metrics, because neither a faulty leader nor a faulty system clock is available.
 pub(super) async fn clamped_timestamps(test: &mut AlertTest) -> Result<()> {
-    clock_step(test).await?;
-    let metrics = FakeMetrics::serve("rushroom_shard_clamped_timestamps_total{shard=\"1\"}").await?;
-    let mut targets = test.cluster.urls();
-    targets.push(metrics.url.clone());
-    test.prometheus.scrape(&targets)?;
-    tokio::time::sleep(Duration::from_secs(4)).await;
-    test.start_timer();
-    metrics.set(1);
-    test.expect_firing("forged: a fake value of the counter", &["RushroomStampsClamped"])
-        .await?;
-    test.start_timer();
-    test.scrape_all()?;
-    test.expect_resolved(&["RushroomStampsClamped"]).await
-}
-
-async fn clock_step(test: &mut AlertTest) -> Result<()> {
-    let metrics = FakeMetrics::serve("rushroom_raft_degraded{reason=\"clock_step\"}").await?;
-    let mut targets = test.cluster.urls();
-    targets.push(metrics.url.clone());
-    test.prometheus.scrape(&targets)?;
-    test.start_timer();
-    metrics.set(1);
-    test.expect_firing("forged: a fake value of the gauge", &["RushroomClockUnfit"])
-        .await?;
-    test.start_timer();
-    test.scrape_all()?;
-    test.expect_resolved(&["RushroomClockUnfit"]).await
+    let clock_step = "rushroom_raft_degraded{reason=\"clock_step\"}";
+    forge(test, &[("RushroomClockUnfit", clock_step)], 1).await?;
+    let clamped = "rushroom_shard_clamped_timestamps_total{shard=\"1\"}";
+    forge(test, &[("RushroomStampsClamped", clamped)], 1).await
 }
