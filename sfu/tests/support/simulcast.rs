@@ -37,6 +37,7 @@ pub(crate) const LAYERS: [(&str, u16, usize); 3] = [("q", 180, 150_000), ("h", 3
 /// Frames per second and per GOP.
 const FPS: usize = 20;
 const GOP_FRAMES: usize = 20;
+const GOP_SECONDS: f64 = GOP_FRAMES as f64 / FPS as f64;
 /// The RTP timestamp step of one frame.
 const FRAME_TICKS: i32 = 90_000 / FPS as i32;
 
@@ -389,7 +390,9 @@ async fn observe(track: Arc<dyn TrackRemote>, stats: watch::Sender<ViewerStats>)
             }
             let is_smooth = (1..=2 * FRAME_TICKS).contains(&later);
             // The layers' timestamps are unrelated, so a switch that fails to rewrite them jumps by hours.
-            let is_on_timeline = later > 0 && f64::from(later) / 90_000.0 <= started.elapsed().as_secs_f64() + 1.0;
+            // A viewer's stream starts with the cached GOP, so it can be that much older than the viewer.
+            let stream_age_s = started.elapsed().as_secs_f64() + GOP_SECONDS;
+            let is_on_timeline = later > 0 && f64::from(later) / 90_000.0 <= stream_age_s;
             let line = || format!("picture {number} at {time}, then {picture} after {later}");
             if next != 1 || !(is_smooth || described.keyframe && is_on_timeline) {
                 seen.discontinuities.push(line());
