@@ -127,10 +127,7 @@ pub async fn act(
     let mut view = match operation.call(cx).await {
         Err(Error::PaymentPageOpen) => {
             let mut view = read(cx, target, caller).await?;
-            let pending = view.order.lines[view.line].payment();
-            let is_closable =
-                |at: &PaymentIndex| view.actor.role == Role::Operator || view.order.payments[*at].is_on_page();
-            if let Some(payment) = pending.filter(is_closable) {
+            for payment in blocking_charges(&view, &operation.action) {
                 provider::close_page(cx, &mut view.order, payment).await?;
             }
             operation.call(cx).await?
@@ -161,6 +158,15 @@ pub async fn act(
         None if is_payment && view.mode == PaymentMode::Provider => Err(Error::Declined),
         _ => Ok(view),
     }
+}
+
+/// The pending charges that must be closed before an action that has failed with [`Error::PaymentPageOpen`].
+fn blocking_charges(view: &OrderView, action: &Action) -> Vec<PaymentIndex> {
+    if action.name() == ActionName::Withdraw {
+        return view.order.parcel_pages(view.line);
+    }
+    let is_closable = |at: &PaymentIndex| view.actor.role == Role::Operator || view.order.payments[*at].is_on_page();
+    Vec::from_iter(view.order.lines[view.line].payment().filter(is_closable))
 }
 
 /// With a card processor, a payment is a charge of the saved card or a payment page. The first order API cannot return

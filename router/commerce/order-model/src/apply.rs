@@ -94,7 +94,7 @@ pub fn apply(order: &Order, request: &Request) -> Result<Transition> {
         if request.id.as_ref().is_some_and(|id| order.requests.contains(id)) {
             return Ok(());
         }
-        if needs_charge_closed(draft, *line, action) {
+        if needs_charge_closed(draft, *line, action) || needs_parcel_pages_closed(draft, *line, action) {
             return Err(Error::PaymentPageOpen);
         }
         dispatch(draft, *line, action)
@@ -133,6 +133,17 @@ fn needs_charge_closed(draft: &Draft<'_>, line: LineIndex, action: &Action) -> b
         cards::fail(&mut closed, charge, DeclineReason::Abandoned);
         dispatch(&mut closed, line, action).is_ok()
     })
+}
+
+/// Whether a withdrawal would refund the base fee that the open page of another lot leaves out.
+fn needs_parcel_pages_closed(draft: &Draft<'_>, line: LineIndex, action: &Action) -> bool {
+    let order = &draft.order;
+    if action.name() != ActionName::Withdraw || order.parcel_pages(line).is_empty() {
+        return false;
+    }
+    let mut withdrawn = draft.clone();
+    let is_accepted = dispatch(&mut withdrawn, line, action).is_ok();
+    is_accepted && order.has_base_fee_in_parcel(line) && !withdrawn.order.has_base_fee_in_parcel(line)
 }
 
 fn dispatch(draft: &mut Draft<'_>, line: LineIndex, action: &Action) -> Result<()> {

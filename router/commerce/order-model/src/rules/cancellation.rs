@@ -4,7 +4,7 @@ use super::{checkout::reset_parcels_without_base_fee, delivery::accept_pay_step,
 use crate::{
     action::{EventKind, Role},
     draft::{Draft, wrong_state},
-    state::{CancelReason, Funding, Line, LineIndex, LineState, Money, Order, PayoutState, Stage},
+    state::{CancelReason, DisputeOpener, Funding, Line, LineIndex, LineState, Money, Order, PayoutState, Stage},
 };
 use commerce_types::error::{Error, Result};
 
@@ -54,10 +54,22 @@ pub(crate) fn end_paid(draft: &mut Draft<'_>, at: LineIndex, reason: CancelReaso
 /// Moves the base fee of a paid lot to another paid lot of its parcel, with the money that paid for it. That lot never
 /// pays more than its own base fee, and the buyer never pays more in all.
 pub(super) fn pass_on_base_fee(order: &mut Order, from: LineIndex) {
-    let paid = order.parcel_lines(from, |other| other.state() == LineState::Paid && !other.is_paid_out());
-    if let Some(to) = paid.into_iter().find(|other| *other != from) {
-        move_base_fee(order, from, to);
+    let mut paid = order.parcel_lines(from, |other| {
+        other.undisputed_state() == LineState::Paid && !other.is_paid_out()
+    });
+    paid.retain(|other| *other != from && is_fee_movable(order, *other));
+    if let Some(to) = paid.first() {
+        move_base_fee(order, from, *to);
     }
+}
+
+/// Whether a line's dispute, if any, lets its shipping fee change. A buyer can open and withdraw a complaint alone, so
+/// that must not pin the fee. A decision of a bank or of staff, and a seller's offer, rest on the line's total.
+pub(super) fn is_fee_movable(order: &Order, at: LineIndex) -> bool {
+    let line = &order.lines[at];
+    let is_complaint = order.is_v3() && line.progress.dispute == Some(DisputeOpener::Party);
+    let is_total_free = line.refund_offer.is_none() && !line.is_replaced && !order.has_open_chargeback(at);
+    line.progress.dispute.is_none() || (is_complaint && is_total_free)
 }
 
 pub(crate) fn move_base_fee(order: &mut Order, from: LineIndex, to: LineIndex) {

@@ -48,17 +48,23 @@ impl Order {
         !self.lines[line].is_payable() && self.address_of(line).is_some()
     }
 
-    /// The part of its parcel's base fee that a paid line ships without, because the lot with that fee was not paid.
+    /// The part of its parcel's base fee that a paid line ships without, because the sale with that fee has ended.
     #[must_use]
     pub fn unpaid_base_fee(&self, line: LineIndex) -> Money {
         let own = &self.lines[line];
-        let has_fee = |other: &Line| other.has_base_fee && other.undisputed_state() != LineState::Canceled;
+        let has_fee = |other: &Line| other.has_base_fee && !other.undisputed_state().is_ended();
         let is_parted = own.parcel.is_none() || own.undisputed_state() != LineState::Paid;
         let ended = self.parcel_lines(line, |other| other.has_base_fee);
         match is_parted || ended.is_empty() || !self.parcel_lines(line, has_fee).is_empty() {
             true => Money::ZERO,
             false => own.terms.base_fee.excess_over(own.shipping_fee),
         }
+    }
+
+    /// Whether an unshipped lot of a line's parcel has the base fee.
+    pub(crate) fn has_base_fee_in_parcel(&self, line: LineIndex) -> bool {
+        let pays_base_fee = |other: &Line| other.has_base_fee && other.undisputed_state().is_unshipped();
+        !self.parcel_lines(line, pays_base_fee).is_empty()
     }
 
     fn check_open_for_checkout(&self, line: LineIndex) -> Result<()> {
@@ -222,9 +228,8 @@ fn parcel_for(order: &mut Order, lines: &[LineIndex]) -> ParcelIndex {
 /// Sends unpaid lots back to checkout if the lot with their base fee has shipped, ended or moved to another parcel.
 pub(crate) fn reset_parcels_without_base_fee(draft: &mut Draft<'_>) {
     let order = &draft.order;
-    let pays_base_fee = |line: &Line| line.has_base_fee && line.undisputed_state().is_unshipped();
     let mut stranded = order.lines_where(|line| line.is_payable() && line.state() == LineState::AwaitingPayment);
-    stranded.retain(|at| order.parcel_lines(*at, pays_base_fee).is_empty());
+    stranded.retain(|at| !order.has_base_fee_in_parcel(*at));
     if stranded.is_empty() {
         return;
     }

@@ -75,6 +75,17 @@ fn an_open_page_must_be_closed_before_the_sale_ends() {
 }
 
 #[test]
+fn a_lot_with_an_open_page_can_be_quoted_for_another_checkout() {
+    let mut shop = Shop::new(1, PaymentMode::Provider);
+    shop.ok(Buyer, 0, checkout(&[]));
+    let before = shop.order.quote(LineIndex(0), true).unwrap();
+    let source = ChargeSource::PaymentPage;
+    shop.ok(Buyer, 0, Action::Charge { source, amount: None });
+    let closed = shop.order.with_page_closed(LineIndex(0));
+    assert_eq!(closed.quote(LineIndex(0), true), Ok(before));
+}
+
+#[test]
 fn a_seller_cannot_release_their_own_payout() {
     for action in [Action::ConfirmDelivery, Action::Settle] {
         let mut shop = Shop::shipped();

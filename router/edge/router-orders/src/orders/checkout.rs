@@ -62,21 +62,22 @@ pub(crate) async fn quote(
     if view.actor.role != Role::Buyer {
         return Err(Problem::reason(Reason::Auth).with_detail("only the buyer can check out"));
     }
-    let quote = view.order.quote_to(view.line, combine, requested)?;
-    let mut lines = quote.lines.iter().map(|(at, _)| &view.order.lines[*at]);
+    let order = view.order.with_page_closed(view.line);
+    let quote = order.quote_to(view.line, combine, requested)?;
+    let mut lines = quote.lines.iter().map(|(at, _)| &order.lines[*at]);
     let adds_tax = lines.any(|line| line.is_payable() && line.sale_tax().is_some_and(|sale| !sale.is_inclusive));
     let quoted_lot = |(at, shipping_fee): (LineIndex, Money)| OrderLot {
         shipping_fee: shipping_fee.get(),
-        ..render::lot(&view.order.lines[at])
+        ..render::lot(&order.lines[at])
     };
     Ok(axum::Json(Quote {
-        currency: view.order.currency.as_str().into(),
+        currency: order.currency.as_str().into(),
         lots: quote.lines.into_iter().map(quoted_lot).collect(),
         subtotal: quote.subtotal.get(),
         shipping_fee: quote.shipping_fee.get(),
         total: (quote.subtotal + quote.shipping_fee).get(),
         address: quote.address.map(Into::into),
-        by_destination: (!view.order.rate_tables.is_empty()).then_some(true),
+        by_destination: (!order.rate_tables.is_empty()).then_some(true),
         plus_tax: adds_tax.then_some(true),
         address_locked: quote.is_address_locked,
         payment_mode: state.payment_mode(),

@@ -10,9 +10,10 @@
 //! deadline works against the party who is silent. Only a bank or an operator can suspend it.
 
 use super::{
-    cancellation::{end_paid, move_base_fee},
+    cancellation::{end_paid, is_fee_movable, move_base_fee},
     delivery::deliver,
     disputes::{complaints::check_negotiable, dispute, end_dispute},
+    refunds::check_no_chargeback,
 };
 use crate::{
     action::{Actor, EventKind, PaymentMode, ReturnStep, Role},
@@ -34,7 +35,10 @@ impl Order {
             "this lot was sold without a right of withdrawal"
         } else if line.standing_withdrawal().is_some() {
             "the buyer has already withdrawn"
-        } else if !state.is_paid() || (state == LineState::Paid && !self.can_abandon(at, role)) {
+        } else if !state.is_paid() {
+            return Err(wrong_state(line));
+        } else if state == LineState::Paid && !self.can_abandon(at, role) {
+            check_no_chargeback(self, at)?;
             return Err(wrong_state(line));
         } else if role == Role::Operator {
             return Ok(());
@@ -161,7 +165,10 @@ fn withdraw(draft: &mut Draft<'_>, lines: &[LineIndex], is_excused: bool) {
 /// cannot wait for the refund, because the kept lot may be paid out by then. If all are withdrawn, it moves from a lot
 /// that was sent back to one that was not, because that return may lapse.
 fn leave_base_fee(order: &mut Order, line: LineIndex) {
-    let mut held = order.parcel_lines(line, |other| other.state().is_paid() && !other.has_left_escrow());
+    let mut held = order.parcel_lines(line, |other| {
+        other.undisputed_state().is_paid() && !other.has_left_escrow()
+    });
+    held.retain(|at| is_fee_movable(order, *at));
     held.retain(|at| order.transfers_of(*at, TransferKind::Payout, |_| true).is_empty());
     let is_returned = |at: &LineIndex| order.lines[*at].open_return().is_some();
     let from = held.iter().find(|at| is_returned(at) && order.lines[**at].has_base_fee);

@@ -1,5 +1,7 @@
 //! Withdrawals and returns, with parties who lie or stay silent.
 
+mod base_fee;
+
 use super::*;
 use ReturnStage::{Contested, Lapsed, Received, Rejected, Settled};
 use commerce_types::returns::ReturnTerms;
@@ -236,16 +238,13 @@ fn a_buyer_can_dispute_a_direct_refund_that_the_seller_only_claims() {
 }
 
 #[test]
-fn a_withdrawal_that_is_never_sent_does_not_refund_the_base_fee() {
-    for (role, step) in [(Buyer, send_back("2")), (Seller, alone(ReturnStep::Receive))] {
-        let mut shop = delivered(2, Buyer);
-        shop.ok(Buyer, 1, withdraw());
-        shop.ok(Buyer, 0, withdraw());
-        shop.ok(role, 0, step);
-        shop.ok(Seller, 0, alone(ReturnStep::Accept));
-        assert_eq!(shop.transfer(), [(Refund, 10_500, 0)]);
-        shop.ok(Buyer, 1, send_back("3"));
-        shop.ok(Seller, 1, alone(ReturnStep::Accept));
-        assert_eq!(shop.transfer(), [(Refund, 13_000, 0)]);
-    }
+fn a_withdrawal_names_the_chargeback_on_the_charge_that_paid_its_base_fee() {
+    let mut shop = Shop::charged(1, OrderFormat::V3, RETURN_TERMS);
+    shop.add_lot();
+    shop.ok(System, 1, win());
+    shop.finish_charge(1, ChargeOutcome::Paid("second".into()));
+    shop.ok(Buyer, 0, withdraw());
+    shop.observe(&disputed(Chargeback::Open, 13_000));
+    let why = "the buyer's bank must decide the chargeback first";
+    assert_eq!(shop.act(Buyer, 1, withdraw()), Err(Error::WrongState(why.into())));
 }

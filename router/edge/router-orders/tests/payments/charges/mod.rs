@@ -6,6 +6,7 @@ mod receipts;
 
 use super::site::{CardSite, DAY_MS, MINUTE_MS, SITE_URL, clean_report};
 use fake_stripe::{Card, Fault};
+use reqwest::Method;
 use serde_json::json;
 
 const FAILING_CARDS: [(Card, &str); 2] = [
@@ -163,4 +164,34 @@ async fn a_show_goes_on_while_the_processor_hangs() {
     let charged: u64 = site.charges().iter().map(|charge| charge.amount).sum();
     assert_eq!(charged, 4_000 + 4_000 + 1_500);
     assert_eq!(site.reconcile(0).await, clean_report(3, 1));
+}
+
+#[tokio::test]
+async fn a_withdrawal_closes_the_page_of_a_lot_that_relies_on_its_base_fee() {
+    let site = CardSite::established().await;
+    let rules = json!({"withdrawal_days": 7, "traders_only": false, "send_days": 5, "transit_days": 4,
+        "refund_days": 3, "strikes_cancellations": false});
+    site.ok(Method::PUT, "admin/site/returns", &site.operator(), rules)
+        .await;
+    let ann = site.buyer("ann", Card::Declined).await;
+    let show = site.show(&["jar", "cup"]).await;
+    let mut pages = Vec::new();
+    for lot in ["jar", "cup"] {
+        site.post(&format!("{show}/next"), &site.seller, json!({})).await;
+        site.win(lot, &ann).await;
+        site.settle().await;
+        pages.push(site.payment_page(lot, &ann).await);
+        if lot == "jar" {
+            site.stripe.submit_page(&pages[0], Card::Success).unwrap();
+            site.deliver_webhooks().await;
+            site.settle().await;
+        }
+    }
+    assert_eq!(site.get("orders/cup/quote", &ann).await["total"], 1_500);
+
+    site.act("jar", &ann, json!({"action": "withdraw"})).await;
+    assert!(site.stripe.submit_page(&pages[1], Card::Success).is_err());
+    assert_eq!(site.get("orders/cup/quote", &ann).await["total"], 4_000);
+    site.check_books().await;
+    assert_eq!(site.amounts(), [[4_000, 4_000, 0]]);
 }
