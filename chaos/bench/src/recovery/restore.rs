@@ -9,8 +9,8 @@ use crate::{
     resource_usage::{output_and_peak_mib, peak_rss_mib},
     setup::{SETUP_CONCURRENCY, start_cluster_with_variables},
 };
-use anyhow::{Result, ensure};
-use client::{Api, Role, wire::NewAuction};
+use anyhow::{Context as _, Result, ensure};
+use client::{Api, ApiOptions, Role, wire::NewAuction};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
 use harness::{backup_store::BackupStore, process::supervised_command};
 use serde_json::{Value, json};
@@ -32,6 +32,9 @@ pub(crate) struct RestoreOptions {
 
 const PREFIX: &str = "backup";
 const PRICE: u64 = 1_000;
+/// The sales saturate the nodes, which then refuse listings and ask for waits of up to 10 s. The client's default
+/// deadline allows for only two of those.
+const RETRY_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Runs the benchmark and returns its results as JSON.
 pub(crate) async fn restore(options: &RestoreOptions) -> Result<Value> {
@@ -65,7 +68,12 @@ pub(crate) async fn restore(options: &RestoreOptions) -> Result<Value> {
 /// Returns, for each size, a moment at which the backup holds exactly that many auctions.
 async fn sell(options: &RestoreOptions, store: &BackupStore) -> Result<Vec<u64>> {
     let variables = store.node_variables(PREFIX);
-    let (dir, cluster, api) = start_cluster_with_variables(None, options.shards, "", variables).await?;
+    let (dir, cluster, _) = start_cluster_with_variables(None, options.shards, "", variables).await?;
+    let api = Api::new(ApiOptions {
+        nodes: cluster.urls(),
+        patience: RETRY_DEADLINE,
+        ..ApiOptions::default()
+    })?;
     wait_until_backed_up(store, &cluster, PREFIX).await?;
     let sign_in = async |name: String, role| anyhow::Ok(api.with_token(&api.guest(&name, role).await?.token));
     let clients = usize::from(options.clients);
@@ -78,7 +86,9 @@ async fn sell(options: &RestoreOptions, store: &BackupStore) -> Result<Vec<u64>>
     for size in options.auctions.iter().copied() {
         let shares = parties.iter().enumerate().map(async |(n, (seller, buyer))| {
             for number in (sold + n..size).step_by(clients) {
-                sell_one(seller, buyer, &format!("lot-{number}")).await?;
+                let id = format!("lot-{number}");
+                let sale = sell_one(seller, buyer, &id).await;
+                sale.with_context(|| format!("selling {id}"))?;
             }
             anyhow::Ok(())
         });
