@@ -1,6 +1,7 @@
 """Renders results as Markdown. Pure."""
 
 import re
+import textwrap
 from dataclasses import dataclass
 from math import inf
 
@@ -158,7 +159,8 @@ GROWTH_ROWS = {
         Row("Extra memory of an archive rebuild, larger site", "{rebuild_extra_mib_large} MiB", at_most=100),
         Row("Archive per sale", "{archive_bytes_per_sale} bytes", at_most=3_000),
         Row("Disk and memory per order", "{disk_bytes_per_order} and {memory_bytes_per_order} bytes"),
-        Row("Disk and memory per account", "{disk_bytes_per_account} and {memory_bytes_per_account} bytes"),
+        # The memory of 2,000 accounts is less than the variation between two starts.
+        Row("Disk per account", "{disk_bytes_per_account} bytes"),
     ],
 }
 # Each peer, with the target for its CPU per viewer relative to ours.
@@ -173,7 +175,7 @@ CAVEATS = {
     "g5_broken": "failovers broke G5",
     "rate_limited_percent": "percent were rate-limited",
     "starved_viewers": "viewers were starved",
-    "_failed": "runs of a peer failed",
+    "_failed": "of a peer's runs failed",
 }
 
 
@@ -205,8 +207,13 @@ def targets_table(rows: dict[str, list[Row]], results: Results) -> str:
 def growth_table(results: Results) -> str:
     text = targets_table(GROWTH_ROWS, results)
     if (reads := results.get("growth-reads")) and (names := reads.figures["over_target"].split()):
-        text += "\n\nThe CPU time of these **grew more than its target allows**:\n"
-        text += "".join(f"\n- `{name}`" for name in names)
+        reading_more = ", ".join(f"`{name}`" for name in reads.figures["over_target_reading_more"].split())
+        paragraph = (
+            f"**For {len(names)} operations, the CPU time grew more than its target allows.** `over_target` in "
+            "[results.json](../chaos/bench/results.json) lists them. Of those, the following also read more records or "
+            f"rows, or make more leader calls: {reading_more or 'none'}."
+        )
+        text += "\n\n" + textwrap.fill(paragraph, 120, break_long_words=False, break_on_hyphens=False)
     return text
 
 
