@@ -28,7 +28,7 @@ use commerce_types::{
 };
 use futures_util::future::try_join_all;
 use order_model as model;
-use order_model::{Action, ActionName, LineState, PaymentIndex, PaymentMode, PaymentStatus, Request, ReturnStep, Role};
+use order_model::{Action, ActionName, LineState, PaymentMode, PaymentStatus, Request, ReturnStep, Role};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -127,7 +127,8 @@ pub async fn act(
     let mut view = match operation.call(cx).await {
         Err(Error::PaymentPageOpen) => {
             let mut view = read(cx, target, caller).await?;
-            for payment in blocking_charges(&view, &operation.action) {
+            let name = operation.action.name();
+            for payment in view.order.blocking_charges(view.line, view.actor.role, name) {
                 provider::close_page(cx, &mut view.order, payment).await?;
             }
             operation.call(cx).await?
@@ -158,15 +159,6 @@ pub async fn act(
         None if is_payment && view.mode == PaymentMode::Provider => Err(Error::Declined),
         _ => Ok(view),
     }
-}
-
-/// The pending charges that must be closed before an action that has failed with [`Error::PaymentPageOpen`].
-fn blocking_charges(view: &OrderView, action: &Action) -> Vec<PaymentIndex> {
-    if action.name() == ActionName::Withdraw {
-        return view.order.parcel_pages(view.line);
-    }
-    let is_closable = |at: &PaymentIndex| view.actor.role == Role::Operator || view.order.payments[*at].is_on_page();
-    Vec::from_iter(view.order.lines[view.line].payment().filter(is_closable))
 }
 
 /// With a card processor, a payment is a charge of the saved card or a payment page. The first order API cannot return

@@ -1,18 +1,20 @@
 //! The model's entry points.
 
 use crate::{
-    action::{Action, ActionName, Actor, EventKind, PaymentMode, Role},
+    action::{Action, ActionName, Actor, EventKind, PaymentMode},
     draft::Draft,
     rules::{
-        activity, cancellation, cards, checkout, deadlines, delivery,
+        activity, cancellation,
+        cards::{self, blocking},
+        checkout, deadlines, delivery,
         disputes::{self, complaints},
         payment, privacy, refunds, restores, returns, tax, transfers,
     },
-    state::{Line, LineIndex, MAX_LINES, Money, Order, OrderFormat, PaymentIndex},
+    state::{Line, LineIndex, MAX_LINES, Money, Order, OrderFormat},
     transition::{self, Transition},
 };
 use commerce_types::{
-    cards::{ChargeSource, DeclineReason},
+    cards::ChargeSource,
     error::{Error, Result},
 };
 use strum::VariantArray;
@@ -94,7 +96,7 @@ pub fn apply(order: &Order, request: &Request) -> Result<Transition> {
         if request.id.as_ref().is_some_and(|id| order.requests.contains(id)) {
             return Ok(());
         }
-        if needs_charge_closed(draft, *line, action) || needs_parcel_pages_closed(draft, *line, action) {
+        if is_blocked_by_charge(draft, *line, action) {
             return Err(Error::PaymentPageOpen);
         }
         dispatch(draft, *line, action)
@@ -107,43 +109,37 @@ pub fn apply(order: &Order, request: &Request) -> Result<Transition> {
     Ok(changed)
 }
 
-/// The pending charge of a line that a request closes if it must: a payment page, or for an operator any charge.
-fn closable_charge(draft: &Draft<'_>, line: LineIndex) -> Option<PaymentIndex> {
-    draft.order.lines[line].payment().filter(|at| {
-        let payment = &draft.order.payments[*at];
-        payment.is_on_page() || (draft.actor.role == Role::Operator && payment.charge().is_some())
-    })
-}
-
-/// Whether an action would succeed, were it not for such a charge.
-fn needs_charge_closed(draft: &Draft<'_>, line: LineIndex, action: &Action) -> bool {
-    let replaces_charge = match action {
-        Action::Charge { source, .. } => *source != ChargeSource::PaymentPage,
+/// Whether an action must wait until its [`Order::blocking_charges`] are closed.
+fn is_blocked_by_charge(draft: &Draft<'_>, line: LineIndex, action: &Action) -> bool {
+    let order = &draft.order;
+    if order.blocking_charges(line, draft.actor.role, action.name()).is_empty() {
+        return false;
+    }
+    match action {
+        Action::Charge { source, .. } => {
+            *source != ChargeSource::PaymentPage && succeeds_once_closed(draft, line, action)
+        }
         Action::Checkout { .. }
         | Action::MarkPaid { .. }
         | Action::Cancel
         | Action::Abandon
         | Action::Decline
-        | Action::EndOverdue => true,
-        _ => false,
-    };
-    let charge = closable_charge(draft, line).filter(|_| replaces_charge);
-    charge.is_some_and(|charge| {
-        let mut closed = draft.clone();
-        cards::fail(&mut closed, charge, DeclineReason::Abandoned);
-        dispatch(&mut closed, line, action).is_ok()
-    })
+        | Action::EndOverdue => succeeds_once_closed(draft, line, action),
+        // The open page of another lot leaves out the base fee.
+        _ => action.name() == ActionName::Withdraw && refunds_base_fee(draft, line, action),
+    }
 }
 
-/// Whether a withdrawal would refund the base fee that the open page of another lot leaves out.
-fn needs_parcel_pages_closed(draft: &Draft<'_>, line: LineIndex, action: &Action) -> bool {
-    let order = &draft.order;
-    if action.name() != ActionName::Withdraw || order.parcel_pages(line).is_empty() {
-        return false;
-    }
-    let mut withdrawn = draft.clone();
-    let is_accepted = dispatch(&mut withdrawn, line, action).is_ok();
-    is_accepted && order.has_base_fee_in_parcel(line) && !withdrawn.order.has_base_fee_in_parcel(line)
+fn succeeds_once_closed(draft: &Draft<'_>, line: LineIndex, action: &Action) -> bool {
+    let mut closed = draft.clone();
+    blocking::assume_closed(&mut closed, line, draft.actor.role);
+    dispatch(&mut closed, line, action).is_ok()
+}
+
+fn refunds_base_fee(draft: &Draft<'_>, line: LineIndex, action: &Action) -> bool {
+    let mut after = draft.clone();
+    let is_accepted = dispatch(&mut after, line, action).is_ok();
+    is_accepted && draft.order.has_base_fee_in_parcel(line) && !after.order.has_base_fee_in_parcel(line)
 }
 
 fn dispatch(draft: &mut Draft<'_>, line: LineIndex, action: &Action) -> Result<()> {
@@ -262,11 +258,8 @@ pub fn available_actions(
 ) -> Vec<ActionName> {
     let mut current = Draft::new(order.clone(), actor, mode, now_ms);
     transition::upgrade(order, &mut current, format);
+    blocking::assume_closed(&mut current, line, actor.role);
     current.events.clear();
-    if let Some(charge) = closable_charge(&current, line) {
-        cards::fail(&mut current, charge, DeclineReason::Abandoned);
-        current.events.clear();
-    }
     let changes_order = |action: &Action| {
         let mut draft = current.clone();
         let is_accepted = dispatch(&mut draft, line, action).is_ok();

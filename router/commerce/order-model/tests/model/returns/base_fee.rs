@@ -64,7 +64,8 @@ fn a_page_without_the_base_fee_must_be_closed_before_that_fee_is_refunded() {
     let mut shop = paying_for_a_second_lot(ChargeSource::PaymentPage);
     assert!(shop.actions(Buyer).contains(&ActionName::Withdraw));
     assert_eq!(shop.act(Buyer, 0, withdraw()), Err(Error::PaymentPageOpen));
-    assert_eq!(shop.order.parcel_pages(LineIndex(0)), [PaymentIndex(1)]);
+    let blocking = shop.order.blocking_charges(LineIndex(0), Buyer, ActionName::Withdraw);
+    assert_eq!(blocking, [PaymentIndex(1)]);
 
     let mut paid = shop.clone();
     paid.finish_charge(1, ChargeOutcome::Paid("second".into()));

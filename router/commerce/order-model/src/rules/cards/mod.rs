@@ -1,12 +1,14 @@
 //! Payments through a card processor: the charge at the close, and payment pages.
 
+pub(crate) mod blocking;
+
 use super::{checkout, payment};
 use crate::{
-    action::{Actor, EventKind, PaymentMode},
+    action::{EventKind, PaymentMode},
     draft::Draft,
     state::{
-        Attempt, Charge, Deadline, EarlierCharge, LimitHold, LineIndex, LineState, MAX_LINES, Order, Party,
-        PaymentIndex, PaymentState,
+        Attempt, Charge, Deadline, EarlierCharge, LimitHold, LineIndex, LineState, MAX_LINES, Party, PaymentIndex,
+        PaymentState,
     },
 };
 use auction::AuctionId;
@@ -16,7 +18,6 @@ use commerce_types::{
     error::Result,
     shipping::Destination,
 };
-use std::borrow::Cow;
 
 /// Failed payments after which an order's further wins wait for the buyer. Banks penalize repeated attempts.
 const MAX_AUTOMATIC_FAILURES: usize = 10;
@@ -24,30 +25,6 @@ const MAX_AUTOMATIC_FAILURES: usize = 10;
 const MAX_WITHHELD_PAYMENTS: usize = 2 * MAX_LINES;
 /// A charge that the processor has not acted on for this long has met a fault that is not the buyer's.
 pub(super) const STALLED_AFTER_MS: u64 = 60_000;
-
-impl Order {
-    /// The open payment pages of a line's parcel.
-    #[must_use]
-    pub fn parcel_pages(&self, line: LineIndex) -> Vec<PaymentIndex> {
-        let lines = self.parcel_lines(line, |_| true);
-        let mut pages = self.pending_authorizations();
-        pages.retain(|page| self.payments[*page].is_on_page());
-        pages.retain(|page| lines.iter().any(|at| self.lines[*at].payment() == Some(*page)));
-        pages
-    }
-
-    /// The order that a line's checkout starts from, because a checkout first closes the line's payment page.
-    #[must_use]
-    pub fn with_page_closed(&self, line: LineIndex) -> Cow<'_, Order> {
-        let Some(page) = self.lines[line].payment().filter(|at| self.payments[*at].is_on_page()) else {
-            return Cow::Borrowed(self);
-        };
-        let actor = Actor::system();
-        let mut draft = Draft::new(self.clone(), &actor, PaymentMode::Provider, 0);
-        fail(&mut draft, page, DeclineReason::Abandoned);
-        Cow::Owned(draft.order)
-    }
-}
 
 pub(crate) fn begin(draft: &mut Draft<'_>, line: LineIndex, source: &ChargeSource, amount: Option<u64>) -> Result<()> {
     payment::check_mode_and_checkout(draft, line, PaymentMode::Provider)?;
