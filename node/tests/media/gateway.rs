@@ -113,6 +113,8 @@ async fn the_demo_prints_working_settings_for_obs_although_the_rtmp_port_is_busy
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
     command.args(["demo", "--no-bots", "--plain", "--dir"]).arg(dir.path());
+    // The suites set this to a program that only the `video` stage installs.
+    command.env_remove("WHIP_FFMPEG");
     let mut demo = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
     let mut lines = BufReader::new(demo.stdout.take().unwrap()).lines();
     let mut values = Vec::new();
