@@ -242,6 +242,38 @@ async fn the_first_api_refuses_a_claimed_guest() {
 }
 
 #[tokio::test]
+async fn an_edge_that_has_not_seen_the_upgrade_asks_for_a_retry() {
+    let shop = Shop::at_version(5).await;
+    let (fake, ann) = (&shop.edge.fake, &shop.edge.member("ann"));
+    for lot in ["untouched", "checked-out", "migrated"] {
+        shop.sell(lot, ann).await;
+    }
+    shop.check_out("checked-out", ann).await;
+    shop.check_out("migrated", ann).await;
+    fake.upgrade();
+    shop.get("orders/migrated", ann).await;
+    let checkout = json!({"address": address()});
+    let report = json!({"action": "report_payment"});
+    let requests = [
+        (Method::PUT, "orders/untouched/checkout", checkout),
+        (Method::POST, "orders/checked-out/actions", report.clone()),
+        (Method::POST, "orders/migrated/actions", report),
+    ];
+
+    // The shards have their markers, but the edge's cluster map is older.
+    fake.set_version(5);
+    for (method, path, body) in requests.clone() {
+        let (status, problem) = shop.send(method, path, ann, body).await;
+        assert_eq!(status, 503, "{path}: {problem}");
+    }
+
+    fake.set_version(8);
+    for (method, path, body) in requests {
+        shop.ok(method, path, ann, body).await;
+    }
+}
+
+#[tokio::test]
 async fn orders_keep_their_state_across_the_upgrade() {
     let shop = Shop::at_version(5).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));

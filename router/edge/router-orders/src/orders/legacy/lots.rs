@@ -8,8 +8,9 @@ use crate::orders::{
     render::non_empty,
 };
 use auction::{AuctionId, Id, Reason, Rights};
-use commerce::orders::{
-    close::closed_ms, guests::party_ids, migration::Fulfillment, model::LineState, terms::SellerSettings,
+use commerce::{
+    context::upgrade_pending,
+    orders::{close::closed_ms, guests::party_ids, migration::Fulfillment, model::LineState, terms::SellerSettings},
 };
 use futures_util::future::try_join_all;
 use marketplace::order::Order;
@@ -56,7 +57,12 @@ impl OrdersState {
     pub async fn lot(&self, auction: &AuctionId) -> Result<Lot, Problem> {
         let order = self.legacy.execute(auction, None).await?;
         let view = self.routes.find(auction, Freshness::AtLeast(1)).await?;
-        Lot::load(&self.records, auction, &view.definition.title, order).await
+        let lot = Lot::load(&self.records, auction, &view.definition.title, order).await?;
+        // The migration has removed the address, and the order may have moved on since.
+        if lot.fulfillment.is_migrated {
+            return Err(upgrade_pending().into());
+        }
+        Ok(lot)
     }
 
     /// Reads a lot and those combined with it, without authorization.
@@ -87,15 +93,24 @@ impl OrdersState {
         if self.records.commit(seller, writes).await? {
             return Ok(());
         }
-        // A retried commit fails its own version check, and so does a double click.
+        let mut is_saved = true;
+        let mut has_changed = false;
         for lot in lots {
-            let name = lot.record_name();
-            let stored = self.records.get::<Fulfillment>(seller, &name).await?;
-            if stored.is_none_or(|stored| without_times(&stored.value) != without_times(&lot.fulfillment)) {
-                return Err(Problem::reason(Reason::Stale).with_detail("the order has changed; read it again"));
-            }
+            let stored = self.records.get::<Fulfillment>(seller, &lot.record_name()).await?;
+            has_changed |= stored.as_ref().map_or(lot.version != 0, |stored| {
+                stored.version != lot.version && !stored.value.is_migrated
+            });
+            // A retried commit fails its own version check, and so does a double click.
+            is_saved &= stored.is_some_and(|stored| without_times(&stored.value) == without_times(&lot.fulfillment));
         }
-        Ok(())
+        if is_saved {
+            return Ok(());
+        }
+        if has_changed {
+            return Err(Problem::reason(Reason::Stale).with_detail("the order has changed; read it again"));
+        }
+        // Without a competing write, the shard has refused the commit because of its outbox marker.
+        Err(upgrade_pending().into())
     }
 
     pub(super) async fn legacy_details(&self, lot: &Lot, role: OrderRole, created_ms: u64) -> OrderDetails {
