@@ -30,13 +30,14 @@ use admission::{Busy, KeyedGates, work};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::{Error, Result};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, FutureExt};
 use group_commit::{PartitionState, Turn};
 use keyed::KeyedValues;
 use marketplace::{outbox::OUTBOX_VERSION, record::CROSS_PARTITION_VERSION};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 use site::SiteCopy;
+use std::panic::{AssertUnwindSafe, resume_unwind};
 use tokio::sync::{Mutex, OnceCell, RwLock};
 
 /// The writes that one node's clients may have in flight to one partition. The leader runs them one at a time, so the
@@ -258,13 +259,16 @@ impl Context {
             };
             let overlay = turn.as_ref().and_then(Turn::overlay);
             let mut tx = Transaction::begin(self, partition, overlay).await?;
-            let result = operation.apply(&mut tx).await;
-            if result.as_ref().is_err_and(Error::is_transient) {
-                return result;
-            }
+            // The reads are not a snapshot, so a competing commit can break an invariant between two of them. A panic
+            // therefore counts, like a refusal, only if the reads were current.
+            let outcome = match AssertUnwindSafe(operation.apply(&mut tx)).catch_unwind().await {
+                Ok(Err(error)) if error.is_transient() => return Err(error),
+                outcome => outcome,
+            };
+            let has_succeeded = matches!(outcome, Ok(Ok(_)));
             // A deletion can cause a conflict, so a repeat takes none.
-            let deletions = (attempt == 0 && result.is_ok()).then(|| tx.delete_finished_jobs());
-            let prepared = tx.prepare(result.is_ok())?;
+            let deletions = (attempt == 0 && has_succeeded).then(|| tx.delete_finished_jobs());
+            let prepared = tx.prepare(has_succeeded)?;
             let is_current = match turn {
                 Some(turn) => turn.commit(prepared).await?,
                 None => prepared.send(self, partition).await?,
@@ -273,6 +277,7 @@ impl Context {
                 for deletion in deletions.into_iter().flatten() {
                     let _ = deletion.committed.send(());
                 }
+                let result = outcome.unwrap_or_else(|panic| resume_unwind(panic));
                 return result.inspect_err(|error| report_unbalanced(O::NAME, error));
             }
             back_off(&*self.ports.cluster, attempt).await;

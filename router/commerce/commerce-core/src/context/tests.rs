@@ -205,3 +205,53 @@ async fn a_repeat_that_saw_an_uncommitted_write_fails_with_it() {
     let results = join_all([node.call(&operation), node.call(&operation)]).await;
     assert_eq!(results, [Err(Error::Timeout), Err(Error::Timeout)]);
 }
+
+/// Adds a name to two guestbooks, and panics if they differ before that.
+#[derive(Serialize, Deserialize)]
+struct SignBoth {
+    partition: Id,
+    /// The pause between the two reads.
+    pause_ms: u64,
+}
+
+#[async_trait]
+impl Operation for SignBoth {
+    const NAME: &'static str = "test.sign_both";
+    type Output = usize;
+
+    fn partition(&self) -> &Id {
+        &self.partition
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<usize> {
+        let mut book = tx.get::<Guestbook<1>>("").await?.unwrap_or_default();
+        tokio::time::sleep(std::time::Duration::from_millis(self.pause_ms)).await;
+        let copy = tx.get::<Guestbook<1>>("copy").await?.unwrap_or_default();
+        assert_eq!(book.names, copy.names, "the copy differs");
+        book.names.push(1);
+        tx.put("", &book).await?;
+        tx.put("copy", &book).await?;
+        Ok(book.names.len())
+    }
+}
+
+fn sign_both(pause_ms: u64) -> SignBoth {
+    let partition = fixed_id("ann");
+    SignBoth { partition, pause_ms }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operation_that_panics_on_reads_from_two_states_runs_again() {
+    let cluster = MemoryCluster::at_version(6);
+    let nodes = [cluster.context(), cluster.context()];
+    let (slow, fast) = (sign_both(100), sign_both(10));
+    assert_eq!(tokio::join!(nodes[0].call(&slow), nodes[1].call(&fast)), (Ok(2), Ok(1)));
+}
+
+#[tokio::test(start_paused = true)]
+#[should_panic(expected = "the copy differs")]
+async fn a_panic_on_current_reads_reaches_the_caller() {
+    let node = MemoryCluster::at_version(6).context();
+    node.call(&sign(1)).await.unwrap();
+    let _ = node.call(&sign_both(0)).await;
+}
