@@ -82,6 +82,20 @@ pub async fn apply_as_system(tx: &mut Transaction<'_>, at: LineRef, action: Acti
     save(tx, transition).await
 }
 
+/// Raises the format of these orders. That posts their earlier losses, so their money moves only after the last one.
+pub async fn upgrade_orders(tx: &mut Transaction<'_>, ids: &[u64]) -> Result<()> {
+    let mut upgraded = Vec::new();
+    for id in ids {
+        let order = load(tx, *id).await?;
+        let transition = model::apply(&order, &system_request(tx, LineIndex(0), Action::Upgrade))?;
+        upgraded.push(write_checked(tx, transition).await?);
+    }
+    for order in upgraded {
+        advance_money(tx, order).await?;
+    }
+    Ok(())
+}
+
 fn system_request(tx: &Transaction<'_>, line: LineIndex, action: Action) -> Request {
     request(tx, Actor::system(), line, action)
 }
@@ -138,7 +152,13 @@ async fn fund_refunds(tx: &mut Transaction<'_>, mut order: Order) -> Result<Orde
 }
 
 /// Buffers all of a transition, and returns the new order.
-pub async fn save(tx: &mut Transaction<'_>, mut transition: Transition) -> Result<Order> {
+pub async fn save(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order> {
+    let order = write_checked(tx, transition).await?;
+    advance_money(tx, order).await
+}
+
+/// Buffers a transition, subject to the restores, limits and exclusions that the model cannot see.
+async fn write_checked(tx: &mut Transaction<'_>, mut transition: Transition) -> Result<Order> {
     check_scanned(tx, &transition).await?;
     funding::check_grant(tx, &mut transition).await?;
     exclusions::excuse(tx.context(), &mut transition);
@@ -159,7 +179,7 @@ pub async fn save(tx: &mut Transaction<'_>, mut transition: Transition) -> Resul
             order = write(tx, model::apply(&order, &hold)?).await?;
         }
     }
-    advance_money(tx, order).await
+    Ok(order)
 }
 
 /// Withdraws a charge that starts after its parcel's country was excluded, such as one that waited for a payout account.

@@ -2,13 +2,7 @@
 //!
 //! Any change of an order does the same, so this only completes the books. Each shard's leader walks its sellers.
 
-use crate::{
-    balances,
-    guests::RescanClaims,
-    provider,
-    records::{LineRef, sortable},
-    store,
-};
+use crate::{balances, guests::RescanClaims, provider, records::sortable, store};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
@@ -22,7 +16,7 @@ use marketplace::{
     outbox::{shard_of_partition, shard_partition},
     record::{KeyScan, KeySource, ScanKey},
 };
-use order_model::{Action, Order, ledger::Balances};
+use order_model::{Order, ledger::Balances};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 
@@ -170,11 +164,10 @@ impl Operation for UpgradeOrders {
         let orders = tx.list::<Order>(page).await?;
         // The accounts of the other orders stay the same.
         let has_hold = |order: &Order| order.payments.iter().any(|payment| payment.hold().is_some());
-        for order in orders.iter().map(|stored| &stored.value) {
-            if order.is_v1() && has_hold(order) {
-                store::apply_as_system(tx, LineRef::first_of(order.id), Action::Upgrade).await?;
-            }
-        }
+        let listed = orders.iter().map(|stored| &stored.value);
+        let outdated = listed.filter(|order| order.is_v1() && has_hold(order));
+        let ids = Vec::from_iter(outdated.map(|order| order.id));
+        store::upgrade_orders(tx, &ids).await?;
         Ok(orders.get(ORDERS_PER_COMMIT - 1).map(|stored| stored.value.id))
     }
 }

@@ -20,8 +20,9 @@ const MAX_REASON_CHARS: usize = 300;
 
 /// Requests the payouts that are due, less the seller's debt.
 pub(crate) fn release_payouts(draft: &mut Draft<'_>, destination: &str, mut debt: Money) {
-    if draft.order.is_v1() {
-        debt = Money::ZERO;
+    // The first format cannot repay a debt. Debts begin at cluster version 7, so this node is about to learn of it.
+    if draft.order.is_v1() && !debt.is_zero() {
+        return;
     }
     let is_due = |line: &Line| line.payout.due_ms().is_some_and(|due_ms| due_ms <= draft.now_ms);
     for line in draft.order.lines_where(is_due) {

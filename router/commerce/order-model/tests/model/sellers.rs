@@ -117,3 +117,15 @@ fn the_minimum_commission_and_the_processing_fee_come_out_of_the_payout() {
         "a refund does not return the processing fee"
     );
 }
+
+#[test]
+fn a_node_that_has_not_seen_the_upgrade_pays_no_seller_who_is_in_debt() {
+    let mut shop = Shop::charged(1, OrderFormat::V1, TERMS);
+    shop.ok(Seller, 0, ship("1", None));
+    shop.ok(Buyer, 0, Action::ConfirmDelivery);
+    shop.ok(System, 0, release_with_debt(5_000));
+    assert_eq!(shop.order.ready_transfers(), []);
+    shop.format = OrderFormat::V2;
+    assert_eq!(shop.ok(System, 0, release_with_debt(5_000)), [EventKind::DebtRepaid]);
+    assert_eq!(shop.transfer(), [(Payout, 8_000, 1_000)]);
+}
