@@ -226,9 +226,10 @@ pub(crate) async fn request(world: Arc<World>, call: Call) {
             Intent::Offer(_) => None,
         },
         attempted_at: 0,
+        is_repeated: false,
         response: None,
     });
-    for _ in 0..ATTEMPTS {
+    for attempt in 0..ATTEMPTS {
         let node = world.any_node();
         {
             let mut state = world.state();
@@ -237,6 +238,7 @@ pub(crate) async fn request(world: Arc<World>, call: Call) {
                 return;
             }
             state.requests[index].attempted_at = state.log.len();
+            state.requests[index].is_repeated |= attempt > 0;
         }
         let send = |commerce| call.clone().send(commerce, format!("key-{index}"));
         let task = world.spawn_on(node, Some(index), send);

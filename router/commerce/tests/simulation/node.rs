@@ -192,6 +192,9 @@ impl Cluster for Node {
             return Ok(None);
         }
         if self.world.fault("repeated operation", 15) {
+            if let Some(index) = client {
+                self.world.state().requests[index].is_repeated = true;
+            }
             let request = request.clone();
             self.deliver_late(move |world| drop(serve(world, shard, client, request)));
         }

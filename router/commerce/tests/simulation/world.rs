@@ -197,6 +197,8 @@ pub(crate) struct Request {
     pub(crate) action: Option<model::Action>,
     /// The position at which the latest attempt began.
     pub(crate) attempted_at: usize,
+    /// The client or the network has sent it more than once, so it may take effect although it was refused.
+    pub(crate) is_repeated: bool,
     /// `None` if the client gave up.
     pub(crate) response: Option<commerce::Result<OrderView>>,
 }

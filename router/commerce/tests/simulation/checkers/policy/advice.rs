@@ -17,7 +17,7 @@ fn actions<'a>(state: &'a State, charge: &'a Intent) -> impl Iterator<Item = &'a
     let requests = state
         .requests
         .iter()
-        .filter(|request| !matches!(request.response, Some(Err(_))));
+        .filter(|request| request.is_repeated || !matches!(request.response, Some(Err(_))));
     let own = requests.filter(move |request| charge.lots.iter().any(|lot| lot.auction == request.lot));
     own.filter_map(|request| request.action.as_ref())
 }
