@@ -226,6 +226,8 @@ fn parcel_for(order: &mut Order, lines: &[LineIndex]) -> ParcelIndex {
 }
 
 /// Sends unpaid lots back to checkout if the lot with their base fee has shipped, ended or moved to another parcel.
+///
+/// That ends the wait for an automatic charge, so the buyer is excused unless they have caused it.
 pub(crate) fn reset_parcels_without_base_fee(draft: &mut Draft<'_>) {
     let order = &draft.order;
     let mut stranded = order.lines_where(|line| line.is_payable() && line.state() == LineState::AwaitingPayment);
@@ -235,11 +237,17 @@ pub(crate) fn reset_parcels_without_base_fee(draft: &mut Draft<'_>) {
     }
     for at in &stranded {
         let line = &mut draft.order.lines[*at];
+        line.is_excused |= awaits_automatic_charge(line) && draft.actor.role != Role::Buyer;
         line.progress.stage = Stage::AwaitingCheckout;
         line.parcel = None;
         line.shipping_fee = Money::ZERO;
     }
     draft.record(EventKind::CheckoutReset, &stranded);
+}
+
+fn awaits_automatic_charge(line: &Line) -> bool {
+    let is_held = line.limit_hold.is_some_and(|hold| hold.is_automatic);
+    line.tax.charges_when_quoted || line.awaits_payout_account || is_held
 }
 
 pub(crate) fn correct_address(draft: &mut Draft<'_>, line: LineIndex, address: &Address) -> Result<()> {
