@@ -49,7 +49,7 @@ fn with_config(config: Config, script: impl AsyncFnOnce(&World)) {
     });
 }
 
-async fn sell(world: &World, lot: &str) -> Id {
+pub(super) async fn sell(world: &World, lot: &str) -> Id {
     world.open_lot(&id(lot), &id(SELLER), &[id(BUYER)], 5_000);
     world.close_lots().await;
     sleep_ms(10_000).await;

@@ -16,6 +16,7 @@ use commerce::{
     ports::cards::Chargeback,
 };
 use commerce_types::BALANCES_VERSION;
+use marketplace::account::AccountOp;
 
 const CARDLESS_BUYER: &str = "m-cat";
 /// Each lot is named after what has happened to it. Its state is the one before and after the upgrade.
@@ -170,4 +171,33 @@ fn dishonest_sales_of_version_6_migrate_under_faults() {
         &Vec::from_iter(seeds.map(|seed| run_with(config(seed), upgrade))),
         |_| true,
     );
+}
+
+#[test]
+fn the_migration_posts_a_later_orders_loss_before_it_requests_a_payout() {
+    let config = Config {
+        version: BALANCES_VERSION - 1,
+        payout_delay_ms: 60_000,
+        ..scripts::config()
+    };
+    simulate(config, async |world| {
+        world.register_seller(&id(SELLER)).await;
+        world.onboard(SELLER);
+        world.save_wallet(&id(BUYER), "good");
+        let due = scripts::sell(world, "due").await;
+        advance(world, scripts::sell(world, "lost-after-refund").await.as_str()).await;
+        // The payout's job finds a ban, and does not run again before the upgrade.
+        let set_ban = |reason| world.account(&id(SELLER), AccountOp::Ban { reason }).unwrap();
+        set_ban(Some("fraud".into()));
+        deliver(world, &due).await;
+        sleep_ms(120_000).await;
+        set_ban(None);
+        sleep_ms(3_000).await;
+        assert!(!line(world, &due).is_paid_out());
+
+        (0..NODES).for_each(|node| world.state().nodes[node].version = BALANCES_VERSION);
+        sleep_ms(600_000).await;
+        assert!(line(world, &due).is_paid_out());
+        assert_eq!(world.state().processor.accounts[&id(SELLER)].balance, 0);
+    });
 }

@@ -3,12 +3,16 @@
 use super::{config, scenarios::Scenario, wind_down};
 use crate::{
     cards::tax::{UNKNOWN_BUYER, rates},
-    checkers::violations,
+    checkers::{decode, violations},
+    clients::ship,
     money::{
-        BYSTANDER, FAULTS_MS, LEAD_MS, assert_no_failures, lose_recent_history, plan_sales, set_up, survives_restore,
+        BYSTANDER, FAULTS_MS, LEAD_MS, assert_no_failures, lose_recent_history, plan_sales, scripts, set_up,
+        survives_restore,
     },
+    restores::{HOUR_MS, act, line, strikes},
+    scripts::{BUYER, SELLER},
     workload::Plan,
-    world::{World, id, simulate, sleep_ms},
+    world::{Config, World, id, simulate, sleep_ms},
 };
 use commerce::{
     Commerce,
@@ -16,10 +20,15 @@ use commerce::{
         BusinessDetails,
         invoices::{Invoice, IssueInvoices},
     },
+    inbox::{ActivityKind, InboxEntry},
+    orders::model::LineState,
     records::Page,
     site::{self, SiteEdit},
 };
-use commerce_types::tax::{CommissionTax, TaxEntryKind, TaxSettings, TaxSource};
+use commerce_types::{
+    EARNINGS_VERSION,
+    tax::{CommissionTax, TaxEntryKind, TaxSettings, TaxSource},
+};
 use std::sync::Arc;
 
 /// Odd seeds have inclusive prices.
@@ -165,4 +174,38 @@ fn a_late_win_undoes_its_tax_reversal_and_the_checker_notices_otherwise() {
         found.iter().any(|(_, message)| message.contains("the tax service has")),
         "{found:?}"
     );
+}
+
+#[test]
+fn a_buyer_is_asked_to_pay_and_gets_no_strike_if_their_parcel_ships_during_a_quote() {
+    let config = Config {
+        has_policy: true,
+        version: EARNINGS_VERSION,
+        ..scripts::config()
+    };
+    simulate(config, async |world| {
+        enable(world).await;
+        world.register_seller(&id(SELLER)).await;
+        world.onboard(SELLER);
+        world.register(&id(BUYER));
+        world.save_wallet(&id(BUYER), "good");
+        world.create_show("show", &[id("paid"), id("unquoted")]);
+        let paid = scripts::sell(world, "paid").await;
+        world.state().processor.tax.is_down = true;
+        let unquoted = scripts::sell(world, "unquoted").await;
+        let shipped_ms = world.now_ms();
+        act(world, SELLER, &paid, ship(1, None)).await.unwrap();
+        world.state().processor.tax.is_down = false;
+        sleep_ms(600_000).await;
+
+        assert_eq!(line(world, &unquoted).state(), LineState::AwaitingCheckout);
+        let entries = Vec::from_iter(world.state().of_kind("inbox_entry").map(decode::<InboxEntry>));
+        let mut new = entries.iter().filter(|entry| entry.activity.at_ms >= shipped_ms);
+        assert!(new.any(|entry| entry.activity.kind == ActivityKind::PaymentDue));
+        sleep_ms(2 * HOUR_MS).await;
+        assert_eq!(
+            (line(world, &unquoted).state(), strikes(world)),
+            (LineState::Canceled, 0)
+        );
+    });
 }
