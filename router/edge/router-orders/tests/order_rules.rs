@@ -250,6 +250,7 @@ async fn an_edge_that_has_not_seen_the_upgrade_asks_for_a_retry() {
     }
     shop.check_out("checked-out", ann).await;
     shop.check_out("migrated", ann).await;
+    shop.archive_sale("migrated", "Moon jar", ann, 1).await;
     fake.upgrade();
     shop.get("orders/migrated", ann).await;
     let checkout = json!({"address": address()});
@@ -258,6 +259,7 @@ async fn an_edge_that_has_not_seen_the_upgrade_asks_for_a_retry() {
         (Method::PUT, "orders/untouched/checkout", checkout),
         (Method::POST, "orders/checked-out/actions", report.clone()),
         (Method::POST, "orders/migrated/actions", report),
+        (Method::GET, "me/purchases", json!({})),
     ];
 
     // The shards have their markers, but the edge's cluster map is older.

@@ -2,7 +2,10 @@
 //! buys and whether the money is held, and the [`Fulfillment`] record in the seller's partition.
 
 use auction::{AuctionId, Money};
-use commerce::orders::{migration::Fulfillment, model::LineState, order_number};
+use commerce::{
+    context::upgrade_pending,
+    orders::{migration::Fulfillment, model::LineState, order_number},
+};
 use marketplace::order::Order;
 use router_core::{http::problem::Problem, record_store::RecordStore};
 use std::sync::Arc;
@@ -39,6 +42,14 @@ impl Lot {
             (lot.fulfillment, lot.version) = (stored.value, stored.version);
         }
         Ok(lot)
+    }
+
+    /// Asks for a retry if the lot has been migrated. That removed its address, and the order may have changed since.
+    pub fn check_not_migrated(&self) -> Result<(), Problem> {
+        match self.fulfillment.is_migrated {
+            true => Err(upgrade_pending().into()),
+            false => Ok(()),
+        }
     }
 
     /// Each offer has its own record, so a second-chance buyer never sees the previous buyer's address.

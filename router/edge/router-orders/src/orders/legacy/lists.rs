@@ -116,6 +116,7 @@ impl OrdersState {
             return Ok(None);
         };
         let lot = Lot::load(&self.records, &auction, &sale.title, order).await?;
+        lot.check_not_migrated()?;
         Ok(Some(self.legacy_details(&lot, filter.role, at_ms).await))
     }
 

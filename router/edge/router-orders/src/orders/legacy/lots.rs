@@ -58,10 +58,7 @@ impl OrdersState {
         let order = self.legacy.execute(auction, None).await?;
         let view = self.routes.find(auction, Freshness::AtLeast(1)).await?;
         let lot = Lot::load(&self.records, auction, &view.definition.title, order).await?;
-        // The migration has removed the address, and the order may have moved on since.
-        if lot.fulfillment.is_migrated {
-            return Err(upgrade_pending().into());
-        }
+        lot.check_not_migrated()?;
         Ok(lot)
     }
 
