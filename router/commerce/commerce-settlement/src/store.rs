@@ -157,7 +157,7 @@ pub async fn save(tx: &mut Transaction<'_>, transition: Transition) -> Result<Or
     advance_money(tx, order).await
 }
 
-/// Buffers a transition, subject to the restores, limits and exclusions that the model cannot see.
+/// Buffers a transition, and applies the checks that need other records: restore scans, limits and excluded countries.
 async fn write_checked(tx: &mut Transaction<'_>, mut transition: Transition) -> Result<Order> {
     check_scanned(tx, &transition).await?;
     funding::check_grant(tx, &mut transition).await?;

@@ -89,10 +89,10 @@ fn kinds(order: &Order, event: &Event, line: &Line) -> (Option<Kind>, Option<Kin
         EventKind::Created if line.awaits_payout_account => (None, Some(Kind::PayoutAccountNeeded)),
         // The host of a show has just watched the lot sell.
         EventKind::Created if line.offer == 1 && order.show.is_none() => (None, Some(Kind::Sold)),
-        EventKind::DeadlineChanged if needs_buyer(line) && line.offer == 1 => (Some(Kind::PaymentDue), None),
+        EventKind::DeadlineChanged | EventKind::CheckoutReset if needs_buyer(line) && line.offer == 1 => {
+            (Some(Kind::PaymentDue), None)
+        }
         EventKind::CheckoutReset if line.tax.is_address_refused => (Some(Kind::PaymentDue), None),
-        // The buyer expects an automatic charge that will not be made.
-        EventKind::CheckoutReset if line.is_excused && needs_buyer(line) => (Some(Kind::PaymentDue), None),
         EventKind::PaymentHeld => both(Kind::PaymentHeld),
         EventKind::PaymentDeclined => (Some(Kind::PaymentDeclined), None),
         EventKind::PaymentReported => (None, Some(Kind::PaymentReported)),

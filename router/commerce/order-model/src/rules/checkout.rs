@@ -8,7 +8,7 @@ mod destinations;
 use crate::{
     action::{EventKind, Role},
     draft::{Draft, wrong_state},
-    state::{Line, LineIndex, LineState, Money, Order, Parcel, ParcelIndex, Stage},
+    state::{LimitHold, Line, LineIndex, LineState, Money, Order, Parcel, ParcelIndex, Party, Stage},
 };
 use auction::AuctionId;
 use commerce_types::{
@@ -245,9 +245,10 @@ pub(crate) fn reset_parcels_without_base_fee(draft: &mut Draft<'_>) {
     draft.record(EventKind::CheckoutReset, &stranded);
 }
 
+/// A wait for the buyer's own limit does not count, because they must not be able to cancel such a lot for free.
 fn awaits_automatic_charge(line: &Line) -> bool {
-    let is_held = line.limit_hold.is_some_and(|hold| hold.is_automatic);
-    line.tax.charges_when_quoted || line.awaits_payout_account || is_held
+    let is_for_seller = |hold: LimitHold| hold.is_automatic && hold.party == Party::Seller;
+    line.tax.charges_when_quoted || line.limit_hold.is_some_and(is_for_seller)
 }
 
 pub(crate) fn correct_address(draft: &mut Draft<'_>, line: LineIndex, address: &Address) -> Result<()> {

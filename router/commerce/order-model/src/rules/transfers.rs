@@ -20,7 +20,7 @@ const MAX_REASON_CHARS: usize = 300;
 
 /// Requests the payouts that are due, less the seller's debt.
 pub(crate) fn release_payouts(draft: &mut Draft<'_>, destination: &str, mut debt: Money) {
-    // The first format cannot repay a debt. Debts begin at cluster version 7, so this node is about to learn of it.
+    // A V1 order cannot repay a debt. Debts exist only from cluster version 7, so this node will soon see that version.
     if draft.order.is_v1() && !debt.is_zero() {
         return;
     }

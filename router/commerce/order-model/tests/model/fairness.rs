@@ -137,27 +137,26 @@ fn a_released_payout_is_held_again_when_the_inquiry_becomes_a_chargeback() {
     assert_eq!(shop.transfer(), []);
 }
 
-/// A paid lot, and a second win in its parcel whose automatic charge waits for each of the possible reasons.
-fn waiting_charges() -> [Shop; 3] {
-    let with_second_lot = || {
-        let mut shop = Shop::charged(1, OrderFormat::V3, NEW_TERMS);
-        shop.add_lot();
-        shop
-    };
-    let mut for_tax = with_second_lot();
-    for_tax.order.lines[1].terms = tax::taxed(false, commerce_types::tax::Liability::Site);
-    for_tax.ok(System, 1, win());
-    let mut for_account = with_second_lot();
-    for_account.order.lines[1].awaits_payout_account = true;
-    for_account.ok(System, 1, win());
-    let mut for_limit = with_second_lot();
-    for_limit.ok(System, 1, win());
-    let hold = Action::HoldCharge {
-        payment: PaymentIndex(1),
-        party: Party::Seller,
-    };
-    for_limit.ok(System, 1, hold);
-    [for_tax, for_account, for_limit]
+fn with_second_lot() -> Shop {
+    let mut shop = Shop::charged(1, OrderFormat::V3, NEW_TERMS);
+    shop.add_lot();
+    shop
+}
+
+fn with_held_charge(party: Party) -> Shop {
+    let mut shop = with_second_lot();
+    shop.ok(System, 1, win());
+    let payment = PaymentIndex(1);
+    shop.ok(System, 1, Action::HoldCharge { payment, party });
+    shop
+}
+
+/// A paid lot, and a second win in its parcel whose automatic charge waits for a tax quote or for the seller's limit.
+fn waiting_charges() -> [Shop; 2] {
+    let mut unquoted = with_second_lot();
+    unquoted.order.lines[1].terms = tax::taxed(false, commerce_types::tax::Liability::Site);
+    unquoted.ok(System, 1, win());
+    [unquoted, with_held_charge(Party::Seller)]
 }
 
 #[test]
@@ -169,20 +168,17 @@ fn a_buyer_is_excused_if_the_seller_ships_the_parcel_before_a_waiting_charge() {
 }
 
 #[test]
-fn a_buyer_is_not_excused_by_a_reset_that_they_cause_or_that_stops_no_charge() {
+fn a_buyer_is_not_excused_by_their_own_reset_decline_or_limit() {
     for mut shop in waiting_charges() {
         shop.now_ms = DEADLINES.ship_ms;
         assert!(shop.ok(Buyer, 0, Action::Cancel).contains(&EventKind::CheckoutReset));
         assert!(shop.order.lines[1].is_binding());
     }
-    let mut declined = Shop::charged(1, OrderFormat::V3, NEW_TERMS);
-    declined.add_lot();
+    let mut declined = with_second_lot();
     declined.ok(System, 1, win());
     declined.finish_charge(1, ChargeOutcome::Failed(DeclineReason::Declined));
-    assert!(
-        declined
-            .ok(Seller, 0, ship("1", None))
-            .contains(&EventKind::CheckoutReset)
-    );
-    assert!(declined.order.lines[1].is_binding());
+    for mut shop in [declined, with_held_charge(Party::Buyer)] {
+        assert!(shop.ok(Seller, 0, ship("1", None)).contains(&EventKind::CheckoutReset));
+        assert!(shop.order.lines[1].is_binding());
+    }
 }
