@@ -162,10 +162,23 @@ async fn apply_item(room: &Arc<Room>, item: FeedItem) -> bool {
         FeedItem::Changed(view) => publish_change(room, *view),
         FeedItem::Event(event) => {
             room.screens.bids.lock().observe(&event);
-            return publish_event(room, event);
+            let is_opening = event.seq == 1;
+            let is_contiguous = publish_event(room, event);
+            if is_opening && !room.registry.options.bidders.new_bidder_limits.is_empty() {
+                spawn(room, load_final_terms(room.clone()));
+            }
+            return is_contiguous;
         }
     }
     true
+}
+
+/// Replaces the view from before the opening, so that a new bidder's first bid does not wait for a distant replica.
+/// After a failure, that bid reads the terms itself.
+async fn load_final_terms(room: Arc<Room>) {
+    if let Err(problem) = room.snapshot(1).await {
+        tracing::debug!(auction = %room.id, code = problem.code, "cannot read an auction that has just opened");
+    }
 }
 
 /// Fetches the events just before a snapshot, for display. Empty on failure.

@@ -1,7 +1,7 @@
 //! Answers HTTP reads of an auction from its room, so that an audience's requests share the room's view.
 
 use super::{Room, RoomStatus, Rooms};
-use auction::{AuctionId, AuctionView, Id, Phase};
+use auction::{AuctionId, AuctionView, Id, Phase, Terms};
 use router_auth::visibility::authorize_read;
 use router_core::{http::problem::Problem, ports::Freshness, presence::PresenceReport};
 use std::sync::{Arc, atomic::Ordering};
@@ -39,6 +39,14 @@ impl Rooms {
         let cached = room.cached_view.lock();
         let view = &cached.as_ref()?.view;
         (!view.is_private() && !view.definition.is_deleted()).then(|| view.definition.seller.clone())
+    }
+
+    /// The terms of an auction whose room has seen it running. They can no longer change.
+    pub(crate) fn running_terms(&self, id: &AuctionId) -> Option<Terms> {
+        let room = self.open_room(id)?;
+        let cached = room.cached_view.lock();
+        let view = &cached.as_ref()?.view;
+        matches!(view.phase, Phase::Live | Phase::Paused).then(|| view.definition.terms.clone())
     }
 
     /// The view of an auction whose room is open, with every event and verdict that this edge has seen. It costs at

@@ -1,10 +1,13 @@
 //! A new bidder's bids on lots that run at the same time.
 
 use super::{LIMIT, Member, assert_refused, bid, lot, start, strict_options};
+use auction::Action;
 use futures_util::future::join_all;
 use router::{WebhookConfig, ports::Records as _};
 use router_testkit::{harness::TestEdge, shop::Shop};
 use serde_json::json;
+use std::time::Duration;
+use tokio::time::timeout;
 
 async fn running(version: u32, lots: &[&str]) -> Shop {
     let shop = Shop::with(version, strict_options(), WebhookConfig::default()).await;
@@ -107,4 +110,30 @@ async fn a_bid_in_a_rehearsal_uses_none_of_the_limit() {
     for id in [copy.as_str(), "a"] {
         assert_eq!(bid(&shop.edge, id, ann, json!({"amount": LIMIT})).await, "ok");
     }
+}
+
+#[tokio::test]
+async fn the_first_bid_on_a_watched_lot_does_not_wait_for_a_read_of_its_terms() {
+    let shop = running(8, &["joined-late"]).await;
+    let edge = &shop.edge;
+    let mut socket = edge.authed_socket(&edge.member("ann")).await;
+    socket.join("joined-late").await;
+    shop.post("auctions", &shop.seller, lot("joined-early", "anyone")).await;
+    let time = json!({"start_at_ms": 4_102_444_800_000_u64});
+    shop.post("auctions/joined-early/schedule", &shop.seller, time).await;
+    socket.join("joined-early").await;
+    let reads = edge.fake.reads();
+    let start = Action::Start { schedule_version: None };
+    edge.fake.act("joined-early", &shop.seller.id, start).outcome.unwrap();
+    let is_read = timeout(Duration::from_secs(30), edge.fake.wait_for_reads(reads + 1)).await;
+    is_read.expect("the room reads the lot once it has opened");
+    // A join waits for that read to end.
+    edge.authed_socket(&edge.member("bob")).await.join("joined-early").await;
+
+    edge.fake.block_reads(true);
+    for id in ["joined-late", "joined-early"] {
+        let response = socket.bid(id, "k", 2_000).await;
+        assert_eq!(response["verdict"]["ok"], true, "{id}: {response}");
+    }
+    assert_eq!(edge.fake.led_records("bid_reservations").len(), 1);
 }

@@ -5,7 +5,7 @@
 
 use super::CommandSubmitter;
 use auction::{
-    Action, AuctionId, AuctionView, Command, Currency, Id, Money, Phase, Rights,
+    Action, AuctionId, AuctionView, Command, Currency, Id, Money, Phase, Rights, Terms,
     standing::{AT_LIMIT, ESTABLISHED},
 };
 use commerce_core::bidders::reservations::{CorrectReservations, Correction, Reservation, ReserveBid, Reserved};
@@ -34,6 +34,16 @@ struct LimitedLot {
     buy_now: Option<Money>,
 }
 
+impl LimitedLot {
+    fn of(terms: &Terms) -> Option<LimitedLot> {
+        Some(LimitedLot {
+            currency: terms.currency,
+            limit: terms.vetting?.new_bidder_limit?,
+            buy_now: terms.buy_now,
+        })
+    }
+}
+
 /// One edge's state for new bidders' bids.
 pub struct NewBidderGate {
     /// The lots that have opened, and whose terms are therefore fixed.
@@ -47,6 +57,19 @@ impl Default for NewBidderGate {
             lots: RwLock::default(),
             in_flight: Semaphore::new(MAX_IN_FLIGHT),
         }
+    }
+}
+
+impl NewBidderGate {
+    /// Caches the limit of a lot that has opened, and returns it.
+    fn remember(&self, auction: &AuctionId, terms: &Terms) -> Option<LimitedLot> {
+        let lot = LimitedLot::of(terms);
+        let mut lots = self.lots.write();
+        if lots.len() >= MAX_CACHED_LOTS {
+            lots.clear();
+        }
+        lots.insert(auction.clone(), lot);
+        lot
     }
 }
 
@@ -158,26 +181,18 @@ impl CommandSubmitter {
         if let Some(lot) = cached {
             return Ok(lot);
         }
+        // The countdown allows for one trip to the leader, so a bid at the last moment has no time for a read.
+        if let Some(terms) = self.rooms.running_terms(auction) {
+            return Ok(self.new_bidders.remember(auction, &terms));
+        }
         let mut view = self.routes.read(auction, Freshness::AtLeast(0)).await?;
         if !is_running(&view) {
             view = self.routes.read(auction, Freshness::Linearizable).await?;
         }
-        let terms = &view.definition.terms;
-        let limit = terms.vetting.and_then(|vetting| vetting.new_bidder_limit);
-        let lot = limit
-            .filter(|_| !matches!(view.phase, Phase::Closed(_)))
-            .map(|limit| LimitedLot {
-                currency: terms.currency,
-                limit,
-                buy_now: terms.buy_now,
-            });
-        if is_running(&view) {
-            let mut lots = self.new_bidders.lots.write();
-            if lots.len() >= MAX_CACHED_LOTS {
-                lots.clear();
-            }
-            lots.insert(auction.clone(), lot);
-        }
-        Ok(lot)
+        Ok(match view.phase {
+            Phase::Live | Phase::Paused => self.new_bidders.remember(auction, &view.definition.terms),
+            Phase::Draft | Phase::Scheduled => LimitedLot::of(&view.definition.terms),
+            Phase::Closed(_) => None,
+        })
     }
 }
