@@ -89,10 +89,8 @@ fn kinds(order: &Order, event: &Event, line: &Line) -> (Option<Kind>, Option<Kin
         EventKind::Created if line.awaits_payout_account => (None, Some(Kind::PayoutAccountNeeded)),
         // The host of a show has just watched the lot sell.
         EventKind::Created if line.offer == 1 && order.show.is_none() => (None, Some(Kind::Sold)),
-        EventKind::DeadlineChanged | EventKind::CheckoutReset if needs_buyer(line) && line.offer == 1 => {
-            (Some(Kind::PaymentDue), None)
-        }
-        EventKind::CheckoutReset if line.tax.is_address_refused => (Some(Kind::PaymentDue), None),
+        EventKind::DeadlineChanged if needs_buyer(line) && line.offer == 1 => (Some(Kind::PaymentDue), None),
+        EventKind::CheckoutReset if line.tax.is_address_refused || needs_buyer(line) => (Some(Kind::PaymentDue), None),
         EventKind::PaymentHeld => both(Kind::PaymentHeld),
         EventKind::PaymentDeclined => (Some(Kind::PaymentDeclined), None),
         EventKind::PaymentReported => (None, Some(Kind::PaymentReported)),
