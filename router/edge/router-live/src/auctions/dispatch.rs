@@ -10,12 +10,12 @@
 //! with the retries of [`ShardRouter`](router_core::routing::ShardRouter). No step waits for the session, so a client that
 //! stops reading holds no admission permit.
 //!
-//! A new bidder's bids first wait for their reservations, in one task per bidder that keeps their order.
+//! A new bidder's bids first wait for their reservations, in one task per bidder and lot that keeps their order.
 //!
 //! The task that removes a bid from the table resolves it. A bid is therefore resolved once, and a late reply is ignored.
 
 use super::submit::{CommandSubmitter, Screening, bid_span, shed};
-use auction::{Command, Id, Reply, ReplySink, ReplyTo, Verdict};
+use auction::{AuctionId, Command, Id, Reply, ReplySink, ReplyTo, Verdict};
 use commerce_types::shipping::Destination;
 use parking_lot::{Mutex, RwLock};
 use placement::ShardId;
@@ -64,6 +64,13 @@ struct UnreservedBid<R> {
     deadline: tokio::time::Instant,
 }
 
+/// The bids that must keep their order while they wait for reservations.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct BidderOnLot {
+    bidder: Id,
+    auction: AuctionId,
+}
+
 /// A bid whose first attempt is in flight. It keeps its permit across retries.
 struct SentBid<R> {
     bid: Bid<R>,
@@ -84,8 +91,8 @@ impl<R: VerdictReceiver> SentBid<R> {
 pub struct BidDispatcher<R> {
     submitter: Arc<CommandSubmitter>,
     shards: RwLock<HashMap<ShardId, Arc<ShardBids<R>>>>,
-    /// A bidder has an entry while their task runs. Bounded by the bids that each session may have in flight.
-    reserving: Mutex<HashMap<Id, VecDeque<UnreservedBid<R>>>>,
+    /// An entry exists while its task runs. Bounded by the bids that each session may have in flight.
+    reserving: Mutex<HashMap<BidderOnLot, VecDeque<UnreservedBid<R>>>>,
     start_sweeper: Once,
     wake_sweeper: Arc<Notify>,
 }
@@ -124,26 +131,29 @@ impl<R: VerdictReceiver> BidDispatcher<R> {
 
     fn reserve_and_admit(self: &Arc<Self>, shard: ShardId, bid: Bid<R>) {
         let needs_reservation = self.submitter.needs_reservation(&bid.command);
+        let key = BidderOnLot {
+            bidder: bid.command.actor.id.clone(),
+            auction: bid.command.auction.clone(),
+        };
         let mut reserving = self.reserving.lock();
-        let has_task = reserving.contains_key(&bid.command.actor.id);
+        let has_task = reserving.contains_key(&key);
         if !needs_reservation && !has_task {
             drop(reserving);
             return self.admit(shard, bid);
         }
-        let bidder = bid.command.actor.id.clone();
         let deadline = self.submitter.reservation_deadline();
         reserving
-            .entry(bidder.clone())
+            .entry(key.clone())
             .or_default()
             .push_back(UnreservedBid { bid, shard, deadline });
         drop(reserving);
         if !has_task {
-            erased::spawn(self.clone().reserve_in_turn(bidder));
+            erased::spawn(self.clone().reserve_in_turn(key));
         }
     }
 
-    async fn reserve_in_turn(self: Arc<Self>, bidder: Id) {
-        while let Some(mut next) = self.next_unreserved(&bidder) {
+    async fn reserve_in_turn(self: Arc<Self>, key: BidderOnLot) {
+        while let Some(mut next) = self.next_unreserved(&key) {
             let reserved = if self.submitter.needs_reservation(&next.bid.command) {
                 self.submitter.reserve(&mut next.bid.command, next.deadline).await
             } else {
@@ -156,11 +166,11 @@ impl<R: VerdictReceiver> BidDispatcher<R> {
         }
     }
 
-    fn next_unreserved(&self, bidder: &Id) -> Option<UnreservedBid<R>> {
+    fn next_unreserved(&self, key: &BidderOnLot) -> Option<UnreservedBid<R>> {
         let mut reserving = self.reserving.lock();
-        let next = reserving.get_mut(bidder)?.pop_front();
+        let next = reserving.get_mut(key)?.pop_front();
         if next.is_none() {
-            reserving.remove(bidder);
+            reserving.remove(key);
         }
         next
     }

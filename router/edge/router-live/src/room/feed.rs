@@ -18,7 +18,7 @@ use super::{
     publish::{publish_change, publish_event, publish_snapshot},
     ticker::tick,
 };
-use auction::{Event, FeedItem, Id, Reason};
+use auction::{Event, EventKind, FeedItem, Id, Reason};
 use futures_util::StreamExt;
 use router_core::{
     metrics,
@@ -162,7 +162,7 @@ async fn apply_item(room: &Arc<Room>, item: FeedItem) -> bool {
         FeedItem::Changed(view) => publish_change(room, *view),
         FeedItem::Event(event) => {
             room.screens.bids.lock().observe(&event);
-            let is_opening = event.seq == 1;
+            let is_opening = matches!(event.kind, EventKind::Open(_));
             let is_contiguous = publish_event(room, event);
             if is_opening && !room.registry.options.bidders.new_bidder_limits.is_empty() {
                 spawn(room, load_final_terms(room.clone()));
@@ -173,7 +173,7 @@ async fn apply_item(room: &Arc<Room>, item: FeedItem) -> bool {
     true
 }
 
-/// Replaces the view from before the opening, so that a new bidder's first bid does not wait for a distant replica.
+/// Refreshes the cached view once the auction opens, so that a new bidder's first bid does not wait for a replica.
 /// After a failure, that bid reads the terms itself.
 async fn load_final_terms(room: Arc<Room>) {
     if let Err(problem) = room.snapshot(1).await {

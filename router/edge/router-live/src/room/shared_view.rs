@@ -41,7 +41,7 @@ impl Rooms {
         (!view.is_private() && !view.definition.is_deleted()).then(|| view.definition.seller.clone())
     }
 
-    /// The terms of an auction whose room has seen it running. They can no longer change.
+    /// The terms of an auction whose room has seen it running. Only a restore can change them.
     pub(crate) fn running_terms(&self, id: &AuctionId) -> Option<Terms> {
         let room = self.open_room(id)?;
         let cached = room.cached_view.lock();

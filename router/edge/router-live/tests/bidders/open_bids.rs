@@ -4,7 +4,10 @@ use super::{LIMIT, Member, assert_refused, bid, lot, start, strict_options};
 use auction::Action;
 use futures_util::future::join_all;
 use router::{WebhookConfig, ports::Records as _};
-use router_testkit::{harness::TestEdge, shop::Shop};
+use router_testkit::{
+    harness::{TestEdge, item},
+    shop::Shop,
+};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -136,4 +139,41 @@ async fn the_first_bid_on_a_watched_lot_does_not_wait_for_a_read_of_its_terms() 
         assert_eq!(response["verdict"]["ok"], true, "{id}: {response}");
     }
     assert_eq!(edge.fake.led_records("bid_reservations").len(), 1);
+}
+
+#[tokio::test]
+async fn a_lot_that_gets_a_limit_after_a_restore_counts_towards_it() {
+    let shop = running(8, &["other"]).await;
+    let edge = &shop.edge;
+    let ann = &edge.member("ann");
+    let backup = edge.fake.back_up();
+    start(&shop, item("jar")).await;
+    assert_eq!(bid(edge, "jar", ann, json!({"amount": LIMIT})).await, "ok");
+
+    edge.fake.rewind(&backup);
+    edge.fake.advance_map_epoch();
+    start(&shop, lot("jar", "anyone")).await;
+    assert_eq!(bid(edge, "other", ann, json!({"amount": LIMIT})).await, "ok");
+    assert_refused(edge, "jar", ann, 2_000, "new_bidder_limit").await;
+}
+
+#[tokio::test]
+async fn a_bid_on_a_lot_without_a_limit_does_not_wait_for_another_lots_reservation() {
+    let shop = running(8, &["limited"]).await;
+    let edge = &shop.edge;
+    start(&shop, item("unlimited")).await;
+    let mut socket = edge.authed_socket(&edge.member("ann")).await;
+    socket.join("unlimited").await;
+
+    // The edge has no room for this lot, so its reservation waits for a read.
+    edge.fake.block_reads(true);
+    socket
+        .send(json!({"t": "bid", "a": "limited", "id": "first", "amount": 2_000}))
+        .await;
+    let response = socket.bid("unlimited", "second", 2_000).await;
+    assert_eq!(
+        (&response["id"], &response["verdict"]["ok"]),
+        (&json!("second"), &json!(true)),
+        "{response}"
+    );
 }

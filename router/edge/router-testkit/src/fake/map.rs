@@ -68,6 +68,11 @@ impl Fake {
         self.map.send_modify(|map| Arc::make_mut(map).run_state.mode = mode);
     }
 
+    /// Publishes the next map, as each step of a real restore does.
+    pub fn advance_map_epoch(&self) {
+        self.map.send_modify(|map| Arc::make_mut(map).epoch += 1);
+    }
+
     pub fn cluster_map(&self) -> Arc<ClusterMap> {
         self.map.borrow().clone()
     }

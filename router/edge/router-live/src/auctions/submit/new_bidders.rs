@@ -44,10 +44,16 @@ impl LimitedLot {
     }
 }
 
+/// The limit of a lot that has opened. Only a restore can change its terms, and every restore changes the cluster map.
+#[derive(Clone, Copy)]
+struct CachedLot {
+    limited: Option<LimitedLot>,
+    map_epoch: u64,
+}
+
 /// One edge's state for new bidders' bids.
 pub struct NewBidderGate {
-    /// The lots that have opened, and whose terms are therefore fixed.
-    lots: RwLock<HashMap<AuctionId, Option<LimitedLot>>>,
+    lots: RwLock<HashMap<AuctionId, CachedLot>>,
     in_flight: Semaphore,
 }
 
@@ -61,15 +67,20 @@ impl Default for NewBidderGate {
 }
 
 impl NewBidderGate {
+    fn cached(&self, auction: &AuctionId, map_epoch: u64) -> Option<CachedLot> {
+        let lot = self.lots.read().get(auction).copied();
+        lot.filter(|lot| lot.map_epoch == map_epoch)
+    }
+
     /// Caches the limit of a lot that has opened, and returns it.
-    fn remember(&self, auction: &AuctionId, terms: &Terms) -> Option<LimitedLot> {
-        let lot = LimitedLot::of(terms);
+    fn remember(&self, auction: &AuctionId, terms: &Terms, map_epoch: u64) -> Option<LimitedLot> {
+        let limited = LimitedLot::of(terms);
         let mut lots = self.lots.write();
         if lots.len() >= MAX_CACHED_LOTS {
             lots.clear();
         }
-        lots.insert(auction.clone(), lot);
-        lot
+        lots.insert(auction.clone(), CachedLot { limited, map_epoch });
+        limited
     }
 }
 
@@ -99,8 +110,13 @@ impl CommandSubmitter {
             && command.actor.rights.has(Rights::BIDDER)
             && maximum_of(&command.action).is_some()
             && !is_rehearsal(&command.auction)
-            && !matches!(self.new_bidders.lots.read().get(&command.auction), Some(None))
-            && self.routes.map().cluster_version() >= EARNINGS_VERSION
+            && self.may_have_limit(&command.auction)
+    }
+
+    fn may_have_limit(&self, auction: &AuctionId) -> bool {
+        let map = self.routes.map();
+        let cached = self.new_bidders.cached(auction, map.epoch);
+        map.cluster_version() >= EARNINGS_VERSION && cached.is_none_or(|lot| lot.limited.is_some())
     }
 
     /// Reserves a bid's amount, or marks the bid. An earlier attempt of it may have been accepted, so a failure leaves
@@ -177,20 +193,20 @@ impl CommandSubmitter {
     }
 
     async fn limited_lot(&self, auction: &AuctionId) -> Result<Option<LimitedLot>, RouteError> {
-        let cached = self.new_bidders.lots.read().get(auction).copied();
-        if let Some(lot) = cached {
-            return Ok(lot);
+        let map_epoch = self.routes.map().epoch;
+        if let Some(lot) = self.new_bidders.cached(auction, map_epoch) {
+            return Ok(lot.limited);
         }
         // The countdown allows for one trip to the leader, so a bid at the last moment has no time for a read.
         if let Some(terms) = self.rooms.running_terms(auction) {
-            return Ok(self.new_bidders.remember(auction, &terms));
+            return Ok(self.new_bidders.remember(auction, &terms, map_epoch));
         }
         let mut view = self.routes.read(auction, Freshness::AtLeast(0)).await?;
         if !is_running(&view) {
             view = self.routes.read(auction, Freshness::Linearizable).await?;
         }
         Ok(match view.phase {
-            Phase::Live | Phase::Paused => self.new_bidders.remember(auction, &view.definition.terms),
+            Phase::Live | Phase::Paused => self.new_bidders.remember(auction, &view.definition.terms, map_epoch),
             Phase::Draft | Phase::Scheduled => LimitedLot::of(&view.definition.terms),
             Phase::Closed(_) => None,
         })
