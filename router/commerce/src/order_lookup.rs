@@ -13,7 +13,7 @@ use commerce_orders::{
     key_names,
     lists::ListedLine,
     records::{list_name, sortable},
-    sales_report::IndexLedger,
+    sales_totals::IndexLedger,
 };
 use commerce_types::error::Result;
 use futures_util::future::try_join_all;

@@ -10,6 +10,7 @@
 //!   staff      the staff's changes of a seller's balance    import    the orders of sales whose close wrote no job
 //!   tax        quotes, and a tax service's records          pages     payment pages as the usual way to pay
 //!   bank       payouts by bank file                         access    who may see an order, and in which role
+//!   sales_report   the site's sales, summed from all ledgers
 //! ```
 //!
 //! `commerce-settlement` stores the orders and moves their money. This crate re-exports it, except for the modules that
@@ -30,6 +31,7 @@ pub mod migration;
 pub mod offers;
 pub mod pages;
 pub mod parcels;
+pub mod sales_report;
 mod sales_volume;
 pub mod staff;
 mod tax;
@@ -38,7 +40,7 @@ pub mod terms;
 pub use access::{Caller, OrderRef, OrderView};
 pub use commerce_settlement::{
     activities, balances, debts, effects, first_api_status, guests, holder, jobs::tax::FileTax, key_names,
-    order_number, outcomes, provider, records, reviews, risk, sales_report, sellers,
+    order_number, outcomes, provider, records, reviews, risk, sales_totals, sellers,
 };
 pub use handler::Handler;
 pub use order_model as model;
@@ -60,6 +62,7 @@ pub fn register(registry: &mut Registry) {
     offers::register(registry);
     pages::register(registry);
     parcels::register(registry);
+    sales_report::register(registry);
     sales_volume::register(registry);
     staff::register(registry);
     tax::register(registry);

@@ -13,7 +13,7 @@
 //!   activities     what an order's events add to its parties' inboxes
 //!   debts          when refunds are advanced, and the records that collect a seller's debt
 //!   balances       a seller's ledger, debt, holds and exposure
-//!   sales_report   the site's sales, summed from all ledgers
+//!   sales_totals   each ledger's sales by hour, for the site's report
 //!   guests         guests that an account has claimed
 //!   jobs           the payloads that `store` schedules
 //! ```
@@ -34,7 +34,7 @@ pub mod provider;
 pub mod records;
 pub mod related;
 pub mod reviews;
-pub mod sales_report;
+pub mod sales_totals;
 pub mod sellers;
 pub mod store;
 mod webhook_events;
@@ -59,5 +59,5 @@ pub fn register(registry: &mut Registry) {
     records::register(registry);
     related::register(registry);
     reviews::register(registry);
-    sales_report::register(registry);
+    sales_totals::register(registry);
 }

@@ -8,7 +8,7 @@ use commerce_core::{
     ports::Consistency,
     records::RecordKind,
 };
-use commerce_orders::sales_report::ledgers_since;
+use commerce_orders::sales_totals::index::ledgers_since;
 use commerce_types::error::Result;
 use marketplace::{
     outbox::shard_partition,

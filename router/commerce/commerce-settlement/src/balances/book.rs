@@ -3,7 +3,7 @@
 use crate::{
     jobs::payments::schedule_batch,
     records::{LedgerEntry, OpenOrder, SellerEntry, SellerEntryKind, sortable},
-    sales_report,
+    sales_totals,
 };
 use auction::Currency;
 use commerce_core::{
@@ -149,11 +149,11 @@ pub(crate) async fn post(tx: &mut Transaction<'_>, entry: &LedgerEntry, reported
     let before = balances(tx, currency).await?;
     let balances = before.clone().plus(postings);
     if let Some(index) = order_keys::index_of(tx.context(), tx.partition()).await? {
-        sales_report::track_balances(tx, &index, currency.as_str(), &before, &balances, entry.at_ms)?;
+        sales_totals::index::track_balances(tx, &index, currency.as_str(), &before, &balances, entry.at_ms)?;
         Box::pin(super::checkpoints::track(tx, entry.at_ms)).await?;
     }
     tx.put(currency.as_str(), &balances).await?;
-    sales_report::add_entry(tx, currency.as_str(), reported_ms, postings).await?;
+    sales_totals::add_entry(tx, currency.as_str(), reported_ms, postings).await?;
     let name = sortable(tx.next_sequence().await?);
     tx.append(&name, entry)?;
     Box::pin(commerce_identity::invoices::accrue(tx, currency, &entry.tax)).await?;

@@ -5,7 +5,8 @@ use crate::orders::{OrdersState, dto::OrderParty};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{
     model::ledger::Account,
-    sales_report::{self, CurrencyReport, Period, SalesTotals, SellerReport},
+    sales_report::{self, CurrencyReport, Period, SellerReport},
+    sales_totals::SalesTotals,
 };
 use futures_util::future::join_all;
 use router_auth::AuthUser;

@@ -1,22 +1,14 @@
-//! The site's sales by day, currency and seller, summed from the sellers' ledgers.
-//!
-//! The commit of a ledger entry also adds it to the seller's totals for that hour, so a report reads one record per
-//! active hour instead of every entry. Hours let the reader choose the time zone in which a day starts. Each shard's
-//! leader sums its own sellers, and finds them in the shard's `index`, which a restore rewinds with their ledgers.
+//! The site's sales by day, currency and seller, summed from the ledgers' hourly totals (`sales_totals`). Each shard's
+//! leader sums its own sellers.
 
-mod index;
-
-pub use index::ledgers_since;
-pub(crate) use index::track_balances;
-
-use super::records::{LedgerEntry, sortable};
+use crate::sales_totals::{HOUR_MS, SalesTotals, hour_name, index};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
-    context::{Context, Operation, Transaction, upgrade_pending},
+    context::{Context, Operation, Transaction},
     order_keys,
     ports::Consistency,
-    records::{Erasure, Export, Page, RecordKind, RecordStore, Retention},
+    records::{Page, RecordKind, RecordStore},
     registry::Registry,
 };
 use commerce_types::error::{Error, Result};
@@ -25,11 +17,10 @@ use marketplace::{
     outbox::shard_partition,
     record::{KeyScan, KeySource, ScanKey},
 };
-use order_model::ledger::{Account, Balances};
+use order_model::ledger::Balances;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, ops::AddAssign};
+use std::collections::BTreeMap;
 
-const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 const MAX_DAYS: u32 = 366;
 const TOP_SELLERS: usize = 20;
@@ -38,108 +29,7 @@ const LEDGERS_PER_CALL: usize = 100;
 const HOURS_PER_READ: usize = 256;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.kind::<SalesTotals>().operation::<SumLedgers>();
-    registry.kind::<index::LedgerKey>().operation::<IndexLedger>();
-}
-
-/// What ledger entries add up to, in minor units. As a record, it covers one hour, and is named by `hour_name`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SalesTotals {
-    /// What buyers paid, with shipping and tax. A win counts only once it is paid.
-    pub paid: i128,
-    /// What buyers were granted back.
-    pub refunds: i128,
-    /// The operator's share, less that of the refunded sales.
-    pub commission: i128,
-}
-
-impl RecordKind for SalesTotals {
-    const KIND: &'static str = "ledger_hour";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("sums of the ledger's entries");
-    const ERASURE: Erasure = Erasure::Keep("a financial record without personal data");
-    const RETENTION: Retention = Retention::Permanent;
-}
-
-impl SalesTotals {
-    fn of(postings: &Balances) -> SalesTotals {
-        let billed = -postings.of(Account::Sales) - postings.of(Account::Shipping) - postings.of(Account::TaxCollected);
-        SalesTotals {
-            paid: billed - postings.of(Account::Receivable),
-            refunds: postings.of(Account::Refunds),
-            commission: postings.of(Account::Commission),
-        }
-    }
-}
-
-impl AddAssign for SalesTotals {
-    fn add_assign(&mut self, other: SalesTotals) {
-        self.paid += other.paid;
-        self.refunds += other.refunds;
-        self.commission += other.commission;
-    }
-}
-
-fn hour_name(currency: &str, start_ms: u64) -> String {
-    format!("{currency}.{}", sortable(start_ms))
-}
-
-/// Adds the postings of a ledger entry to the totals of the hour that contains `at_ms`.
-pub(super) async fn add_entry(tx: &mut Transaction<'_>, currency: &str, at_ms: u64, postings: &Balances) -> Result<()> {
-    let mut totals = SalesTotals::of(postings);
-    if totals == SalesTotals::default() {
-        return Ok(());
-    }
-    let name = hour_name(currency, at_ms - at_ms % HOUR_MS);
-    if let Some(earlier) = tx.get::<SalesTotals>(&name).await? {
-        totals += earlier;
-    } else if let Some(shard) = order_keys::index_of(tx.context(), tx.partition()).await? {
-        index::add_week(tx, &shard, currency, at_ms)?;
-    }
-    tx.put(&name, &totals).await
-}
-
-/// Indexes a ledger from before cluster version 8.
-#[derive(Serialize, Deserialize)]
-pub struct IndexLedger {
-    /// The seller.
-    pub seller: Id,
-    /// The ledger's currency.
-    pub currency: String,
-}
-
-#[async_trait]
-impl Operation for IndexLedger {
-    const NAME: &'static str = "ledger.index";
-    type Output = ();
-
-    fn partition(&self) -> &Id {
-        &self.seller
-    }
-
-    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        let shard = order_keys::index_of(tx.context(), &self.seller).await?;
-        let shard = shard.ok_or_else(upgrade_pending)?;
-        let currency = self.currency.as_str();
-        let balances = tx.get::<Balances>(currency).await?.unwrap_or_default();
-        let last = tx.list::<LedgerEntry>(Page::last(1)).await?.pop();
-        let last_ms = last.map_or(0, |entry| entry.value.at_ms);
-        track_balances(tx, &shard, currency, &Balances::default(), &balances, last_ms)?;
-        let prefix = format!("{currency}.");
-        let mut after = prefix.clone();
-        loop {
-            let page = Page {
-                after: Some(&after),
-                ..Page::first(1)
-            };
-            let hour = tx.list::<SalesTotals>(page).await?.pop();
-            let Some(at_ms) = hour.and_then(|hour| hour.name.strip_prefix(&prefix)?.parse::<u64>().ok()) else {
-                return Ok(());
-            };
-            index::add_week(tx, &shard, currency, at_ms)?;
-            after = hour_name(currency, (at_ms + 1).next_multiple_of(index::WEEK_MS) - 1);
-        }
-    }
+    registry.operation::<SumLedgers>();
 }
 
 /// Consecutive days of 24 hours.

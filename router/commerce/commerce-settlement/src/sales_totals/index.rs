@@ -123,12 +123,12 @@ async fn read_list(records: &RecordStore, index: &Id, list: &str, after: &str, m
 }
 
 /// The currencies of all of a shard's ledgers.
-pub(super) async fn currencies(records: &RecordStore, index: &Id) -> Result<Vec<String>> {
+pub async fn currencies(records: &RecordStore, index: &Id) -> Result<Vec<String>> {
     read_list(records, index, CURRENCIES, "", MAX_CURRENCIES).await
 }
 
 /// The next ledgers that are open, or have sales in a week that overlaps the period.
-pub(super) async fn ledgers(
+pub async fn ledgers(
     records: &RecordStore,
     index: &Id,
     period_ms: Range<u64>,
