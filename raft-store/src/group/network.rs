@@ -210,11 +210,9 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             .start_call(self.class, body, self.peers.options().heartbeat_timeout())?
             .response()
             .await;
-        // A retransmitted heartbeat can arrive after a later quiesce request, and wake the follower. If the leader
-        // stayed quiesced, that follower would campaign.
-        if self.peers.round_trips.allowance_ms(self.node) > 0 {
-            self.wake_group();
-        }
+        // A delayed heartbeat can arrive after a later quiesce request, and wake the follower. If the leader stayed
+        // quiesced, that follower would campaign.
+        self.wake_group();
         decode_append_response(answer)
     }
 

@@ -204,3 +204,29 @@ async fn appends_are_pipelined_and_acknowledged_in_order() {
     check(4, 10, &[1, 3, 4, 2]).await;
     check(32, 10, &[1, 9]).await;
 }
+
+#[tokio::test]
+async fn a_heartbeat_that_is_answered_after_the_leader_quiesced_wakes_it() {
+    let options = RaftOptions {
+        election_max: fake::HANG_TIMEOUT,
+        ..fake::options_without_timeouts()
+    };
+    let peers = Arc::new(PeerConnections::new(options, crate::Connector::default()));
+    let mut frames = fake::listen(&peers, NodeId(2)).await;
+    let mut network = network(peers);
+    let mut client = network.new_heartbeat_client(5, &ReplicaNode(2)).await;
+    let quiescence = &network.quiescence;
+    let follower = async {
+        let frame = frames.next().await;
+        assert!(quiescence.try_quiesce(quiescence.activity_count(), u64::MAX));
+        frame.respond(frame.requests.iter().map(matched).collect());
+    };
+    let heartbeat = AppendEntriesRequest {
+        entries: Vec::new(),
+        ..append(1)
+    };
+    let leader = client.append_entries(heartbeat, RPCOption::new(fake::HANG_TIMEOUT));
+    let ((), response) = tokio::join!(follower, leader);
+    response.unwrap().unwrap();
+    assert!(!quiescence.is_quiesced());
+}
