@@ -323,6 +323,12 @@ fn proposals_carry_their_term() {
     );
 }
 
+/// Tokio does not wait for such a task before it shuts down its timers, so the task panics at its next sleep.
+#[test]
+fn no_task_blocks_in_place() {
+    offenders("use `spawn_blocking`", |s| lines_with(s, &["block_in_place"]));
+}
+
 #[test]
 fn metrics_are_declared_in_one_file_per_crate() {
     offenders("metrics live in metrics.rs", |s| {

@@ -20,17 +20,12 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
-    record::{
-        DueJobs, KeyScan, RECORDS_VERSION, Record, RecordQuery, RecordReply, RecordRequest, ScanKey, is_resident,
-    },
+    record::{DueJobs, KeyScan, RECORDS_VERSION, Record, RecordQuery, RecordReply, RecordRequest, ScanKey},
     topic::Topic,
 };
 use placement::ShardId;
 use std::sync::Arc;
-use tokio::{
-    runtime::{Handle, RuntimeFlavor},
-    sync::watch,
-};
+use tokio::sync::watch;
 
 /// The longest kind and name of a record. A tree refuses much longer keys, so such a record would fail every merge.
 const RECORD_KEY_BYTES_MAX: usize = 4096;
@@ -58,14 +53,6 @@ async fn final_order(group: &Group, auction: &AuctionId) -> Result<Option<Arc<or
     let Some(sale) = frozen_sale else { return Ok(None) };
     let is_untouched = group.replica.stored_order(auction).await?.is_none();
     Ok(is_untouched.then(|| Arc::new(order::Order::from_sale(sale))))
-}
-
-/// Runs disk I/O for a synchronous caller. The other tasks of its worker, bids among them, move to another thread.
-fn block_in_place<T>(read: impl FnOnce() -> T) -> T {
-    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(read),
-        _ => read(),
-    }
 }
 
 impl Host {
@@ -385,27 +372,20 @@ impl Host {
             .map_err(|error| local.group.replica.read_failed(&error))
     }
 
-    /// The records of one kind in the shards that this node leads and can read. Unless the kind is resident, the
-    /// calling task waits for the disk, so poll only kinds with few records.
+    /// The records of one kind in the shards that this node leads and can read. Unless the kind is resident, this
+    /// blocks the thread on disk reads.
     #[must_use]
     pub fn led_records(&self, kind: &str) -> Vec<Record> {
-        let list_all = || {
-            let mut all = Vec::new();
-            let locals = self.inner.replicas();
-            for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
-                let list = records::list_kind(&local.group.replica.state.read(), kind);
-                match list() {
-                    Ok(records) => all.extend(records),
-                    Err(error) => local.group.replica.report_damage(&error),
-                }
+        let mut all = Vec::new();
+        let locals = self.inner.replicas();
+        for local in locals.iter().filter(|local| local.group.current_leadership().leading) {
+            let list = records::list_kind(&local.group.replica.state.read(), kind);
+            match list() {
+                Ok(records) => all.extend(records),
+                Err(error) => local.group.replica.report_damage(&error),
             }
-            all
-        };
-        if is_resident(kind) {
-            list_all()
-        } else {
-            block_in_place(list_all)
         }
+        all
     }
 
     /// Local read of the jobs that are due at `now_ms` in the shards that this node leads, up to `limit` per shard and

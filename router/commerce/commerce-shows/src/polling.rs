@@ -31,7 +31,7 @@ pub async fn poll_until_upgrade(cx: Arc<Context>) {
     while !cx.has_outbox() {
         while tasks.try_join_next().is_some() {}
         let mut previous = std::mem::take(&mut running);
-        let led = cx.records.led::<ActiveShow>();
+        let led = cx.records.led::<ActiveShow>().await;
         for id in led.iter().filter_map(|active| ShowId::parse(&active.partition)) {
             let task = previous.remove(&id).filter(|task| !task.is_finished());
             let task = task.unwrap_or_else(|| tasks.spawn(poll_show(cx.clone(), id.clone())));

@@ -118,8 +118,8 @@ impl RecordStore {
     }
 
     /// All records of one kind in the shards that this node leads.
-    pub fn led<T: RecordKind>(&self) -> Vec<Stored<T>> {
-        self.store.led()
+    pub async fn led<T: RecordKind>(&self) -> Vec<Stored<T>> {
+        self.store.led().await
     }
 
     async fn write(&self, partition: &Id, write: Write) -> Result<(), Problem> {

@@ -67,7 +67,8 @@ pub trait Cluster: Send + Sync + 'static {
     /// Changes when a job is written in a shard that this node leads, or when the set of those shards changes.
     fn job_changes(&self) -> watch::Receiver<u64>;
 
-    /// The records of one kind in the shards that this node leads. A local read.
+    /// The records of one kind in the shards that this node leads. A local read, which blocks unless the kind is
+    /// resident. `RecordStore::led` is the async form.
     fn led_records(&self, kind: &str) -> Vec<Record>;
 
     /// Whether the shard of `id` has committed its outbox marker. The result `true` is final, and may be cached.

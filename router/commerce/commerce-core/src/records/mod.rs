@@ -13,10 +13,11 @@ use marketplace::{
     outbox::OUTBOX_VERSION,
     record::{
         Change, MAX_VALUE_BYTES, RECORDS_VERSION, Record, RecordCommit, RecordQuery, RecordReply, RecordWrite,
-        Selection,
+        Selection, is_resident,
     },
 };
 use std::{sync::Arc, time::Duration};
+use tokio::task::spawn_blocking;
 
 /// Attempts of a read-modify-write before it reports contention.
 pub const MAX_ATTEMPTS: u64 = 12;
@@ -198,11 +199,22 @@ impl RecordStore {
     }
 
     /// All records of one kind in the shards that this node leads. Background work that starts from them has one owner
-    /// and fails over with the shard.
-    #[must_use]
-    pub fn led<T: RecordKind>(&self) -> Vec<Stored<T>> {
-        let records = self.cluster.led_records(T::KIND);
+    /// and fails over with the shard. A kind that is not resident is read from disk, so poll it only if it has few
+    /// records.
+    pub async fn led<T: RecordKind>(&self) -> Vec<Stored<T>> {
+        let records = self.led_raw(T::KIND).await;
         records.iter().filter_map(|record| kind::decode(record).ok()).collect()
+    }
+
+    async fn led_raw(&self, kind: &'static str) -> Vec<Record> {
+        if is_resident(kind) {
+            return self.cluster.led_records(kind);
+        }
+        let cluster = self.cluster.clone();
+        // The read is cancelled only when the runtime shuts down, and the node then leads no shard.
+        spawn_blocking(move || cluster.led_records(kind))
+            .await
+            .unwrap_or_default()
     }
 
     /// Reads a record without decoding it.

@@ -64,7 +64,7 @@ pub(crate) async fn erase_checkouts(cx: &Context, buyer: &Id) -> Result<()> {
 #[erased::boxed]
 pub async fn erase_expired(cx: &Context) {
     let cutoff_ms = cx.now_ms().saturating_sub(cx.options.address_retention_ms);
-    let mut expired = cx.records.led::<AddressPointer>();
+    let mut expired = cx.records.led::<AddressPointer>().await;
     expired.retain(|pointer| pointer.value.checkout_ms < cutoff_ms);
     for pointer in &expired {
         if let Err(error) = erase(cx, pointer, cutoff_ms).await {

@@ -225,7 +225,7 @@ pub trait Records: Send + Sync + 'static {
         request: RecordRequest,
     ) -> Result<RecordReply, PortError>;
 
-    /// The records of one kind in the shards that this node leads.
+    /// The records of one kind in the shards that this node leads. Blocks unless the kind is resident.
     fn led_records(&self, kind: &str) -> Vec<Record>;
 
     /// A page of the keys of a shard that this node leads.

@@ -10,8 +10,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 pub async fn run(commerce: Weak<Commerce>) {
     while let Some(service) = commerce.upgrade() {
         commerce::metrics::failing_payment_jobs(&service.failing_jobs());
-        commerce::metrics::waiting_reviews(service.records.led::<WaitingReview>().len());
-        commerce::metrics::waiting_bank_transfers(service.records.led::<WaitingTransfer>().len());
+        commerce::metrics::waiting_reviews(service.records.led::<WaitingReview>().await.len());
+        commerce::metrics::waiting_bank_transfers(service.records.led::<WaitingTransfer>().await.len());
         drop(service);
         tokio::time::sleep(INTERVAL).await;
     }

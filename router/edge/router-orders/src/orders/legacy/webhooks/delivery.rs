@@ -34,7 +34,7 @@ pub async fn run(webhooks: Weak<Webhooks>, interval: Duration) {
         let Some(webhooks) = webhooks.upgrade() else { return };
         // Before the outboxes are read, so that no task starts from a state older than its predecessor's writes.
         running.retain(|_, task| !task.is_finished());
-        for stored in webhooks.records.led::<WebhookOutbox>() {
+        for stored in webhooks.records.led::<WebhookOutbox>().await {
             let auction = stored.partition.clone();
             if running.contains_key(&auction) {
                 continue;
