@@ -161,11 +161,15 @@ impl Node {
         lines[lines.len().saturating_sub(count)..].join("\n")
     }
 
-    /// The panic messages in the log, each prefixed with the node id.
+    /// The location and message of each panic in the log, prefixed with the node id.
     pub fn panics(&self) -> Vec<String> {
         let log = self.read_log();
-        let lines = log.lines().filter(|line| line.contains("panicked at"));
-        lines.map(|line| format!("node {}: {line}", self.id)).collect()
+        let next_lines = log.lines().skip(1).chain([""]);
+        log.lines()
+            .zip(next_lines)
+            .filter(|(line, _)| line.contains("panicked at"))
+            .map(|(location, message)| format!("node {}: {location} {message}", self.id))
+            .collect()
     }
 
     fn describe_failure(&self, failure: &str) -> String {

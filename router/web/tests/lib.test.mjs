@@ -7,7 +7,8 @@ import { CLOSE_TOGETHER_MS, apart, biggestJump } from './lib/countdown.mjs';
 
 test('a panic is found in a log', () => {
   assert.deepEqual(panics('INFO ready\nINFO bye\n'), []);
-  assert.deepEqual(panics("INFO ready\nthread 'tokio-runtime-worker' panicked at router/src/room.rs:1:1:\nboom\n").length, 1);
+  const panic = "thread 'tokio-runtime-worker' panicked at router/src/room.rs:1:1:\nboom";
+  assert.deepEqual(panics(`INFO ready\n${panic}\nINFO bye\n`), [panic]);
 });
 
 /** A page that draws every 16 ms from `left`; at each frame `wrong(i)` ms are added, and it is held where `held(i)`. */

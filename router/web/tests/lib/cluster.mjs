@@ -44,8 +44,8 @@ export function runs(pid) {
   }
 }
 
-/** The lines of a node's log that tell of a panic: bad luck never panics, so each is a bug. */
-export const panics = (text) => text.split('\n').filter((line) => line.includes('panicked'));
+/** Each panic in a node's log, with the next line, which holds its message. Bad luck never panics, so each is a bug. */
+export const panics = (text) => text.match(/^.*panicked.*(\n.+)?/gm) ?? [];
 
 /** `name` is the test's: logs are kept under it; `env`: settings of the nodes (`RUSHROOM_…`). `restarted(id, pid)` awaits another process of a node, and gives its pid. */
 export async function startCluster(name, env = {}, payments = 'direct', { bots = false } = {}) {

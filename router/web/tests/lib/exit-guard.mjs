@@ -11,7 +11,8 @@ function abandon() {
   process.exit(1);
 }
 
-// This hook is registered before the file's own, so it runs even if one of them throws.
+// This hook is registered before the file's own, so it runs even if one of them throws. It runs whenever no test
+// is queued, so a file must declare all its tests without a top-level `await` between them.
 after(() => {
   setTimeout(abandon, TEARDOWN_LIMIT_MS).unref();
 });
