@@ -5,7 +5,6 @@
 
 mod finished_jobs;
 mod group_commit;
-mod keyed;
 mod locals;
 mod overlay;
 mod restore;
@@ -26,13 +25,12 @@ use crate::{
     ports::Ports,
     records::{MAX_ATTEMPTS, RecordStore, back_off, contention},
 };
-use admission::{Busy, KeyedGates, work};
+use admission::{Busy, KeyedGates, KeyedValues, work};
 use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use futures_util::future::{BoxFuture, FutureExt};
 use group_commit::{PartitionState, Turn};
-use keyed::KeyedValues;
 use marketplace::{outbox::OUTBOX_VERSION, record::CROSS_PARTITION_VERSION};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;

@@ -1,7 +1,7 @@
 //! Answers HTTP reads of an auction from its room, so that an audience's requests share the room's view.
 
 use super::{Room, RoomStatus, Rooms};
-use auction::{AuctionId, AuctionView, Id, Phase, Terms};
+use auction::{AuctionId, AuctionView, Id, Phase};
 use router_auth::visibility::authorize_read;
 use router_core::{http::problem::Problem, ports::Freshness, presence::PresenceReport};
 use std::sync::{Arc, atomic::Ordering};
@@ -41,12 +41,11 @@ impl Rooms {
         (!view.is_private() && !view.definition.is_deleted()).then(|| view.definition.seller.clone())
     }
 
-    /// The terms of an auction whose room has seen it running. Only a restore can change them.
-    pub(crate) fn running_terms(&self, id: &AuctionId) -> Option<Terms> {
+    /// Applies `read` to an open room's cached view, which may be behind the room's events.
+    pub(crate) fn read_cached_view<T>(&self, id: &AuctionId, read: impl FnOnce(&AuctionView) -> T) -> Option<T> {
         let room = self.open_room(id)?;
         let cached = room.cached_view.lock();
-        let view = &cached.as_ref()?.view;
-        matches!(view.phase, Phase::Live | Phase::Paused).then(|| view.definition.terms.clone())
+        Some(read(&cached.as_ref()?.view))
     }
 
     /// The view of an auction whose room is open, with every event and verdict that this edge has seen. It costs at

@@ -3,7 +3,7 @@
 use super::{LIMIT, Member, assert_refused, bid, lot, start, strict_options};
 use auction::Action;
 use futures_util::future::join_all;
-use router::{WebhookConfig, ports::Records as _};
+use router::{Options, WebhookConfig, ports::Records as _};
 use router_testkit::{
     harness::{TestEdge, item},
     shop::Shop,
@@ -155,6 +155,81 @@ async fn a_lot_that_gets_a_limit_after_a_restore_counts_towards_it() {
     start(&shop, lot("jar", "anyone")).await;
     assert_eq!(bid(edge, "other", ann, json!({"amount": LIMIT})).await, "ok");
     assert_refused(edge, "jar", ann, 2_000, "new_bidder_limit").await;
+}
+
+#[tokio::test]
+async fn terms_from_a_room_that_has_not_seen_a_restore_are_forgotten() {
+    let shop = running(8, &["other"]).await;
+    let edge = &shop.edge;
+    let ann = &edge.member("ann");
+    let without_jar = edge.fake.back_up();
+    start(&shop, lot("jar", "anyone")).await;
+    let with_limit = edge.fake.back_up();
+    edge.fake.rewind(&without_jar);
+    start(&shop, item("jar")).await;
+    let mut socket = edge.authed_socket(ann).await;
+    socket.join("jar").await;
+
+    // The new map arrives before the room's feed ends.
+    edge.fake.advance_map_epoch();
+    assert_eq!(bid(edge, "jar", ann, json!({"amount": 2_000})).await, "ok");
+    edge.fake.rewind(&with_limit);
+    socket.until(&["snap"]).await;
+    assert_eq!(bid(edge, "other", ann, json!({"amount": LIMIT})).await, "ok");
+    assert_refused(edge, "jar", ann, 2_000, "new_bidder_limit").await;
+}
+
+#[tokio::test]
+async fn a_replica_that_has_not_seen_a_restore_cannot_hide_a_limit() {
+    let shop = running(8, &["other"]).await;
+    let edge = &shop.edge;
+    let ann = &edge.member("ann");
+    let backup = edge.fake.back_up();
+    start(&shop, item("jar")).await;
+    for node in 1..=3 {
+        edge.fake.partition(node, "jar");
+    }
+
+    edge.fake.rewind(&backup);
+    edge.fake.advance_map_epoch();
+    start(&shop, lot("jar", "anyone")).await;
+    assert_eq!(bid(edge, "other", ann, json!({"amount": LIMIT})).await, "ok");
+    assert_refused(edge, "jar", ann, 2_000, "new_bidder_limit").await;
+}
+
+#[tokio::test]
+async fn one_bidders_waiting_reservations_do_not_delay_anothers() {
+    // Ann's bids must not time out before Bob's does.
+    let options = Options {
+        deadline_ms: 120_000,
+        ..strict_options()
+    };
+    let shop = Shop::with(8, options, WebhookConfig::default()).await;
+    let edge = &shop.edge;
+    let ann = &edge.member("ann");
+    let lots: Vec<_> = (0..72).map(|number| format!("lot{number}")).collect();
+    for id in &lots {
+        start(&shop, lot(id, "anyone")).await;
+    }
+    start(&shop, item("unlimited")).await;
+
+    edge.fake.block_partition(Some(&ann.id));
+    let mut sockets = Vec::new();
+    for batch in lots.chunks(8) {
+        let mut socket = edge.authed_socket(ann).await;
+        for id in batch {
+            socket
+                .send(json!({"t": "bid", "a": id, "id": id, "amount": 2_000}))
+                .await;
+        }
+        // This verdict shows that the edge has received the bids before it.
+        let verdict = socket.bid("unlimited", &format!("after-{}", batch[0]), 2_000).await;
+        assert_eq!(verdict["id"], format!("after-{}", batch[0]), "{verdict}");
+        sockets.push(socket);
+    }
+    let bob = &edge.member("bob");
+    let bobs_bid = bid(edge, "lot0", bob, json!({"amount": 3_000}));
+    assert_eq!(timeout(Duration::from_secs(30), bobs_bid).await.as_deref(), Ok("ok"));
 }
 
 #[tokio::test]

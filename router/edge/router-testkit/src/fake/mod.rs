@@ -96,6 +96,8 @@ pub struct Fake {
     blocked_cursor: watch::Sender<Option<AuctionId>>,
     /// While true, reads of an auction block.
     blocks_reads: watch::Sender<bool>,
+    /// Queries of this partition's records block.
+    blocked_partition: watch::Sender<Option<Id>>,
     /// Reads of auctions, lists and media so far.
     reads: watch::Sender<usize>,
     /// Wakes every watch after any media, order, account or record command.
@@ -167,6 +169,7 @@ impl Fake {
             closed_page_requests: watch::Sender::default(),
             blocked_cursor: watch::Sender::default(),
             blocks_reads: watch::Sender::default(),
+            blocked_partition: watch::Sender::default(),
             reads: watch::Sender::default(),
             topics: watch::Sender::default(),
             traffic: Arc::default(),

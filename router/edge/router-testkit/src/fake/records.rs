@@ -62,6 +62,11 @@ impl Fake {
         inner.wake_job_runners();
     }
 
+    /// Blocks queries of one partition's records. `None` releases them.
+    pub fn block_partition(&self, partition: Option<&str>) {
+        self.blocked_partition.send_replace(partition.map(id));
+    }
+
     /// Raises the cluster version from 5 to the newest.
     pub fn upgrade(&self) {
         self.set_version(NEWEST_VERSION);

@@ -268,6 +268,11 @@ impl Accounts for Fake {
 impl Records for Fake {
     async fn record_request(&self, node: NodeId, _: ShardId, request: RecordRequest) -> Result<RecordReply, PortError> {
         self.traffic.count_in_chain().await;
+        if let RecordRequest::Query(query) | RecordRequest::LeaderQuery(query) = &request {
+            let mut blocked = self.blocked_partition.subscribe();
+            let released = blocked.wait_for(|blocked| blocked.as_ref() != Some(&query.partition));
+            released.await.map_err(|_| PortError::Unreachable(node.0))?;
+        }
         let mut inner = self.inner.lock();
         inner.leads(node)?;
         if matches!(request, RecordRequest::Query(_)) {

@@ -4,6 +4,7 @@
 //! accepts a bidder whom the seller has admitted.
 
 use super::CommandSubmitter;
+use admission::KeyedValues;
 use auction::{
     Action, AuctionId, AuctionView, Command, Currency, Id, Money, Phase, Rights, Terms,
     standing::{AT_LIMIT, ESTABLISHED},
@@ -18,7 +19,10 @@ use router_core::{
     routing::RouteError,
 };
 use std::{collections::HashMap, time::Duration};
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::{
+    sync::{Mutex, Semaphore},
+    time::Instant,
+};
 
 const MAX_CACHED_LOTS: usize = 50_000;
 /// Reservations in flight from one edge. In a rush, most of the bids that wait become too low, and need none.
@@ -44,16 +48,34 @@ impl LimitedLot {
     }
 }
 
-/// The limit of a lot that has opened. Only a restore can change its terms, and every restore changes the cluster map.
+/// The limit of a lot whose terms only a restore can change.
 #[derive(Clone, Copy)]
-struct CachedLot {
-    limited: Option<LimitedLot>,
+struct FinalLimit(Option<LimitedLot>);
+
+impl FinalLimit {
+    /// `None` while the seller can still edit the lot.
+    fn of(view: &AuctionView) -> Option<FinalLimit> {
+        match view.phase {
+            Phase::Draft | Phase::Scheduled => None,
+            Phase::Live | Phase::Paused => Some(FinalLimit(LimitedLot::of(&view.definition.terms))),
+            Phase::Closed(_) => Some(FinalLimit(None)),
+        }
+    }
+}
+
+/// The result of a linearizable read. It holds for one epoch of the cluster map, which every restore changes.
+#[derive(Clone, Copy)]
+struct CachedLimit {
+    limit: FinalLimit,
     map_epoch: u64,
 }
 
 /// One edge's state for new bidders' bids.
 pub struct NewBidderGate {
-    lots: RwLock<HashMap<AuctionId, CachedLot>>,
+    /// For lots without a room. A room or a replica may not have seen a restore yet, so neither fills this.
+    lots: RwLock<HashMap<AuctionId, CachedLimit>>,
+    /// A bidder's reservations commit one at a time, so they wait here and hold at most one of the shared slots.
+    bidder_turns: KeyedValues<Mutex<()>>,
     in_flight: Semaphore,
 }
 
@@ -61,26 +83,24 @@ impl Default for NewBidderGate {
     fn default() -> NewBidderGate {
         NewBidderGate {
             lots: RwLock::default(),
+            bidder_turns: KeyedValues::default(),
             in_flight: Semaphore::new(MAX_IN_FLIGHT),
         }
     }
 }
 
 impl NewBidderGate {
-    fn cached(&self, auction: &AuctionId, map_epoch: u64) -> Option<CachedLot> {
-        let lot = self.lots.read().get(auction).copied();
-        lot.filter(|lot| lot.map_epoch == map_epoch)
+    fn cached(&self, auction: &AuctionId, map_epoch: u64) -> Option<FinalLimit> {
+        let cached = self.lots.read().get(auction).copied()?;
+        (cached.map_epoch == map_epoch).then_some(cached.limit)
     }
 
-    /// Caches the limit of a lot that has opened, and returns it.
-    fn remember(&self, auction: &AuctionId, terms: &Terms, map_epoch: u64) -> Option<LimitedLot> {
-        let limited = LimitedLot::of(terms);
+    fn remember(&self, auction: &AuctionId, limit: FinalLimit, map_epoch: u64) {
         let mut lots = self.lots.write();
         if lots.len() >= MAX_CACHED_LOTS {
             lots.clear();
         }
-        lots.insert(auction.clone(), CachedLot { limited, map_epoch });
-        limited
+        lots.insert(auction.clone(), CachedLimit { limit, map_epoch });
     }
 }
 
@@ -91,10 +111,6 @@ fn maximum_of(action: &Action) -> Option<Money> {
         }
         _ => None,
     }
-}
-
-fn is_running(view: &AuctionView) -> bool {
-    matches!(view.phase, Phase::Live | Phase::Paused)
 }
 
 impl CommandSubmitter {
@@ -115,8 +131,8 @@ impl CommandSubmitter {
 
     fn may_have_limit(&self, auction: &AuctionId) -> bool {
         let map = self.routes.map();
-        let cached = self.new_bidders.cached(auction, map.epoch);
-        map.cluster_version() >= EARNINGS_VERSION && cached.is_none_or(|lot| lot.limited.is_some())
+        map.cluster_version() >= EARNINGS_VERSION
+            && !matches!(self.known_limit(auction, map.epoch), Some(FinalLimit(None)))
     }
 
     /// Reserves a bid's amount, or marks the bid. An earlier attempt of it may have been accepted, so a failure leaves
@@ -145,6 +161,8 @@ impl CommandSubmitter {
         };
         let maximum = maximum_of(&command.action).unwrap_or(0);
         let amount = lot.buy_now.map_or(maximum, |price| price.min(maximum));
+        let bidder_turn = self.new_bidders.bidder_turns.get(command.actor.id.as_str());
+        let _turn = bidder_turn.lock().await;
         let _slot = self.new_bidders.in_flight.acquire().await;
         let is_pre_bid = matches!(command.action, Action::PreBid { .. });
         if amount > lot.limit || (!is_pre_bid && self.final_verdict(command).is_some()) {
@@ -194,21 +212,20 @@ impl CommandSubmitter {
 
     async fn limited_lot(&self, auction: &AuctionId) -> Result<Option<LimitedLot>, RouteError> {
         let map_epoch = self.routes.map().epoch;
-        if let Some(lot) = self.new_bidders.cached(auction, map_epoch) {
-            return Ok(lot.limited);
+        if let Some(FinalLimit(limited)) = self.known_limit(auction, map_epoch) {
+            return Ok(limited);
         }
-        // The countdown allows for one trip to the leader, so a bid at the last moment has no time for a read.
-        if let Some(terms) = self.rooms.running_terms(auction) {
-            return Ok(self.new_bidders.remember(auction, &terms, map_epoch));
-        }
-        let mut view = self.routes.read(auction, Freshness::AtLeast(0)).await?;
-        if !is_running(&view) {
-            view = self.routes.read(auction, Freshness::Linearizable).await?;
-        }
-        Ok(match view.phase {
-            Phase::Live | Phase::Paused => self.new_bidders.remember(auction, &view.definition.terms, map_epoch),
-            Phase::Draft | Phase::Scheduled => LimitedLot::of(&view.definition.terms),
-            Phase::Closed(_) => None,
-        })
+        let view = self.routes.read(auction, Freshness::Linearizable).await?;
+        let Some(limit) = FinalLimit::of(&view) else {
+            return Ok(LimitedLot::of(&view.definition.terms));
+        };
+        self.new_bidders.remember(auction, limit, map_epoch);
+        Ok(limit.0)
+    }
+
+    /// The countdown allows for one trip to the leader, so a bid at the last moment has no time for a read.
+    fn known_limit(&self, auction: &AuctionId, map_epoch: u64) -> Option<FinalLimit> {
+        let from_room = self.rooms.read_cached_view(auction, FinalLimit::of).flatten();
+        from_room.or_else(|| self.new_bidders.cached(auction, map_epoch))
     }
 }

@@ -5,17 +5,18 @@ use std::{collections::BTreeMap, ops::Deref, sync::Arc};
 
 /// Each key's value and its number of users.
 #[derive(Default)]
-pub(super) struct KeyedValues<V>(Mutex<BTreeMap<String, (Arc<V>, usize)>>);
+pub struct KeyedValues<V>(Mutex<BTreeMap<String, (Arc<V>, usize)>>);
 
 /// One user's reference to a value.
-pub(super) struct SharedValue<'a, V> {
+pub struct SharedValue<'a, V> {
     values: &'a KeyedValues<V>,
     key: &'a str,
     value: Arc<V>,
 }
 
 impl<V: Default> KeyedValues<V> {
-    pub(super) fn get<'a>(&'a self, key: &'a str) -> SharedValue<'a, V> {
+    /// Returns the key's value, which starts as the default.
+    pub fn get<'a>(&'a self, key: &'a str) -> SharedValue<'a, V> {
         let mut values = self.0.lock();
         let (value, users) = values.entry(key.into()).or_default();
         *users += 1;
