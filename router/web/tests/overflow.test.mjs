@@ -12,6 +12,7 @@ import {
   announcedDelay,
   hlsAdvances,
   hlsChimes,
+  sellerCounter,
   watchVideoRequests,
 } from './lib/player.mjs';
 import { mediaPort, setting, wall } from './lib/wall.mjs';
@@ -101,7 +102,8 @@ test('a spectator overflows to HLS, bids, and returns to WebRTC without a black 
 
   await act.tap(first);
   await late.page.waitForSelector(`${b.at('room')}[data-bids="1"]`);
-  await hlsAdvances(late, 'after a bid by someone else');
+  // A bid needs a confirmation until the delayed video reaches the moment at which the bid controls appeared.
+  await hlsAdvances(late, 'after a bid by someone else', await sellerCounter(seller));
 
   await late.page.evaluate(recordPaints);
   await act.everyoneSees([first, late], await act.tap(late));
