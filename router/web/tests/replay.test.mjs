@@ -112,9 +112,13 @@ test('a picture that changed its size is played whole', { timeout: 180_000 }, as
   await until(() => seller.page.evaluate(sent, 'f'), (frames) => frames > before + 7 * FPS, 'a piece of the largest size');
   await seller.page.evaluate(async () => {
     const sender = window.__connections.at(-1).getSenders().find(({ track }) => track?.kind === 'video');
-    const wanted = sender.getParameters();
-    wanted.encodings.find(({ rid }) => rid === 'f').active = false;
-    await sender.setParameters(wanted);
+    // The studio resumes a paused layer that is in demand. A browser that is short of bandwidth still omits it.
+    const setParameters = sender.setParameters.bind(sender);
+    sender.setParameters = (wanted) => {
+      wanted.encodings.find(({ rid }) => rid === 'f').active = false;
+      return setParameters(wanted);
+    };
+    await sender.setParameters(sender.getParameters());
   });
   await until(list, ({ items }) => items[0]?.duration_ms > 18_000, 'more than half of the show');
   await viewer.page.goto(`${cluster.base(node(3))}/a/${auction.id}`);
