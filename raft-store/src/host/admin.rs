@@ -126,6 +126,7 @@ impl Host {
             let planned =
                 plan(&map, &request.change, rules, now_ms, request.force.as_deref()).map_err(ChangeError::Refused)?;
             self.check_address(&request).map_err(ChangeError::Refused)?;
+            self.check_join(&map, &request).await.map_err(ChangeError::Refused)?;
             self.check_stop(&map, &request).await.map_err(ChangeError::Refused)?;
             // Shards that were restored over HTTP must open with a promotion, which looks for a running source.
             if request.change == MapChange::Mode(placement::ModeChange::StartFresh) && self.has_user_data() {
@@ -202,6 +203,17 @@ impl Host {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Refuses a second join of a running node. It would get a new meta replica id, and no further map under its old one.
+    async fn check_join(&self, map: &placement::ClusterMap, request: &ChangeRequest) -> Result<(), ChangeRejection> {
+        let MapChange::Join(node) = &request.change else {
+            return Ok(());
+        };
+        if map.nodes.contains_key(&node.id) && self.move_client().poll(node.id).await.is_some() {
+            return Err(ChangeRejection::NodeIdInUse(node.id));
+        }
+        Ok(())
     }
 
     /// Refuses to give a running node the address of another process, such as its clone.

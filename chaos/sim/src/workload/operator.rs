@@ -44,7 +44,9 @@ impl SimClient {
         let mut paused = false;
         while self.think(400, 2_500).await {
             if let Some(node) = waiting.last().copied() {
-                if self.request_change(MapChange::Join(node::map_entry(node))).await {
+                // The node boots once a join is committed, even if the response is lost.
+                let has_booted = self.workload.nodes.load(Ordering::Relaxed) >= node;
+                if has_booted || self.request_change(MapChange::Join(node::map_entry(node))).await {
                     waiting.pop();
                 }
                 continue;
