@@ -115,6 +115,14 @@ pub(super) fn upper_bound(own: &Position, responses: &Responses) -> Result<Upper
     })
 }
 
+/// Whether the node of `leader` has responded that it has lost that replica's data.
+pub(super) fn is_leader_lost(own: &Position, leader: LeaderId, responses: &Responses) -> bool {
+    let replica = leader.node_id;
+    let response = own.node_of(replica).and_then(|node| responses.get(&node));
+    let is_lost = |response: &NodeResponse| response.position_of(replica).is_none() && response.accounts_for(replica);
+    replica != own.replica && response.is_some_and(is_lost)
+}
+
 /// The longest log of the group, whose membership is the one to ask. The groups before and after a restore share no
 /// replica, and so ignore each other.
 fn newest_position<'a>(own: &'a Position, responses: &'a Responses) -> &'a Position {
@@ -194,6 +202,21 @@ mod tests {
             }));
             assert_eq!(decide(voters, &known), decision, "{responders:?} {restarted:?}");
         }
+    }
+
+    #[test]
+    fn a_leader_is_lost_only_if_its_node_responds_without_it() {
+        let voters = &[1, 2, 3];
+        let own = position(1, 10, voters);
+        let is_lost = |known: Responses| is_leader_lost(&own, own.vote, &known);
+        let opening = NodeResponse {
+            unopened: Some(2),
+            ..NodeResponse::default()
+        };
+        assert!(is_lost([(NodeId(2), NodeResponse::default())].into()));
+        assert!(!is_lost([(NodeId(2), opening)].into()));
+        assert!(!is_lost(responses([position(2, 12, voters)])));
+        assert!(!is_lost(responses([position(3, 12, voters)])));
     }
 
     #[test]

@@ -311,7 +311,7 @@ async fn advance(inner: &HostInner, shard: ShardId) -> Option<()> {
     let group = inquiries.lock().get(&shard)?.group.clone();
     let mut own = rpc::local_position(&group).await?;
     let before = group.participation();
-    let (mut bound, is_overridden) = {
+    let (mut bound, is_overridden, is_leader_lost) = {
         let mut inquiries = inquiries.lock();
         let inquiry = inquiries
             .get_mut(&shard)
@@ -327,7 +327,9 @@ async fn advance(inner: &HostInner, shard: ShardId) -> Option<()> {
             Ok(bound) => bound.holder.into_iter().filter(is_gone).collect(),
             Err(missing) => missing.clone(),
         });
-        (bound.ok()?, inquiry.is_overridden)
+        let bound = bound.ok()?;
+        let is_leader_lost = evidence::is_leader_lost(&own, bound.vote, &inquiry.responses);
+        (bound, inquiry.is_overridden, is_leader_lost)
     };
     // A group without entries has nothing to outrank, and could not be initialized after a vote.
     if is_overridden && bound.last_log.is_some() {
@@ -344,8 +346,9 @@ async fn advance(inner: &HostInner, shard: ShardId) -> Option<()> {
         Participation::CatchingUp(floor) => bound.last_log.min(Some(floor)),
         Participation::Confirmed | Participation::Diverged => return None,
     };
-    if before == Participation::Unconfirmed && own.membership.nodes().count() > 1 {
-        // The leader's messages were refused until now.
+    if before == Participation::Unconfirmed && own.membership.nodes().count() > 1 && !is_leader_lost {
+        // The leader's messages were refused until now. A lost leader sent none, and a reset would hide the restart of
+        // its node from the election timer, which would then wait three leases.
         group.quiescence.reset_election_timer();
     }
     group.set_participation(floor.map_or(Participation::Confirmed, Participation::CatchingUp));
