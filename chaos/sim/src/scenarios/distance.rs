@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | R1 | each node measures its round trips correctly | |
 //! | R2 | without faults, no replica campaigns, not even with a pre-vote, and no term changes | |
-//! | R3 | without faults, the shard clock never stalls, and every close is on time | G4 |
+//! | R3 | without faults, only packet loss stalls the shard clock, briefly, and every close is on time | G4, G5 |
 //! | R4 | the median accepted bid takes one round trip from the leader to a quorum | |
 //! | R5 | an outage consumes and delays no more than its bounds | G5 |
 //! | R6 | every replica has every acknowledged bid | G1 |
@@ -130,15 +130,15 @@ impl Distance {
         let stalled_ms = self.stalled_ms() - stalled_before;
         self.findings
             .note(&format!("node {} leads, with Q = {allowance_ms} ms", leader + 1));
-        self.findings.at_most("R3", "ms of clock stalls", stalled_ms, 0);
+        let is_lossy = self.topology.loss_percent > 0 && allowance_ms > 0;
+        // The lead covers repeated losses on one follower's link, but not on both at once.
+        let stall_limit_ms = u64::from(is_lossy) * bounds::retransmission_ms(allowance_ms);
+        self.findings
+            .at_most("R3", "ms of clock stalls", stalled_ms, stall_limit_ms);
         let what = format!("longest delay of {} closes in ms", close_delays.len());
         let longest = close_delays.into_iter().max().unwrap_or(0);
         // Both the append and its acknowledgement can be lost.
-        let retransmissions = if self.topology.loss_percent > 0 && allowance_ms > 0 {
-            2
-        } else {
-            0
-        };
+        let retransmissions = if is_lossy { 2 } else { 0 };
         let limit = bounds::close_delay_ms(allowance_ms) + retransmissions * bounds::retransmission_ms(allowance_ms);
         self.findings.at_most("R3", &what, longest, limit);
         self.check_latency(leader, started_ms);
