@@ -115,7 +115,7 @@ pub(super) fn upper_bound(own: &Position, responses: &Responses) -> Result<Upper
     })
 }
 
-/// Whether the node of `leader` has responded that it has lost that replica's data.
+/// Whether the node of `leader` has lost that replica's data, or an operator has given up on that node.
 pub(super) fn is_leader_lost(own: &Position, leader: LeaderId, responses: &Responses) -> bool {
     let replica = leader.node_id;
     let response = own.node_of(replica).and_then(|node| responses.get(&node));
