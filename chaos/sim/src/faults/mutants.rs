@@ -110,9 +110,9 @@ const MUTANTS: &[MutantCase] = &[
         name: "lost-replica-reused",
         description: "a node that has lost its disk starts again under its old replica ids",
         enable: raft!(LostReplicaReused),
-        max_seeds: 20,
+        max_seeds: 9,
         harmless: false,
-        setting: MutantSetting::Random,
+        setting: MutantSetting::Amnesia,
     },
     MutantCase {
         name: "restarted-replica-votes",
