@@ -75,7 +75,7 @@ pub(super) async fn run_all(
             "slow-fsync" => storage::slow_fsync(test).await,
             "late-close" => storage::late_close(test).await,
             "stalled-fsync" => storage::stalled_fsync(test).await,
-            "full-disk" => storage::full_disk(test, disk).await,
+            "full-disk" => full_disk_and_restart(test, proxy, disk).await,
             "connection-limit" => connection_limit(test).await,
             "overload" => overload::starved_node(test).await,
             "failed-media-job" => failed_media_job(test).await,
@@ -123,6 +123,12 @@ async fn heal(test: &mut AlertTest, proxy: &PartitionProxy, disk: &SmallDisk) ->
         test.cluster.ready(id, NODE_TIMEOUT).await?;
     }
     Ok(())
+}
+
+/// The node stops if its WAL runs out of space before the disk is cleared, and later scenarios need it.
+async fn full_disk_and_restart(test: &mut AlertTest, proxy: &PartitionProxy, disk: &SmallDisk) -> Result<()> {
+    storage::full_disk(test, disk).await?;
+    heal(test, proxy, disk).await
 }
 
 async fn restart(test: &mut AlertTest, id: u64) -> Result<()> {
