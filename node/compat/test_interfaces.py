@@ -12,9 +12,14 @@ from interfaces.snapshot import REPOSITORY
 
 class InterfaceTest(unittest.TestCase):
     def assert_compatible(self, name, breaks):
+        checked = []
         for version in snapshot.releases(name):
+            # A release that left an interface as it was needs no check of its own.
+            if (released := snapshot.load(version, name)) in checked:
+                continue
+            checked.append(released)
             with self.subTest(release=version):
-                found = breaks(snapshot.load(version, name))
+                found = breaks(released)
                 if found:
                     self.fail("\n  ".join([f"this build breaks the interface of {version} ({name}.json):", *found]))
 

@@ -178,6 +178,7 @@ class Grpc(unittest.TestCase):
 class SourceNames(unittest.TestCase):
     def test_removed_names(self):
         released = {"make target": ["test", "absent"], "alert": ["RushroomAbsent"], "variable": ["CHAOS_ABSENT"]}
+        released["stage"] = ["compat", "absent"]
         released["webhook type"] = ["order.paid", "order.absent"]
         document = {"webhooks": {"order.paid": {}}}
         self.assertEqual(
@@ -186,9 +187,22 @@ class SourceNames(unittest.TestCase):
                 "make target absent: removed",
                 "alert RushroomAbsent: removed",
                 "variable CHAOS_ABSENT: removed",
+                "stage absent: removed",
                 "webhook type order.absent: removed",
             ],
         )
+
+    def test_stages_count_only_in_sourced_files(self):
+        root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, code in {
+            "stages": "source .ci/lib/direct.sh\n# .ci/lib/unused.sh\nstage_long-plans() {\n  :\n}\n",
+            "lib/direct.sh": 'for file in .ci/lib/more/*.sh; do source "$file"; done\nstage_direct() { :; }\n',
+            "lib/more/looped.sh": "stage_looped() { :; }\n# stage_removed() { :; }\n",
+            "lib/unused.sh": "stage_unused() { :; }\n",
+        }.items():
+            (root / ".ci" / name).parent.mkdir(parents=True, exist_ok=True)
+            (root / ".ci" / name).write_text(code)
+        self.assertEqual(sources.stages(root), ["direct", "long-plans", "looped"])
 
 
 class Gateway(unittest.TestCase):

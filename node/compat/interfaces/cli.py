@@ -15,7 +15,7 @@ from .snapshot import Json
 PROGRAMS = ("rushroom", "chaos", "chaos-sim")
 # Help text omits these. The recorder checks their number against the sources.
 HIDDEN_COMMANDS = {"rushroom admin": ["go"], "rushroom wal": ["bench"], "chaos bench": ["audience-load", "storm-load"]}
-HIDDEN_FLAGS = {"rushroom node": ["--die-with"]}
+HIDDEN_FLAGS = {"rushroom gateway": ["--die-with", "--ffprobe"], "rushroom node": ["--die-with"]}
 AGE_RECIPIENT = "age1psf9n28sef2ek2u26vknlv8rck83n2q3cdwqkclxfge00w5mtyvql6z5kf"
 # The parser takes any text for these. A realistic value keeps passing if a later release validates them earlier.
 EXAMPLES = {

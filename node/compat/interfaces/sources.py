@@ -1,4 +1,4 @@
-"""Names that only the source tree declares (make targets, alerts and directly read variables), and webhook types."""
+"""Names that only the source tree declares (make targets, stages, alerts and variables), and webhook types."""
 
 import os
 import re
@@ -23,6 +23,19 @@ def rust_code(path: Path) -> str:
     return re.sub(r"^\s*//.*$", "", code, flags=re.MULTILINE)
 
 
+def stages(root: Path) -> list[str]:
+    """Returns the NAME of each function `stage_NAME` in `.ci/stages`, and in the files of `.ci/lib` that it loads."""
+    scripts = [root / ".ci/stages"]
+    names: set[str] = set()
+    for script in scripts:
+        code = re.sub(r"^\s*#.*$", "", script.read_text(), flags=re.MULTILINE)
+        names.update(re.findall(r"^stage_([\w-]+) *\(\)", code, re.MULTILINE))
+        # A loop sources the files of a pattern.
+        for pattern in re.findall(r"\.ci/lib/[\w/*.-]+", code):
+            scripts.extend(path for path in root.glob(pattern) if path.is_file() and path not in scripts)
+    return sorted(names)
+
+
 def describe(root: Path, openapi_document: Json) -> Json:
     rules = re.findall(r"^([a-z][\w -]*):(?!=)", (root / "Makefile").read_text(), re.MULTILINE)
     alert_rules = "".join(path.read_text() for path in files(root, "alerts.yml"))
@@ -30,6 +43,7 @@ def describe(root: Path, openapi_document: Json) -> Json:
     return {
         "webhook type": sorted(openapi_document["webhooks"]),
         "make target": sorted({target for rule in rules for target in rule.split()}),
+        "stage": stages(root),
         "alert": sorted(set(re.findall(r"^\s*- alert: (\w+)", alert_rules, re.MULTILINE))),
         "variable": sorted(set(re.findall(r'\b(?:var|var_os|try_from_env)\(\s*"((?:RUSHROOM|CHAOS)_\w+)"', programs))),
     }
