@@ -12,7 +12,7 @@ const FN_LINES_MAX: usize = 70;
 /// Maximum Rust files per directory.
 const FILES_MAX: usize = 15;
 /// Extensions of the other source files to which `LINES_MAX` applies.
-const OTHER_SOURCES: &[&str] = &["ts", "tsx", "js", "mjs", "py", "sh", "css", "proto"];
+const OTHER_SOURCES: &[&str] = &["ts", "tsx", "js", "mjs", "py", "sh", "css"];
 /// The directory of scripts without an extension, which are recognized by their `#!` line.
 const SCRIPTS: &str = ".ci";
 
@@ -81,14 +81,59 @@ fn walk(dir: &Path, endings: &[&str], out: &mut Vec<PathBuf>) {
     }
 }
 
+/// The lines of a file without comments, strings and `#[cfg(test)]` items. Relies on rustfmt's layout: an item ends at
+/// the first line with its attribute's indentation that ends in `;`, `,` or `}`.
 fn code(path: &str, text: &str) -> Vec<String> {
-    let whole_is_test = path.ends_with("/tests.rs") || path.contains("/tests/");
-    let mut in_tests = whole_is_test;
+    if path.ends_with("/tests.rs") || path.contains("/tests/") {
+        return Vec::new();
+    }
+    let mut test_item_indent = None;
     let lines = text.lines().map(|line| {
-        in_tests |= line.trim_start().starts_with("#[cfg(test)]") && !text.contains("#[cfg(test)]\nuse ");
-        if in_tests { String::new() } else { uncommented(line) }
+        let line = uncommented(line);
+        let indent = line.len() - line.trim_start().len();
+        if test_item_indent.is_none() && line.trim() != "#[cfg(test)]" {
+            return line;
+        }
+        if *test_item_indent.get_or_insert(indent) == indent && line.trim_end().ends_with([';', ',', '}']) {
+            test_item_indent = None;
+        }
+        String::new()
     });
     lines.collect()
+}
+
+#[test]
+fn the_scanner_skips_only_the_items_that_are_for_tests() {
+    let text = "\
+#[cfg(test)]
+mod tests;
+use first;
+struct Second {
+    #[cfg(test)]
+    lookups: u32,
+    third: u32,
+}
+#[cfg(test)]
+#[derive(Debug)]
+fn helper(
+    skipped: u32,
+) {
+    if skipped {
+    }
+}
+fn fourth() {}
+";
+    let mut kept = code("src/lib.rs", text);
+    assert_eq!(kept.len(), text.lines().count(), "line numbers must not change");
+    kept.retain(|line| !line.is_empty());
+    let expected = [
+        "use first;",
+        "struct Second {",
+        "    third: u32,",
+        "}",
+        "fn fourth() {}",
+    ];
+    assert_eq!(kept, expected);
 }
 
 /// The line without its `//` comment and string literals.

@@ -46,14 +46,15 @@ pub use money::{Currency, Money};
 pub use mutant::enable_mutant;
 pub use protocol::body_hash::{BodyHash, body_hash};
 pub use protocol::command::{
-    Action, Actor, ClockStall, Command, FIRST_SENT_BACKDATE_MS, IdempotencyKey, Rights, SHOW_COMMAND_PREFIX,
-    ShardEntry, TimedCommand, WallTime,
+    Action, ClockStall, Command, FIRST_SENT_BACKDATE_MS, IdempotencyKey, SHOW_COMMAND_PREFIX, ShardEntry, TimedCommand,
+    WallTime,
 };
 pub use protocol::reply::{FeedItem, FeedPosition, Reply, Verdict};
 pub use protocol::reply_to::{ReplySink, ReplyTo};
 pub use protocol::view::AuctionView;
 pub use reason::Reason;
 pub use rules::RULES_VERSION;
+pub use rules::actor::{Actor, Rights};
 pub use rules::bidders::ApprovalStatus;
 pub use rules::inherited_bans::InheritedBan;
 pub use rules::phase::{Outcome, Phase};

@@ -1,5 +1,6 @@
 //! The auction rules as data and pure functions: terms, deadline arithmetic, the phase table and bidder approval.
 
+pub mod actor;
 pub mod bidders;
 pub mod deadline;
 pub mod inherited_bans;
