@@ -197,14 +197,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
         since: Instant::now(),
     };
     test.scrape_all()?;
-    test.start_timer();
-    while !test.prometheus.has_baseline(3).await? {
-        anyhow::ensure!(
-            test.since.elapsed() < ALERT_TIMEOUT,
-            "Prometheus is not scraping all nodes"
-        );
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    test.prometheus.await_baseline(&test.cluster.urls()).await?;
     let failures = scenarios::run_all(&mut test, &proxy, &disk, &options.only).await?;
     let panics = test.cluster.panics();
     let seen = std::mem::take(&mut test.seen);

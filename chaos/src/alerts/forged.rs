@@ -2,7 +2,6 @@
 
 use super::{AlertTest, faults::FakeMetrics};
 use anyhow::Result;
-use std::time::Duration;
 
 /// Serves fake metrics, because the cluster under test has no card processor.
 pub(super) async fn payments(test: &mut AlertTest) -> Result<()> {
@@ -21,15 +20,14 @@ pub(super) async fn payments(test: &mut AlertTest) -> Result<()> {
 
 /// Fires each of `alerts` by raising a fake series, the second of its pair, from 0 to `value`.
 pub(super) async fn forge(test: &mut AlertTest, alerts: &[(&str, &'static str)], value: u64) -> Result<()> {
-    let (mut targets, mut servers) = (test.cluster.urls(), Vec::new());
+    let mut servers = Vec::new();
     for (_, series) in alerts {
-        let metrics = FakeMetrics::serve(series).await?;
-        targets.push(metrics.url.clone());
-        servers.push(metrics);
+        servers.push(FakeMetrics::serve(series).await?);
     }
-    test.prometheus.scrape(&targets)?;
-    // A counter's increase needs an earlier sample.
-    tokio::time::sleep(Duration::from_secs(4)).await;
+    let forged = Vec::from_iter(servers.iter().map(|metrics| metrics.url.clone()));
+    test.prometheus
+        .scrape(&[test.cluster.urls(), forged.clone()].concat())?;
+    test.prometheus.await_baseline(&forged).await?;
     test.start_timer();
     servers.iter().for_each(|metrics| metrics.set(value));
     let names: Vec<&str> = alerts.iter().map(|(name, _)| *name).collect();

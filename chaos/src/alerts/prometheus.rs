@@ -118,14 +118,24 @@ impl Prometheus {
             .collect())
     }
 
-    /// Whether `nodes` targets have been scraped twice. An increase before the first samples would be invisible.
-    pub(super) async fn has_baseline(&self, nodes: usize) -> Result<bool> {
-        // URL-encoded `count(count_over_time(up[10s]) >= 2)`.
-        let query = "count%28count_over_time%28up%5B10s%5D%29%3E%3D2%29";
-        let response = self.http.get(format!("{}/api/v1/query?query={query}", self.url));
-        let response: serde_json::Value = serde_json::from_str(&response.send().await?.text().await?)?;
-        let known = response["data"]["result"][0]["value"][1].as_str();
-        Ok(known.and_then(|known| known.parse().ok()) == Some(nodes))
+    /// Waits until each target has been scraped twice. An increase before a counter's first sample would be invisible.
+    pub(super) async fn await_baseline(&self, targets: &[String]) -> Result<()> {
+        let deadline = Instant::now() + START_TIMEOUT;
+        for target in targets {
+            while !self.has_baseline(target).await? {
+                ensure!(Instant::now() < deadline, "Prometheus is not scraping {target}");
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn has_baseline(&self, target: &str) -> Result<bool> {
+        let instance = target.trim_start_matches("http://");
+        let query = format!("sum_over_time(up{{instance=\"{instance}\"}}[5s]) >= 2");
+        let url = reqwest::Url::parse_with_params(&format!("{}/api/v1/query", self.url), [("query", query)])?;
+        let response: serde_json::Value = self.http.get(url).send().await?.json().await?;
+        Ok(response["data"]["result"][0].is_object())
     }
 
     pub(super) async fn is_firing(&self, alert: &str) -> Result<bool> {
