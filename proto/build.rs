@@ -31,6 +31,16 @@ fn keep_command_encoded(set: &mut FileDescriptorSet) -> Result<(), &'static str>
     Ok(())
 }
 
+/// Declares the generated service traits with `erased::boxed`, whose implementations compile faster.
+fn box_service_traits(out_dir: &Path) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(out_dir)? {
+        let path = entry?.path();
+        let code = std::fs::read_to_string(&path)?;
+        std::fs::write(path, code.replace("#[async_trait]", "#[erased::boxed]"))?;
+    }
+    Ok(())
+}
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut files = Vec::new();
     protos(Path::new("rushroom"), &mut files)?;
@@ -39,5 +49,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut set = protox::compile(&files, ["."])?;
     keep_command_encoded(&mut set)?;
     tonic_prost_build::configure().bytes(".").compile_fds(set)?;
+    box_service_traits(Path::new(&std::env::var("OUT_DIR")?))?;
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! A removed message and an erased name reach no viewer, although the leader and the archives still have copies.
 
 use archive::{Archive, Cursor, Record};
-use async_trait::async_trait;
 use auction::{Action, AuctionId, Id, Reason, Rights};
 use futures_util::{
     StreamExt,
@@ -62,7 +61,7 @@ struct StaleCopies {
     archive: Archive,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Chats for StaleCopies {
     async fn post(&self, _: NodeId, _: &AuctionId, _: ChatMessage) -> Result<ChatMessage, PortError> {
         Err(PortError::NotFound)

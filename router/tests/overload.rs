@@ -1,6 +1,5 @@
 //! Admission control: every route passes it, and a refusal at any step is `busy` and has no effect.
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{FutureExt as _, StreamExt as _, future::join_all, stream::FuturesUnordered};
 use marketplace::record::{DueJobs, Record, RecordReply, RecordRequest};
@@ -116,7 +115,7 @@ struct DistantLeader {
     operations: Mutex<Vec<Option<Class>>>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Records for DistantLeader {
     async fn forward_operation(&self, node: NodeId, shard: ShardId, op: Bytes) -> Result<Option<Bytes>, PortError> {
         self.operations.lock().push(work::class_for_calls());

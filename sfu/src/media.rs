@@ -397,7 +397,7 @@ impl Media {
         hubs.iter().for_each(|hub| hub.stop.cancel());
         let mux = self.inner.mux.clone();
         let workers = std::mem::take(&mut *self.inner.workers.lock());
-        let ended = tokio::task::spawn_blocking(move || {
+        let ended = erased::spawn_blocking(move || {
             // The handshake workers stop first, because they pass viewers to the others.
             for worker in (0..workers.len()).rev() {
                 mux.send(worker, Input::Stop);

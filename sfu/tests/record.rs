@@ -3,7 +3,6 @@
 
 use crate::support::simulcast::SimulcastPublisher;
 use crate::support::{Node, until, within};
-use async_trait::async_trait;
 use bytes::Bytes;
 use mp4_atom::{Any, DecodeMaybe as _};
 use sfu::record::manifest::Manifest;
@@ -23,7 +22,7 @@ struct GatedStore {
     files: mpsc::UnboundedSender<(String, Bytes)>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RecordingStore for GatedStore {
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
         let mut open = self.open.clone();

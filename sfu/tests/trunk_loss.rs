@@ -1,7 +1,6 @@
 //! Loss recovery on a trunk with 2% loss in both directions and a round trip of 80 ms or 180 ms.
 
 use crate::support::{Node, connect_peers, until};
-use async_trait::async_trait;
 use emulator::{LinkProfile, LinkStats, Proxy};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Peer, RelayControl, TonicControl};
@@ -24,7 +23,7 @@ struct Link {
     ends: watch::Receiver<Option<(SocketAddr, SocketAddr)>>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RelayControl for Link {
     async fn subscribe(&self, peer: &Peer, mut request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
         let ends = *self.ends.borrow();

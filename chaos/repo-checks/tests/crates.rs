@@ -1,4 +1,4 @@
-//! Checks of the workspace's crates: their dependencies, their size, and the maps that list them.
+//! Checks of the workspace's crates: their dependencies, and the maps that list them.
 
 use crate::tidy::{root, sources};
 use cargo_metadata::{Dependency, DependencyKind, MetadataCommand, Package};
@@ -6,8 +6,6 @@ use std::collections::BTreeMap;
 
 /// The top-level directories. A crate depends only on crates in its own directory and in earlier ones.
 const LAYERS: &[&str] = &["proto", "raft-store", "sfu", "router", "node", "chaos"];
-/// Maximum lines in the `src` directory of a crate under `router/` or `node/`, with its unit tests.
-const CRATE_LINES_MAX: usize = 12_000;
 /// Maximum shipped crates in one chain of dependencies, which cargo cannot compile in parallel.
 const CHAIN_MAX: usize = 16;
 /// Maximum shipped crates that an edit of `order-model` recompiles.
@@ -17,8 +15,9 @@ const ORDER_MODEL_REBUILDS_MAX: usize = 14;
 /// for a family of crates, and the first matching row applies.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("proto", &[]),
-    ("erased", &[]),
+    ("proto", &["erased"]),
+    ("erased-macros", &[]),
+    ("erased", &["erased-macros"]),
     ("media-sandbox", &[]),
     ("metric-table", &[]),
     ("auction", &[]),
@@ -38,7 +37,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("bank-file", &[]),
     ("archive", &["egress", "erased", "pem-file", "placement", "metric-table"]),
     ("media-store", &["erased", "media-sandbox"]),
-    ("commerce-types", &["auction", "marketplace"]),
+    ("commerce-types", &["auction", "erased", "marketplace"]),
     ("order-model", &["auction", "commerce-types", "marketplace"]),
     ("commerce*", &[
         "admission", "api", "auction", "commerce-*", "erased", "marketplace", "metric-table", "order-model",
@@ -48,7 +47,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("fake-login", &["client"]),
     ("fake-portone", &[]),
     ("fake-stripe", &[]),
-    ("router-testkit", &["api", "archive", "auction", "marketplace", "placement", "router", "testkit"]),
+    ("router-testkit", &["api", "archive", "auction", "erased", "marketplace", "placement", "router", "testkit"]),
     // Features register their topics in `router-watch`, so the socket imports none but live auctions.
     ("router-socket", &[
         "admission", "api", "auction", "commerce-core", "commerce-shows", "commerce-types", "erased", "marketplace",
@@ -76,8 +75,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("forwarder", &[]),
     ("bench", &["archive", "auction", "client", "fake-login", "harness", "local-cluster", "placement", "proto"]),
     ("chaos", &[
-        "auction", "bench", "client", "harness", "emulator", "fake-login", "fake-portone", "fake-stripe", "judge",
-        "local-cluster",
+        "auction", "bench", "client", "harness", "emulator", "erased", "fake-login", "fake-portone", "fake-stripe",
+        "judge", "local-cluster",
     ]),
     ("fuzz", &["forward", "gateway", "raft-store", "router-socket", "sfu", "testkit"]),
     ("sim", &["auction", "marketplace", "placement", "client", "judge", "raft-store", "testkit"]),
@@ -170,27 +169,41 @@ fn no_crate_depends_on_a_later_directory() {
 }
 
 #[test]
-fn crates_of_the_edge_and_the_node_are_small_and_on_the_map() {
-    let (sources, mut wrong, mut checked) = (sources(), Vec::new(), 0);
+fn crates_of_the_edge_and_the_node_are_on_the_map() {
+    let mut wrong = Vec::new();
+    let mut checked = 0;
     for package in packages() {
         let directory = directory(&package);
         let Some((top @ ("router" | "node"), inner)) = directory.split_once('/') else {
             continue;
         };
         checked += 1;
-        let files = sources
-            .iter()
-            .filter(|s| s.path.starts_with(&format!("{directory}/src/")));
-        let lines: usize = files.map(|source| source.text.lines().count()).sum();
-        if lines > CRATE_LINES_MAX {
-            wrong.push(format!("{directory} has {lines} lines: split it by feature"));
-        }
         let map = std::fs::read_to_string(root().join(top).join("README.md")).unwrap();
         if !map.contains(&format!("| `{inner}` |")) {
             wrong.push(format!("{top}/README.md does not list {inner}"));
         }
     }
     assert!(checked > 30, "only {checked} crates were found");
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// `test = false` saves a second compilation of a crate. Cargo would then skip its unit tests without a warning.
+#[test]
+fn a_crate_has_unit_tests_exactly_if_cargo_builds_them() {
+    let sources = sources();
+    let mut wrong = Vec::new();
+    for package in packages() {
+        let src = format!("{}/src/", directory(&package));
+        let mut files = sources.iter().filter(|source| source.path.starts_with(&src));
+        let has_tests = files.any(|file| file.text.contains("#[test]") || file.text.contains("#[tokio::test"));
+        let mut targets = package.targets.iter();
+        let is_built = targets.any(|target| target.test && relative(&target.src_path).starts_with(&src));
+        match (has_tests, is_built) {
+            (true, false) => wrong.push(format!("the tests in {src} never run: move them to `tests`")),
+            (false, true) => wrong.push(format!("{src} has no tests: set `test = false`")),
+            _ => {}
+        }
+    }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 

@@ -23,7 +23,7 @@ impl Mailbox {
         let (url, dir) = (format!("http://{}", listener.local_addr()?), std::path::absolute(dir)?);
         let source = dir.clone();
         let list = move || async move {
-            let read = tokio::task::spawn_blocking(move || newest(&source));
+            let read = erased::spawn_blocking(move || newest(&source));
             Json(read.await.unwrap_or_default())
         };
         let routes = Router::new()

@@ -1,7 +1,6 @@
 //! The `cluster.v1.Consistency` gRPC service. `tls::authz` has already authorized each call.
 
 use super::grpc::{audit_name, caller};
-use async_trait::async_trait;
 use proto::cluster::v1::{self as pb, consistency_server};
 use router::{ConsistencyCheck, ConsistencyError, ConsistencyPage, ConsistencyViolation};
 use std::sync::Arc;
@@ -35,7 +34,7 @@ fn encode(page: ConsistencyPage, skips_history: bool) -> Response<pb::Consistenc
     })
 }
 
-#[async_trait]
+#[erased::boxed]
 impl consistency_server::Consistency for ConsistencyService {
     async fn check(&self, request: Request<pb::ConsistencyRequest>) -> Result<Response<pb::ConsistencyReply>, Status> {
         let page = self.0.page(request.get_ref().cursor.as_deref(), None).await;

@@ -7,7 +7,6 @@ use super::NodeAdmin;
 use super::convert::{decode_change, decode_record};
 use super::rejection::{Rejection, RejectionCode};
 use archive::{Archive, ArchiveError};
-use async_trait::async_trait;
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::{self as pb, admin_call_request::Call, forwarding_server::Forwarding};
 use router::ports::admin_api::{RejectedRequest, StopWaitingRequest};
@@ -71,7 +70,7 @@ impl ForwardingService {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Forwarding for ForwardingService {
     async fn admin_call(&self, request: Request<pb::AdminCallRequest>) -> Result<Response<pb::AdminCallReply>, Status> {
         let call = request.into_inner().call;

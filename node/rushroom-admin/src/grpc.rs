@@ -7,7 +7,6 @@
 use super::convert::encode_overview;
 use super::node_admin::{NodeAdmin, TransferOptions, apply_change};
 use super::rejection::{self, RejectionCode};
-use async_trait::async_trait;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::{self as pb, admin_server::Admin};
@@ -138,7 +137,7 @@ async fn read_restore_request(
     Ok((head, RestoreSource::Backup(backup)))
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Admin for AdminService {
     type ImageStream = BoxStream<'static, Result<pb::BackupChunk, Status>>;
     type WatchStream = BoxStream<'static, Result<pb::OverviewReply, Status>>;

@@ -39,7 +39,7 @@ pub(crate) async fn mark_import(store: &NodeStore) -> Result<(), Status> {
     Ok(())
 }
 
-#[tonic::async_trait]
+#[erased::boxed]
 impl MediaFiles for MediaFilesService {
     type ListStream = BoxStream<'static, Result<pb::MediaDirectory, Status>>;
 

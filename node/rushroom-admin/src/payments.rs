@@ -1,6 +1,5 @@
 //! The `cluster.v1.Payments` gRPC service. `tls::authz` has already authorized each call.
 
-use async_trait::async_trait;
 use proto::cluster::v1::{self as pb, payments_server};
 use router::{Edge, ReconciliationError, ReconciliationFinding};
 use tonic::{Request, Response, Status};
@@ -26,7 +25,7 @@ fn encode(findings: Vec<ReconciliationFinding>) -> Vec<pb::ReconcileFinding> {
     findings.into_iter().map(encode).collect()
 }
 
-#[async_trait]
+#[erased::boxed]
 impl payments_server::Payments for PaymentsService {
     async fn reconcile(&self, request: Request<pb::ReconcileRequest>) -> Result<Response<pb::ReconcileReply>, Status> {
         let pb::ReconcileRequest { since_ms, cursor } = request.into_inner();

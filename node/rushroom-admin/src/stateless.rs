@@ -8,7 +8,6 @@ use super::convert::{encode_change, encode_record};
 use super::node_admin::{stop_in_demo, stream_statuses};
 use super::rejection::{Rejection, RejectionCode};
 use archive::{ArchiveError, Record, RecordSink};
-use async_trait::async_trait;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1::{self as pb, admin_call_request::Call, forwarding_client::ForwardingClient};
@@ -107,7 +106,7 @@ fn with_timeout<T>(message: T) -> Request<T> {
     request
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RecordSink for Forwarder {
     async fn put_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
         for batch in records.chunks(RECORDS_PER_REQUEST) {
@@ -131,7 +130,7 @@ fn cannot_restore() -> Rejection {
     RejectionCode::Invalid.because("this node cannot hold a replica; restore on a shard node")
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Admin for StatelessAdmin {
     async fn status(&self) -> Result<api::ClusterStatus, Rejection> {
         let mut status: api::ClusterStatus = self.forwarder.call(Call::Status(pb::Empty {})).await?;
@@ -232,7 +231,7 @@ impl Admin for StatelessAdmin {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl AdminBackend for StatelessAdmin {
     async fn status(&self) -> pb::StatusReply {
         let map_epoch = self.forwarder.attachment.map().borrow().epoch;

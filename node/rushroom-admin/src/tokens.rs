@@ -1,7 +1,6 @@
 //! The `cluster.v1.ApiTokens` gRPC service. `tls::authz` has already authorized each call.
 
 use super::grpc::{audit_name, caller};
-use async_trait::async_trait;
 use proto::cluster::v1::{self as pb, api_tokens_server};
 use router::{ApiTokenError, ApiTokenInfo, ApiTokens, NewApiToken};
 use std::sync::Arc;
@@ -23,7 +22,7 @@ fn encode(info: ApiTokenInfo) -> pb::ApiToken {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl api_tokens_server::ApiTokens for TokenService {
     async fn create(&self, request: Request<pb::CreateTokenRequest>) -> Result<Response<pb::CreateTokenReply>, Status> {
         let who = audit_name(caller(&request).as_ref(), &request.get_ref().who);

@@ -10,7 +10,6 @@
 //!
 //! Each direction holds one chunk at a time, so HTTP/2 and TCP flow control apply end to end.
 
-use async_trait::async_trait;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use placement::{ClusterMap, NodeId, NodeState, roster::Roster};
 use proto::cluster::v1::{TunnelReply, TunnelRequest, tunnel_request::Part, tunnel_server::Tunnel};
@@ -116,7 +115,7 @@ async fn forward_requests(mut requests: Streaming<TunnelRequest>, mut socket: Ow
     {}
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Tunnel for TunnelService {
     type OpenStream = BoxStream<'static, Result<TunnelReply, Status>>;
 
@@ -128,7 +127,7 @@ impl Tunnel for TunnelService {
         let first = first.map_err(|_| Status::deadline_exceeded("the tunnel's first message did not arrive"))??;
         let targets = self.targets(first.and_then(|request| request.part))?;
         let (reader, writer) = self.connect(targets).await?.into_split();
-        let upload = AbortOnDropHandle::new(tokio::spawn(forward_requests(requests, writer)));
+        let upload = AbortOnDropHandle::new(erased::spawn(forward_requests(requests, writer)));
         let replies = ReaderStream::with_capacity(reader, CHUNK_BYTES).map(move |chunk| {
             // The response stream owns the tunnel: it is dropped when either side disconnects.
             let _owned = (&permit, &upload);

@@ -1,7 +1,6 @@
 //! The `cluster.v1.Webhooks` gRPC service. `tls::authz` has already authorized each call.
 
 use super::grpc::{audit_name, caller};
-use async_trait::async_trait;
 use proto::cluster::v1::{self as pb, webhooks_server};
 use router::ports::admin_api::{FailedWebhook, WebhookReplay, WebhookReplayPage};
 use router::{FailedWebhooks, FailedWebhooksError};
@@ -26,7 +25,7 @@ fn encode(item: FailedWebhook) -> pb::FailedWebhook {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl webhooks_server::Webhooks for WebhooksService {
     async fn list_failed(
         &self,

@@ -6,6 +6,7 @@
 use super::options::{providers, smtp_login, webhooks};
 use super::payment_provider::ProviderClient;
 use anyhow::{Context as _, Result};
+use erased::spawn_blocking;
 use router::{Edge, ServiceSecrets};
 use rushroom_config::{Config, Update, secrets};
 use rushroom_storage::backup::BackupLocation;
@@ -15,7 +16,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::Signal;
-use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Where a node's configuration comes from.

@@ -190,7 +190,7 @@ impl StreamSync {
             let video_watch = self.video_watch(&event, &checks);
             let next_event = Arc::new(Notify::new());
             let wake = next_event.clone();
-            let task = tokio::spawn(async move {
+            let task = erased::spawn(async move {
                 if let Some((previous, wake_previous)) = previous {
                     wake_previous.notify_one();
                     // Wait for the previous event, whatever its outcome.

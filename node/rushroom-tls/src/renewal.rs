@@ -88,7 +88,7 @@ impl Target {
     }
 }
 
-#[tonic::async_trait]
+#[erased::boxed]
 impl certificates_server::Certificates for RenewalService {
     async fn get_https(
         &self,
@@ -149,6 +149,6 @@ impl certificates_server::Certificates for RenewalService {
 }
 
 async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Status> {
-    let result = tokio::task::spawn_blocking(work).await;
+    let result = erased::spawn_blocking(work).await;
     result.map_err(|error| Status::internal(error.to_string()))
 }

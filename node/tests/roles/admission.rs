@@ -47,7 +47,7 @@ async fn an_id_that_is_in_use_is_refused() {
 /// Responds as release 0.1.0 does: its status has no settings report, and it has no roster service.
 struct OldRelease;
 
-#[async_trait::async_trait]
+#[erased::boxed]
 impl pb::cluster_server::Cluster for OldRelease {
     async fn status(&self, _: Request<pb::StatusRequest>) -> Result<Response<pb::StatusReply>, Status> {
         Ok(Response::new(pb::StatusReply::default()))

@@ -183,7 +183,7 @@ impl Proposer {
             counted_stall: Mutex::default(),
             stop: CancellationToken::new(),
         });
-        let task = tokio::spawn(leader_loop::run(shared.clone()));
+        let task = erased::spawn(leader_loop::run(shared.clone()));
         ProposerHandle {
             shared,
             task: Mutex::new(Some(task)),

@@ -169,7 +169,7 @@ pub struct MovesService {
     pub(crate) admission: Arc<dyn AdmissionHandler>,
 }
 
-#[tonic::async_trait]
+#[erased::boxed]
 impl Moves for MovesService {
     async fn look(&self, request: Request<pb::ObserveRequest>) -> Result<Response<pb::ObserveReply>, Status> {
         self.admission.check_member(request.into_inner())?;

@@ -112,7 +112,7 @@ impl RaftService {
 
 type ResponseSender = mpsc::Sender<pb::Response>;
 
-#[tonic::async_trait]
+#[erased::boxed]
 impl Raft for RaftService {
     type ControlStream = BoxStream<'static, Result<pb::Responses, Status>>;
     type AppendStream = BoxStream<'static, Result<pb::Responses, Status>>;
@@ -124,7 +124,7 @@ impl Raft for RaftService {
     ) -> Result<Response<Self::ControlStream>, Status> {
         let (responses, out) = response_channel(Arc::default());
         let work = control(self.clone(), self.peer_requests(requests), responses);
-        tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
+        erased::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
         Ok(self.named_response(out))
     }
 
@@ -132,7 +132,7 @@ impl Raft for RaftService {
         let is_batched = Arc::new(AtomicBool::new(false));
         let (responses, out) = response_channel(is_batched.clone());
         let work = append(self.groups.clone(), self.peer_requests(requests), responses, is_batched);
-        tokio::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
+        erased::spawn(self.groups.closed.clone().run_until_cancelled_owned(work));
         Ok(self.named_response(out))
     }
 
@@ -476,7 +476,7 @@ async fn dispatch_append(
                 vote: append.vote,
             },
         );
-        tokio::spawn(run_session(group, rx, responses.clone()));
+        erased::spawn(run_session(group, rx, responses.clone()));
     }
     match sessions.get(&request.group) {
         Some(session) => {

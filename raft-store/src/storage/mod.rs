@@ -41,7 +41,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
         }
         return result;
     }
-    tokio::task::spawn_blocking(f)
+    erased::spawn_blocking(f)
         .await
         .unwrap_or_else(|error| Err(io::Error::other(error)))
 }

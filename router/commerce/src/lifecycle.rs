@@ -1,6 +1,5 @@
 //! The jobs that the shards' own state machines write. Each reads the current state and passes it to the features.
 
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     bidders::card_links,
@@ -39,7 +38,7 @@ struct PublishWebhook {
     event: WebhookEvent,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for PublishWebhook {
     const NAME: &'static str = "webhook.publish";
     type Output = ();
@@ -108,7 +107,7 @@ impl Job for AuctionOpened {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for AuctionOpened {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let view = read_auction(cx, attempt.partition).await?;
@@ -141,7 +140,7 @@ impl Job for AuctionClosed {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for AuctionClosed {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(view) = read_auction(cx, attempt.partition).await? else {

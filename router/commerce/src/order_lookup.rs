@@ -1,6 +1,5 @@
 //! Finds orders by their exact keys, and indexes the orders and ledgers from before cluster version 8.
 
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction, upgrade_pending},
@@ -88,7 +87,7 @@ impl Job for Backfill {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Backfill {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(shard) = shard_of_partition(attempt.partition) else {
@@ -144,7 +143,7 @@ struct IndexOrders {
     names: Vec<String>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for IndexOrders {
     const NAME: &'static str = "order_keys.index";
     type Output = ();

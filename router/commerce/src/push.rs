@@ -1,6 +1,5 @@
 //! The job that pushes an entry of an inbox, at least once, unless it is no longer news.
 
-use async_trait::async_trait;
 use commerce_core::{
     context::Context,
     inbox::{self, Activity, ActivityKind, Channel, InboxEntry, contact::Contact, push},
@@ -34,7 +33,7 @@ impl Job for PushEntry {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for PushEntry {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let user = attempt.partition;

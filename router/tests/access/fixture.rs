@@ -4,7 +4,6 @@
 
 use super::{account, rules::Role};
 use archive::Archive;
-use async_trait::async_trait;
 use auction::{AuctionId, Id, Rights};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use futures_util::stream::BoxStream;
@@ -51,7 +50,7 @@ impl ModeratedChats {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Chats for ModeratedChats {
     async fn post(&self, _: NodeId, auction: &AuctionId, line: ChatMessage) -> Result<ChatMessage, PortError> {
         Ok(self.registry.post(auction, 1, line, &SenderRules::default())?)

@@ -69,7 +69,7 @@ impl AacConverter {
             first_packet_position: None,
             packets,
             frames,
-            _supervisor: AbortOnDropHandle::new(tokio::spawn(supervisor)),
+            _supervisor: AbortOnDropHandle::new(erased::spawn(supervisor)),
         }
     }
 

@@ -1,10 +1,9 @@
 //! The port through which SFUs hand HLS timelines to each other.
 
-use async_trait::async_trait;
 use proto::shard::v1::{ClaimHlsTimelineReply, ClaimHlsTimelineRequest, HlsTimeline, SaveHlsTimelineReply};
 
 /// The cluster's other SFUs. A call returns `None` if the node is unreachable.
-#[async_trait]
+#[erased::boxed]
 pub trait HlsPeers: Send + Sync {
     /// The few other nodes that may have a copy of the auction's timeline, in an order that all nodes agree on.
     /// A node without any may name itself, and keep the copy on its disk.

@@ -2,7 +2,6 @@
 
 use super::Media;
 use crate::MediaError;
-use async_trait::async_trait;
 use proto::relay::v1::relay_server::{Relay, RelayServer as Generated};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeReply, UnsubscribeRequest};
 use tonic::{Request, Response, Status};
@@ -42,7 +41,7 @@ fn status(error: MediaError) -> Status {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Relay for RelayService {
     async fn subscribe(&self, request: Request<SubscribeRequest>) -> Result<Response<SubscribeReply>, Status> {
         authorize(&request, request.get_ref().node)?;

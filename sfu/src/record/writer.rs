@@ -13,7 +13,6 @@ use crate::record::backlog::Backlog;
 use crate::record::journal::JournalCursor;
 use crate::record::manifest::Manifest;
 use crate::record::segment::Segment;
-use async_trait::async_trait;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +32,7 @@ pub const MANIFEST: &str = "manifest.json";
 pub struct StoreError(pub String);
 
 /// Storage for recordings, such as a directory or a bucket.
-#[async_trait]
+#[erased::boxed]
 pub trait RecordingStore: Send + Sync + std::fmt::Debug {
     /// Writes a complete file, replacing any existing one. `path` is separated by `/`.
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError>;
@@ -179,7 +178,7 @@ mod tests {
         }
     }
 
-    #[async_trait]
+    #[erased::boxed]
     impl RecordingStore for MemoryStore {
         async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
             for (pattern, times) in self.failures.lock().iter_mut() {

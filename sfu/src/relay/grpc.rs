@@ -4,7 +4,6 @@
 //! dialer, and tests may substitute the whole trait. The server is in `media::relay_service`.
 
 use crate::{ControlError, Peer};
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use proto::relay::v1::relay_client::RelayClient;
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
@@ -14,7 +13,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
 /// Calls a peer's relay service.
-#[async_trait]
+#[erased::boxed]
 pub trait RelayControl: Send + Sync + 'static {
     /// Acquires or renews a lease, and long-polls for a change of the stream.
     async fn subscribe(&self, peer: &Peer, request: SubscribeRequest) -> Result<SubscribeReply, ControlError>;
@@ -113,7 +112,7 @@ fn refused(peer: &Peer, status: Status) -> ControlError {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RelayControl for TonicControl {
     async fn subscribe(&self, peer: &Peer, request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
         let mut request = Request::new(request);

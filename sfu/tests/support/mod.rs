@@ -147,7 +147,7 @@ pub struct RedirectedControl {
     trunk: watch::Receiver<Option<SocketAddr>>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RelayControl for RedirectedControl {
     async fn subscribe(&self, peer: &Peer, mut request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
         if let Some(trunk) = *self.trunk.borrow() {

@@ -161,7 +161,7 @@ struct NetworkControl {
     network: Arc<Network>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RelayControl for NetworkControl {
     async fn subscribe(&self, peer: &Peer, mut request: SubscribeRequest) -> Result<SubscribeReply, ControlError> {
         let timeout = Duration::from_millis(u64::from(request.lease_ms));

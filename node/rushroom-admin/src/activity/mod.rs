@@ -8,7 +8,6 @@ mod history;
 mod summary;
 
 use admission::Controller;
-use async_trait::async_trait;
 use futures_util::future::join_all;
 use history::{History, Reading};
 use parking_lot::Mutex;
@@ -133,7 +132,7 @@ impl ActivityMonitor {
 /// Implements `cluster.v1.Activity`.
 pub struct ActivityService(pub Arc<ActivityMonitor>);
 
-#[async_trait]
+#[erased::boxed]
 impl Activity for ActivityService {
     async fn report(&self, request: Request<pb::ActivityRequest>) -> Result<Response<pb::ActivityReport>, Status> {
         Ok(Response::new(self.0.local_report(request.into_inner().seconds)))

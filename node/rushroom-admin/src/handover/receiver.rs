@@ -41,7 +41,7 @@ impl HandoverService {
     }
 }
 
-#[tonic::async_trait]
+#[erased::boxed]
 impl Handover for HandoverService {
     async fn count_local_data(&self, _: Request<pb::Empty>) -> Result<Response<pb::LocalData>, Status> {
         Ok(Response::new(self.stores.count().await))

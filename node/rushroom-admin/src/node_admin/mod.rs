@@ -14,7 +14,6 @@ use super::convert::{ClusterOverview, decode_overview, encode_change};
 use super::handover::LocalStores;
 use super::rejection::{self, Rejection, RejectionCode};
 use super::responses;
-use async_trait::async_trait;
 use auction::ShardTime;
 use futures_util::stream::BoxStream;
 use placement::{
@@ -421,7 +420,7 @@ fn backlog(host: &raft_store::Host, shard: ShardId) -> Vec<api::EpochBacklog> {
     host.epoch_backlogs(shard).into_iter().map(describe).collect()
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Admin for NodeAdmin {
     async fn status(&self) -> Result<api::ClusterStatus, Rejection> {
         let map = self.map.borrow().clone();
@@ -579,7 +578,7 @@ fn replica_warnings(host: &Host) -> Vec<String> {
 }
 
 /// The backend of the `Cluster` gRPC service.
-#[async_trait]
+#[erased::boxed]
 impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
     async fn status(&self) -> StatusReply {
         self.local_status().await

@@ -24,7 +24,7 @@ async fn keep_reloading(certificate: Arc<HttpsCertificate>) {
     loop {
         tokio::time::sleep(RELOAD_INTERVAL).await;
         let reloaded = certificate.clone();
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || reloaded.reload()).await {
+        if let Ok(Err(error)) = erased::spawn_blocking(move || reloaded.reload()).await {
             tracing::warn!(%error, "cannot reload the RTMPS certificate; the current one stays in use");
         }
     }

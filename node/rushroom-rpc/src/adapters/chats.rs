@@ -8,7 +8,6 @@
 use super::LeaderCache;
 use crate::grpc::{ChatBackend, PeerPool, ShardBackend};
 use archive::{Archive, Cursor, ListEntry, Outbox, Record};
-use async_trait::async_trait;
 use auction::{Actor, AuctionId, Reason};
 use futures_util::stream::BoxStream;
 use marketplace::moderation::{ChatModeration, ModerationResult};
@@ -146,7 +145,7 @@ impl ChatAdapter {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ChatBackend for ChatAdapter {
     async fn post(&self, shard: ShardId, auction: &AuctionId, message: ChatMessage) -> Result<ChatMessage, PortError> {
         let epoch = self.epoch(shard)?;
@@ -233,7 +232,7 @@ impl ChatBackend for ChatAdapter {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Chats for ChatAdapter {
     async fn archive_records(
         &self,

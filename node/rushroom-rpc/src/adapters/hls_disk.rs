@@ -3,6 +3,7 @@
 //! The files have no media and are not synced. No player would wait for the machine to boot.
 
 use auction::Id;
+use erased::spawn_blocking;
 use prost::Message as _;
 use proto::shard::v1 as pb;
 use std::fs::{self, DirBuilder};
@@ -12,7 +13,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
-use tokio::task::spawn_blocking;
 
 /// As long as another SFU keeps a copy.
 const RETAINED: Duration = Duration::from_secs(30);

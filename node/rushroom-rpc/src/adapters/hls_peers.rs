@@ -2,7 +2,6 @@
 
 use super::hls_disk::DiskStandby;
 use crate::grpc::PeerPool;
-use async_trait::async_trait;
 use placement::{ClusterMap, NodeId, roster::Roster};
 use proto::shard::v1 as pb;
 use sfu::hls::HlsPeers;
@@ -41,7 +40,7 @@ impl HlsStandbys {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl HlsPeers for HlsStandbys {
     fn standbys(&self, auction: &str) -> Vec<u64> {
         let others = self.ranked(auction).into_iter().filter(|node| *node != self.me);

@@ -3,7 +3,6 @@
 use crate::grpc::{ClockReading, EdgeCensus, ShardBackend};
 use crate::roster::Leaders;
 use arc_swap::ArcSwap;
-use async_trait::async_trait;
 use auction::{
     AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, ReplyTo, Standing,
     Verdict,
@@ -48,7 +47,7 @@ fn port_error(error: ReadError) -> PortError {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardBackend for HostBackend {
     async fn submit(&self, shard: ShardId, epoch: u64, command: EncodedCommand) -> Reply {
         self.0.submit(shard, epoch, command).await

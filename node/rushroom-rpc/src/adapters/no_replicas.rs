@@ -1,7 +1,6 @@
 //! The shard backend of a node without the `shard` role. It responds as a shard node does for a shard that it lacks.
 
 use crate::grpc::{ClockReading, ShardBackend};
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, Reply, Verdict};
 use futures_util::stream::BoxStream;
 use placement::ShardId;
@@ -16,7 +15,7 @@ fn not_here<T>() -> Result<T, PortError> {
     Err(PortError::NotLeader { hint: None })
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardBackend for NoReplicas {
     async fn submit(&self, _: ShardId, _: u64, _: EncodedCommand) -> Reply {
         Reply::NotLeader { hint: None, term: 0 }

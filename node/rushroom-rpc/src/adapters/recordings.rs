@@ -4,7 +4,6 @@ use super::ShardAdapter;
 use super::session_router::split_owner;
 use crate::grpc::{PeerPool, READ_BYTES_MAX};
 use anyhow::{Context as _, Result};
-use async_trait::async_trait;
 use auction::{AuctionId, ShardTime};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -181,7 +180,7 @@ fn recording(manifest: Manifest) -> Recording {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Recordings for RecordingAdapter {
     async fn list(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError> {
         let mut all = match &self.store {
@@ -234,7 +233,7 @@ struct VersionedStore {
     map: watch::Receiver<Arc<ClusterMap>>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RecordingStore for VersionedStore {
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
         self.store.put(path, bytes).await

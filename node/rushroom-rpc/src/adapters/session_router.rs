@@ -11,7 +11,6 @@ use super::sfu_ranking::{Observed, SessionKind, SessionRequest};
 use super::spare_capacity::{self, SfuLoad};
 use super::streams::StreamAdapter;
 use crate::grpc::PeerPool;
-use async_trait::async_trait;
 use auction::AuctionId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -234,7 +233,7 @@ impl SessionRouter {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Streams for SessionRouter {
     async fn publish(
         &self,

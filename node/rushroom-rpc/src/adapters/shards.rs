@@ -2,7 +2,6 @@
 
 use super::LeaderCache;
 use crate::grpc::{ClockEstimates, PeerPool, ShardBackend, follow_head};
-use async_trait::async_trait;
 use auction::{
     AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, Reply, ReplyTo, ShardTime,
     Standing, Verdict,
@@ -51,7 +50,7 @@ impl ShardAdapter {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Auctions for ShardAdapter {
     async fn standing(
         &self,
@@ -215,7 +214,7 @@ impl Auctions for ShardAdapter {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Accounts for ShardAdapter {
     async fn account_command(
         &self,
@@ -235,7 +234,7 @@ impl Accounts for ShardAdapter {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Records for ShardAdapter {
     async fn record_request(
         &self,
@@ -285,7 +284,7 @@ impl Records for ShardAdapter {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Orders for ShardAdapter {
     async fn order_command(
         &self,
@@ -305,7 +304,7 @@ impl Orders for ShardAdapter {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl MediaJobs for ShardAdapter {
     async fn media_command(
         &self,

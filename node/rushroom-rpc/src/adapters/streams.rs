@@ -1,7 +1,6 @@
 //! The edge's `Streams` port (WHIP and WHEP sessions, and HLS), implemented by the local media plane.
 
 use crate::grpc::SfuBackend;
-use async_trait::async_trait;
 use auction::AuctionId;
 use placement::NodeId;
 use proto::shard::v1 as pb;
@@ -64,7 +63,7 @@ impl SfuBackend for StreamAdapter {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Streams for StreamAdapter {
     async fn publish(&self, auction: &AuctionId, _: Option<&str>, offer: String) -> Result<MediaAnswer, PortError> {
         self.check_accepting()?;

@@ -2,7 +2,6 @@
 //! tested without a cluster.
 
 use archive::{Cursor, ListEntry, Record};
-use async_trait::async_trait;
 use auction::{
     AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Reason, Reply,
     ReplyTo, ShardTime, Standing, Verdict,
@@ -46,7 +45,7 @@ pub struct ClockReading {
 }
 
 /// The shard backend: operations on this node's replicas.
-#[async_trait]
+#[erased::boxed]
 pub trait ShardBackend: Send + Sync + 'static {
     /// Submits a command to the local replica.
     async fn submit(&self, shard: ShardId, epoch: u64, command: EncodedCommand) -> Reply;
@@ -211,7 +210,7 @@ pub trait ShardBackend: Send + Sync + 'static {
 }
 
 /// The chat backend for the auctions that this node leads.
-#[async_trait]
+#[erased::boxed]
 pub trait ChatBackend: Send + Sync + 'static {
     /// Executes a moderation command.
     async fn moderate(&self, _shard: ShardId, _command: ChatCommand) -> Result<ModerationResult, PortError> {
@@ -256,7 +255,7 @@ pub trait ChatBackend: Send + Sync + 'static {
 }
 
 /// The admin backend of the `Cluster` service.
-#[async_trait]
+#[erased::boxed]
 pub trait AdminBackend: Send + Sync + 'static {
     /// The status of this node's replicas, streams and clock.
     async fn status(&self) -> StatusReply;

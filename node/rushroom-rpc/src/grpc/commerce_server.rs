@@ -2,7 +2,6 @@
 
 use super::call_stream::{self, Dispatch, ResultStream, handle};
 use super::server::to_status;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use placement::{NodeId, ShardId};
@@ -25,7 +24,7 @@ impl Dispatch for CommerceService {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Commerce for CommerceService {
     type CallsStream = ResultStream;
 

@@ -78,7 +78,6 @@ fn decode_error(status: &Status) -> HlsError {
 mod tests {
     use super::*;
     use crate::grpc::{GrpcLimits, PeerMediaService, SfuBackend};
-    use async_trait::async_trait;
     use bytes::Bytes;
     use futures_util::StreamExt as _;
     use proto::shard::v1::peer_media_server::PeerMediaServer;
@@ -125,7 +124,7 @@ mod tests {
         }
     }
 
-    #[async_trait]
+    #[erased::boxed]
     impl Streams for ScriptedSfu {
         async fn publish(&self, _: &AuctionId, _: Option<&str>, _: String) -> Result<MediaAnswer, PortError> {
             Err(PortError::NotFound)

@@ -240,7 +240,7 @@ fn store_status(error: object_store::Error) -> Status {
     }
 }
 
-#[tonic::async_trait]
+#[erased::boxed]
 impl PeerMedia for PeerMediaService {
     async fn publish(&self, request: Request<pb::PublishRequest>) -> Result<Response<pb::OfferReply>, Status> {
         let span = trace::extract(&request, || tracing::info_span!("node.forwarded_offer"));

@@ -108,7 +108,7 @@ impl PeerPool {
                 && let Some(address) = address(node)
                 && let Some(client) = self.connect(node, address)
             {
-                let ping = || tokio::spawn(client.clone().follow_clocks(self.clocks.clone(), self.ping_interval));
+                let ping = || erased::spawn(client.clone().follow_clocks(self.clocks.clone(), self.ping_interval));
                 let pinger = needs_pings(node).then(|| ping().abort_handle());
                 peers.insert(node, Peer { client, pinger });
             }

@@ -5,7 +5,6 @@ use super::call_stream::{self, Dispatch, ResultStream, handle};
 use super::propagation::clock::clock_of;
 use super::subscriptions::{self, Sources};
 use super::{GrpcLimits, LEADER_HINT_KEY, QUIESCED_PONG_DELAY, clock, command_server, convert};
-use async_trait::async_trait;
 use auction::{AuctionId, FeedPosition, Id};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -88,7 +87,7 @@ impl Dispatch for ShardsService {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Shards for ShardsService {
     type CallsStream = ResultStream;
     type CommandsStream = ReceiverStream<Result<pb::ReplyBatch, Status>>;
@@ -322,7 +321,7 @@ impl Shards for ShardsService {
 /// Implements `shard.v1.Chats` for the auctions that this node leads.
 pub struct ChatsService(pub Arc<dyn ChatBackend>);
 
-#[async_trait]
+#[erased::boxed]
 impl Chats for ChatsService {
     type FollowStream = BoxStream<'static, Result<pb::ChatMessage, Status>>;
 
@@ -420,7 +419,7 @@ pub struct ClusterService {
     pub node: Arc<dyn AdminBackend>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Cluster for ClusterService {
     async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
         let mut reply = if request.get_ref().settings_only {

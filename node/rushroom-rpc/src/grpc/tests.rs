@@ -2,7 +2,6 @@
 
 use super::backend::{ClockReading, ShardBackend};
 use super::{ClockEstimates, Clocked, EstimateOptions, GrpcLimits, PeerPool, ShardsService};
-use async_trait::async_trait;
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Event, FeedItem, FeedPosition, Id, LeaderEpoch, Phase, Reason,
     Reply, Rights, ShardTime, Verdict,
@@ -83,7 +82,7 @@ fn verdict(outcome: Result<(), Reason>) -> Verdict {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardBackend for ScriptedBackend {
     fn local_verdict(&self, _: ShardId, _: &Command) -> Option<Verdict> {
         None

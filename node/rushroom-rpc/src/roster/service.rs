@@ -6,7 +6,6 @@ use super::delta::SentRoster;
 use super::hub::{RosterHub, Snapshot};
 use super::table::Refusal;
 use super::{Leaders, VIEW_TIMEOUT};
-use async_trait::async_trait;
 use placement::{ClusterMap, NodeId};
 use proto::cluster::v1::{self as pb, roster_server::Roster};
 use raft_store::{PeerIdentity, codec::ProtoCodec as _};
@@ -41,7 +40,7 @@ impl RosterHub {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Roster for RosterService {
     type AttachStream = ReceiverStream<Result<pb::ClusterView, Status>>;
     type FollowStream = ReceiverStream<Result<pb::PeerUpdate, Status>>;

@@ -72,7 +72,7 @@ pub fn serve(routes: RoutesBuilder, listener: TcpListener, options: ServerOption
     erased::spawn(async move {
         loop {
             tokio::select! {
-                Some(Ok(conn)) = incoming.next() => erased::spawn(server.clone().place(conn)),
+                Some(Ok(conn)) = incoming.next() => drop(erased::spawn(server.clone().place(conn))),
                 _ = &mut stopped => break,
             }
         }

@@ -128,6 +128,6 @@ impl From<OpenError> for BackupError {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, BackupError> + Send + 'static,
 ) -> Result<T, BackupError> {
-    let finished = tokio::task::spawn_blocking(work).await;
+    let finished = erased::spawn_blocking(work).await;
     finished.map_err(|error| BackupError::Corrupt(error.to_string()))?
 }

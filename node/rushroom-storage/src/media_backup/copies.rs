@@ -9,10 +9,10 @@ use crate::backup::continuous::CONTINUOUS;
 use crate::backup::{BackupError, BackupLocation, BackupStore, ClusterId, Identities, Recipients, is_encrypted};
 use anyhow::Result;
 use bytes::Bytes;
+use erased::spawn_blocking;
 use object_store::memory::InMemory;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Once};
-use tokio::task::spawn_blocking;
 
 fn checksum(key: &str, content: &[u8]) -> [u8; 4] {
     crc32c::crc32c_append(crc32c::crc32c(key.as_bytes()), content).to_be_bytes()

@@ -48,7 +48,7 @@ impl LiveStore {
         };
         let path = dir.join(self.tree.path(key).to_string());
         let modified = UNIX_EPOCH + Duration::from_millis(modified_ms);
-        tokio::task::spawn_blocking(move || std::fs::File::open(path)?.set_modified(modified)).await??;
+        erased::spawn_blocking(move || std::fs::File::open(path)?.set_modified(modified)).await??;
         Ok(())
     }
 }

@@ -5,7 +5,6 @@ use super::plan::TOMBSTONE;
 use super::tree::{Listing, Tree, modified_ms};
 use crate::location::has_free_space;
 use anyhow::{Result, ensure};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use media_store::IMPORT_MARKER;
@@ -17,7 +16,7 @@ const JOURNAL: &str = ".deleted";
 const IMPORT_MARKER_INTERVAL_MS: u64 = 60_000;
 
 /// A live store, on this node or behind another's gRPC service.
-#[async_trait]
+#[erased::boxed]
 pub trait FileStore: Send + Sync {
     async fn list(&self) -> Result<Listing>;
     /// `None` if there is no such file.
@@ -86,7 +85,7 @@ impl LiveStore {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl FileStore for LiveStore {
     async fn list(&self) -> Result<Listing> {
         Ok(self.tree.list())

@@ -2,7 +2,6 @@
 
 use crate::location::{self, OpenError};
 use crate::media_backup::Mirror;
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use media_store::Backup as _;
@@ -193,7 +192,7 @@ impl RecordingStorage {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RecordingStore for RecordingStorage {
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
         self.check_free_space(bytes.len())?;

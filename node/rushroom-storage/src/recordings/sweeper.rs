@@ -132,12 +132,12 @@ impl Sweeper {
     async fn load(&self) -> Option<SettledAuctions> {
         let file = self.cache_file.clone();
         let read = move || serde_json::from_slice::<SettledAuctions>(&std::fs::read(file).ok()?).ok();
-        tokio::task::spawn_blocking(read).await.ok()?
+        erased::spawn_blocking(read).await.ok()?
     }
 
     /// A torn write leaves invalid JSON, which counts as an empty cache.
     async fn save(&self, settled: SettledAuctions) -> io::Result<()> {
         let file = self.cache_file.clone();
-        tokio::task::spawn_blocking(move || std::fs::write(file, serde_json::to_vec(&settled)?)).await?
+        erased::spawn_blocking(move || std::fs::write(file, serde_json::to_vec(&settled)?)).await?
     }
 }

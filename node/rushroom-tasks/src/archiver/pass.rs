@@ -9,7 +9,6 @@ use archive::{
     Archive, ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, INDEX_VERSION, Phase, Record, report_skipped,
     write_isolating,
 };
-use async_trait::async_trait;
 use auction::AuctionId;
 use futures_util::future::join_all;
 use quick_cache::unsync::Cache;
@@ -71,7 +70,7 @@ pub(super) struct Page {
 }
 
 /// The local replica of one shard.
-#[async_trait]
+#[erased::boxed]
 pub(super) trait ShardSource: Send + Sync {
     fn wall_ms(&self) -> u64;
     /// Subscribes to changes. `None` without a local replica.

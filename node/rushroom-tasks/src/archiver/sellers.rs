@@ -30,7 +30,7 @@ pub(super) async fn index_sellers(host: Host, archive: Archive) {
                 }
             };
             // Fails only at shutdown.
-            let _ = tokio::task::spawn_blocking(reindex).await;
+            let _ = erased::spawn_blocking(reindex).await;
         }
         indexed = current;
         tokio::time::sleep(POLL_INTERVAL).await;

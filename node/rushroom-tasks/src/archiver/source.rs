@@ -6,7 +6,6 @@
 use super::changes::{ChangeFanout, Subscription};
 use super::pass::{Page, PassError, ShardSource};
 use archive::{Archive, AuctionState, AuctionSummary, Checkpoint, OrderRow, Phase, project};
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Event, EventKind};
 use commerce_types::ids::is_rehearsal;
 use parking_lot::Mutex;
@@ -31,7 +30,7 @@ pub(super) struct ReplicaSource {
     indexed_live: Mutex<BTreeSet<AuctionId>>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardSource for ReplicaSource {
     fn wall_ms(&self) -> u64 {
         self.host.wall_ms()

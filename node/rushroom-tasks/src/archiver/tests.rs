@@ -4,7 +4,6 @@ use super::changes::{ChangeFanout, Subscription};
 use super::epoch::ReplicaEpoch;
 use super::pass::{Page, Pass, PassError, ShardSource};
 use archive::{Archive, AuctionState, AuctionSummary, Checkpoint, INDEX_VERSION, Phase, ShardEpoch, project};
-use async_trait::async_trait;
 use auction::AuctionId;
 use parking_lot::Mutex;
 use raft_store::state::feed::EventFeed;
@@ -27,7 +26,7 @@ struct FakeShard {
     _dir: tempfile::TempDir,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardSource for FakeShard {
     fn wall_ms(&self) -> u64 {
         1_000

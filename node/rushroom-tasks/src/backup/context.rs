@@ -129,7 +129,7 @@ impl BackupContext {
     pub(super) async fn check_free_space(&self, more: u64) -> Result<()> {
         let reserve = self.reserve();
         if reserve.directory.is_some() {
-            tokio::task::spawn_blocking(move || reserve.check(more)).await??;
+            erased::spawn_blocking(move || reserve.check(more)).await??;
         }
         Ok(())
     }

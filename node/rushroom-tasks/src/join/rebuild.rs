@@ -151,7 +151,7 @@ pub async fn maintain(host: Host, node_dir: PathBuf) {
             Vec::new()
         };
         let (me, dir) = (host.node(), node_dir.join("raft"));
-        let _ = tokio::task::spawn_blocking(move || {
+        let _ = erased::spawn_blocking(move || {
             // Best effort: the config usually names peers too.
             let _ = remember_peers(&dir, &map, me);
             finished.iter().for_each(|path| delete(path));

@@ -106,7 +106,7 @@ impl PendingAudit {
     async fn save(&self, entries: &[WaitOverride]) {
         let path = self.path.clone();
         let text: String = entries.iter().map(WaitOverride::to_line).collect();
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || write_durably(&path, &text)).await {
+        if let Ok(Err(error)) = erased::spawn_blocking(move || write_durably(&path, &text)).await {
             tracing::error!("cannot store the pending audit entries, so a restart would lose them: {error:#}");
         }
     }

@@ -5,7 +5,6 @@ use super::issue::{Subject, create_ca, issue_certificate, issue_https_certificat
 use super::load::{LoadedCerts, TlsFiles};
 use super::{AuthzLayer, HttpsCertificate, Identity, Incoming, PairFiles, Tls};
 use arc_swap::ArcSwap;
-use async_trait::async_trait;
 use placement::NodeId;
 use proto::cluster::v1::cluster_client::ClusterClient;
 use proto::cluster::v1::cluster_server::ClusterServer;
@@ -101,7 +100,7 @@ fn roots(path: &Path) -> RootCertStore {
 
 struct StubBackend;
 
-#[async_trait]
+#[erased::boxed]
 impl AdminBackend for StubBackend {
     async fn status(&self) -> StatusReply {
         StatusReply::default()

@@ -29,6 +29,7 @@ use crate::{
     },
 };
 use disk::{AnyDisk, replace_file};
+use erased::spawn_blocking;
 use placement::{NodeId, ShardId};
 use std::{
     collections::HashMap,
@@ -36,7 +37,6 @@ use std::{
     io,
     path::Path,
 };
-use tokio::task::spawn_blocking;
 
 const OWNER_FILE: &str = "node";
 

@@ -88,7 +88,7 @@ impl FakePeer {
     }
 }
 
-#[tonic::async_trait]
+#[erased::boxed]
 impl Raft for FakePeer {
     type ControlStream = ResponseStream;
     type AppendStream = ResponseStream;

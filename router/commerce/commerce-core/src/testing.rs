@@ -6,7 +6,6 @@ use crate::{
     options::Options,
     ports::{Cluster, Consistency, DeliveryResult, Endpoint, Notifier, Ports, WebhookSender},
 };
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, Id, Verdict};
 use bytes::Bytes;
 use commerce_types::{
@@ -110,7 +109,7 @@ impl MemoryCluster {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Cluster for MemoryCluster {
     fn version(&self) -> u32 {
         self.state.lock().version
@@ -213,7 +212,7 @@ impl Cluster for MemoryCluster {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl WebhookSender for MemoryCluster {
     fn endpoints(&self) -> Vec<Endpoint> {
         Vec::new()
@@ -224,7 +223,7 @@ impl WebhookSender for MemoryCluster {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Notifier for MemoryCluster {
     async fn notify(&self, user: &Id, _: &Activity) -> Result<()> {
         self.state.lock().pushed.push(user.clone());

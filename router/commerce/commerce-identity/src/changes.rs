@@ -6,7 +6,6 @@ use crate::{
     status::{IdentityStatus, Review, Submission, revision_name},
     validate,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -55,7 +54,7 @@ struct SubmitIdentity {
     rules: IdentityRules,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SubmitIdentity {
     const NAME: &'static str = "identity.submit";
     type Output = ();
@@ -127,7 +126,7 @@ struct DecideIdentity {
     rules: IdentityRules,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for DecideIdentity {
     const NAME: &'static str = "identity.decide";
     type Output = ();

@@ -4,7 +4,6 @@
 //! draft. So each entry is on exactly one invoice, and a series has no gaps.
 
 use crate::status::{DAY_MS, IdentityStatus};
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -169,7 +168,7 @@ impl Job for CloseMonth {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for CloseMonth {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let site = site::refresh(cx, Consistency::Leader).await?;
@@ -199,7 +198,7 @@ pub struct IssueInvoices {
     pub utc_offset_minutes: i32,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for IssueInvoices {
     const NAME: &'static str = "invoice.issue";
     type Output = ();

@@ -8,7 +8,6 @@ use crate::{
     reads::{rules, status_of},
     status::{DAY_MS, IdentityStatus},
 };
-use async_trait::async_trait;
 use auction::{Id, Reason};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -74,7 +73,7 @@ impl Job for IndexIdentity {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for IndexIdentity {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let entry = QueuedIdentity {
@@ -94,7 +93,7 @@ impl RunJob for IndexIdentity {
 #[derive(Serialize, Deserialize)]
 struct SyncEntry(Id, QueuedIdentity);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SyncEntry {
     const NAME: &'static str = "identity.sync_entry";
     type Output = bool;

@@ -5,7 +5,6 @@ use crate::{
     queue,
     status::{DAY_MS, IdentityStatus, Retained, revision_name},
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -76,14 +75,14 @@ impl Job for DeleteRevisions {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for DeleteRevisions {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for DeleteRevisions {
     const NAME: &'static str = "identity.delete";
     type Output = ();

@@ -9,7 +9,6 @@ use crate::{
     status::{Duty, IdentityStatus, Standing},
     volume::SalesVolume,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -108,7 +107,7 @@ struct UpdateDeadline {
     rules: IdentityRules,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for UpdateDeadline {
     const NAME: &'static str = "identity.update_deadline";
     type Output = ();
@@ -138,7 +137,7 @@ impl Job for EndGrace {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for EndGrace {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if let Some(rules) = rules(cx).await? {

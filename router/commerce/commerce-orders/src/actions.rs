@@ -12,7 +12,6 @@ use super::{
     records::Sale,
     store, tax,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -81,7 +80,7 @@ pub async fn read_refreshed(cx: &Context, target: &OrderRef, caller: &Caller) ->
 #[derive(Serialize, Deserialize)]
 struct ReadOrder(Access);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadOrder {
     const NAME: &'static str = "order.read";
     const IS_READ_ONLY: bool = true;
@@ -310,7 +309,7 @@ fn authorize(access: &Access, view: &OrderView, action: &Action) -> Result<Role>
     Ok(view.actor.role)
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ApplyAction {
     const NAME: &'static str = "order.apply";
     type Output = Option<OrderView>;

@@ -9,7 +9,6 @@ use crate::{
     records::{LineRef, Purchase},
     sellers,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -110,7 +109,7 @@ async fn cancel_unpaid(cx: &Context, entry: &Stored<Purchase>) -> Result<()> {
     Ok(())
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Handler<ErasePurchases> {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let erased = erase_purchases(cx, attempt.partition).await;
@@ -145,7 +144,7 @@ impl RepeatOrderErasure {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RepeatOrderErasure {
     const NAME: &'static str = "order.repeat_erasure";
     type Output = ();
@@ -171,7 +170,7 @@ impl Job for RepeatOrderErasure {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for RepeatOrderErasure {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         // A buyer who has signed in again may have entered the data on purpose. A claimed guest cannot return.

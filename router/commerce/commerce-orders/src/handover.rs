@@ -10,7 +10,6 @@ use super::{
     records::{LineRef, Offer, Sale},
     store,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     context::{Context, Operation, Procedure, Transaction},
@@ -71,7 +70,7 @@ pub(super) async fn await_handover(cx: &Context, auction: &AuctionId) -> Result<
 #[derive(Serialize, Deserialize)]
 struct AwaitHandover(AuctionId);
 
-#[async_trait]
+#[erased::boxed]
 impl Procedure for AwaitHandover {
     const NAME: &'static str = "order.await_handover";
     type Output = bool;
@@ -148,7 +147,7 @@ struct WithdrawSale {
     closing_hash: String,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for WithdrawSale {
     const NAME: &'static str = "order.withdraw_sale";
     type Output = ();
@@ -254,7 +253,7 @@ impl SavedCheckout {
 #[derive(Serialize, Deserialize)]
 struct RecordClose(Close, Option<SavedCheckout>);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RecordClose {
     const NAME: &'static str = "order.record_close";
     type Output = ();

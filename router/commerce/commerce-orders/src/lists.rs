@@ -6,7 +6,6 @@ use super::{
     records::{LedgerEntry, LineRef, Purchase, Sale, list_name, sortable},
     store,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -129,7 +128,7 @@ struct LoadOrders {
     ids: BTreeSet<u64>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for LoadOrders {
     const NAME: &'static str = "order.load_many";
     const IS_READ_ONLY: bool = true;
@@ -192,7 +191,7 @@ pub struct ReadLedger {
     pub limit: usize,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadLedger {
     const NAME: &'static str = "ledger.read";
     const IS_READ_ONLY: bool = true;

@@ -7,7 +7,6 @@ use super::{
     records::{LineRef, Offer},
     store,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -127,7 +126,7 @@ struct MakeOffer {
     next: NextOffer,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for MakeOffer {
     const NAME: &'static str = "order.offer";
     type Output = Option<OrderView>;

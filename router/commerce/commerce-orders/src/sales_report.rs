@@ -2,7 +2,6 @@
 //! leader sums its own sellers.
 
 use crate::sales_totals::{HOUR_MS, SalesTotals, hour_name, index};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -177,7 +176,7 @@ struct SummedPage {
     next: Option<ScanKey>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SumLedgers {
     const NAME: &'static str = "ledger.sum_shard";
     const IS_READ_ONLY: bool = true;

@@ -1,7 +1,6 @@
 //! Adds the sales from before a site had identity thresholds to a seller's volume, one page of orders per commit.
 
 use crate::{Handler, related::ratings::was_paid};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -23,7 +22,7 @@ pub(crate) fn register(registry: &mut Registry) {
     registry.job::<Handler<CountEarlierSales>>().operation::<CountPage>();
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Handler<CountEarlierSales> {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let has_more = cx.call(&CountPage(attempt.partition.clone())).await?;
@@ -53,7 +52,7 @@ fn sales_of(order: &Order) -> Vec<EarlierSale> {
 #[derive(Serialize, Deserialize)]
 struct CountPage(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CountPage {
     const NAME: &'static str = "identity.count_sales";
     type Output = bool;

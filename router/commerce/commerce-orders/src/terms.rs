@@ -6,7 +6,6 @@
 //! A pre-bid commits its bidder before the opening, so it caps the lot's shipping fees at those that it was placed at.
 
 use crate::lot_rates::LotRates;
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Currency, Id, Money, Phase};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -181,7 +180,7 @@ pub struct ReplaceSettings {
     pub zones: Option<Vec<Zone>>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReplaceSettings {
     const NAME: &'static str = "seller.replace_settings";
     type Output = ();
@@ -267,7 +266,7 @@ pub struct CapFees {
     pub currency: Currency,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CapFees {
     const NAME: &'static str = "lot.cap_fees";
     type Output = ();
@@ -314,7 +313,7 @@ pub(super) struct FreezeTerms {
     pub(super) job: Option<JobVersion>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for FreezeTerms {
     const NAME: &'static str = "lot.freeze_terms";
     type Output = SaleTerms;

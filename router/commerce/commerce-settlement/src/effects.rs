@@ -10,7 +10,6 @@ use super::{
     records::{LineRef, RetainedOrder},
     store,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -34,7 +33,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.job::<IndexPurchase>().job::<NotifyBuyer>();
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ExpireOrder {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if let Some(resumed_ms) = cx.resumed_after_restore_ms(attempt.partition).await? {
@@ -53,7 +52,7 @@ impl RunJob for ExpireOrder {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ExpirePersonalData {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let seller = attempt.partition.clone();
@@ -68,7 +67,7 @@ struct ErasePersonalDataBatch {
     seller: Id,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ErasePersonalDataBatch {
     const NAME: &'static str = "order.erase_expired";
     type Output = ();
@@ -93,14 +92,14 @@ impl Operation for ErasePersonalDataBatch {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for IndexPurchase {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for IndexPurchase {
     const NAME: &'static str = "order.index_purchase";
     type Output = ();

@@ -12,7 +12,6 @@ pub use commerce_core::guest_owner::{
 };
 pub use rescan::RescanClaims;
 
-use async_trait::async_trait;
 use auction::{Id, Reason};
 use bids::ClaimBids;
 use commerce_core::{
@@ -69,7 +68,7 @@ impl ClaimGuest {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ClaimGuest {
     const NAME: &'static str = "guest.claim";
     type Output = ();
@@ -103,7 +102,7 @@ impl Job for ClaimGuest {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ClaimGuest {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         self.list_guest(cx).await?;

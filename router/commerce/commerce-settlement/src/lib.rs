@@ -41,7 +41,7 @@ mod webhook_events;
 
 pub use balances::risk;
 pub use related::keys::key_names;
-pub use webhook_events::{first_api_status, holder, order_number};
+pub use webhook_events::{first_api_status, holder, order_number, webhook_data};
 
 use activities::parcels::SyncInbox;
 use commerce_core::registry::Registry;

@@ -1,7 +1,6 @@
 //! The operations with which a job reads and changes an order from outside a transaction.
 
 use super::{jobs::payments::CollectPayments, records::LineRef, store};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -26,7 +25,7 @@ pub struct ApplyAsSystem {
     pub action: Action,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ApplyAsSystem {
     const NAME: &'static str = "order.apply_as_system";
     type Output = Order;
@@ -75,7 +74,7 @@ pub struct LoadOrder {
     pub order: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for LoadOrder {
     const NAME: &'static str = "order.load";
     const IS_READ_ONLY: bool = true;

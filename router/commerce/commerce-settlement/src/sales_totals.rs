@@ -7,7 +7,6 @@
 pub mod index;
 
 use super::records::{LedgerEntry, sortable};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Operation, Transaction, upgrade_pending},
@@ -95,7 +94,7 @@ pub struct IndexLedger {
     pub currency: String,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for IndexLedger {
     const NAME: &'static str = "ledger.index";
     type Output = ();

@@ -93,7 +93,9 @@ pub fn holder(order: &Order, at: LineIndex) -> Option<&'static str> {
     })
 }
 
-fn webhook_data(order: &Order, at: LineIndex, sequence: u64) -> OrderEventData {
+/// The `data` of a webhook about one line of an order.
+#[must_use]
+pub fn webhook_data(order: &Order, at: LineIndex, sequence: u64) -> OrderEventData {
     let line = &order.lines[at];
     OrderEventData {
         auction: line.auction.as_str().to_owned(),
@@ -130,34 +132,4 @@ pub(super) fn order_webhooks(order: &Order, event: &Event, sequence: u64) -> Vec
         WebhookEvent::new(kind, &occurrence, &data, event.at_ms)
     };
     event.lines.iter().map(webhook).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use auction::Currency;
-    use commerce_types::{
-        ids::fixed_id,
-        tax::{TaxSettings, TaxedSeller},
-    };
-    use order_model::SaleTerms;
-
-    #[test]
-    fn no_amount_is_due_until_its_tax_is_known() {
-        for (is_enabled, amount_due) in [(false, Some(1_000)), (true, None)] {
-            let settings = TaxSettings {
-                is_enabled,
-                ..TaxSettings::default()
-            };
-            let terms = SaleTerms {
-                tax: settings.terms_for(&TaxedSeller::default()),
-                ..SaleTerms::default()
-            };
-            let mut order = Order::new(1, fixed_id("sue"), Currency::parse("KRW").unwrap(), None);
-            order
-                .lines
-                .push(Line::new(fixed_id("jar"), 1, fixed_id("ann"), 1_000.into(), terms));
-            assert_eq!(webhook_data(&order, LineIndex(0), 1).amount_due, amount_due);
-        }
-    }
 }

@@ -5,7 +5,6 @@
 //! and commits its position after each page of followers.
 
 use crate::schedule::saved;
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -157,7 +156,7 @@ impl Announce {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Announce {
     const NAME: &'static str = "show.announce";
     type Output = ();
@@ -196,7 +195,7 @@ impl Job for AlertEdges {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for AlertEdges {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (partition, seller, at_ms) = (alert_partition(), attempt.partition.clone(), cx.now_ms());
@@ -234,7 +233,7 @@ impl Job for PushToFollowers {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for PushToFollowers {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (seller, alerted_ms) = (attempt.partition, self.alerted_ms);
@@ -270,7 +269,7 @@ struct ContinuePush {
     next: Vec<PushToFollowers>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ContinuePush {
     const NAME: &'static str = "announcement.continue_push";
     type Output = ();

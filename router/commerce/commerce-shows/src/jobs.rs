@@ -10,7 +10,6 @@ use super::{
 };
 use crate::announcements;
 use api::LotStatus;
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::Context,
@@ -130,7 +129,7 @@ impl Job for StepShow {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for StepShow {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(show) = show_in(cx, attempt.partition).await? else {
@@ -155,7 +154,7 @@ impl Job for PublishShow {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for PublishShow {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(show) = show_in(cx, attempt.partition).await? else {

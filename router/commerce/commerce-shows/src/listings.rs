@@ -7,7 +7,6 @@ use super::{
     model::{Listing, Show},
     store::find,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -80,7 +79,7 @@ struct SetListing {
     listing: Option<Listing>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SetListing {
     const NAME: &'static str = "show.set_listing";
     type Output = ();
@@ -120,7 +119,7 @@ impl Job for CheckListing {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for CheckListing {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let show = find(cx, &self.show).await?;

@@ -10,7 +10,6 @@ use super::{
     store::{SweepPreBids, find, has_lot_records},
 };
 use api::LotStatus;
-use async_trait::async_trait;
 use auction::{Action, Actor, AuctionId, Command, Id, Phase, Rights};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -344,7 +343,7 @@ impl UpdatePreBidders {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for UpdatePreBidders {
     const NAME: &'static str = "pre_bids.update";
     type Output = ();
@@ -391,7 +390,7 @@ impl Job for ReviewPreBids {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ReviewPreBids {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if let Some(show) = ShowId::parse(attempt.partition) {
@@ -409,7 +408,7 @@ impl Job for SweepPreBids {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for SweepPreBids {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(id) = ShowId::parse(attempt.partition) else {

@@ -6,7 +6,6 @@
 
 use super::{claims::show_of, model::Show};
 use api::{LotStatus, ShowPhase};
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -112,7 +111,7 @@ struct SetReminder {
     reminder: Option<Reminder>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SetReminder {
     const NAME: &'static str = "reminder.set";
     type Output = ();
@@ -164,7 +163,7 @@ impl Job for IndexReminder {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for IndexReminder {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let user = attempt.partition;
@@ -204,7 +203,7 @@ struct ScheduleReminders {
     job: SendReminders,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ScheduleReminders {
     const NAME: &'static str = "reminder.schedule";
     type Output = ();
@@ -255,7 +254,7 @@ impl Job for SendReminders {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for SendReminders {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (lot, mut after, mut result) = (attempt.partition, None::<String>, Ok(JobOutcome::Done));

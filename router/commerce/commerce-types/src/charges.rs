@@ -14,7 +14,6 @@ use crate::{
     platform::ListingPage,
     provider_events::{FormPage, FormSubmission},
 };
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use std::time::Duration;
 
@@ -43,7 +42,7 @@ pub struct DisputeEvidence {
 }
 
 /// Charges buyers. Every call may be repeated, also by two nodes at once.
-#[async_trait]
+#[erased::boxed]
 pub trait Charges: Send + Sync + 'static {
     /// Whether no real money moves, which pages must say.
     fn is_simulated(&self) -> bool;

@@ -13,7 +13,6 @@ use crate::{
     saved_methods::SavedMethods,
     tax::Tax,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Currency, Id, Money};
 use std::time::Duration;
 
@@ -63,7 +62,7 @@ pub struct TransferRequest<'a> {
 }
 
 /// A payment provider.
-#[async_trait]
+#[erased::boxed]
 pub trait Payments: Send + Sync + 'static {
     /// The name that is stored with each payment, such as `stripe`. It must never change.
     fn name(&self) -> &'static str;
@@ -139,7 +138,7 @@ pub trait Payments: Send + Sync + 'static {
 #[derive(Clone, Copy, Debug)]
 pub struct Direct;
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for Direct {
     fn name(&self) -> &'static str {
         "direct"
@@ -169,7 +168,7 @@ impl Payments for Direct {
 #[derive(Clone, Copy, Debug)]
 pub struct Fake;
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for Fake {
     fn name(&self) -> &'static str {
         "fake"

@@ -4,7 +4,6 @@
 //! pays sellers need not be the one that charges buyers.
 
 use crate::{cards::ProviderResult, platform::ListingPage};
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +66,7 @@ impl PayoutReport {
 }
 
 /// Pays sellers. Every call may be repeated, also by two nodes at once.
-#[async_trait]
+#[erased::boxed]
 pub trait Payouts: Send + Sync + 'static {
     /// Creates a seller's payout account, and returns its id. A repeat may create another.
     /// `PaymentError::Declined` means that sellers in this country cannot be paid.
@@ -127,7 +126,7 @@ pub enum HolderLookup {
 }
 
 /// Looks up the holders of Korean bank accounts.
-#[async_trait]
+#[erased::boxed]
 pub trait AccountHolders: Send + Sync + 'static {
     /// `bank_code` is the three-digit KFTC code, and `number` has only digits.
     async fn holder_of(&self, bank_code: &str, number: &str) -> ProviderResult<HolderLookup>;

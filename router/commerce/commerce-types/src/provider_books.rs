@@ -4,12 +4,11 @@ use crate::{
     cards::ProviderResult,
     platform::{BalanceEntry, ListingPage},
 };
-use async_trait::async_trait;
 use auction::Currency;
 use std::ops::Range;
 
 /// Reads the provider's books. Every call may be repeated, also by two nodes at once.
-#[async_trait]
+#[erased::boxed]
 pub trait ProviderBooks: Send + Sync + 'static {
     /// The operator's balance in each currency, including what is not available yet.
     async fn balance(&self) -> ProviderResult<Vec<(Currency, i64)>>;

@@ -4,7 +4,6 @@
 //! collects bank details or runs the provider's script. That page sends its result to [`ProviderEvents::submit_form`].
 
 use crate::cards::{EventError, ProcessorEvent};
-use async_trait::async_trait;
 use auction::Id;
 use std::collections::BTreeMap;
 
@@ -60,7 +59,7 @@ pub struct FormOrigins {
 }
 
 /// Reads one provider's webhooks and forms.
-#[async_trait]
+#[erased::boxed]
 pub trait ProviderEvents: Send + Sync + 'static {
     /// Verifies and interprets a webhook.
     async fn read_webhook(&self, request: &WebhookRequest<'_>) -> Result<ProcessorEvent, EventError>;

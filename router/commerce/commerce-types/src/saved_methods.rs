@@ -1,11 +1,10 @@
 //! The port that keeps buyers' cards, so that a win can be charged while the buyer is absent.
 
 use crate::cards::{CardSetup, HostedPage, ProviderResult};
-use async_trait::async_trait;
 use auction::Id;
 
 /// Saves payment methods. Every call may be repeated, also by two nodes at once.
-#[async_trait]
+#[erased::boxed]
 pub trait SavedMethods: Send + Sync + 'static {
     /// Whether many buyers cannot save a card, so that the site treats payment pages as the usual way to pay.
     fn is_optional(&self) -> bool {

@@ -13,7 +13,6 @@ use crate::{
     settings::{Secrets, Settings},
     webhook,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce_types::{
     cards::{
@@ -82,7 +81,7 @@ fn for_sender<T>(result: api::Result<T>) -> Result<T, EventError> {
     })
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for PortOne {
     fn name(&self) -> &'static str {
         PROVIDER_NAME
@@ -131,7 +130,7 @@ impl Payments for PortOne {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Charges for PortOne {
     fn is_simulated(&self) -> bool {
         self.client.is_test()
@@ -216,7 +215,7 @@ impl Charges for PortOne {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl SavedMethods for PortOne {
     fn is_optional(&self) -> bool {
         true
@@ -246,7 +245,7 @@ impl SavedMethods for PortOne {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ProviderEvents for PortOne {
     async fn read_webhook(&self, request: &WebhookRequest<'_>) -> Result<ProcessorEvent, EventError> {
         for_sender(webhook::read(&self.client, request).await)
@@ -265,7 +264,7 @@ impl ProviderEvents for PortOne {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl AccountHolders for PortOne {
     async fn holder_of(&self, bank_code: &str, number: &str) -> ProviderResult<HolderLookup> {
         holders::look_up(&self.client, bank_code, number)

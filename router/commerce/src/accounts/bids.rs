@@ -5,7 +5,6 @@
 //! of auctions is bounded, and is written after the bid.
 
 use super::{pre_bids::withdraw_pre_bid, read_auctions};
-use async_trait::async_trait;
 use auction::{Action, ApprovalStatus, AuctionView, Command, Id, Phase, rules::removal::REMOVAL_VERSION};
 use commerce_core::{
     context::{Context, Transaction},
@@ -102,7 +101,7 @@ impl Job for RemoveErasedBids {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for RemoveErasedBids {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         // Another node has scheduled it, and this one has yet to see the upgrade.

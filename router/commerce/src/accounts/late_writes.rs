@@ -8,7 +8,6 @@
 
 use super::{cancel_in_all_shards, has_account, sellers};
 use crate::processor;
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -49,7 +48,7 @@ pub async fn erase_late_writes(cx: &Context, account: &Id) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 struct ScheduleLateErasure(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ScheduleLateErasure {
     const NAME: &'static str = "user.schedule_late_erasure";
     type Output = ();
@@ -75,7 +74,7 @@ impl Job for EraseLateWrites {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for EraseLateWrites {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let user = attempt.partition;
@@ -127,7 +126,7 @@ async fn unfollow(cx: &Context, user: &Id) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct DeleteLateRecords(pub(crate) Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for DeleteLateRecords {
     const NAME: &'static str = "user.delete_late_records";
     type Output = ();

@@ -11,7 +11,6 @@ pub use late_writes::erase_late_writes;
 pub use pre_bids::{pre_bid_auctions, withdraw_pre_bids};
 
 use crate::processor;
-use async_trait::async_trait;
 use auction::{Action, Actor, AuctionId, AuctionView, Command, Id, Phase, Rights};
 use commerce_core::{
     bidders::card_links,
@@ -95,7 +94,7 @@ impl Job for AccountChanged {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for AccountChanged {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let erased = restored::finish_erasure(cx, attempt.partition).await;
@@ -182,7 +181,7 @@ pub(crate) fn cancel_command(auction: AuctionId) -> Command {
 #[derive(Serialize, Deserialize)]
 struct RefreshSeller(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RefreshSeller {
     const NAME: &'static str = "seller.refresh";
     type Output = SellerStatus;
@@ -290,7 +289,7 @@ impl EraseUser {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for EraseUser {
     const NAME: &'static str = "user.erase";
     type Output = ();

@@ -1,7 +1,6 @@
 //! Finds a user's pre-bids, and removes them when the user is erased or may no longer bid.
 
 use super::read_auctions;
-use async_trait::async_trait;
 use auction::{ApprovalStatus, AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     bidders::{card_links::linked_accounts, history::BidderHistory, reviews, unpaid_wins::UnpaidWins},
@@ -77,7 +76,7 @@ impl<const IS_PAYMENT_DUE: bool> Job for ReviewBidder<IS_PAYMENT_DUE> {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl<const IS_PAYMENT_DUE: bool> RunJob for ReviewBidder<IS_PAYMENT_DUE> {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         review_person(cx, attempt.partition, IS_PAYMENT_DUE).await?;

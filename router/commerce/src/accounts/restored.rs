@@ -5,7 +5,6 @@
 //! erasure has already been promised. So those are stopped as for a ban, and paid orders are left to the operator.
 
 use super::{EraseUser, cancel_open, handles, has_account};
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -89,7 +88,7 @@ struct RepeatErasure {
     is_last: bool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RepeatErasure {
     const NAME: &'static str = "user.repeat_erasure";
     type Output = ();

@@ -6,13 +6,12 @@ use super::{
     suspect::{Evidence, Remedy, Suspect},
     violation::{Outcome, Violation},
 };
-use async_trait::async_trait;
 use commerce_core::context::Context;
 use commerce_types::error::Result;
 use marketplace::record::ScanKey;
 
 /// The audit log of a check with repairs.
-#[async_trait]
+#[erased::boxed]
 pub trait RepairLog: Sync {
     /// Stores an entry durably. The repair begins afterwards, so none is made without an entry.
     async fn record(&self, entry: &str) -> Result<()>;

@@ -8,7 +8,6 @@ use super::{
     suspect::{Evidence, Suspect},
     users,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     bidders::history::{PaidOrders, Strikes},
@@ -270,7 +269,7 @@ pub(super) struct ScanKeys {
     after: Option<ScanKey>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ScanKeys {
     const NAME: &'static str = "check.scan_keys";
     const IS_READ_ONLY: bool = true;

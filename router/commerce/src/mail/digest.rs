@@ -2,7 +2,6 @@
 
 use super::{SendResult, brand, count_attempt, feedback};
 use crate::parcel_summary;
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation},
@@ -145,7 +144,7 @@ impl Job for MailActivities {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for MailActivities {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let user = attempt.partition;

@@ -1,7 +1,6 @@
 //! Bounces and complaints. A provider reports them by address, so an index names the accounts that were recently mailed
 //! at each one.
 
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::Context,
@@ -123,7 +122,7 @@ impl Job for ForgetRecipient {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ForgetRecipient {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         match cx

@@ -1,7 +1,6 @@
 //! The mail job through slow replies, crashes and leader changes, in virtual time.
 
 use super::{SendResult, feedback, send_code};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::Context,
@@ -38,7 +37,7 @@ struct SlowServer {
     reply: SendResult,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Mailer for SlowServer {
     fn delay_ms(&self) -> u64 {
         1_000
@@ -57,7 +56,7 @@ impl Mailer for SlowServer {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Notifier for SlowServer {
     async fn notify(&self, _: &Id, _: &Activity) -> Result<()> {
         Ok(())

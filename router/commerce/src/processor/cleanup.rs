@@ -4,7 +4,6 @@
 //! would let the buyer escape the charge.
 
 use super::{DAY_MS, MINUTE_MS, QUEUE, require_saved_methods};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Transaction},
@@ -91,7 +90,7 @@ impl Job for DetachCard {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for DetachCard {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if !self.provider.is_usable(cx) {
@@ -128,7 +127,7 @@ impl Job for DeleteCustomer {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for DeleteCustomer {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if !self.provider.is_usable(cx) {

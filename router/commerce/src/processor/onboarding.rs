@@ -4,7 +4,6 @@
 //! [`RefreshAccount`], which reads it again, so the last read always follows the last write.
 
 use super::{DAY_MS, QUEUE, REFRESH_TIMEOUT, next_poll_ms, require_payouts};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -147,7 +146,7 @@ struct ChangeAccount {
     change: AccountChange,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ChangeAccount {
     const NAME: &'static str = "payout_account.change";
     type Output = Option<PayoutAccount>;
@@ -181,7 +180,7 @@ struct ResetAccount {
     account: String,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ResetAccount {
     const NAME: &'static str = "payout_account.reset";
     type Output = bool;
@@ -213,7 +212,7 @@ impl Job for RefreshAccount {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for RefreshAccount {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let seller = attempt.partition;

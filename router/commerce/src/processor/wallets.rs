@@ -4,7 +4,6 @@
 //! polls its page. All three read the page's state and commit the same change.
 
 use super::{DAY_MS, QUEUE, REFRESH_TIMEOUT, cleanup, next_poll_ms, require_outbox, require_saved_methods};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     bidders,
@@ -113,7 +112,7 @@ struct ChangeWallet {
     provider: CardProvider,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ChangeWallet {
     const NAME: &'static str = "wallet.change";
     type Output = Wallet;
@@ -165,7 +164,7 @@ impl Operation for ChangeWallet {
 #[derive(Serialize, Deserialize)]
 struct PollSetupsNow(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for PollSetupsNow {
     const NAME: &'static str = "wallet.poll_setups";
     type Output = ();
@@ -205,7 +204,7 @@ impl Job for PollSetup {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for PollSetup {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (user, PendingSetup { page, started_ms }) = (attempt.partition, &self.setup);

@@ -5,7 +5,6 @@
 
 use super::compare::{CurrencyTotals, ReceivedPayment, received_payments};
 use super::tax::{FiledPayment, filed_payments};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Operation, Transaction},
@@ -105,7 +104,7 @@ pub(super) struct ScannedLedger {
     pub(super) is_paying_credit: bool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ScanOrders {
     const NAME: &'static str = "reconcile.scan_ledger";
     const IS_READ_ONLY: bool = true;

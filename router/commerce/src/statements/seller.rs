@@ -1,7 +1,6 @@
 //! One seller's statement: first its sums, and then its entries.
 
 use super::walk::{ENTRIES_PER_CALL, LedgerWalk, sequence_of};
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Operation, Transaction},
@@ -25,7 +24,7 @@ pub struct SumLedger {
     pub walk: Option<LedgerWalk>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SumLedger {
     const NAME: &'static str = "statement.sum_ledger";
     const IS_READ_ONLY: bool = true;
@@ -95,7 +94,7 @@ async fn lots_of(tx: &mut Transaction<'_>, entry: &LedgerEntry) -> Result<Vec<Lo
     Ok(lots.collect())
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ListEntries {
     const NAME: &'static str = "statement.list_entries";
     const IS_READ_ONLY: bool = true;

@@ -1,6 +1,5 @@
 //! Finds the sellers whose ledgers have a balance, or an entry since some time. Erased accounts are among them.
 
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -38,7 +37,7 @@ pub(super) struct ListedSellers {
     pub(super) is_last_page: bool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ListSellers {
     const NAME: &'static str = "statement.list_sellers";
     const IS_READ_ONLY: bool = true;

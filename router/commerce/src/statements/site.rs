@@ -8,7 +8,6 @@ use super::{
     sellers::ListSellers,
     walk::{ENTRIES_PER_CALL, LedgerWalk},
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -223,7 +222,7 @@ pub(super) struct SummedSellers {
     next: Option<SellerPosition>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SumShard {
     const NAME: &'static str = "statement.sum_shard";
     const IS_READ_ONLY: bool = true;

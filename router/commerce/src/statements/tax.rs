@@ -1,7 +1,6 @@
 //! The sums of one seller's ledger that tax reports need. An entry is in the same period as in a statement.
 
 use super::walk::{ENTRIES_PER_CALL, LedgerWalk, READ_GROWTH, READ_MAX, sequence_of};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -151,7 +150,7 @@ impl TaxProgress {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for TaxWalk {
     const NAME: &'static str = "statement.sum_tax";
     const IS_READ_ONLY: bool = true;

@@ -15,7 +15,6 @@ use crate::{
     tax::{entries, quotes},
     webhook,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce_types::{
     cards::{
@@ -162,7 +161,7 @@ fn foreign_hold(hold: &str) -> ProviderResult<()> {
     Err(PaymentError::Unavailable)
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for Stripe {
     fn name(&self) -> &'static str {
         "stripe"
@@ -223,7 +222,7 @@ impl Payments for Stripe {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Charges for Stripe {
     fn is_simulated(&self) -> bool {
         self.client.mode == Mode::Test
@@ -285,7 +284,7 @@ impl Charges for Stripe {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl SavedMethods for Stripe {
     async fn create_customer(&self, user: &Id) -> ProviderResult<String> {
         retried(buyers::create_customer(&self.client, user).await)
@@ -308,7 +307,7 @@ impl SavedMethods for Stripe {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Payouts for Stripe {
     async fn create_payout_account(&self, seller: &Id, country: &str) -> ProviderResult<String> {
         let id = self.open_payout_account(seller, country, None).await?;
@@ -361,7 +360,7 @@ impl Payouts for Stripe {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ProviderBooks for Stripe {
     async fn balance(&self) -> ProviderResult<Vec<(Currency, i64)>> {
         retried(balance::own(&self.client).await)
@@ -376,7 +375,7 @@ impl ProviderBooks for Stripe {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Tax for Stripe {
     async fn quote(&self, request: &QuoteRequest<'_>) -> TaxResult<TaxQuote> {
         quotes::calculate(&self.client, request).await.map_err(tax_error)
@@ -397,7 +396,7 @@ impl Tax for Stripe {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ProviderEvents for Stripe {
     async fn read_webhook(&self, request: &WebhookRequest<'_>) -> std::result::Result<ProcessorEvent, EventError> {
         let signature = request.header("stripe-signature").unwrap_or_default();

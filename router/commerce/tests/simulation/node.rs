@@ -1,7 +1,6 @@
 //! One incarnation of a node, as the `Cluster` port: latency and faults around every request to a shard.
 
 use crate::world::{Replica, SHARDS, World, current_request, shard_of, sleep_ms};
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, Id, Verdict};
 use bytes::Bytes;
 use commerce::{
@@ -141,7 +140,7 @@ fn serve(world: &World, shard: usize, client: Option<usize>, request: Bytes) -> 
     })
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Cluster for Node {
     fn version(&self) -> u32 {
         self.world.state().nodes[self.index].version

@@ -1,7 +1,6 @@
 //! Unreliable outside services: a payment provider with its own books, two webhook endpoints, and Web Push.
 
 use crate::{mutants::Mutant, node::Node, world::sleep_ms};
-use async_trait::async_trait;
 use auction::{Id, Money};
 use commerce::{
     inbox::{Activity, ActivityKind},
@@ -99,7 +98,7 @@ impl Node {
 
 type ProviderResult<T = ()> = Result<T, PaymentError>;
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for Node {
     fn name(&self) -> &'static str {
         "stripe"
@@ -205,7 +204,7 @@ impl Payments for Node {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl WebhookSender for Node {
     fn endpoints(&self) -> Vec<Endpoint> {
         let endpoint = |id: &str| Endpoint {
@@ -228,7 +227,7 @@ impl WebhookSender for Node {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Notifier for Node {
     async fn notify(&self, user: &Id, activity: &Activity) -> commerce::Result<()> {
         let deliver = || {

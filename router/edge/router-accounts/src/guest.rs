@@ -96,7 +96,7 @@ fn token(
 
 /// Generates `guest-NAME-XXXXXXXX` from the name's ASCII letters and digits and 40 random bits, which prevent
 /// impersonation by requesting the same name repeatedly.
-fn guest_id(name: &str) -> Option<Id> {
+pub fn guest_id(name: &str) -> Option<Id> {
     id_with_tail(name, &base32(rand::random::<u64>(), 8))
 }
 
@@ -115,47 +115,4 @@ fn id_with_tail(name: &str, random: &str) -> Option<Id> {
         return Id::parse(&format!("guest-anon-{}{random}", pack_name(name)));
     }
     with_full_name.or_else(|| Id::parse(&format!("guest-{plain}-{random}")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_of_any_script_are_accepted() {
-        for name in ["O'Brien", "प्रिया", "minji_", "J.R.", "민지🌸"] {
-            assert_eq!(crate::names::NamePolicy::new(&[]).chosen(name).unwrap().as_str(), name);
-            assert!(guest_id(name).is_some(), "{name}");
-        }
-    }
-
-    #[test]
-    fn a_long_name_in_another_script_is_read_back_from_the_id() {
-        for (name, shown) in [
-            ("가나다라마바사아", "가나다라마바사아"),
-            ("가나다라마바사아자차카타파하", "가나다라마바사아자차카타파하"),
-            ("가나다라마바사아자차카타파하가", "가나다라마바사아자차카타파…"),
-            ("가나다라마바사아자차카타🌸🌸", "가나다라마바사아자차카타…"),
-            ("도자기 좋아하는 Kim2", "도자기 좋아하는 Kim2"),
-        ] {
-            let read = router_core::util::ids::name_in_guest_id(guest_id(name).unwrap().as_str());
-            assert_eq!(read.as_deref(), Some(shown));
-        }
-    }
-
-    #[test]
-    fn a_guests_id_is_always_an_id_and_tells_the_name() {
-        let long = "x".repeat(40);
-        let table = [
-            ("Ann", "guest-ann-"),
-            ("민지", "guest-anon-ebafbceca780"),
-            ("J.R.", "guest-jr-4a2e522e"),
-            (&long, "guest-xxxxxxxxxxxxxxxxxxxx-"),
-        ];
-        for (name, prefix) in table {
-            let id = guest_id(name).unwrap();
-            let tail = id.as_str().strip_prefix(prefix).unwrap();
-            assert_eq!(tail.len(), 8, "{id}");
-        }
-    }
 }

@@ -16,6 +16,7 @@ mod purchase_index;
 mod routes;
 pub mod summary;
 
+pub use guest::guest_id;
 pub use names::NamePolicy;
 pub use routes::AccountRoutes;
 

@@ -29,7 +29,7 @@ impl NamePolicy {
     }
 
     /// Normalizes and checks a name that the user typed.
-    pub(crate) fn chosen(&self, name: &str) -> Result<CleanText, Problem> {
+    pub fn chosen(&self, name: &str) -> Result<CleanText, Problem> {
         let name = CleanText::new(name).checked(NAME_MAX);
         let name = name.map_err(|cause| Problem::reason(Reason::Invalid).with_detail(format!("name: {cause}")))?;
         if self.0.refuses_name(&BTreeSet::new(), &name) {
@@ -39,7 +39,7 @@ impl NamePolicy {
     }
 
     /// A new account's name. The provider's is shortened or replaced, because it must not fail the sign-in.
-    pub(crate) fn initial(&self, provided: Option<&str>) -> CleanText {
+    pub fn initial(&self, provided: Option<&str>) -> CleanText {
         let line = CleanText::new(&provided.unwrap_or_default().replace(char::is_control, " "));
         let shortened: String = line.as_str().chars().take(NAME_MAX).collect();
         self.chosen(&shortened).unwrap_or_else(|_| generated_name::random())
@@ -61,19 +61,4 @@ pub(crate) fn prompt_headers(account: &Account, presented: &RefreshToken) -> Hea
         }
     }
     headers
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_providers_name_is_shortened_or_replaced() {
-        let policy = NamePolicy::new(&["PayPal".to_owned()]);
-        assert_eq!(policy.initial(Some(&"가".repeat(41))).as_str(), "가".repeat(40));
-        assert_eq!(policy.initial(Some("\u{202e}Ann\nLee ")).as_str(), "Ann Lee");
-        for unusable in [None, Some(""), Some("\u{3164}"), Some("paypal me")] {
-            assert!(generated_name::is_generated(&policy.initial(unusable)), "{unusable:?}");
-        }
-    }
 }

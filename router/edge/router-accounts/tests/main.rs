@@ -7,6 +7,7 @@ mod handles;
 mod identities;
 mod login;
 mod my_auctions;
+mod name_policy;
 mod names;
 mod providers;
 mod push;

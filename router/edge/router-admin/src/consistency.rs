@@ -1,7 +1,6 @@
 //! The consistency check, for the admin API and `rushroom admin check`. The invariants are in `commerce::check`.
 
 use api::admin::ViolationOutcome;
-use async_trait::async_trait;
 use auction::{Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -71,7 +70,7 @@ struct OperatorLog<'a> {
     who: &'a str,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RepairLog for OperatorLog<'_> {
     async fn record(&self, entry: &str) -> commerce::Result<()> {
         let recorded = self

@@ -1,7 +1,6 @@
 //! The `inbox` and `staff` topics of the socket, which tell a page to read its badges again.
 
 use crate::{staff, state::InboxState};
-use async_trait::async_trait;
 use auction::Id;
 use futures_util::{StreamExt as _, stream};
 use marketplace::topic::Topic;
@@ -25,7 +24,7 @@ struct InboxTopic {
     user: Id,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardTopic for InboxTopic {
     async fn changes(&self) -> Result<ChangeStream, Problem> {
         Ok(self.state.routes.changes(Topic::Records(self.user.clone())))
@@ -58,7 +57,7 @@ struct StaffTopic {
     state: Arc<InboxState>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardTopic for StaffTopic {
     async fn changes(&self) -> Result<ChangeStream, Problem> {
         let partitions = staff::partitions().into_iter();

@@ -1,6 +1,5 @@
 //! Only moderators see the list of muted users, and only staff moderation is audited.
 
-use async_trait::async_trait;
 use auction::{AuctionId, Id, Rights};
 use futures_util::{
     StreamExt,
@@ -32,7 +31,7 @@ struct EmptyChat {
     now_ms: Mutex<u64>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Chats for EmptyChat {
     async fn post(&self, _node: NodeId, _auction: &AuctionId, _line: ChatMessage) -> Result<ChatMessage, PortError> {
         Err(PortError::NotFound)

@@ -1,6 +1,5 @@
 //! A seller's barred users, banned words and moderators hold in all of their rooms, and in nobody else's.
 
-use async_trait::async_trait;
 use auction::{Action, ApprovalStatus, AuctionId, Id};
 use futures_util::stream::BoxStream;
 use marketplace::moderation::{ChatModeration, ChatModerations, ModerationResult};
@@ -24,7 +23,7 @@ struct ChatsWithSettings {
     settings: Mutex<ChatModerations>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Chats for ChatsWithSettings {
     async fn post(&self, node: NodeId, auction: &AuctionId, line: ChatMessage) -> Result<ChatMessage, PortError> {
         Chats::post(&self.fake, node, auction, line).await

@@ -1,6 +1,5 @@
 //! Gives live auctions and shows access to a lot's shipping fees.
 
-use async_trait::async_trait;
 use auction::AuctionView;
 use commerce::{
     Context, Result,
@@ -14,7 +13,7 @@ pub struct StoredShippingFees {
     pub commerce: Arc<Context>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShippingFees for StoredShippingFees {
     async fn of_lot(&self, lot: &AuctionView) -> Result<LotShipping> {
         let (terms, is_frozen) = terms::of_lot(&self.commerce, lot).await?;

@@ -1,6 +1,5 @@
 //! Orders below cluster version 6, with failing or slow providers: no payment, payout or sale happens twice.
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use reqwest::Method;
 use router::{
@@ -57,7 +56,7 @@ impl FlakyProvider {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for FlakyProvider {
     fn name(&self) -> &'static str {
         "fake"
@@ -221,7 +220,7 @@ struct GatedProvider {
     released: Mutex<Vec<String>>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for GatedProvider {
     fn name(&self) -> &'static str {
         "fake"

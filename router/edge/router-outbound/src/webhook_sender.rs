@@ -2,7 +2,6 @@
 //! `commerce` decides what to send, and when to retry.
 
 use crate::message_client::MessageClient;
-use async_trait::async_trait;
 use commerce_core::ports::{DeliveryResult, Endpoint, WebhookSender};
 use egress::Egress;
 use reqwest::{Response, StatusCode, header::RETRY_AFTER};
@@ -57,7 +56,7 @@ impl HttpWebhookSender {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl WebhookSender for HttpWebhookSender {
     fn endpoints(&self) -> Vec<Endpoint> {
         let describe = |endpoint: &WebhookEndpoint| Endpoint {

@@ -1,6 +1,5 @@
 //! What followers get when a show goes live, and what that costs.
 
-use async_trait::async_trait;
 use axum::body::Bytes;
 use marketplace::record::{DueJobs, KeyScan, Record, RecordReply, RecordRequest, ScanKey};
 use placement::{NodeId, ShardId};
@@ -40,7 +39,7 @@ struct CountedRecords {
     requests: watch::Sender<Requests>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Records for CountedRecords {
     async fn record_request(
         &self,

@@ -1,7 +1,6 @@
 //! Search across the archive and the shards.
 
 use archive::{Archive, AuctionState, Cursor, ListEntry, Phase, project};
-use async_trait::async_trait;
 use auction::{Action, AuctionId};
 use futures_util::stream::BoxStream;
 use placement::NodeId;
@@ -222,7 +221,7 @@ struct RemoteArchive {
 /// Requests at or beyond this offset hang.
 const FAR: u64 = 500;
 
-#[async_trait]
+#[erased::boxed]
 impl Chats for RemoteArchive {
     async fn archive_lists(
         &self,

@@ -142,7 +142,7 @@ impl LiveUpdates {
             WatchTopic::Ended(room) => (sources.ended)(room, publisher),
             WatchTopic::StaffQueues => (sources.staff_queues)((), publisher),
         };
-        tokio::spawn(task).abort_handle()
+        erased::spawn(task).abort_handle()
     }
 
     /// Sends a frame to every watcher of these topics, without changing their versions.

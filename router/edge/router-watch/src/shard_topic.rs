@@ -1,7 +1,6 @@
 //! The task behind a topic that a shard stores: waits for a change, reads the new version and publishes it.
 
 use crate::{live_updates::TopicPublisher, topic::Update};
-use async_trait::async_trait;
 use auction::Reason;
 use futures_util::{StreamExt as _, future::BoxFuture, stream::BoxStream};
 use placement::NodeId;
@@ -17,7 +16,7 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 pub type ChangeStream = BoxStream<'static, NodeId>;
 
 /// A topic that is read again after each change.
-#[async_trait]
+#[erased::boxed]
 pub trait ShardTopic: Send + Sync {
     async fn changes(&self) -> Result<ChangeStream, Problem>;
 

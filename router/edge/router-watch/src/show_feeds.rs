@@ -107,7 +107,7 @@ impl ShowFeeds {
             ShowFeed {
                 latest,
                 sockets: HashMap::new(),
-                task: tokio::spawn((self.source)(show.clone(), publisher)).abort_handle(),
+                task: erased::spawn((self.source)(show.clone(), publisher)).abort_handle(),
             }
         });
         feed.sockets.insert(socket, wake);

@@ -1,6 +1,5 @@
 //! The topics that a socket can watch, and their versions.
 
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use axum::extract::ws::Utf8Bytes;
 use router_core::{
@@ -92,7 +91,7 @@ pub fn fingerprint(value: impl Hash) -> u64 {
 }
 
 /// Decides whether an auction's topics may be watched.
-#[async_trait]
+#[erased::boxed]
 pub trait AuctionVisibility: Send + Sync {
     /// Fails with `NotFound` or `NotOpen` if the auction is missing or private.
     async fn check_public(&self, auction: &AuctionId) -> Result<(), Problem>;

@@ -18,7 +18,6 @@ mod topology;
 use crate::epochs::EpochTable;
 use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, failed};
 use address::{CqlAddress, parse};
-use async_trait::async_trait;
 use buckets::{BucketIndex, PRUNE_GRACE_MS, age, at_ms, bucket, partition, partitions, wall_ms};
 use futures_util::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use invalidation::{Invalidations, Version};
@@ -503,7 +502,7 @@ fn query_params(after: Option<&Cursor>, limit: usize) -> ((i64, &str), i32) {
     (place, i32::try_from(limit).unwrap_or(i32::MAX))
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Store for Cql {
     async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         let conn = self.conn().await?;

@@ -23,7 +23,6 @@ mod threads;
 use crate::epochs::{EPOCHS_LIST, EpochTable};
 use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, failed};
 use crate::{metrics::RowCounter, search::Search};
-use async_trait::async_trait;
 use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
 use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, Value, WriteTransaction};
 use std::{
@@ -432,7 +431,7 @@ fn put_records<'a>(txn: &WriteTransaction, records: impl Iterator<Item = &'a Rec
     Ok(())
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Store for Embedded {
     async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         let auction = auction.to_owned();

@@ -16,7 +16,12 @@
 //! After a restore, a shard's auctions get new keys (`epochs`), and readers skip the old ones (`rewind`).
 //!
 //! Change detection is in `node`. The JSON that is stored for an auction is rendered by the edge.
+#![cfg_attr(
+    not(feature = "cql"),
+    allow(dead_code, reason = "only the shared archive uses some helpers")
+)]
 
+#[cfg(feature = "cql")]
 mod cql;
 mod embedded;
 mod epochs;
@@ -42,7 +47,6 @@ pub use sellers::{NAME_LIST_PREFIX, SellerIndex};
 pub use terms::{INDEX_VERSION, SearchText, Spelling, TextQuery, lowercase};
 
 use self::metrics::RowCounter;
-use async_trait::async_trait;
 use epochs::{EpochTable, FIRST_EPOCH, is_projected, row_key};
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
@@ -157,7 +161,7 @@ impl Checkpoint {
 }
 
 /// The operations of an archive backend. [`Archive`] documents them. A backend sees row keys in place of auction ids.
-#[async_trait]
+#[erased::boxed]
 trait Store: Send + Sync + 'static {
     async fn summary(&self, auction: &str) -> Result<Option<AuctionSummary>, ArchiveError>;
     /// Deletes the auctions and orders of earlier epochs. Not atomic.
@@ -250,9 +254,17 @@ impl Archive {
     ///
     /// # Errors
     /// When the URL is invalid or its CA file cannot be read.
+    #[cfg(feature = "cql")]
     pub fn cql_with(url: &str, cache_bytes: usize, egress: egress::Egress) -> Result<Archive, ArchiveError> {
         let store = Arc::new(cql::Cql::new(url, cache_bytes, egress)?);
         Ok(Archive::with_store(store, true, Arc::default()))
+    }
+
+    /// Always fails, because this build has no CQL driver.
+    #[cfg(not(feature = "cql"))]
+    pub fn cql_with(_url: &str, _cache_bytes: usize, _egress: egress::Egress) -> Result<Archive, ArchiveError> {
+        let cause = "this build has no Cassandra or ScyllaDB driver; build it with `--features cql`";
+        Err(ArchiveError::Unavailable(cause.into()))
     }
 
     /// Creates the archive of a node without storage. It sends records to `sink`, and its reads find nothing.

@@ -14,6 +14,7 @@
 //! The files are not fsynced, so a power failure can lose the last few seconds.
 
 use crate::{Archive, Record};
+use erased::spawn_blocking;
 use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
@@ -28,7 +29,6 @@ use std::{
 };
 use tokio::{
     sync::{Notify, mpsc},
-    task::spawn_blocking,
     time::sleep,
 };
 

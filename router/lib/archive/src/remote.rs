@@ -3,11 +3,10 @@
 
 use crate::epochs::EpochTable;
 use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, rejected};
-use async_trait::async_trait;
 use std::sync::Arc;
 
 /// The destination of the records of [`Archive::remote`](crate::Archive::remote).
-#[async_trait]
+#[erased::boxed]
 pub trait RecordSink: Send + Sync + 'static {
     /// Stores the records in another node's archive. After an error, the caller repeats all of them.
     async fn put_records(&self, records: Vec<Record>) -> Result<(), ArchiveError>;
@@ -15,7 +14,7 @@ pub trait RecordSink: Send + Sync + 'static {
 
 pub(crate) struct Remote<S>(pub(crate) S);
 
-#[async_trait]
+#[erased::boxed]
 impl<S: RecordSink> Store for Remote<S> {
     async fn summary(&self, _: &str) -> Result<Option<AuctionSummary>, ArchiveError> {
         Ok(None)

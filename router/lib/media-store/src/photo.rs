@@ -83,6 +83,6 @@ async fn can_convert_cmyk(store: &MediaStore) -> bool {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ProcessError> + Send + 'static,
 ) -> Result<T, ProcessError> {
-    let result = tokio::task::spawn_blocking(work).await;
+    let result = erased::spawn_blocking(work).await;
     result.unwrap_or_else(|_| Err(ProcessError::permanent("damaged")))
 }

@@ -19,7 +19,7 @@ use std::{
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader},
     process::Command,
-    task, time,
+    time,
 };
 
 /// Most bytes kept of stderr, and of one line of stdout.
@@ -92,7 +92,7 @@ fn disk_usage_blocking(root: PathBuf, limit: u64) -> u64 {
 
 async fn disk_usage(dir: &Path, limit: u64) -> u64 {
     let dir = dir.to_owned();
-    task::spawn_blocking(move || disk_usage_blocking(dir, limit))
+    erased::spawn_blocking(move || disk_usage_blocking(dir, limit))
         .await
         .unwrap_or(u64::MAX)
 }

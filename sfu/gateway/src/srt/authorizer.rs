@@ -134,7 +134,7 @@ impl Authorizer {
             (Some(_), None) => Err(SetupError::MissingPassphrase),
             (Some(passphrase), Some(key_material)) => {
                 let guard = Arc::clone(&self.derivation_lock).lock_owned().await;
-                let check = tokio::task::spawn_blocking(move || {
+                let check = erased::spawn_blocking(move || {
                     let _guard = guard;
                     unwraps_keys(&passphrase, &key_material)
                 });

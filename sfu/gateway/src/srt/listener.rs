@@ -49,7 +49,7 @@ impl SrtListener {
         cluster: Arc<Cluster>,
         admission: Arc<Admission>,
     ) -> io::Result<Self> {
-        tokio::task::spawn_blocking(ReceiverProcess::probe).await??;
+        erased::spawn_blocking(ReceiverProcess::probe).await??;
         let stop = CancellationToken::new();
         let tracker = TaskTracker::new();
         let factory = ConnectionFactory {

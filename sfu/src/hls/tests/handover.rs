@@ -4,7 +4,6 @@ use super::origin::{Node, PLAYLIST, sequence, uris};
 use super::*;
 use crate::hls::origin::HlsOrigin;
 use crate::hls::{HlsError, HlsOptions, HlsPeers};
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use proto::shard::v1 as pb;
 use std::collections::BTreeMap;
@@ -24,7 +23,7 @@ impl Link {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl HlsPeers for Link {
     fn standbys(&self, _: &str) -> Vec<u64> {
         self.1

@@ -13,7 +13,6 @@ use crate::run::{
     testbed::Environment,
 };
 use anyhow::{Context as _, Result, bail};
-use async_trait::async_trait;
 use client::Session;
 use fake_portone::{
     API_SECRET, BookedCharge, CHANNEL_KEY, DEFAULT_HOLDER, FakePortOne, Options, STORE_ID, WEBHOOK_SECRET,
@@ -90,7 +89,7 @@ fn convert(booked: &BookedCharge, bank: &mut Bank) -> ProviderCharge {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Provider for PortOneProvider {
     fn configure(&self, _: &Payments, environment: &mut Environment) {
         let browser_sdk_url = self.fake.browser_sdk_url();

@@ -2,7 +2,6 @@
 
 use crate::run::{marketplace::orders::OrderClient, plan::Payments, testbed::Environment};
 use anyhow::Result;
-use async_trait::async_trait;
 use client::Session;
 use fake_stripe::{Card, DisputeStatus, FakeStripe, Faults};
 use judge::history::{ProviderCharge, ProviderMovement};
@@ -21,7 +20,7 @@ pub(crate) struct ProviderBooks {
     pub(crate) errors: BTreeMap<String, u64>,
 }
 
-#[async_trait]
+#[erased::boxed]
 pub(super) trait Provider: Send + Sync {
     fn configure(&self, spec: &Payments, environment: &mut Environment);
 

@@ -7,7 +7,6 @@ use crate::run::{
     testbed::Environment,
 };
 use anyhow::{Context as _, Result};
-use async_trait::async_trait;
 use client::Session;
 use fake_stripe::{
     AccountSettings, Action, BookedCharge, BookedTransfer, Books, Card, DisputeStatus, FakeStripe, Faults, Movement,
@@ -40,7 +39,7 @@ impl StripeProvider {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Provider for StripeProvider {
     fn configure(&self, spec: &Payments, environment: &mut Environment) {
         let requests_per_s = spec.traffic().requests_per_s.unwrap_or(UNLIMITED_REQUESTS_PER_S);

@@ -208,7 +208,7 @@ impl BackupRun<'_> {
     async fn copy_shard(&self, store: &BackupStore, shard: ShardId, n: usize) -> Result<(String, Value)> {
         let (head, body) = with_retries(|| self.download(shard)).await?;
         // Verifying a large shard takes minutes, during which the captures must still be renewed.
-        let (verified, body) = tokio::task::spawn_blocking(|| (raft_store::verify_backup(&body), body)).await?;
+        let (verified, body) = erased::spawn_blocking(|| (raft_store::verify_backup(&body), body)).await?;
         let summary = verified.context("the downloaded backup failed verification")?;
         anyhow::ensure!(
             summary.digest[..] == head.digest[..] && summary.index == head.index,

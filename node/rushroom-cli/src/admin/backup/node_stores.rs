@@ -3,7 +3,6 @@
 use crate::admin::client::NodeClient;
 use crate::print_stderr;
 use anyhow::{Result, anyhow, ensure};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::stream::{StreamExt as _, TryStreamExt as _};
@@ -104,7 +103,7 @@ impl RemoteStore {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl FileStore for RemoteStore {
     async fn list(&self) -> Result<Listing> {
         let collection = self.info.collection;

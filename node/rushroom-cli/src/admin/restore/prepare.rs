@@ -112,7 +112,7 @@ async fn encode(
     name: &str,
     target: &ClusterMap,
 ) -> Result<(raft_store::VerifiedBackup, BackupFile)> {
-    let finished = tokio::task::spawn_blocking(|| replay.finish()).await?;
+    let finished = erased::spawn_blocking(|| replay.finish()).await?;
     let (summary, mut body) =
         finished.map_err(|error| BackupError::from_replay(format!("{name} failed verification"), error))?;
     if target.cluster_version() < COMPRESSION_VERSION {

@@ -3,7 +3,6 @@
 use super::{Dispatch, ResultStream, handle, serve};
 use crate::grpc::{Clocked, GrpcLimits, PeerClient, server::to_status};
 use admission::{Class, Controller, Work};
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{
     StreamExt as _,
@@ -44,7 +43,7 @@ impl Dispatch for Echo {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Commerce for Echo {
     type CallsStream = BoxStream<'static, Result<pb::CallResultBatch, Status>>;
 

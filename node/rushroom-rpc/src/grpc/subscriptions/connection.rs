@@ -85,7 +85,7 @@ impl Connection {
         let (requests, queue) = mpsc::channel(REQUESTS_MAX);
         let subscribers: Subscribers = Arc::new(Mutex::new(Some(HashMap::new())));
         let shared = subscribers.clone();
-        let reader = tokio::spawn(async move {
+        let reader = erased::spawn(async move {
             let result = dispatch_updates(channel, timeout, queue, &shared).await;
             let status = result
                 .err()

@@ -13,7 +13,6 @@ use crate::{
     seller_status::SellerStatus,
     wallet::Wallet,
 };
-use async_trait::async_trait;
 use auction::{Action, Actor, ApprovalStatus, AuctionId, Command, Id, Phase, Rights};
 use commerce_types::{
     cards::SavedCard,
@@ -244,7 +243,7 @@ impl SetHolder {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SetHolder {
     const NAME: &'static str = "card.set_holder";
     type Output = Vec<Id>;
@@ -282,7 +281,7 @@ impl Job for SetHolder {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for SetHolder {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         if !self.is_holder && is_banned(cx, &self.account).await? {

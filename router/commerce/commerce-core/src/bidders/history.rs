@@ -18,7 +18,6 @@ use crate::{
     registry::Registry,
     seller_status::SellerStatus,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_types::{
     error::{Error, Result},
@@ -288,7 +287,7 @@ impl RecordOutcome {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RecordOutcome {
     const NAME: &'static str = "bidder.record_outcome";
     type Output = ();
@@ -318,7 +317,7 @@ impl Job for RecordOutcome {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for RecordOutcome {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
@@ -333,7 +332,7 @@ struct UpdateStrikes {
     clears: bool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for UpdateStrikes {
     const NAME: &'static str = "bidder.update_strikes";
     type Output = Option<u64>;
@@ -362,7 +361,7 @@ impl Job for ExpireStrikes {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ExpireStrikes {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (bidder, clears) = (attempt.partition.clone(), false);

@@ -12,7 +12,6 @@ use crate::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Currency, Id, Money, Outcome, Phase};
 use commerce_types::error::Result;
 use serde::{Deserialize, Serialize};
@@ -133,7 +132,7 @@ impl ReserveBid {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReserveBid {
     const NAME: &'static str = "bidder.reserve_bid";
     type Output = Reserved;
@@ -186,7 +185,7 @@ pub struct CorrectReservations {
     pub corrections: Vec<Correction>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CorrectReservations {
     const NAME: &'static str = "bidder.correct_reservations";
     type Output = bool;
@@ -221,7 +220,7 @@ impl Job for PruneReservations {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for PruneReservations {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let bidder = attempt.partition.clone();

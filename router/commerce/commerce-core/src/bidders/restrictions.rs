@@ -18,7 +18,6 @@ use crate::{
     registry::Registry,
     wallet::Wallet,
 };
-use async_trait::async_trait;
 use auction::{Id, Reason};
 use commerce_types::{
     error::{Error, Result},
@@ -92,7 +91,7 @@ struct CopyRestriction {
     bidder: Id,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CopyRestriction {
     const NAME: &'static str = "bidder.copy_restriction";
     type Output = ();
@@ -140,7 +139,7 @@ impl Job for CopyRestriction {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for CopyRestriction {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)

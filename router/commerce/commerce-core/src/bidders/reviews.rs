@@ -4,7 +4,6 @@
 
 use super::is_enabled;
 use crate::context::{Context, Operation, Transaction};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::Result;
 use marketplace::{
@@ -51,7 +50,7 @@ pub async fn request(cx: &Context, bidder: &Id) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 pub(super) struct RequestReview(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RequestReview {
     const NAME: &'static str = "bidder.request_review";
     type Output = ();

@@ -25,15 +25,14 @@ use crate::{
     ports::Ports,
     records::{MAX_ATTEMPTS, RecordStore, back_off, contention},
 };
-use admission::{Busy, KeyedGates, KeyedValues, work};
-use async_trait::async_trait;
+use admission::{Busy, KeyedGates, KeyedPermit, KeyedValues, work};
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use futures_util::future::{BoxFuture, FutureExt};
 use group_commit::{PartitionState, Turn};
 use marketplace::{outbox::OUTBOX_VERSION, record::CROSS_PARTITION_VERSION};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
 use site::SiteCopy;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use tokio::sync::{Mutex, OnceCell, RwLock};
@@ -46,7 +45,7 @@ const GROUPED_ATTEMPTS: u64 = 2;
 
 /// A transaction on one partition. Its JSON and that of its output cross between nodes, which may run different
 /// releases, so a new field needs a default. Register each operation in its feature's `register`.
-#[async_trait]
+#[erased::boxed]
 pub trait Operation: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The unique name of the operation.
     const NAME: &'static str;
@@ -66,7 +65,7 @@ pub trait Operation: Serialize + DeserializeOwned + Send + Sync + 'static {
 
 /// Work that is no transaction, but is best done at the leader of a partition, where that partition's jobs run. It is
 /// forwarded like an [`Operation`], and must be idempotent and correct on any node.
-#[async_trait]
+#[erased::boxed]
 pub trait Procedure: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Unique among procedures and operations.
     const NAME: &'static str;
@@ -186,26 +185,31 @@ impl Context {
 
     /// Runs an operation at the leader of its partition. After a transient error it may or may not have committed.
     pub async fn call<O: Operation>(&self, operation: &O) -> Result<O::Output> {
-        let _slot = match work::sheddable_class().filter(|_| !O::IS_READ_ONLY) {
-            Some(class) => Some(
-                self.writers
-                    .admit(operation.partition().as_str(), class)
-                    .await
-                    .map_err(shed)?,
-            ),
-            None => None,
-        };
-        let forwarded = self.forward(O::NAME, operation.partition(), operation).await?;
+        let partition = operation.partition();
+        let _slot = self.admit(partition, O::IS_READ_ONLY).await?;
+        let forwarded = self.forward(O::NAME, partition, to_raw_value(operation)).await?;
         match forwarded {
             Some(response) => serde_json::from_slice(&response).map_err(|_| unreadable(O::NAME))?,
             None => self.execute(operation).await,
         }
     }
 
+    /// Takes one of the partition's write slots, if the current request may be shed.
+    #[erased::boxed]
+    async fn admit(&self, partition: &Id, is_read_only: bool) -> Result<Option<KeyedPermit>> {
+        let Some(class) = work::sheddable_class().filter(|_| !is_read_only) else {
+            return Ok(None);
+        };
+        let slot = self.writers.admit(partition.as_str(), class).await;
+        slot.map(Some).map_err(shed)
+    }
+
     /// Runs a procedure at the leader of its partition, or here if it fails there.
     pub async fn delegate<P: Procedure>(&self, procedure: &P) -> Result<P::Output> {
         // The leader may run an older release, or need longer than one call between nodes may take.
-        let forwarded = self.forward(P::NAME, procedure.partition(), procedure).await;
+        let forwarded = self
+            .forward(P::NAME, procedure.partition(), to_raw_value(procedure))
+            .await;
         if let Ok(Some(response)) = forwarded
             && let Ok(Ok(output)) = serde_json::from_slice::<Result<P::Output>>(&response)
         {
@@ -221,11 +225,17 @@ impl Context {
     }
 
     /// The leader's response, or `None` if the work is to be done on this node.
-    async fn forward(&self, name: &str, partition: &Id, input: &impl Serialize) -> Result<Option<bytes::Bytes>> {
+    #[erased::boxed]
+    async fn forward(
+        &self,
+        name: &str,
+        partition: &Id,
+        input: serde_json::Result<Box<RawValue>>,
+    ) -> Result<Option<bytes::Bytes>> {
         if !self.has_outbox() {
             return Ok(None);
         }
-        let request = serde_json::value::to_raw_value(input).and_then(|input| {
+        let request = input.and_then(|input| {
             let name = name.into();
             serde_json::to_vec(&ForwardedOperation { name, input })
         });
@@ -240,17 +250,37 @@ impl Context {
 
     /// Runs an operation on this node.
     pub(crate) async fn execute<O: Operation>(&self, operation: &O) -> Result<O::Output> {
-        let partition = operation.partition();
+        let mut execution = Execution {
+            operation,
+            output: None,
+        };
+        self.transact(O::NAME, operation.partition(), O::IS_READ_ONLY, &mut execution)
+            .await?;
+        match execution.output {
+            Some(output) => Ok(output),
+            None => unreachable!("a transaction succeeds only after its body has"),
+        }
+    }
+
+    /// Runs `body` until its reads are current. It is not generic, because there are hundreds of operations.
+    #[erased::boxed]
+    async fn transact(
+        &self,
+        name: &str,
+        partition: &Id,
+        is_read_only: bool,
+        body: &mut dyn TransactionBody,
+    ) -> Result<()> {
         let is_older = self.ports.cluster.version() < CROSS_PARTITION_VERSION;
         let _older = is_older.then(|| self.older_operations.try_read());
         let lock = self.locks.get(partition.as_str());
         for attempt in 0..MAX_ATTEMPTS {
             let is_alone = attempt >= GROUPED_ATTEMPTS || !self.has_outbox();
             // A read queues only after a conflict, so that a stream of writes cannot starve it.
-            let turn = match (O::IS_READ_ONLY, attempt) {
+            let turn = match (is_read_only, attempt) {
                 (true, 0) => None,
                 _ => Some(
-                    Turn::take(self, partition, &lock, is_alone || O::IS_READ_ONLY)
+                    Turn::take(self, partition, &lock, is_alone || is_read_only)
                         .await
                         .map_err(shed)?,
                 ),
@@ -259,7 +289,7 @@ impl Context {
             let mut tx = Transaction::begin(self, partition, overlay).await?;
             // The reads are not a snapshot, so a competing commit can break an invariant between two of them. A panic
             // therefore counts, like a refusal, only if the reads were current.
-            let outcome = match AssertUnwindSafe(operation.apply(&mut tx)).catch_unwind().await {
+            let outcome = match AssertUnwindSafe(body.apply(&mut tx)).catch_unwind().await {
                 Ok(Err(error)) if error.is_transient() => return Err(error),
                 outcome => outcome,
             };
@@ -276,11 +306,31 @@ impl Context {
                     let _ = deletion.committed.send(());
                 }
                 let result = outcome.unwrap_or_else(|panic| resume_unwind(panic));
-                return result.inspect_err(|error| report_unbalanced(O::NAME, error));
+                return result.inspect_err(|error| report_unbalanced(name, error));
             }
             back_off(&*self.ports.cluster, attempt).await;
         }
         Err(contention())
+    }
+}
+
+/// An [`Operation`] without its types.
+#[erased::boxed]
+trait TransactionBody: Send {
+    async fn apply(&mut self, tx: &mut Transaction<'_>) -> Result<()>;
+}
+
+/// An operation, and the output of its last successful attempt.
+struct Execution<'a, O: Operation> {
+    operation: &'a O,
+    output: Option<O::Output>,
+}
+
+#[erased::boxed]
+impl<O: Operation> TransactionBody for Execution<'_, O> {
+    async fn apply(&mut self, tx: &mut Transaction<'_>) -> Result<()> {
+        self.output = Some(self.operation.apply(tx).await?);
+        Ok(())
     }
 }
 

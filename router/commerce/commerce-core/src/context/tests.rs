@@ -25,7 +25,7 @@ impl<const FORMAT: u32> RecordKind for Guestbook<FORMAT> {
 #[derive(Serialize, Deserialize)]
 struct Sign(Id, u32);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Sign {
     const NAME: &'static str = "test.sign";
     type Output = usize;
@@ -114,7 +114,7 @@ enum Edit {
 #[derive(Serialize, Deserialize)]
 struct Inspect(Id, Edit);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Inspect {
     const NAME: &'static str = "test.inspect";
     type Output = String;
@@ -214,7 +214,7 @@ struct SignBoth {
     pause_ms: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SignBoth {
     const NAME: &'static str = "test.sign_both";
     type Output = usize;

@@ -11,7 +11,6 @@ use crate::{
     records::{Page, RecordKind},
     registry::Registry,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use futures_util::{StreamExt as _, stream};
@@ -195,7 +194,7 @@ impl Job for FanOut {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for FanOut {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if cx.now_ms() >= self.expires_ms {
@@ -225,7 +224,7 @@ struct ContinueFanOut {
     remaining: Vec<Batch>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ContinueFanOut {
     const NAME: &'static str = "inbox.continue_fan_out";
     type Output = ();

@@ -5,7 +5,6 @@
 
 use super::{Inbox, InboxEntry, contact::Contact, entries};
 use crate::context::{Operation, Transaction};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::Result;
 use serde::{Deserialize, Serialize};
@@ -57,7 +56,7 @@ pub struct AcquireMailLease {
     pub numbers: Vec<u64>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for AcquireMailLease {
     const NAME: &'static str = "inbox.acquire_mail_lease";
     type Output = bool;
@@ -99,7 +98,7 @@ pub struct ReleaseMailLease {
     pub transmission: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReleaseMailLease {
     const NAME: &'static str = "inbox.release_mail_lease";
     type Output = ();

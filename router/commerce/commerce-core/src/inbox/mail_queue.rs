@@ -4,7 +4,6 @@
 
 use super::{Activity, ActivityKind, Channel, Inbox, contact::Contact, entries};
 use crate::context::{Operation, Transaction};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::Result;
 use marketplace::{
@@ -59,7 +58,7 @@ pub struct FinishMail {
     pub transmission: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for FinishMail {
     const NAME: &'static str = "inbox.finish_mail";
     type Output = ();

@@ -26,7 +26,6 @@ use crate::{
     registry::Registry,
     seller_status::SellerStatus,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_types::{
     error::{Error, Result},
@@ -328,14 +327,14 @@ impl Job for DeliverActivity {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for DeliverActivity {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for DeliverActivity {
     const NAME: &'static str = "inbox.deliver";
     type Output = ();
@@ -373,7 +372,7 @@ impl MarkRead {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for MarkRead {
     const NAME: &'static str = "inbox.mark_read";
     type Output = Inbox;

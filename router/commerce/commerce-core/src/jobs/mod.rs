@@ -13,7 +13,6 @@ pub use runner::JobHandler;
 pub use runner::JobRunner;
 
 use crate::context::{Context, Transaction};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use marketplace::{
@@ -41,7 +40,7 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
 
 /// The handler of a [`Job`]. Scheduling needs only the payload, so a handler can be in a higher layer than the code
 /// that schedules it, and call that code.
-#[async_trait]
+#[erased::boxed]
 pub trait RunJob: Job {
     /// Performs the effect. It must be idempotent, and two nodes may run it at once. An error retries it with backoff.
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome>;

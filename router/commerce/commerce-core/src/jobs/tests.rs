@@ -49,7 +49,7 @@ impl Job for TestJob {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for TestJob {
     async fn run(&self, _: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         STARTED.with_borrow_mut(|started| started.push(self.key));
@@ -61,7 +61,7 @@ impl RunJob for TestJob {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for TestJob {
     const NAME: &'static str = "test.schedule";
     type Output = ();

@@ -10,7 +10,6 @@ use crate::{
     records::{Erasure, Export, Page, RecordKind, Retention, kind, write},
     registry::Registry,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::{error::Result, ids::short_hash};
 use futures_util::future::try_join_all;
@@ -212,7 +211,7 @@ impl Job for BackfillPage {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for BackfillPage {
     const NAME: &'static str = "order_keys.backfill";
     type Output = ();

@@ -1,6 +1,5 @@
 //! The port to the shards. Each call finds the leader of its id's shard and retries until a deadline.
 
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, Id, Reason, Verdict};
 use bytes::Bytes;
 use commerce_types::error::Result;
@@ -23,7 +22,7 @@ pub enum Consistency {
 }
 
 /// The cluster's records, auctions and accounts.
-#[async_trait]
+#[erased::boxed]
 pub trait Cluster: Send + Sync + 'static {
     /// The cluster version, as this node knows it.
     fn version(&self) -> u32;

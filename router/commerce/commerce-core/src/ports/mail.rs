@@ -1,7 +1,6 @@
 //! The port for e-mail.
 
 use crate::activity::Activity;
-use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -82,7 +81,7 @@ pub enum MailError {
 pub type Transmission = BoxFuture<'static, Result<(), MailError>>;
 
 /// Renders and sends e-mail.
-#[async_trait]
+#[erased::boxed]
 pub trait Mailer: Send + Sync + 'static {
     /// How long an activity waits, so that it can be handled on the site or share its e-mail with others.
     fn delay_ms(&self) -> u64;

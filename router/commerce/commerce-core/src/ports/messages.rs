@@ -1,7 +1,6 @@
 //! The ports for messages to the outside: webhooks and push notifications.
 
 use crate::activity::Activity;
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_types::error::Result;
 
@@ -31,7 +30,7 @@ pub enum DeliveryResult {
 }
 
 /// Signs and sends webhooks.
-#[async_trait]
+#[erased::boxed]
 pub trait WebhookSender: Send + Sync + 'static {
     /// The endpoints in this node's configuration.
     fn endpoints(&self) -> Vec<Endpoint>;
@@ -45,7 +44,7 @@ pub trait WebhookSender: Send + Sync + 'static {
 }
 
 /// The channels that leave the site. Features call `inbox::deliver`, which applies the user's preferences.
-#[async_trait]
+#[erased::boxed]
 pub trait Notifier: Send + Sync + 'static {
     /// Pushes a notice to each of a user's devices. Does nothing if the user has none.
     async fn notify(&self, user: &Id, activity: &Activity) -> Result<()>;

@@ -9,6 +9,7 @@ pub use kind::{Erasure, Export, RecordKind, Retention, Stored};
 use crate::ports::{Cluster, Consistency};
 use auction::Id;
 use commerce_types::error::{Error, Result};
+use erased::spawn_blocking;
 use marketplace::{
     outbox::OUTBOX_VERSION,
     record::{
@@ -17,7 +18,6 @@ use marketplace::{
     },
 };
 use std::{sync::Arc, time::Duration};
-use tokio::task::spawn_blocking;
 
 /// Attempts of a read-modify-write before it reports contention.
 pub const MAX_ATTEMPTS: u64 = 12;

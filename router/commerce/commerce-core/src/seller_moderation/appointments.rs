@@ -12,7 +12,6 @@ use crate::{
     registry::Registry,
     seller_status::SellerStatus,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::{
     EARNINGS_VERSION,
@@ -112,7 +111,7 @@ impl Job for EndAppointments {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for EndAppointments {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let user = attempt.partition;

@@ -11,7 +11,6 @@ use crate::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use futures_util::future::join_all;
@@ -74,7 +73,7 @@ impl ChangeList {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ChangeList {
     const NAME: &'static str = "moderation.change_list";
     type Output = SellerLists;
@@ -152,7 +151,7 @@ struct FinishChanges {
     copied: Vec<PendingChange>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for FinishChanges {
     const NAME: &'static str = "moderation.finish_changes";
     type Output = ();
@@ -184,7 +183,7 @@ impl Job for CopyChanges {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for CopyChanges {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         copy_pending(cx, attempt.partition).await.map(|()| JobOutcome::Done)

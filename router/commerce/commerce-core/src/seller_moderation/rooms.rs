@@ -9,7 +9,6 @@ use crate::{
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
-use async_trait::async_trait;
 use auction::{Action, Actor, AuctionId, Command, Id, InheritedBan, Reason, Rights};
 use commerce_types::{
     error::{Error, Result},
@@ -158,7 +157,7 @@ struct SetInheritJob {
     is_scheduled: bool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SetInheritJob {
     const NAME: &'static str = "moderation.set_inherit_job";
     type Output = ();
@@ -200,7 +199,7 @@ impl Job for InheritLists {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for InheritLists {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         match cx.ports.cluster.seller_of(&self.room).await? {

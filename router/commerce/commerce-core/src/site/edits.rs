@@ -6,7 +6,6 @@ use crate::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::{
     BALANCES_VERSION, EARNINGS_VERSION,
@@ -119,7 +118,7 @@ struct EditSite {
     edit: SiteEdit,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for EditSite {
     const NAME: &'static str = "site.edit";
     type Output = Site;

@@ -9,7 +9,6 @@ use crate::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -123,7 +122,7 @@ struct ChargeUpload {
     quota_bytes: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ChargeUpload {
     const NAME: &'static str = "upload.charge";
     type Output = ();
@@ -145,7 +144,7 @@ struct RefundUpload {
     upload: String,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RefundUpload {
     const NAME: &'static str = "upload.refund";
     type Output = ();

@@ -11,7 +11,6 @@ use crate::{
     registry::Registry,
 };
 use api::admin::{FailedWebhook, FailedWebhookPage, WebhookReplay, WebhookReplayPage};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use futures_util::future::try_join_all;
@@ -78,7 +77,7 @@ struct RecordFailure {
     failure: FailedDelivery,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RecordFailure {
     const NAME: &'static str = "webhook.record_failure";
     type Output = ();
@@ -106,7 +105,7 @@ impl Job for ExpireFailures {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ExpireFailures {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut entries = read_after(cx, attempt.partition, None).await?;
@@ -244,7 +243,7 @@ struct Reschedule {
     job: DeliverWebhook,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Reschedule {
     const NAME: &'static str = "webhook.replay";
     type Output = ();

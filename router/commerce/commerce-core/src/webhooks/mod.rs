@@ -16,7 +16,6 @@ use crate::{
     registry::Registry,
 };
 use api::webhook::{AuctionClosedData, AuctionStartedData};
-use async_trait::async_trait;
 use auction::{AuctionView, Outcome};
 use commerce_types::{
     error::Result,
@@ -204,7 +203,7 @@ impl Job for DeliverWebhook {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for DeliverWebhook {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         // A single failure is common, and is retried within seconds, so it is not worth a write.

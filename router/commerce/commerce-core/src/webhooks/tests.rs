@@ -20,7 +20,7 @@ struct Receivers {
     accepted: Mutex<Vec<String>>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl WebhookSender for Receivers {
     fn endpoints(&self) -> Vec<Endpoint> {
         let endpoint = |&(id, secret, _): &(&str, &str, u16)| Endpoint {
@@ -55,7 +55,7 @@ impl WebhookSender for Receivers {
 #[derive(Serialize, Deserialize)]
 struct Publish(Id, usize);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Publish {
     const NAME: &'static str = "test.publish";
     type Output = ();

@@ -13,7 +13,6 @@ use crate::{
     related::disputes::{NO_PERSONAL_DATA, UNTIL_RESOLVED, record_name, write},
     store,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -82,7 +81,7 @@ pub(super) async fn open(
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Handler<SyncDispute> {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         if !cx.call(self).await? {
@@ -101,7 +100,7 @@ impl RunJob for Handler<SyncDispute> {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Handler<SyncDispute> {
     const NAME: &'static str = "dispute.sync";
     /// Whether the dispute is open.
@@ -170,7 +169,7 @@ mod tests {
         new_leader: Option<Arc<Context>>,
     }
 
-    #[async_trait]
+    #[erased::boxed]
     impl Operation for Overtaken {
         const NAME: &'static str = "test.overtaken";
         type Output = ();

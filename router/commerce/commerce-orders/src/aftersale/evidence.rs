@@ -12,7 +12,6 @@ use crate::{
     related::evidence::{SellerStatement, SubmitEvidence},
     store,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -108,7 +107,7 @@ struct WriteStatement {
     text: String,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for WriteStatement {
     const NAME: &'static str = "evidence.write_statement";
     type Output = ();
@@ -144,7 +143,7 @@ struct PartyTexts {
     messages: Vec<Message>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for BeginSubmission {
     const NAME: &'static str = "evidence.begin_submission";
     type Output = Option<PartyTexts>;
@@ -194,7 +193,7 @@ async fn gather(cx: &Context, order: &Order, job: &SubmitEvidence, texts: PartyT
     })
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Handler<SubmitEvidence> {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut order = provider::load(cx, attempt.partition, self.order).await?;

@@ -8,7 +8,6 @@ use crate::{
     records::sortable,
     store,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -98,7 +97,7 @@ struct RecordRefund {
     refund: ExternalRefund,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RecordRefund {
     const NAME: &'static str = "order.record_external_refund";
     type Output = Option<OrderView>;

@@ -11,7 +11,6 @@ use crate::{
     access::{Access, Caller, OrderRef, OrderView},
     records::sortable,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -103,7 +102,7 @@ impl SendMessage {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SendMessage {
     const NAME: &'static str = "thread.send";
     type Output = Option<Message>;
@@ -204,7 +203,7 @@ struct ListMessages {
     limit: u32,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ListMessages {
     const NAME: &'static str = "thread.list";
     const IS_READ_ONLY: bool = true;
@@ -239,7 +238,7 @@ struct MarkRead {
     up_to: u32,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for MarkRead {
     const NAME: &'static str = "thread.mark_read";
     /// The caller's role.

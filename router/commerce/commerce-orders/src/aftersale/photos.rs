@@ -5,7 +5,6 @@ pub use commerce_settlement::related::thread::Photo;
 
 use super::call;
 use crate::access::{Access, Caller, OrderRef};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -33,7 +32,7 @@ struct ReadPhoto {
     number: usize,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadPhoto {
     const NAME: &'static str = "thread.read_photo";
     const IS_READ_ONLY: bool = true;

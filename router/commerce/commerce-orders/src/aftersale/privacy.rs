@@ -19,7 +19,6 @@ use crate::{
     },
     store,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -86,7 +85,7 @@ impl Job for ExpireThreads {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ExpireThreads {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let next_ms = cx.call(&EraseExpiredThreads(attempt.partition.clone())).await?;
@@ -98,7 +97,7 @@ impl RunJob for ExpireThreads {
 #[derive(Serialize, Deserialize)]
 struct EraseExpiredThreads(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for EraseExpiredThreads {
     const NAME: &'static str = "thread.erase_expired";
     type Output = Option<u64>;
@@ -144,7 +143,7 @@ struct EraseBuyer {
     order: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for EraseBuyer {
     const NAME: &'static str = "thread.erase_buyer";
     type Output = ();
@@ -195,7 +194,7 @@ pub struct ExportedOrder {
     pub rating: Option<Rating>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ExportOrder {
     const NAME: &'static str = "thread.export";
     const IS_READ_ONLY: bool = true;

@@ -12,7 +12,6 @@ use crate::{
         score::{self, ScanRatings, Score},
     },
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -136,7 +135,7 @@ struct RateOrder {
     comment: String,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RateOrder {
     const NAME: &'static str = "rating.set";
     type Output = Option<Rating>;
@@ -174,7 +173,7 @@ pub async fn remove(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<
 #[derive(Serialize, Deserialize)]
 struct RemoveRating(Access);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RemoveRating {
     const NAME: &'static str = "rating.remove";
     type Output = Option<Id>;
@@ -217,7 +216,7 @@ pub async fn read_reputation(cx: &Context, seller: &Id) -> Result<(Reputation, V
 #[derive(Serialize, Deserialize)]
 struct ReadReputation(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadReputation {
     const NAME: &'static str = "rating.read_reputation";
     const IS_READ_ONLY: bool = true;

@@ -9,7 +9,6 @@ use crate::{
         ratings::{self, OrderRating},
     },
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -49,7 +48,7 @@ pub async fn read(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Su
 #[derive(Serialize, Deserialize)]
 struct ReadSummary(Access);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadSummary {
     const NAME: &'static str = "order.read_after_sale";
     const IS_READ_ONLY: bool = true;

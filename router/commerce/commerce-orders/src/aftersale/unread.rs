@@ -9,7 +9,6 @@ use crate::{
     records::sortable,
     related::unread::job_key,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -76,7 +75,7 @@ async fn unread_thread(cx: &Context, seller: &Id, order: u64, role: Role) -> Res
     Ok(thread.map(|thread| thread.value).filter(has_unread))
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Handler<SyncUnread> {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (seller, job) = (attempt.partition.clone(), self.0.clone());
@@ -90,7 +89,7 @@ struct UpdateUnread {
     job: SyncUnread,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for UpdateUnread {
     const NAME: &'static str = "thread.update_unread";
     type Output = ();
@@ -131,7 +130,7 @@ impl Job for NotifyParticipant {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for NotifyParticipant {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if let Some(thread) = unread_thread(cx, attempt.partition, self.order, self.role).await?

@@ -3,7 +3,6 @@
 //! A stolen session could redirect the payouts, so a change delays them and notifies the seller.
 
 use super::{holders, ledgers, require_enabled, validate};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -54,7 +53,7 @@ struct SetAccount {
     is_verified: bool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SetAccount {
     const NAME: &'static str = "bank.set_account";
     type Output = BankAccount;

@@ -10,7 +10,6 @@ use super::{
     records::{ExportState, FileAccounts, FileRows, STAFF_RECORD, WITHOUT_DETAILS, restore_epoch},
     require_enabled, require_live, restores,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id, Money, money::MONEY_MAX};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -124,7 +123,7 @@ struct QuoteTransfer {
     currency: Currency,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for QuoteTransfer {
     const NAME: &'static str = "bank.quote_transfer";
     type Output = QuoteResult;
@@ -214,7 +213,7 @@ impl CommitFile {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CommitFile {
     const NAME: &'static str = "bank.commit_file";
     type Output = CommitResult;
@@ -291,7 +290,7 @@ impl Job for DeleteAccounts {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for DeleteAccounts {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.records.delete::<FileAccounts>(attempt.partition, &self.file).await?;

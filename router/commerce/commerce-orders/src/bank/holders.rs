@@ -1,7 +1,6 @@
 //! Compares an account's holder with the bank's records and with the seller's identity.
 
 use super::validate;
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -94,7 +93,7 @@ impl HolderLookups {
 #[derive(Serialize, Deserialize)]
 struct CountLookup(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CountLookup {
     const NAME: &'static str = "bank.count_lookup";
     type Output = ();

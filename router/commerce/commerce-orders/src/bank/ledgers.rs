@@ -3,7 +3,6 @@
 //! This only keeps balances current. An export does not depend on it, because it follows the log itself.
 
 use super::{CONCURRENCY, QUEUE, require_version};
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -77,7 +76,7 @@ pub(super) async fn relist(tx: &mut Transaction<'_>) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 struct FollowLog(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for FollowLog {
     const NAME: &'static str = "bank.follow_log";
     /// Whether the ledger has reached the end of the log.
@@ -113,7 +112,7 @@ impl Job for UpdateLedgers {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for UpdateLedgers {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         update_all(cx, &self.sellers).await.map(|()| JobOutcome::Done)

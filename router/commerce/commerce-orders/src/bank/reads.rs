@@ -5,7 +5,6 @@ use super::{
     records::{FileAccounts, FileRows, FileStatus, FileSummary, restore_epoch},
     recovery_code, require_live, require_version,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -102,7 +101,7 @@ fn check_sendable(status: FileStatus, accounts: Option<&FileAccounts>, epoch: u6
     Err(Error::WrongState(why.into()))
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadFile {
     const NAME: &'static str = "bank.read_file";
     const IS_READ_ONLY: bool = true;

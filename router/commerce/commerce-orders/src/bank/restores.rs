@@ -9,7 +9,6 @@ use super::{
     records::{ExportState, FileRows, FileSummary, restore_epoch},
     recovery_code, require_live, require_version,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -51,7 +50,7 @@ pub async fn restore_status(cx: &Context) -> Result<Option<PendingRestore>> {
 #[derive(Serialize, Deserialize)]
 struct ReadRestore {}
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadRestore {
     const NAME: &'static str = "bank.read_restore";
     const IS_READ_ONLY: bool = true;
@@ -137,7 +136,7 @@ impl RecoverRows {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RecoverRows {
     const NAME: &'static str = "bank.recover_rows";
     /// The sellers of the added transfers.
@@ -206,7 +205,7 @@ pub async fn confirm_restore(cx: &Context, confirmation: Confirmation) -> Result
     cx.call(&confirmation).await
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Confirmation {
     const NAME: &'static str = "bank.confirm_restore";
     type Output = ();
@@ -266,7 +265,7 @@ impl Job for WatchTransfers {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for WatchTransfers {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         ledgers::update(cx, attempt.partition).await?;

@@ -11,7 +11,6 @@ use super::{
     records::{FileRows, FileStatus},
     require_version,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -171,7 +170,7 @@ struct ChangeFile {
     change: FileChange,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ChangeFile {
     const NAME: &'static str = "bank.change_file";
     /// The sellers whose transfers have changed.

@@ -13,7 +13,6 @@ use crate::{
     records::{LineRef, Offer, Sale},
     store,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -72,7 +71,7 @@ struct ImportSales {
     closes: Vec<Close>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ImportSales {
     const NAME: &'static str = "order.import";
     type Output = ();

@@ -9,7 +9,6 @@ use crate::{
     close,
     records::{Purchase, Sale, sortable},
 };
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     context::{Context, Restore},
@@ -65,7 +64,7 @@ impl Job for VerifyCut {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for VerifyCut {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let own = attempt.partition;

@@ -3,7 +3,6 @@
 //! Any change of an order does the same, so this only completes the books. Each shard's leader walks its sellers.
 
 use crate::{balances, guests::RescanClaims, provider, records::sortable, store};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -79,7 +78,7 @@ struct UpgradeLedgers {
     after: Option<ScanKey>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for UpgradeLedgers {
     const NAME: &'static str = "ledger.upgrade_shard";
     type Output = ();
@@ -109,7 +108,7 @@ impl Job for UpgradeLedgers {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for UpgradeLedgers {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(shard) = shard_of_partition(&self.partition) else {
@@ -143,7 +142,7 @@ struct UpgradeOrders {
     after: Option<u64>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for UpgradeOrders {
     const NAME: &'static str = "ledger.upgrade_orders";
     type Output = Option<u64>;

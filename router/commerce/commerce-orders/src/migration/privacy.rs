@@ -4,7 +4,6 @@
 //! second-chance offer replaced never is.
 
 use super::{AddressPointer, Fulfillment};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction, upgrade_pending},
@@ -99,7 +98,7 @@ struct RedactCheckout {
     before_ms: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RedactCheckout {
     const NAME: &'static str = "checkout.redact";
     type Output = bool;

@@ -12,7 +12,6 @@ use crate::{
     provider,
     records::{LineRef, Purchase, list_name},
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -75,7 +74,7 @@ impl Job for ShardUpgraded {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ShardUpgraded {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if !is_new_shard(cx, attempt.partition).await? {
@@ -124,7 +123,7 @@ struct ScheduleScan {
     shard: Option<ScanShard>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ScheduleScan {
     const NAME: &'static str = "sales.schedule_scan";
     type Output = ();
@@ -153,7 +152,7 @@ impl Job for ScanCluster {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ScanCluster {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         for partition in (1..=cx.ports.cluster.shard_count()).filter_map(shard_partition) {
@@ -225,7 +224,7 @@ impl Job for ScanShard {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ScanShard {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let page = closed_auctions(cx, attempt.partition, self.after.as_ref(), AUCTIONS_PER_JOB).await?;

@@ -2,7 +2,6 @@
 
 use super::is_usual;
 use crate::{activities, store};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -73,14 +72,14 @@ impl Job for RemindBuyer {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for RemindBuyer {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         Ok(cx.call(self).await?.map_or(JobOutcome::Done, JobOutcome::RunAt))
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RemindBuyer {
     const NAME: &'static str = "order.remind_buyer";
     /// When to run again, if the deadline has moved.

@@ -6,7 +6,6 @@ use crate::{
     records::{LineRef, sortable},
     store,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -82,7 +81,7 @@ pub async fn excuse_payer(cx: &Context, payment: &PaymentRef) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 struct ExcusePayer(PaymentRef);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ExcusePayer {
     const NAME: &'static str = "order.excuse_payer";
     type Output = ();

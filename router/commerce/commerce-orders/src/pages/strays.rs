@@ -10,7 +10,6 @@ use crate::{
     provider::{self, STRAY_LINE, processor, with_timeout},
     records::sortable,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -47,7 +46,7 @@ pub async fn review(cx: &Context, payment: PaymentRef, hold: String) -> Result<(
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Handler<FindStrayCharges> {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let charges = cx.ports.payments.charges();
@@ -145,7 +144,7 @@ impl Job for RefundIfStray {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RefundIfStray {
     const NAME: &'static str = "order.refund_if_stray";
     type Output = ();
@@ -159,7 +158,7 @@ impl Operation for RefundIfStray {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for RefundIfStray {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         match self.status(cx).await? {

@@ -6,7 +6,6 @@ use crate::{
     records::{OpenOrder, sortable},
     store,
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -146,7 +145,7 @@ impl ScanOrders {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ScanOrders {
     const NAME: &'static str = "parcel.scan_orders";
     const IS_READ_ONLY: bool = true;

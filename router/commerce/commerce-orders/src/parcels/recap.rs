@@ -3,7 +3,6 @@
 
 use super::{Amounts, LotGroup, order_ids_of, own_show};
 use crate::{first_api_status, guests::party_ids, store};
-use async_trait::async_trait;
 use auction::{AuctionId, Id, Money};
 use commerce_core::context::{Context, Operation, Transaction};
 use commerce_types::{error::Result, ids::ShowId};
@@ -81,7 +80,7 @@ pub(super) struct ReadRecap {
     lots: Vec<AuctionId>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadRecap {
     const NAME: &'static str = "parcel.read_recap";
     const IS_READ_ONLY: bool = true;

@@ -1,6 +1,5 @@
 //! What one operator has credited without a delay, across all sellers.
 
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Operation, Transaction, upgrade_pending},
@@ -49,7 +48,7 @@ pub(super) struct UseAllowance {
     pub(super) amount: Money,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for UseAllowance {
     const NAME: &'static str = "balance.use_staff_allowance";
     type Output = bool;

@@ -10,7 +10,6 @@ use crate::{
     jobs::{orders::ORDER_QUEUE, payments::wake_seller},
     records::{SellerEntry, SellerEntryKind},
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -197,7 +196,7 @@ struct PostCredit {
     id: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for PostCredit {
     const NAME: &'static str = "balance.post_staff_credit";
     type Output = ();
@@ -239,7 +238,7 @@ impl Job for PostCredit {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for PostCredit {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)

@@ -11,7 +11,6 @@ use crate::{
     jobs::payments::wake_seller,
     records::{SellerEntry, SellerEntryKind},
 };
-use async_trait::async_trait;
 use auction::{Currency, Id, money::MONEY_MAX};
 use commerce_core::{
     context::{Operation, Transaction},
@@ -150,7 +149,7 @@ impl ChangeBalance {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ChangeBalance {
     const NAME: &'static str = "balance.change";
     type Output = ();

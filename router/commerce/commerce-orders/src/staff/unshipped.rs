@@ -1,7 +1,6 @@
 //! An operator's refund of all the lots that a seller has been paid for and has not shipped.
 
 use crate::{jobs::orders::ORDER_QUEUE, store};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -34,7 +33,7 @@ impl Job for RefundUnshipped {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for RefundUnshipped {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let seller = attempt.partition;
@@ -58,7 +57,7 @@ struct RefundOrder {
     decision: RefundUnshipped,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RefundOrder {
     const NAME: &'static str = "order.refund_unshipped";
     type Output = ();

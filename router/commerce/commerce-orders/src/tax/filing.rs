@@ -4,7 +4,6 @@
 
 use super::service::{after_failure, service, with_timeout};
 use crate::handler::Handler;
-use async_trait::async_trait;
 use commerce_core::{
     context::Context,
     jobs::{JobAttempt, JobOutcome, RunJob},
@@ -60,7 +59,7 @@ async fn note_entries(cx: &Context, order: &Order, payment: PaymentIndex, entrie
     cx.call(&operation).await
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Handler<FileTax> {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let at = self.payment;

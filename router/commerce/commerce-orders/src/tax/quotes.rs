@@ -2,7 +2,6 @@
 
 use super::service::{after_failure, service, with_timeout};
 use crate::handler::Handler;
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -28,7 +27,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.job::<Handler<QuoteTax>>().operation::<StoreQuote>();
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Handler<QuoteTax> {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut order = provider::load(cx, attempt.partition, self.order).await?;
@@ -126,7 +125,7 @@ struct StoreQuote {
     response: TaxAction,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for StoreQuote {
     const NAME: &'static str = "order.store_tax_quote";
     type Output = Order;

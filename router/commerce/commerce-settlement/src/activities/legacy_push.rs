@@ -1,6 +1,5 @@
 //! The job by which orders reach the push channel below cluster version 8, where the inbox cannot schedule its own.
 
-use async_trait::async_trait;
 use auction::{AuctionId, Currency, Id, Money};
 use commerce_core::{
     context::{Context, Transaction},
@@ -105,7 +104,7 @@ impl Job for NotifyBuyer {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for NotifyBuyer {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if let Some(activity) = self.activity(cx, attempt.partition).await? {

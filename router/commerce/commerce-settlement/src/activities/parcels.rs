@@ -8,7 +8,6 @@ use crate::{
     jobs::orders::IndexPurchase,
     records::{LineRef, Purchase, sortable},
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -228,14 +227,14 @@ impl Job for SyncInbox {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for SyncInbox {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SyncInbox {
     const NAME: &'static str = "order.sync_inbox";
     type Output = ();

@@ -6,7 +6,6 @@ use crate::{
     records::{SellerEntry, SellerEntryKind, sortable},
 };
 use api::webhook::PayoutEventData;
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Operation, Transaction},
@@ -245,7 +244,7 @@ pub struct BatchPage {
     pub next: Option<u64>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ListBatches {
     const NAME: &'static str = "balance.list_batches";
     const IS_READ_ONLY: bool = true;

@@ -6,7 +6,6 @@ use super::{
     sums::reindex_order,
 };
 use crate::{jobs::payments::schedule_batch, records::sortable};
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Operation, Transaction, upgrade_pending},
@@ -42,7 +41,7 @@ pub enum Recount {
     Exposures(Id),
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Recount {
     const NAME: &'static str = "balance.recount";
     type Output = ();

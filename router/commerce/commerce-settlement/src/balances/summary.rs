@@ -6,7 +6,6 @@ use super::{
     funds::Destination,
     sums::{self, BackfillSums},
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -219,7 +218,7 @@ impl SellerBalance {
 #[derive(Serialize, Deserialize)]
 pub struct ReadBalance(pub Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadBalance {
     const NAME: &'static str = "balance.read";
     const IS_READ_ONLY: bool = true;

@@ -8,7 +8,6 @@ use crate::{
     jobs::payments::schedule_batch,
     records::{LineRef, OpenOrder, sortable},
 };
-use async_trait::async_trait;
 use auction::{AuctionId, Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction, upgrade_pending},
@@ -252,7 +251,7 @@ pub(super) struct BackfillSums {
     pub(super) seller: Id,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for BackfillSums {
     const NAME: &'static str = "balance.backfill";
     type Output = ();
@@ -294,7 +293,7 @@ impl Job for BackfillSums {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for BackfillSums {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)

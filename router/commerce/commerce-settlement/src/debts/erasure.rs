@@ -5,7 +5,6 @@
 
 use super::OpenDebtPage;
 use crate::balances::{self, MAX_CURRENCIES, SellerBook, risk};
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Operation, Transaction},
@@ -56,7 +55,7 @@ async fn obstacle(tx: &mut Transaction<'_>, currency: Currency, balance: i128) -
 #[derive(Serialize, Deserialize)]
 pub struct CheckSettled(pub Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CheckSettled {
     const NAME: &'static str = "balance.check_settled";
     const IS_READ_ONLY: bool = true;

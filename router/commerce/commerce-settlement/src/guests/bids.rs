@@ -3,7 +3,6 @@
 //!
 //! A guest's bids are not indexed, so every shard is queried. That costs each claim, instead of each bid.
 
-use async_trait::async_trait;
 use auction::{Action, AuctionId, Command, Id, Reason};
 use commerce_core::{
     bidders,
@@ -69,7 +68,7 @@ impl Job for ClaimBids {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ClaimBids {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         self.in_all_shards(cx).await.map(|()| JobOutcome::Done)

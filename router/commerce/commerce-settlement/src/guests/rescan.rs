@@ -1,7 +1,6 @@
 //! Finds the claims that a shard's auctions lack: those from before cluster version 7, and those that a restore has lost.
 
 use super::{GuestOwner, OWNER_RECORD, bids::record_claim};
-use async_trait::async_trait;
 use auction::{AuctionId, Id, Phase};
 use commerce_core::{
     bidders::CLAIM_QUEUE,
@@ -30,7 +29,7 @@ impl RescanClaims {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RescanClaims {
     const NAME: &'static str = "guest.rescan_claims";
     type Output = ();
@@ -57,7 +56,7 @@ impl Job for RescanClaims {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for RescanClaims {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let scan = KeyScan {

@@ -2,7 +2,6 @@
 
 use super::{is_charged_back, strike};
 use crate::{balances::has_batches, records::sortable};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     bidders::{
@@ -72,7 +71,7 @@ struct SyncStrike {
     is_earned: bool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SyncStrike {
     const NAME: &'static str = "bidder.sync_chargeback";
     type Output = ();
@@ -113,7 +112,7 @@ impl Job for SyncStrike {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for SyncStrike {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)
@@ -136,7 +135,7 @@ struct ExcuseChargebacks {
     after: Option<String>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ExcuseChargebacks {
     const NAME: &'static str = "seller.excuse_chargebacks";
     type Output = ();
@@ -187,7 +186,7 @@ impl Job for ExcuseChargebacks {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ExcuseChargebacks {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)

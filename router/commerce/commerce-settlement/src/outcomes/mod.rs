@@ -9,7 +9,6 @@ pub(crate) mod total_limit;
 pub use chargebacks::excuse_chargebacks;
 
 use super::{activities::parcels, balances::risk::SyncBuyerClaim, records::sortable};
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     balance_policy::CurrencyLimits,
@@ -306,7 +305,7 @@ impl SyncBuyer {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SyncBuyer {
     const NAME: &'static str = "bidder.sync_order";
     type Output = ();
@@ -366,7 +365,7 @@ impl Job for SyncBuyer {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for SyncBuyer {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)

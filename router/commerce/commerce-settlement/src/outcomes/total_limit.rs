@@ -2,7 +2,6 @@
 
 use super::{is_outstanding, new_bidder_limit};
 use crate::records::sortable;
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     bidders::{
@@ -92,7 +91,7 @@ pub(super) struct CheckUnpaidWins {
     buyer: Id,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CheckUnpaidWins {
     const NAME: &'static str = "bidder.check_unpaid_wins";
     type Output = bool;
@@ -130,7 +129,7 @@ impl Job for CheckUnpaidWins {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for CheckUnpaidWins {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         if cx.call(self).await? {

@@ -5,7 +5,6 @@
 
 use super::{charges::refresh_payment, check_provider, load, payout_reports, processor, store_result, with_timeout};
 use crate::jobs::payments::{FEE_DELAY_MS, FindStrayCharges, HOUR_MS, ReadFee};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -110,7 +109,7 @@ async fn read(
     Err(Error::Unavailable("the charge keeps changing".into()))
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ReadFee {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut order = load(cx, attempt.partition, self.order).await?;
@@ -162,7 +161,7 @@ struct ScheduleSweep {
     swept_ms: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ScheduleSweep {
     const NAME: &'static str = "processor.schedule_sweep";
     type Output = ();
@@ -203,7 +202,7 @@ impl Job for SweepCharges {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for SweepCharges {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let sweep = cx.records.get::<Sweep>(attempt.partition, "").await?;

@@ -9,7 +9,6 @@ use crate::{
     jobs::payments::HOUR_MS,
     store,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction, upgrade_pending},
@@ -162,7 +161,7 @@ struct AdvanceBatch {
     after: JobStep,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for AdvanceBatch {
     const NAME: &'static str = "balance.advance_batch";
     type Output = NextStep;

@@ -5,7 +5,6 @@ use crate::{
     jobs::payments::{CollectPayments, ReadFee},
     store,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -34,7 +33,7 @@ pub async fn follow_charge(cx: &Context, payment: &PaymentRef) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 struct FollowCharge(PaymentRef);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for FollowCharge {
     const NAME: &'static str = "order.follow_charge";
     /// Whether it has dealt with the event.

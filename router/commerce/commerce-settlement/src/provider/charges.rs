@@ -13,7 +13,6 @@ use crate::{
     related::lost_charges::scan_pending,
     store,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -40,7 +39,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.operation::<RefreshPayment>().job::<RefreshPayment>();
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for CollectPayments {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (mut order, mut result) = (load(cx, attempt.partition, self.order).await?, Ok(()));
@@ -175,7 +174,7 @@ struct StorePrepared {
     prepared: Option<PreparedCharge>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for StorePrepared {
     const NAME: &'static str = "order.store_prepared";
     type Output = Order;
@@ -249,7 +248,7 @@ pub async fn refresh_payment(cx: &Context, payment: &PaymentRef) -> Result<()> {
     cx.call(&RefreshPayment(payment.clone())).await
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RefreshPayment {
     const NAME: &'static str = "order.refresh_payment";
     type Output = ();
@@ -281,7 +280,7 @@ impl Operation for RefreshPayment {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for RefreshPayment {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (mut order, payment) = (

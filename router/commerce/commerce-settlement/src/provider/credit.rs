@@ -10,7 +10,6 @@ use crate::{
     jobs::payments::PayCredit,
     records::{SellerEntry, SellerEntryKind},
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -46,7 +45,7 @@ impl PayCredit {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for PayCredit {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let seller = attempt.partition;
@@ -107,7 +106,7 @@ impl AdvanceCredit {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for AdvanceCredit {
     const NAME: &'static str = "balance.advance_credit";
     type Output = SellerBook;

@@ -8,7 +8,6 @@ use crate::{
     },
     jobs::payments::HOUR_MS,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -57,7 +56,7 @@ struct MarkAdopted {
     epoch: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for MarkAdopted {
     const NAME: &'static str = "exposure.mark_adopted";
     /// `false` if more bank transfers must be adopted first.
@@ -80,7 +79,7 @@ impl Operation for MarkAdopted {
 #[derive(Serialize, Deserialize)]
 struct CheckSellerLimit(Id, Currency);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CheckSellerLimit {
     const NAME: &'static str = "exposure.check_seller_limit";
     const IS_READ_ONLY: bool = true;

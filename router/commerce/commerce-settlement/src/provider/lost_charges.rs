@@ -19,7 +19,6 @@ use crate::{
     related::lost_charges::{LostCharge, LostChargeState, LostChargesOfLot, ReviewLostCharge, earlier_charge, name_of},
     store,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -78,7 +77,7 @@ pub(super) struct RecordLostCharge {
     pub(super) lots: Vec<ChargedLot>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RecordLostCharge {
     const NAME: &'static str = "restore.record_lost_charge";
     type Output = ();
@@ -130,7 +129,7 @@ pub(super) async fn refresh(tx: &mut Transaction<'_>, payment: &PaymentRef) -> R
     Ok(true)
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ReviewLostCharge {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(lost) = cx.records.get::<LostCharge>(attempt.partition, &self.key()).await? else {
@@ -200,7 +199,7 @@ impl SettleLostCharge {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SettleLostCharge {
     const NAME: &'static str = "restore.settle_lost_charge";
     type Output = Settlement;
@@ -258,7 +257,7 @@ pub struct LocatedCharge {
     pub held_order: Option<String>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for LocateCharge {
     const NAME: &'static str = "restore.locate_charge";
     const IS_READ_ONLY: bool = true;

@@ -5,7 +5,6 @@ use crate::{
     balances::{self, MAX_CURRENCIES, SellerBook, batches},
     jobs::payments::{HOUR_MS, PayCredit, TRANSFER_QUEUE},
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction, upgrade_pending},
@@ -77,7 +76,7 @@ struct AdoptPayouts {
     is_import: bool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for AdoptPayouts {
     const NAME: &'static str = "balance.adopt_payouts";
     type Output = ();
@@ -124,7 +123,7 @@ impl Job for ReadPayouts {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ReadPayouts {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         read(cx, attempt.partition, self.currency, CHANGE_WINDOW_MS).await?;
@@ -186,7 +185,7 @@ pub(super) async fn sweep(cx: &Context, since_ms: u64) -> Result<()> {
 #[derive(Serialize, Deserialize)]
 struct RefreshPayouts(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RefreshPayouts {
     const NAME: &'static str = "balance.refresh_payouts";
     type Output = ();

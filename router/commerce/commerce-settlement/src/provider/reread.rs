@@ -5,7 +5,6 @@
 
 use super::{activity, charges::refresh_payment, load, lost_batches, payout_reports, processor, with_timeout};
 use crate::{jobs::payments::READ_QUEUE, records::OpenOrder};
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -113,7 +112,7 @@ impl Reread {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Reread {
     const NAME: &'static str = "restore.reread";
     type Output = ();
@@ -145,7 +144,7 @@ impl Job for Reread {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Reread {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let next = match &self.step {

@@ -8,7 +8,6 @@
 
 use super::{load, lost_charges::RecordLostCharge, processor, recovery::debt_charge, reread, with_timeout};
 use crate::{balances, records::sortable, related::lost_charges::scan_pending};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Restore, Transaction},
@@ -86,7 +85,7 @@ impl Job for ShardRestored {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ShardRestored {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.resumed_after_restore_ms(attempt.partition).await?;
@@ -130,7 +129,7 @@ struct RequestScan {
     shard: RestoredShard,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RequestScan {
     const NAME: &'static str = "restore.request_scan";
     type Output = ();
@@ -165,7 +164,7 @@ impl Job for ScanCharges {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ScanCharges {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let stored = cx.records.get::<ChargeScan>(attempt.partition, "").await?;

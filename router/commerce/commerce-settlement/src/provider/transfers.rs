@@ -5,7 +5,6 @@ use crate::{
     balances,
     jobs::payments::{MakeTransfers, POLL_INTERVAL_MS},
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -43,7 +42,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.job::<MakeTransfers>().operation::<ReadDestination>();
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for MakeTransfers {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut order = load(cx, attempt.partition, self.order).await?;
@@ -228,7 +227,7 @@ async fn make_transfer(cx: &Context, order: &mut Order, at: TransferIndex) -> Re
 #[derive(Serialize, Deserialize)]
 struct ReadDestination(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadDestination {
     const NAME: &'static str = "seller.payout_destination";
     type Output = Option<String>;

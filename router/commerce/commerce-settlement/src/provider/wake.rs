@@ -6,7 +6,6 @@ use crate::{
     records::LineRef,
     store,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -32,7 +31,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.job::<WakeSeller>();
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for WakeSeller {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         release_payouts(cx, attempt.partition).await.map(|()| JobOutcome::Done)
@@ -78,7 +77,7 @@ async fn resume_payment(tx: &mut Transaction<'_>, order: Order) -> Result<Order>
     store::apply_as_system(tx, at, Action::ResumePayment { period_ms, source }).await
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ResumeOrder {
     const NAME: &'static str = "order.resume";
     type Output = ();
@@ -101,7 +100,7 @@ impl Operation for ResumeOrder {
 #[derive(Serialize, Deserialize)]
 struct ResumeCredit(Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ResumeCredit {
     const NAME: &'static str = "balance.resume_credit";
     type Output = ();
@@ -122,7 +121,7 @@ impl Operation for ResumeCredit {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReleasePayouts {
     const NAME: &'static str = "order.release_payouts";
     /// The time of the next payout.
@@ -141,7 +140,7 @@ impl Operation for ReleasePayouts {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ReleasePayouts {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let started_ms = cx.now_ms();

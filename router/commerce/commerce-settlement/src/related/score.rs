@@ -10,7 +10,6 @@ use crate::{
     outcomes::{kept_amount, min_rated_amount},
     records::sortable,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     bidders::card_links::{fingerprints, linked_accounts},
@@ -250,7 +249,7 @@ pub(super) async fn track_refunds(tx: &mut Transaction<'_>, before: &Order, orde
 #[derive(Serialize, Deserialize)]
 pub struct ScanRatings(pub Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ScanRatings {
     const NAME: &'static str = "rating.scan";
     type Output = ();
@@ -295,7 +294,7 @@ impl Job for ScanRatings {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ScanRatings {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         cx.call(self).await.map(|()| JobOutcome::Done)

@@ -16,7 +16,7 @@ pub const MAX_MESSAGES_PER_ROLE: u32 = 200;
 /// Photos that each role can add to a thread.
 const MAX_PHOTOS_PER_ROLE: usize = 12;
 /// Request ids that a thread remembers.
-const REMEMBERED_REQUESTS: usize = 32;
+pub const REMEMBERED_REQUESTS: usize = 32;
 const UNTIL_INACTIVE: Retention = Retention::Until("`orders.address_days` after the thread's last message");
 
 pub(crate) fn register(registry: &mut Registry) {
@@ -229,46 +229,5 @@ impl Thread {
         };
         participant.unread.retain(|number| *number > up_to);
         participant.unread.is_empty()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use commerce_types::ids::fixed_id;
-
-    fn thread() -> Thread {
-        let lot = LotLink {
-            auction: fixed_id("jar"),
-            offer: 1,
-            title: String::new(),
-        };
-        Thread::new(lot, fixed_id("ann"), fixed_id("sue"))
-    }
-
-    #[test]
-    fn no_role_can_use_up_the_messages_of_another() {
-        let mut thread = thread();
-        for role in [Role::Seller, Role::Operator, Role::Buyer] {
-            for _ in 0..MAX_MESSAGES_PER_ROLE {
-                thread.add(role, "k", 0).unwrap();
-            }
-            assert!(matches!(thread.add(role, "k", 0), Err(Error::Limit(_))), "{role:?}");
-        }
-        assert_eq!(thread.requests.len(), REMEMBERED_REQUESTS);
-    }
-
-    #[test]
-    fn a_message_that_crosses_a_reply_stays_unread() {
-        let mut thread = thread();
-        for (role, key) in [(Role::Seller, "a"), (Role::Seller, "b"), (Role::Buyer, "c")] {
-            thread.add(role, key, 0).unwrap();
-        }
-        assert!(!thread.mark_read(Role::Buyer, 1));
-        assert!(!thread.mark_read(Role::Operator, 3));
-        assert_eq!((&thread.buyer.unread, &thread.seller.unread), (&vec![2], &vec![3]));
-        assert!(thread.mark_read(Role::Buyer, u32::MAX));
-        thread.add(Role::Seller, "d", 0).unwrap();
-        assert_eq!(thread.buyer.unread, [4]);
     }
 }

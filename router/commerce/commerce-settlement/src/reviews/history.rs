@@ -7,7 +7,6 @@ use crate::{
     jobs::payments::MakeTransfers,
     provider,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction, upgrade_pending},
@@ -78,7 +77,7 @@ struct CountHistory {
     after: Option<ScanKey>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CountHistory {
     const NAME: &'static str = "exposure.count_history";
     type Output = ();
@@ -104,7 +103,7 @@ impl Job for CountHistory {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for CountHistory {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(shard) = shard_of_partition(&self.partition) else {
@@ -141,7 +140,7 @@ struct CountOrder {
     name: String,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CountOrder {
     const NAME: &'static str = "exposure.count_order";
     type Output = Option<SyncBuyerClaim>;

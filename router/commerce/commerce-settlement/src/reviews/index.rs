@@ -5,7 +5,6 @@ use crate::{
     balances::risk::{ExposureKey, Listing},
     records::sortable,
 };
-use async_trait::async_trait;
 use auction::{Id, money::MONEY_MAX};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -94,7 +93,7 @@ pub(super) async fn read_one(cx: &Context, key: &ExposureKey) -> Result<Option<U
 #[derive(Serialize, Deserialize)]
 pub(super) struct IndexExposure(pub(super) ExposureKey);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for IndexExposure {
     const NAME: &'static str = "exposure.index";
     type Output = Option<UserExposure>;

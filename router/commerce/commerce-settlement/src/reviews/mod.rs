@@ -16,7 +16,6 @@ use crate::{
     },
     jobs::payments::wake_seller,
 };
-use async_trait::async_trait;
 use auction::{Id, money::MONEY_MAX};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -62,7 +61,7 @@ pub struct UserExposure {
 #[derive(Serialize, Deserialize)]
 pub struct ReadExposures(pub Id);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReadExposures {
     const NAME: &'static str = "exposure.read";
     const IS_READ_ONLY: bool = true;
@@ -95,7 +94,7 @@ pub struct SetLimit {
     pub by: Id,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SetLimit {
     const NAME: &'static str = "exposure.set_limit";
     type Output = UserExposure;

@@ -7,7 +7,6 @@ use crate::{
     records::LineRef,
     store,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     bidders::history::OrderKey,
@@ -35,7 +34,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.job::<ReviewExposure>().operation::<ReleaseCharges>();
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ReviewExposure {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         super::require_enabled(cx)?;
@@ -98,7 +97,7 @@ struct ReleaseCharges {
     room: Money,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ReleaseCharges {
     const NAME: &'static str = "exposure.release_charges";
     type Output = Money;

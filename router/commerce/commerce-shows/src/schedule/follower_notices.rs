@@ -8,7 +8,6 @@ use crate::{
     timing::{HOUR_MS, SCHEDULE_VERSION},
 };
 use api::ShowPhase;
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -79,7 +78,7 @@ struct AnnounceStart {
     start_at_ms: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for AnnounceStart {
     const NAME: &'static str = "show.announce_start";
     type Output = Option<u64>;

@@ -7,7 +7,6 @@ use crate::{
     store::{get, no_such_show},
     timing::SCHEDULE_VERSION,
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -140,7 +139,7 @@ struct SetSaved {
     saved: Option<SavedShow>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for SetSaved {
     const NAME: &'static str = "saved_show.set";
     type Output = ();
@@ -198,7 +197,7 @@ impl Job for IndexSaver {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for IndexSaver {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let user = attempt.partition;

@@ -7,7 +7,6 @@ use super::{
     series::MISSED_AFTER_MS,
 };
 use crate::{model::Show, timing::HOUR_MS};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -87,7 +86,7 @@ impl NotifySavers {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for NotifySavers {
     const NAME: &'static str = "show.notify_savers";
     type Output = Option<u64>;

@@ -2,7 +2,6 @@
 
 use super::amounts::LotTax;
 use crate::{address::Address, error::Error};
-use async_trait::async_trait;
 use auction::{Currency, Money};
 use serde::{Deserialize, Serialize};
 
@@ -126,7 +125,7 @@ pub enum Reversal {
 /// A payment's entries are numbered from 0, which is the sale. **At most one entry is ever made under each number.** A
 /// call for a number that is taken returns that entry, or fails. An implementation whose quotes have no id needs only
 /// `quote`.
-#[async_trait]
+#[erased::boxed]
 pub trait Tax: Send + Sync {
     /// Calculates the tax without recording anything.
     async fn quote(&self, request: &QuoteRequest<'_>) -> TaxResult<TaxQuote>;

@@ -6,7 +6,6 @@ use super::{
     settings::TaxRate,
 };
 use crate::address::Address;
-use async_trait::async_trait;
 
 /// Taxes each lot by the most specific row: the longest postal prefix, then a region, then a category.
 ///
@@ -95,7 +94,7 @@ impl RateTable<'_> {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Tax for RateTable<'_> {
     async fn quote(&self, request: &QuoteRequest<'_>) -> TaxResult<TaxQuote> {
         Ok(TaxQuote {

@@ -36,7 +36,7 @@ impl FormServer {
             )
             .route(&format!("{path}/result"), get(finish));
         let server = axum::serve(listener, app).with_graceful_shutdown(async move { watcher.closed().await });
-        tokio::spawn(server.into_future());
+        erased::spawn(server.into_future());
         Ok(FormServer { url, results })
     }
 }

@@ -2,7 +2,6 @@
 
 use super::processor::{Intent, Movement, Processor, payout_account};
 use crate::{market::KRW, mutants::Mutant, node::Node, world::sleep_ms};
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce::ports::{
     Charges, Payouts, ProviderBooks, SavedMethods,
@@ -95,7 +94,7 @@ impl Node {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Charges for Node {
     fn is_simulated(&self) -> bool {
         true
@@ -209,7 +208,7 @@ impl Charges for Node {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl SavedMethods for Node {
     async fn create_customer(&self, _: &Id) -> ProviderResult<String> {
         unreachable!("the workload stores wallets itself")
@@ -232,7 +231,7 @@ impl SavedMethods for Node {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Payouts for Node {
     async fn create_payout_account(&self, seller: &Id, _: &str) -> ProviderResult<String> {
         self.call_processor(|_| payout_account(seller)).await
@@ -294,7 +293,7 @@ impl Payouts for Node {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ProviderBooks for Node {
     async fn balance(&self) -> ProviderResult<Vec<(Currency, i64)>> {
         self.call_processor(|processor| vec![(KRW, processor.sum(|_| true))])

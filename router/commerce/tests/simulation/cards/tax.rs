@@ -1,7 +1,6 @@
 //! The card processor's tax service. It has one rate, and keeps its own records.
 
 use crate::node::Node;
-use async_trait::async_trait;
 use commerce_types::tax::{
     QuoteRequest, RateTable, Reversal, Tax, TaxEntry, TaxEntryKind, TaxError, TaxQuote, TaxRate, TaxResult,
     TaxedAmount, TaxedPayment,
@@ -46,7 +45,7 @@ impl Node {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Tax for Node {
     async fn quote(&self, request: &QuoteRequest<'_>) -> TaxResult<TaxQuote> {
         if request.address.line1.starts_with(UNKNOWN_BUYER) {

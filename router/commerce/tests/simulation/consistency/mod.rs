@@ -13,7 +13,6 @@ use crate::{
     shows::{FOLLOWERS, ShowRequest},
     world::{Config, NODES, World, id, shard_of, simulate, sleep_ms},
 };
-use async_trait::async_trait;
 use auction::{Action, Id, Money};
 use commerce::{
     Commerce, Error,
@@ -35,7 +34,7 @@ const SETTLE_MS: u64 = 10_000;
 #[derive(Default)]
 struct AuditLog(Mutex<Vec<String>>);
 
-#[async_trait]
+#[erased::boxed]
 impl RepairLog for AuditLog {
     async fn record(&self, entry: &str) -> commerce::Result<()> {
         self.0.lock().push(entry.into());

@@ -6,7 +6,6 @@ use crate::{
     checkers::decode,
     world::{Config, World, id, shard_of, simulate, sleep_ms},
 };
-use async_trait::async_trait;
 use auction::Id;
 use commerce::{
     Commerce, Error, Operation, Result, Transaction,
@@ -47,7 +46,7 @@ fn is_refused(number: u64) -> bool {
     number.is_multiple_of(7)
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for Append {
     const NAME: &'static str = "test.append";
     type Output = Vec<u64>;

@@ -4,7 +4,6 @@ mod drafts;
 mod open_auctions;
 mod stored;
 
-use async_trait::async_trait;
 use auction::Id;
 use commerce::{
     registry::Registry,
@@ -82,7 +81,7 @@ struct SummaryTopic {
     is_provisional: AtomicBool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardTopic for SummaryTopic {
     async fn changes(&self) -> Result<ChangeStream, Problem> {
         let mut account = self.social.routes.changes(Topic::Account(self.user.clone()));

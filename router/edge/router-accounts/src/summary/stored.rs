@@ -1,7 +1,6 @@
 //! Reads the part of a summary that the user's shard stores, in one request to its leader.
 
 use crate::purchase_index::PurchaseName;
-use async_trait::async_trait;
 use auction::Id;
 use commerce::{
     Context,
@@ -72,7 +71,7 @@ impl ReadSummary {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Procedure for ReadSummary {
     const NAME: &'static str = "account.summary";
     type Output = StoredSummary;

@@ -3,7 +3,6 @@
 mod addresses;
 mod storage;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use marketplace::record::{DueJobs, Record, RecordReply, RecordRequest};
 use parking_lot::Mutex;
@@ -72,7 +71,7 @@ impl Outage {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Records for Outage {
     async fn record_request(
         &self,

@@ -29,7 +29,6 @@ mod tests;
 pub use error::{LoginError, SiteFault};
 pub use oidc::percent_encode;
 
-use async_trait::async_trait;
 use auction::Id;
 use flow_state::LoginFlow;
 use router_core::options::{LoginProtocol, ProviderOptions, SecretString};
@@ -75,7 +74,7 @@ pub fn issuer_of(options: &ProviderOptions) -> &str {
 }
 
 /// An identity provider.
-#[async_trait]
+#[erased::boxed]
 pub trait Provider: Send + Sync {
     /// The authorization URL to redirect the browser to.
     async fn authorization_url(&self, flow: &LoginFlow, hint: Option<&str>) -> Result<String, LoginError>;

@@ -9,7 +9,6 @@ use super::{
     oidc::{form_encode, with_query},
 };
 use arc_swap::ArcSwap;
-use async_trait::async_trait;
 use router_core::options::{ProviderOptions, SecretString};
 use serde::Deserialize;
 
@@ -77,7 +76,7 @@ impl Naver {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Provider for Naver {
     fn replace_secret(&self, secret: SecretString) {
         self.secret.store(secret.into());

@@ -11,7 +11,6 @@ use super::{
     flow_state::LoginFlow,
 };
 use arc_swap::{ArcSwap, ArcSwapOption};
-use async_trait::async_trait;
 use jsonwebtoken::{Algorithm, DecodingKey, Header, Validation, errors::ErrorKind, jwk::JwkSet};
 use router_core::options::{ProviderOptions, SecretString};
 use serde::Deserialize;
@@ -279,7 +278,7 @@ impl Oidc {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Provider for Oidc {
     fn replace_secret(&self, secret: SecretString) {
         self.secret.store(secret.into());

@@ -99,7 +99,7 @@ pub(crate) async fn xlsx(
     let batch = read_unsent(&state, &user, &id).await?;
     let id = batch.id.clone();
     let encode = move || workbook(&request.sheet(&batch), &batch.currency.code);
-    let Ok(Ok(bytes)) = tokio::task::spawn_blocking(encode).await else {
+    let Ok(Ok(bytes)) = erased::spawn_blocking(encode).await else {
         return Err(Problem::edge(EdgeCode::Unavailable).with_detail("the workbook could not be written"));
     };
     Ok(attachment(&id, XlsxWriter::EXTENSION, XlsxWriter::MEDIA_TYPE, bytes))

@@ -20,7 +20,7 @@ pub(super) async fn parse<T: Send + 'static>(
             .decode(content.replace(['\r', '\n'], ""))
             .map(|bytes| parser(&bytes))
     };
-    let decoded = tokio::task::spawn_blocking(task)
+    let decoded = erased::spawn_blocking(task)
         .await
         .map_err(|_| Problem::edge(EdgeCode::Unavailable))?;
     decoded.map_err(|_| invalid("content", "must be the file's bytes in Base64"))

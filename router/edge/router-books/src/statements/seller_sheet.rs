@@ -7,7 +7,6 @@ use super::{
     seller::{SellerPage, SellerReader, StatementEntry},
 };
 use crate::{balance::SellerQuery, state::BooksState};
-use async_trait::async_trait;
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
     response::Response,
@@ -139,7 +138,7 @@ impl SellerSheet {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RowSource for SellerSheet {
     async fn next_page(&mut self) -> Result<RowPage, Problem> {
         let SellerPage { summary, entries } = self.reader.next_page(&self.state.commerce).await?;

@@ -7,7 +7,6 @@ use super::{
     site::next_page,
 };
 use crate::state::BooksState;
-use async_trait::async_trait;
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
     response::Response,
@@ -163,7 +162,7 @@ struct SiteSheet {
     progress: SiteProgress,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RowSource for SiteSheet {
     async fn next_page(&mut self) -> Result<RowPage, Problem> {
         let (page, names) = next_page(&self.state, &self.period, &mut self.progress).await?;

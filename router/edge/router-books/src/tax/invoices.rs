@@ -9,7 +9,6 @@ use crate::{
     state::BooksState,
     statements::paging::{self, CursorQuery},
 };
-use async_trait::async_trait;
 use auction::Id;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::{
@@ -173,7 +172,7 @@ fn line_row(seller: &Id, invoice: &Invoice, customer: &BusinessDetails, line: &T
     row
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RowSource for InvoiceSheet {
     async fn next_page(&mut self) -> Result<RowPage, Problem> {
         let mut rows = Vec::new();

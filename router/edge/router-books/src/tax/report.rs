@@ -2,7 +2,6 @@
 
 use super::{pages::ReportReader, period::PeriodQuery};
 use crate::{state::BooksState, statements::paging::CursorQuery};
-use async_trait::async_trait;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::statements::TaxSums;
 use commerce_types::tax::{TaxKind, TaxPosting};
@@ -112,7 +111,7 @@ impl TaxSheet {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RowSource for TaxSheet {
     async fn next_page(&mut self) -> Result<RowPage, Problem> {
         self.add_page().await?;

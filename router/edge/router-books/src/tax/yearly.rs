@@ -5,7 +5,6 @@ use super::{
     period::YearQuery,
 };
 use crate::{state::BooksState, statements::paging::CursorQuery};
-use async_trait::async_trait;
 use auction::Id;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::{
@@ -193,7 +192,7 @@ impl YearSheet {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RowSource for YearSheet {
     async fn next_page(&mut self) -> Result<RowPage, Problem> {
         let years = read_page(&mut self.reader).await?;

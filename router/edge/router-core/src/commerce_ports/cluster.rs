@@ -6,7 +6,6 @@ use crate::{
     ports::{Accounts, ChatCommand, Chats, Freshness, Orders, Records},
     routing::{RouteError, ShardRouter, account_effect},
 };
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Command, Event, Id, Reason, Verdict};
 use bytes::Bytes;
 use commerce_core::ports::{Cluster, Consistency};
@@ -70,7 +69,7 @@ impl RoutedCluster {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Cluster for RoutedCluster {
     fn version(&self) -> u32 {
         self.routes.map().cluster_version()

@@ -5,7 +5,6 @@ use api::admin::{
     BackupMetadata, ChangePlan, ClusterActivity, ClusterOverview, ClusterStatus, ClusterVersions, PlacementExplanation,
     RecoveryProgress, RecoveryResult, RejectedRecovery, Rejection, StopWaitingRequest, StopWaitingResult,
 };
-use async_trait::async_trait;
 use futures_util::stream::BoxStream;
 use placement::{NodeId, ShardId};
 use std::{fs::File, io, sync::Arc};
@@ -84,7 +83,7 @@ pub struct AdminTransfer {
 }
 
 /// Cluster inspection and administration. A read fails only on a stateless node that reaches no shard node.
-#[async_trait]
+#[erased::boxed]
 pub trait Admin: Send + Sync + 'static {
     /// The cluster's status (`docs/api/http.md`).
     async fn status(&self) -> Result<ClusterStatus, Rejection>;

@@ -3,7 +3,6 @@
 use super::{PortError, Subscribed};
 use crate::presence::{PresenceReport, ReactionCounts, RemotePresence};
 use archive::{Cursor, ListEntry, Record};
-use async_trait::async_trait;
 use auction::{Actor, AuctionId, Reason};
 use futures_util::{future::BoxFuture, stream::BoxStream};
 use marketplace::moderation::{self, ChatModeration, ModerationResult};
@@ -104,7 +103,7 @@ impl ChatCommand {
 }
 
 /// Access to auction chats at their shard leaders, and to other nodes' archives.
-#[async_trait]
+#[erased::boxed]
 pub trait Chats: Send + Sync + 'static {
     /// Posts a message at `node` and returns it with its sequence number.
     async fn post(&self, node: NodeId, auction: &AuctionId, line: ChatMessage) -> Result<ChatMessage, PortError>;

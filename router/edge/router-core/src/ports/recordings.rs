@@ -1,7 +1,6 @@
 //! The port to recorded streams, and the manifest that describes a recording.
 
 use super::PortError;
-use async_trait::async_trait;
 use auction::{AuctionId, ShardTime};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -83,7 +82,7 @@ pub struct Recording {
 }
 
 /// Recordings that this node can read.
-#[async_trait]
+#[erased::boxed]
 pub trait Recordings: Send + Sync + 'static {
     /// Lists an auction's recordings, oldest first.
     async fn list(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError>;

@@ -1,7 +1,6 @@
 //! The ports to the replicated state. A method that takes a `node` calls that node, which may be this one.
 
 use super::{PortError, Subscribed, top_auctions};
-use async_trait::async_trait;
 use auction::{
     AuctionId, AuctionView, BidderList, Command, FeedItem, FeedPosition, Id, Reply, ReplyTo, ShardTime, Standing,
     Verdict,
@@ -84,7 +83,7 @@ impl OutgoingCommand {
 }
 
 /// Commands, reads and feeds of the auctions in the shards' replicas.
-#[async_trait]
+#[erased::boxed]
 pub trait Auctions: Send + Sync + 'static {
     /// Encodes a command in the log's format, for [`OutgoingCommand`].
     fn encode(&self, command: &Command) -> Bytes;
@@ -199,7 +198,7 @@ pub trait Auctions: Send + Sync + 'static {
 }
 
 /// The accounts stored in the shards.
-#[async_trait]
+#[erased::boxed]
 pub trait Accounts: Send + Sync + 'static {
     /// Runs an account command or query at the shard's leader. Safe to retry.
     async fn account_command(
@@ -215,7 +214,7 @@ pub trait Accounts: Send + Sync + 'static {
 }
 
 /// The versioned records stored in the shards.
-#[async_trait]
+#[erased::boxed]
 pub trait Records: Send + Sync + 'static {
     /// Runs a query or a commit at the shard's leader.
     async fn record_request(
@@ -252,7 +251,7 @@ pub trait Records: Send + Sync + 'static {
 }
 
 /// The orders of cluster versions below 6.
-#[async_trait]
+#[erased::boxed]
 pub trait Orders: Send + Sync + 'static {
     /// Applies the command, if any, at the shard's leader and returns the auction's order.
     async fn order_command(
@@ -268,7 +267,7 @@ pub trait Orders: Send + Sync + 'static {
 }
 
 /// Items' images and videos, and the jobs that process them.
-#[async_trait]
+#[erased::boxed]
 pub trait MediaJobs: Send + Sync + 'static {
     /// Returns an auction's item media from `node`'s replica. With a command, `node` must be the leader and applies it
     /// first.

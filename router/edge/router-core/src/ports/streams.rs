@@ -1,7 +1,6 @@
 //! The port to the cluster's SFUs.
 
 use super::PortError;
-use async_trait::async_trait;
 use auction::AuctionId;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -112,7 +111,7 @@ pub enum LayerLimit {
 }
 
 /// Signalling interface of the SFUs. `region` is the client's, if it named one, and guides the choice of an SFU.
-#[async_trait]
+#[erased::boxed]
 pub trait Streams: Send + Sync + 'static {
     /// Handles a WHIP offer for an auction. A new publisher replaces the previous one.
     async fn publish(&self, auction: &AuctionId, region: Option<&str>, offer: String)

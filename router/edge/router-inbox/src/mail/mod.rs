@@ -18,7 +18,6 @@ mod texts;
 pub use push::push_payload;
 pub use smtp::probe_smtp;
 
-use async_trait::async_trait;
 use auction::Id;
 use commerce::inbox::Activity;
 use commerce::ports::{
@@ -80,7 +79,7 @@ async fn write_file(directory: &Path, id: &str, to: &str, rendered: RenderedMail
     tokio::fs::rename(&partial, partial.with_extension("json")).await
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Mailer for SiteMailer {
     fn delay_ms(&self) -> u64 {
         self.options.delay_ms
@@ -111,7 +110,7 @@ pub struct Channels<P> {
     pub mailer: Option<Arc<SiteMailer>>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl<P: Notifier> Notifier for Channels<P> {
     async fn notify(&self, user: &Id, activity: &Activity) -> commerce::Result<()> {
         self.push.notify(user, activity).await

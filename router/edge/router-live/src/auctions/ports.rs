@@ -1,7 +1,6 @@
 //! What live auctions need from orders. `router-orders` implements these traits, so that a change to orders does not
 //! recompile this crate and its dependents.
 
-use async_trait::async_trait;
 use auction::{AuctionId, AuctionView, Money};
 use commerce_types::shipping::RateTable;
 use router_core::http::problem::Problem;
@@ -23,7 +22,7 @@ pub struct LotShipping {
 }
 
 /// The shipping fees to which a bid or a pre-bid commits its bidder.
-#[async_trait]
+#[erased::boxed]
 pub trait ShippingFees: Send + Sync {
     /// Reads the fees without a cache.
     async fn of_lot(&self, lot: &AuctionView) -> commerce_types::error::Result<LotShipping>;
@@ -33,7 +32,7 @@ pub trait ShippingFees: Send + Sync {
 }
 
 /// Webhooks below cluster version 6, which poll the auctions that they were told to watch.
-#[async_trait]
+#[erased::boxed]
 pub trait WebhookWatch: Send + Sync {
     /// Guarantees that the events of the command about to be sent are delivered.
     async fn before_command(&self, auction: &AuctionId) -> Result<(), Problem>;

@@ -1,6 +1,5 @@
 //! The `bidders` topic of the socket: tells a user that their approval for an auction has changed.
 
-use async_trait::async_trait;
 use auction::{ApprovalStatus, AuctionId, Id};
 use futures_util::{StreamExt as _, stream};
 use placement::NodeId;
@@ -23,7 +22,7 @@ struct BiddersTopic {
     auction: AuctionId,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardTopic for BiddersTopic {
     async fn changes(&self) -> Result<ChangeStream, Problem> {
         Ok(stream::iter([self.routes.me()]).chain(stream::pending()).boxed())

@@ -2,7 +2,6 @@
 //!
 //! The records are in the auction's shard, so a restore to before a deletion takes its tombstone back too.
 
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -93,7 +92,7 @@ struct RecordDeletion {
     tombstone: MediaTombstone,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RecordDeletion {
     const NAME: &'static str = "media.record_deletion";
     type Output = ();

@@ -1,7 +1,6 @@
 //! The `media` topic of the socket: a lot's public images and videos.
 
 use super::{ItemMediaState, gallery};
-use async_trait::async_trait;
 use auction::AuctionId;
 use marketplace::topic::Topic;
 use placement::NodeId;
@@ -27,7 +26,7 @@ struct MediaTopic {
     auction: AuctionId,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardTopic for MediaTopic {
     async fn changes(&self) -> Result<ChangeStream, Problem> {
         Ok(self.state.routes.changes(Topic::Media(self.auction.clone())))
@@ -52,7 +51,7 @@ impl ShardTopic for MediaTopic {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl AuctionVisibility for ItemMediaState {
     async fn check_public(&self, auction: &AuctionId) -> Result<(), Problem> {
         gallery::authorize(self, auction, None).await.map(drop)

@@ -98,7 +98,7 @@ pub(crate) struct Checkout {
 }
 
 pub(super) async fn validated_address(address: ShippingAddress) -> Result<Address, Problem> {
-    match tokio::task::spawn_blocking(move || address.validated()).await {
+    match erased::spawn_blocking(move || address.validated()).await {
         Ok(Ok(validated)) => Ok(validated.into()),
         Ok(Err(error)) => Err(invalid(&format!("address.{}", error.field), &error.cause)),
         Err(_) => Err(invalid("address", "cannot be parsed")),

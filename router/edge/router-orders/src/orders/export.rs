@@ -7,7 +7,6 @@ use super::{
     lists::{ListScope, PAGE_MAX, Rows},
     spreadsheet::{self, Cell, CsvWriter, RowPage, RowSource, SheetWriter, XlsxWriter},
 };
-use async_trait::async_trait;
 use axum::{extract::State, response::Response};
 use router_auth::{AuthUser, User};
 use router_core::{
@@ -50,7 +49,7 @@ async fn export_sales<W: SheetWriter>(state: Arc<OrdersState>, user: &User) -> R
 }
 
 /// The rows and columns of one export.
-#[async_trait]
+#[erased::boxed]
 pub(super) trait ExportSource: Send + 'static {
     /// Part of the file's name.
     const NAME: &'static str;
@@ -72,7 +71,7 @@ struct OrderRows<S> {
     cursor: Option<String>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl<S: ExportSource> RowSource for OrderRows<S> {
     async fn next_page(&mut self) -> Result<RowPage, Problem> {
         let (orders, next) = self.source.page(self.cursor.as_deref()).await?;
@@ -92,7 +91,7 @@ struct SalesReader {
     unrecorded: Option<Sentence>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ExportSource for SalesReader {
     const NAME: &'static str = "sales";
 

@@ -71,7 +71,7 @@ pub(crate) async fn put_address(
     Json(address): Json<ShippingAddress>,
 ) -> WalletResponse {
     state.admit(&user)?;
-    let address = match tokio::task::spawn_blocking(move || address.validated()).await {
+    let address = match erased::spawn_blocking(move || address.validated()).await {
         Ok(validated) => validated.map_err(|error| invalid(&format!("address.{}", error.field), &error.cause))?,
         Err(_) => return Err(invalid("address", "cannot be parsed")),
     };

@@ -1,7 +1,6 @@
 //! The `order` topic of the socket: tells the parties to a sale that its order has changed.
 
 use crate::orders::{OrdersState, legacy::service::OrderError};
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce::orders::{guests::same_person, lists::offers_of};
 use futures_util::{StreamExt as _, stream};
@@ -23,7 +22,7 @@ struct OrderTopic {
     auction: AuctionId,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardTopic for OrderTopic {
     async fn changes(&self) -> Result<ChangeStream, Problem> {
         let OrderTopic { state, auction } = self;

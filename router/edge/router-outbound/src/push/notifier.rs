@@ -1,7 +1,6 @@
 //! Implements the push channel of `commerce` with Web Push.
 
 use super::{PushService, send_to_devices};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{inbox::Activity, ports::Notifier};
 use commerce_types::error::{Error, Result};
@@ -15,7 +14,7 @@ pub struct PushNotifier {
     pub payload: fn(&Activity) -> String,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Notifier for PushNotifier {
     async fn notify(&self, user: &Id, activity: &Activity) -> Result<()> {
         if !is_registered(user) {

@@ -1,7 +1,6 @@
 //! A user's consent at a provider, and the job that withdraws it once the identity has no account.
 
 use super::unlinker::Unlinker;
-use async_trait::async_trait;
 use commerce_core::{
     context::Context,
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
@@ -45,7 +44,7 @@ impl Job for ReviewGrant {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for ReviewGrant {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let identity = attempt.partition;

@@ -182,7 +182,7 @@ async fn build(state: &Arc<PublicPagesState>) -> Result<Arc<Catalog>, Problem> {
         active,
         names: names.unwrap_or_default(),
     };
-    let catalog = task::spawn_blocking(move || prepare(sources)).await;
+    let catalog = erased::spawn_blocking(move || prepare(sources)).await;
     let catalog = Arc::new(catalog.map_err(task_failed)?);
     *state.show_search.catalog.previous.lock() = Some(catalog.clone());
     Ok(catalog)

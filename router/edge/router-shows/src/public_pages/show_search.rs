@@ -29,7 +29,7 @@ use router_live::auctions::{commands::START_MAX_MS, lists::find_active, queries:
 use router_media::item_media::gallery;
 use serde::{Deserialize, Serialize};
 use std::{cmp::Reverse, collections::HashSet, sync::Arc};
-use tokio::{sync::Mutex, task};
+use tokio::sync::Mutex;
 use utoipa::{IntoParams, ToSchema};
 
 /// Results of each kind. Each costs a few reads.
@@ -192,7 +192,7 @@ async fn results(state: &Arc<PublicPagesState>, params: &ShowSearchQuery) -> Res
     let turn = state.show_search.scan.clone().lock_owned().await;
     let (scanned, sought) = (catalog.clone(), params.clone());
     // The thread holds the lock, because it keeps running if the request is canceled.
-    let matches = task::spawn_blocking(move || {
+    let matches = erased::spawn_blocking(move || {
         let _turn = turn;
         scan(&scanned, &sought)
     });

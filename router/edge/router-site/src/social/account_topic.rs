@@ -1,7 +1,6 @@
 //! The `me` topic of the socket: tells a user that their auctions or notifications have changed.
 
 use super::{Social, live_sellers, notifications};
-use async_trait::async_trait;
 use auction::Id;
 use futures_util::{StreamExt as _, stream};
 use marketplace::{account::AccountOp, topic::Topic};
@@ -27,7 +26,7 @@ struct AccountTopic {
     user: Id,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ShardTopic for AccountTopic {
     async fn changes(&self) -> Result<ChangeStream, Problem> {
         let AccountTopic { state, user } = self;

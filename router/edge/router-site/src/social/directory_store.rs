@@ -3,7 +3,6 @@
 //! They share a partition. A key is written and deleted only in a commit that is conditional on its entry's version.
 
 use super::directory_words::{self, WordKey};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::Context,
@@ -233,7 +232,7 @@ impl Job for BackfillEmails {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for BackfillEmails {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let stored = cx.records.get::<BackfillProgress>(&PARTITION, "").await?;

@@ -1,6 +1,5 @@
 //! Where a payment provider's script may run.
 
-use async_trait::async_trait;
 use commerce_types::{
     cards::{EventError, ProcessorEvent},
     payments::{PaymentError, Payments, TransferRequest},
@@ -14,7 +13,7 @@ const FORM: &str = "/payments/portone/forms/pay.1";
 
 struct ScriptProvider;
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for ScriptProvider {
     fn name(&self) -> &'static str {
         "portone"
@@ -29,7 +28,7 @@ impl Payments for ScriptProvider {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ProviderEvents for ScriptProvider {
     async fn read_webhook(&self, _request: &WebhookRequest<'_>) -> Result<ProcessorEvent, EventError> {
         Err(PaymentError::Unavailable.into())

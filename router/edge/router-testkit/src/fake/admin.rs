@@ -6,7 +6,6 @@ use api::admin::{
     RecoveryOutcome, RecoveryPlan, RecoveryProgress, RecoveryResult, Rejection, ShardStatus, StopWaitingRequest,
     StopWaitingResult,
 };
-use async_trait::async_trait;
 use futures_util::{
     StreamExt as _,
     stream::{self, BoxStream},
@@ -43,7 +42,7 @@ impl Fake {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Admin for Fake {
     async fn status(&self) -> Result<ClusterStatus, Rejection> {
         let shard = |id| ShardStatus {

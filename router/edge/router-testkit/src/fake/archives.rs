@@ -1,7 +1,6 @@
 //! The nodes' embedded archives, which an edge reads through its chat port.
 
 use archive::{Archive, AuctionState, Cursor, Phase, Record};
-use async_trait::async_trait;
 use auction::AuctionId;
 use futures_util::stream::BoxStream;
 use placement::NodeId;
@@ -11,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Archives by node id. A node without one is unreachable, and so is every chat.
 pub struct NodeArchives(pub BTreeMap<u64, Archive>);
 
-#[async_trait]
+#[erased::boxed]
 impl Chats for NodeArchives {
     async fn post(&self, node: NodeId, _: &AuctionId, _: ChatMessage) -> Result<ChatMessage, PortError> {
         Err(PortError::Unreachable(node.0))

@@ -15,7 +15,6 @@ mod traffic;
 pub use records::Backup;
 
 use accounts::FakeAccounts;
-use async_trait::async_trait;
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, FeedItem, Id, LeaderEpoch, Reply, Rights, Shard, ShardEntry,
     ShardTime, TimedCommand, WallTime,
@@ -498,7 +497,7 @@ impl ClusterMapSource for Fake {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Chats for Fake {
     async fn post(&self, node: NodeId, auction: &AuctionId, line: ChatMessage) -> Result<ChatMessage, PortError> {
         let epoch = {

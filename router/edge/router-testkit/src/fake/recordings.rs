@@ -1,6 +1,5 @@
 //! An in-memory store of recordings.
 
-use async_trait::async_trait;
 use auction::AuctionId;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream, stream::BoxStream};
@@ -15,7 +14,7 @@ pub const BYTES: &[u8] = b"0123456789";
 #[derive(Clone, Default)]
 pub struct FakeRecordings(pub Arc<Mutex<Vec<Recording>>>);
 
-#[async_trait]
+#[erased::boxed]
 impl Recordings for FakeRecordings {
     async fn list(&self, auction: &AuctionId) -> Result<Vec<Recording>, PortError> {
         match auction.as_str() {

@@ -1,7 +1,6 @@
 //! The fake cluster's shard ports.
 
 use super::{Fake, Inner};
-use async_trait::async_trait;
 use auction::{
     AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Standing, Verdict,
     rules::phase::Access,
@@ -26,7 +25,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::{UnboundedReceiverStream, WatchStream};
 
-#[async_trait]
+#[erased::boxed]
 impl Auctions for Fake {
     async fn standing(
         &self,
@@ -233,7 +232,7 @@ impl Auctions for Fake {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Accounts for Fake {
     async fn account_command(
         &self,
@@ -264,7 +263,7 @@ impl Accounts for Fake {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Records for Fake {
     async fn record_request(&self, node: NodeId, _: ShardId, request: RecordRequest) -> Result<RecordReply, PortError> {
         self.traffic.count_in_chain().await;
@@ -338,7 +337,7 @@ impl Records for Fake {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Orders for Fake {
     async fn order_command(
         &self,
@@ -369,7 +368,7 @@ impl Orders for Fake {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl MediaJobs for Fake {
     async fn media_command(
         &self,

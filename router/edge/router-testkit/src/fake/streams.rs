@@ -1,7 +1,6 @@
 //! A fake SFU.
 
 use super::Fake;
-use async_trait::async_trait;
 use auction::AuctionId;
 use parking_lot::Mutex;
 use placement::NodeId;
@@ -48,7 +47,7 @@ impl FakeSfu {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Streams for Fake {
     async fn publish(&self, auction: &AuctionId, _: Option<&str>, offer: String) -> Result<MediaAnswer, PortError> {
         if offer.starts_with("v=0") {

@@ -4,7 +4,6 @@
 
 use crate::revocations::append_marker;
 use archive::Record;
-use async_trait::async_trait;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Operation, Transaction},
@@ -221,7 +220,7 @@ pub(super) struct AppendTombstone {
     pub(super) tombstone: Tombstone,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for AppendTombstone {
     const NAME: &'static str = "chat.append_tombstone";
     type Output = bool;

@@ -15,7 +15,6 @@ mod token_log;
 pub(crate) use token_log::{append_marker, partition};
 pub use token_log::{has_revoked_tokens, poll};
 
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -110,7 +109,7 @@ struct ScheduleRevoke {
     delay_ms: u64,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for ScheduleRevoke {
     const NAME: &'static str = "access.schedule_revoke";
     type Output = ();
@@ -145,7 +144,7 @@ impl Job for Revoke {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for Revoke {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let user = attempt.partition;

@@ -6,7 +6,6 @@
 //!
 //! A chat tombstone appends an expired entry as a marker, so that an idle edge needs no second poll.
 
-use async_trait::async_trait;
 use auction::{Id, Reason};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -62,7 +61,7 @@ pub(super) struct AppendRevocation {
     entry: TokenRevocation,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for AppendRevocation {
     const NAME: &'static str = "access.append_revocation";
     type Output = ();

@@ -9,6 +9,7 @@ use super::rows::{self, INDEXED_LISTS};
 use super::segments::{Progress, RowChange, RowKey, SMALL_SEGMENT_DOCS, Segments};
 use super::{EVENTS, Embedded, GENERATION, Inner, LISTS, UNINDEXED};
 use crate::{ArchiveError, failed, search::WORD_LIST_PREFIX};
+use erased::spawn_blocking;
 use parking_lot::Mutex;
 use redb::{ReadableDatabase, ReadableTableMetadata};
 use std::{
@@ -19,7 +20,6 @@ use std::{
 };
 use tokio::{
     sync::Notify,
-    task::spawn_blocking,
     time::{Instant, sleep, timeout, timeout_at},
 };
 

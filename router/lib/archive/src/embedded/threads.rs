@@ -64,7 +64,7 @@ async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ArchiveError> {
     let permit = permits.clone().acquire_owned().await.map_err(failed)?;
-    let task = tokio::task::spawn_blocking(move || {
+    let task = erased::spawn_blocking(move || {
         let _permit = permit;
         work()
     });

@@ -47,7 +47,7 @@ pub(super) fn max_pixels_args() -> Vec<String> {
 /// Chooses the demuxer from the magic bytes, so that ffmpeg never probes other formats. Fails if the file is truncated.
 pub(super) async fn demuxer(file: &Path) -> Result<&'static str, ProcessError> {
     let file = file.to_owned();
-    let result = tokio::task::spawn_blocking(move || demuxer_blocking(&file)).await;
+    let result = erased::spawn_blocking(move || demuxer_blocking(&file)).await;
     result.map_err(ProcessError::transient)?
 }
 

@@ -162,7 +162,7 @@ impl Launcher for Installation {
                 .run_until_cancelled(installation.run(&job, &link, output))
                 .await;
         };
-        tokio::spawn(task.in_current_span());
+        erased::spawn(task.in_current_span());
     }
 }
 

@@ -5,7 +5,6 @@ use super::{
     jobs::SyncBuyerClaim,
 };
 use crate::{balances::has_batches, records::sortable};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction, upgrade_pending},
@@ -49,7 +48,7 @@ impl SyncBuyerClaim {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for SyncBuyerClaim {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         self.call(cx).await.map(|()| JobOutcome::Done)
@@ -81,7 +80,7 @@ impl CountForBuyer {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for CountForBuyer {
     const NAME: &'static str = "exposure.count_for_buyer";
     /// `false` if the charge does not fit.

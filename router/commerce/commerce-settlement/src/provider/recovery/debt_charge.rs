@@ -9,7 +9,6 @@ use crate::{
     jobs::payments::{HOUR_MS, POLL_INTERVAL_MS, TRANSFER_QUEUE},
     provider::{processor, retry_delay_ms, verify::verified, with_timeout},
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -130,7 +129,7 @@ impl Job for FollowDebtPayment {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for FollowDebtPayment {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(payment) = sync(cx, attempt.partition, self.number).await? else {
@@ -204,7 +203,7 @@ struct RecordDebtCharge {
     paid: Option<PaidCharge>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for RecordDebtCharge {
     const NAME: &'static str = "debt.record_charge";
     type Output = Option<DebtPayment>;
@@ -239,7 +238,7 @@ struct AdoptDebtCharge {
     amount: Money,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for AdoptDebtCharge {
     const NAME: &'static str = "debt.adopt_charge";
     type Output = ();

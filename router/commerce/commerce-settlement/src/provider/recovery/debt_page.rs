@@ -11,7 +11,6 @@ use crate::{
     provider::{lost_batches, processor, scan::scanned_epoch, with_timeout},
     related::lost_charges::scan_pending,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -122,7 +121,7 @@ struct DebtQuote {
 #[derive(Serialize, Deserialize)]
 struct QuoteDebt(Id, Currency);
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for QuoteDebt {
     const NAME: &'static str = "debt.quote";
     type Output = DebtQuote;
@@ -148,7 +147,7 @@ struct StoreDebtPage {
     page: PreparedCharge,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for StoreDebtPage {
     const NAME: &'static str = "debt.store_page";
     type Output = DebtPage;

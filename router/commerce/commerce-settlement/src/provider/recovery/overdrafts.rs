@@ -10,7 +10,6 @@ use crate::{
     provider::with_timeout,
     records::{SellerEntry, SellerEntryKind},
 };
-use async_trait::async_trait;
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -124,7 +123,7 @@ impl Job for FollowOverdraft {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl RunJob for FollowOverdraft {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let Some(known) = cx.records.get::<Overdraft>(attempt.partition, &self.key()).await? else {
@@ -150,7 +149,7 @@ struct UpdateOverdraft {
     reading: Option<AccountReading>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for UpdateOverdraft {
     const NAME: &'static str = "balance.update_overdraft";
     type Output = ();

@@ -8,7 +8,6 @@
 
 use super::overdrafts::{self, AccountReading};
 use crate::{debts::ReversalSlot, jobs::payments::MakeTransfers, records::LineRef, store};
-use async_trait::async_trait;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -93,7 +92,7 @@ struct BeginReversal {
     transfer: TransferIndex,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for BeginReversal {
     const NAME: &'static str = "order.begin_reversal";
     /// `None` if the reversal must wait, or has ended.
@@ -137,7 +136,7 @@ struct EndReversal {
     reading: Option<AccountReading>,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Operation for EndReversal {
     const NAME: &'static str = "order.end_reversal";
     type Output = Order;

@@ -136,7 +136,7 @@ pub(crate) async fn shipping_list(
         let what = sentence!("Read the addresses in the export parcels.xlsx");
         state.audit.record_bulk_read(&user, &what).await?;
     }
-    let Ok(Ok(bytes)) = tokio::task::spawn_blocking(move || workbook(&rows)).await else {
+    let Ok(Ok(bytes)) = erased::spawn_blocking(move || workbook(&rows)).await else {
         return Err(commerce::Error::Unavailable("cannot write the workbook".into()).into());
     };
     let headers = [

@@ -1,7 +1,6 @@
 //! Sends a table as a download, page by page.
 
 use super::{Cell, SheetWriter};
-use async_trait::async_trait;
 use axum::{
     body::Body,
     http::header,
@@ -18,7 +17,7 @@ pub struct RowPage {
 }
 
 /// Reads a table in pages.
-#[async_trait]
+#[erased::boxed]
 pub trait RowSource: Send + 'static {
     async fn next_page(&mut self) -> Result<RowPage, Problem>;
 }
@@ -74,7 +73,7 @@ impl<W: SheetWriter> Export<W> {
             }
             Ok((writer.take_output(), Some(writer)))
         };
-        let (bytes, writer) = tokio::task::spawn_blocking(encode).await??;
+        let (bytes, writer) = erased::spawn_blocking(encode).await??;
         if writer.is_none() {
             return Ok((bytes, None));
         }

@@ -11,7 +11,6 @@ use crate::orders::{
     lists::{PAGE_MAX, Rows},
     spreadsheet::{self, Cell, SheetWriter, csv::CsvWriter, xlsx::XlsxWriter},
 };
-use async_trait::async_trait;
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
     response::Response,
@@ -70,7 +69,7 @@ struct SearchReader {
     search: OrderSearch,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ExportSource for SearchReader {
     const NAME: &'static str = "orders";
 

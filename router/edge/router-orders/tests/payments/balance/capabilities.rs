@@ -4,7 +4,6 @@ use super::{
     super::site::{CardSite, DAY_MS, MINUTE_MS},
     immediate_policy,
 };
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce::ports::{
     Charges, FormSubmission, Payments, Payouts, ProviderEvents, WebhookRequest,
@@ -52,7 +51,7 @@ struct Acquirer {
 /// Onboards by a form on our site, and finishes its payouts later.
 struct Bank(SharedState);
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for Acquirer {
     fn name(&self) -> &'static str {
         if self.state.lock().is_replaced {
@@ -83,7 +82,7 @@ impl Payments for Acquirer {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Charges for Acquirer {
     fn is_simulated(&self) -> bool {
         true
@@ -131,7 +130,7 @@ impl Charges for Acquirer {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Payouts for Bank {
     async fn create_payout_account(&self, _: &Id, _: &str) -> ProviderResult<String> {
         Ok("payee".into())
@@ -176,7 +175,7 @@ impl Payouts for Bank {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ProviderEvents for Bank {
     async fn read_webhook(&self, request: &WebhookRequest<'_>) -> Result<ProcessorEvent, EventError> {
         match request.header("Bank-Key").zip(request.header("Bank-Payee")) {

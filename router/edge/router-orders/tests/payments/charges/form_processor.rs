@@ -1,7 +1,6 @@
 //! A processor in memory with the fewest guarantees that the ports allow. Its page is a form on our site, which it
 //! cannot close, and it has no saved cards, fees, books or evidence.
 
-use async_trait::async_trait;
 use auction::{Currency, Id, Money};
 use commerce::{
     bill::CardLabel,
@@ -67,7 +66,7 @@ impl FormProcessor {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Payments for FormProcessor {
     fn name(&self) -> &'static str {
         "gateway"
@@ -101,14 +100,14 @@ impl Payments for FormProcessor {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl ProviderEvents for FormProcessor {
     async fn read_webhook(&self, request: &WebhookRequest<'_>) -> Result<ProcessorEvent, EventError> {
         Ok(self.paid_event(&serde_json::from_slice::<String>(request.body).unwrap()))
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl Charges for FormProcessor {
     fn is_simulated(&self) -> bool {
         true

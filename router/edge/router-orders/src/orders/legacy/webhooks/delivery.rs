@@ -43,7 +43,7 @@ pub async fn run(webhooks: Weak<Webhooks>, interval: Duration) {
                 return;
             };
             let webhooks = webhooks.clone();
-            let task = tokio::spawn(async move {
+            let task = erased::spawn(async move {
                 if let Err(problem) = webhooks.process(stored).await {
                     tracing::debug!(code = problem.code, "cannot update a webhook outbox; will retry");
                 }

@@ -16,7 +16,6 @@ mod events;
 mod outbox;
 
 use crate::orders::legacy::fulfillment::Lot;
-use async_trait::async_trait;
 use auction::{AuctionId, Outcome, Phase};
 use commerce::{
     ids::RoomId,
@@ -65,7 +64,7 @@ struct Observation {
     is_running: bool,
 }
 
-#[async_trait]
+#[erased::boxed]
 impl WebhookSender for Webhooks {
     fn endpoints(&self) -> Vec<Endpoint> {
         self.sender.endpoints()
@@ -85,7 +84,7 @@ impl WebhookSender for Webhooks {
     }
 }
 
-#[async_trait]
+#[erased::boxed]
 impl WebhookWatch for Webhooks {
     async fn before_command(&self, auction: &AuctionId) -> Result<(), Problem> {
         self.watch(auction).await
