@@ -8,7 +8,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # ARGS if the current target was named on the command line, and nothing if it runs as a prerequisite.
 goal_args = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full quick dev test test-full test-release web demo-build build dist fix lint advisories api alerts bench bench-report bench-compare bench-peers bench-audience bench-media bench-links bench-hls bench-gateway bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full quick dev test test-deep test-full test-release web demo-build build dist fix lint advisories api alerts bench bench-report bench-compare bench-peers bench-audience bench-media bench-links bench-hls bench-gateway bench-sides bench-archive chaos roll sim fuzz FORCE
 
 help: ## list the targets (ARGS: a word to filter by)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(goal_args)"
@@ -16,7 +16,8 @@ help: ## list the targets (ARGS: a word to filter by)
 demo: demo-build ## run a local cluster of three nodes in two regions, with live auctions, bots and simulated payments
 	$(TARGET)/demo/rushroom demo $(ARGS)
 
-demo-full: demo-build ## run the demo with Redis, Cassandra, an S3 server and an OIDC provider (installs them if missing)
+demo-full: ## run the demo with Redis, Cassandra, an S3 server and an OIDC provider (installs them if missing)
+	$(CARGO) build --profile demo --locked -p node
 	.ci/full out/services $(TARGET)/demo/rushroom demo $(ARGS)
 
 quick: ## build and run one crate's tests incrementally: ARGS=auction, ARGS=raft-store/placement, ARGS="raft-store wal::"
@@ -25,13 +26,16 @@ quick: ## build and run one crate's tests incrementally: ARGS=auction, ARGS=raft
 dev: ## build target/debug/rushroom incrementally, web app included
 	.ci/dev $(ARGS)
 
-test: ## run the default suite, as CI does: layout, web, lint, unit, compat, guides, e2e, sim, smoke (ARGS: the stages to run)
+test: ## run the default suite: layout, web, lint, unit, interfaces, sim, e2e, smoke (ARGS: the stages to run)
 	.ci/mirror .ci/stages $(ARGS)
 
-test-full: ## run the default suite with latency limits and Cassandra, plus build, api, pages, chaos, video, deploy (ARGS: stages)
+test-deep: ## run the deep suite: tooling, integration, compat, guides, gateway, chaos, pages; needs root (ARGS: stages)
+	.ci/mirror .ci/stages --deep $(ARGS)
+
+test-full: ## run both suites with latency limits and Cassandra, plus build, api, video, deploy (ARGS: stages)
 	.ci/stages --full $(ARGS)
 
-test-release: ## run the full suite, plus long-plans, roll (upgrades from each release), containers, vm and install (ARGS: stages)
+test-release: ## run the full suite, plus long-plans, roll (upgrades from each release), alerts, containers, vm and install (ARGS: stages)
 	.ci/stages --release $(ARGS)
 
 web: router/web/dist/favicon.svg ## build the web app into router/web/dist; cargo embeds its own build (ARGS go to Vite: "--sourcemap")
@@ -44,8 +48,8 @@ router/web/dist/favicon.svg: $(shell find router/web/src router/web/public route
 
 FORCE:
 
-demo-build: ## build only rushroom, in the profile that compiles fastest
-	$(CARGO) build --profile demo --locked -p node $(goal_args)
+demo-build: ## build only rushroom, in the profile that compiles fastest and without the Cassandra driver
+	$(CARGO) build --profile demo --locked -p node --no-default-features --features demo $(goal_args)
 
 build: ## build rushroom and chaos in release mode
 	$(CARGO) build --release --locked -p node -p chaos $(goal_args)
@@ -75,9 +79,9 @@ bench: build ## run a benchmark: ARGS="core", "bids --clients 64 --seconds 10", 
 bench-report: ## measure the figures of the README and docs/benchmarks.md; allow 90 minutes after the builds; needs root (ARGS: "--short", "--help")
 	PYTHONPATH=chaos/bench python3 -B -m report --target-dir $(TARGET) $(ARGS)
 
-bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.4.0 (built once per machine): ARGS="--costs sale --rounds 6"
-	.ci/release 0.4.0 out/rushroom-0.4.0
-	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench compare --baseline out/rushroom-0.4.0 $(ARGS)
+bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.5.0 (built once per machine): ARGS="--costs sale --rounds 6"
+	.ci/release 0.5.0 out/rushroom-0.5.0
+	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench compare --baseline out/rushroom-0.5.0 $(ARGS)
 
 bench-peers: build ## compare bid throughput with etcd and BullMQ (builds them into out/peers): ARGS="--rounds 3 --seconds 8"
 	chaos/peers/install out/peers log
@@ -127,11 +131,8 @@ chaos: build ## inject random faults for 20 minutes, then during 10,000 card sal
 api: build ## fuzz the HTTP API against its OpenAPI description (ARGS: test cases per operation, such as "1000")
 	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns .ci/api $(ARGS)
 
-alerts: ## trigger every alert rule in a real Prometheus; needs root, prometheus and strace (ARGS: "--only slow-fsync,full-disk")
-	$(CARGO) build --release --locked -p node --features next
-	mkdir -p out && cp $(TARGET)/release/rushroom out/rushroom-next
-	$(CARGO) build --release --locked -p node -p chaos
-	RUSHROOM_BIN=$(TARGET)/release/rushroom RUSHROOM_NEXT_BIN=$(CURDIR)/out/rushroom-next unshare --mount .ci/netns $(TARGET)/release/chaos alerts --out out/alerts $(ARGS)
+alerts: ## trigger every alert rule in a real Prometheus; needs root (ARGS: "--only slow-fsync,full-disk")
+	ALERTS_ARGS="$(ARGS)" .ci/stages alerts
 
 # Builds this tree twice. The `next` feature makes the node support one more cluster version.
 roll: ## test a rolling upgrade under bid load, from this build to one with newer rules and log entries (ARGS: "--seed 7")

@@ -7,11 +7,14 @@ TARGET=$(cargo metadata --no-deps --format-version 1 | sed 's/.*"target_director
 # The suites' dev build. Each of their cargo commands selects these packages and features, so a crate is compiled once.
 # shellcheck disable=SC2034
 WORKSPACE=(--locked --workspace --features 'sfu/bench,sfu/ffmpeg,sim/world')
+# Unlike `--all-targets`, these do not compile a library as a test if it has `test = false`.
+# shellcheck disable=SC2034
+ALL_TARGETS=(--bins --examples --tests --bench '*')
 # Add this to `-p CRATE` to resolve the features of WORKSPACE. The package has no tests, so cargo builds none of it.
 # shellcheck disable=SC2034
 SUITE_FEATURES=(--locked -p test-features)
 
-# The Rust tests that start Cassandra, which the default suite leaves out.
+# The Rust tests that start Cassandra, which only the full suite runs.
 # shellcheck disable=SC2034
 JVM_TESTS=(
   cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead
@@ -19,8 +22,6 @@ JVM_TESTS=(
   the_live_list_is_read_from_the_database_once
   bidding_continues_while_optional_services_hang_or_crash
 )
-# shellcheck disable=SC2034
-mapfile -t SLOW_TESTS < <(grep '^[^#]' .ci/slow-tests.txt)
 
 # cached PROFILE COMMAND…: runs a build with the dependency cache, and saves the cache even if the build fails.
 # A failure of the cache only costs time, so it is reported and does not change the status.

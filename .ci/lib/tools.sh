@@ -6,20 +6,74 @@ OUT=$(realpath -m "${OUT:-out}")
 mkdir -p "$OUT"
 export WHIP_FFMPEG=${WHIP_FFMPEG:-$OUT/tools/ffmpeg/bin/ffmpeg}
 export GOHLSLIB=${GOHLSLIB:-$OUT/tools/bin/gohlslib}
-# The scripts in .ci/services that the default suite's Rust tests start.
+# Where `unpack` puts Debian's packages.
+UNPACKED=$OUT/tools/debian
+export PATH=$PATH:$UNPACKED/bin
+# The scripts in .ci/services that the Rust tests of the `integration` stage start.
 # shellcheck disable=SC2034
-UNIT_SERVICES=(otel s3 oidc redis stripe-mock portone-sdk postfix)
+INTEGRATION_SERVICES=(otel s3 oidc redis stripe-mock portone-sdk postfix)
 
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo -n "$@"; fi; }
 
-# need COMMAND PACKAGE…: installs Debian packages when the command is missing.
+# need COMMAND PACKAGE…: installs Debian packages, as root, when the command is missing. An unpacked copy does not count,
+# because sudo resets PATH.
 need() {
-  command -v "$1" >/dev/null && return 0
+  local found
+  found=$(command -v "$1") && [[ $found != */tools/debian/bin/* ]] && return 0
   shift
   as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -qq install -y --no-install-recommends "$@" >"$OUT/apt.log" 2>&1 ||
     { as_root apt-get -qq update >>"$OUT/apt.log" 2>&1 &&
       as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -qq install -y --no-install-recommends "$@" >>"$OUT/apt.log" 2>&1; } ||
     { tail -n 20 "$OUT/apt.log"; return 1; }
+}
+
+# download_packages DIR PACKAGE…: downloads Debian packages, and the dependencies that this machine lacks. The package
+# lists are private, because updating the machine's needs root.
+download_packages() (
+  local apt=(apt-get -qq -o Dir::State::Lists="$UNPACKED/lists" -o Dir::Cache="$UNPACKED/cache" -o Debug::NoLocking=1)
+  mkdir -p "$UNPACKED/lists/partial" "$UNPACKED/cache/archives/partial" "$1"
+  cd "$1" && "${apt[@]}" update || return
+  mapfile -t missing < <("${apt[@]}" --simulate --reinstall --no-install-recommends install "${@:2}" | awk '$1 == "Inst" { print $2 }')
+  "${apt[@]}" download "${@:2}" "${missing[@]}"
+)
+
+# unpack_packages PACKAGE…: extracts Debian packages into $UNPACKED/root. It needs no root, and starts no server.
+unpack_packages() (
+  local work=$UNPACKED/download package
+  mkdir -p "$UNPACKED"
+  exec 9>"$UNPACKED/lock"
+  flock 9
+  rm -rf "$work"
+  download_packages "$work" "$@" >"$UNPACKED/apt.log" 2>&1 ||
+    { tail -n 20 "$UNPACKED/apt.log"; echo "cannot download $* from Debian: install it yourself"; return 1; }
+  for package in "$work"/*.deb; do dpkg-deb --extract "$package" "$UNPACKED/root" || return; done
+  rm -rf "$work"
+)
+
+# unpack COMMAND PACKAGE…: like `need`, but changes nothing outside $OUT.
+unpack() {
+  local root=$UNPACKED/root program multiarch
+  command -v "$1" >/dev/null && return 0
+  unpack_packages "${@:2}" || return
+  program=$(PATH=$root/usr/bin:$root/bin:$root/usr/sbin:$root/sbin && command -v "$1") ||
+    { echo "${*:2} has no $1"; return 1; }
+  multiarch=$(cc -print-multiarch)
+  mkdir -p "$UNPACKED/bin"
+  printf '#!/usr/bin/env bash\nLD_LIBRARY_PATH=%q exec %q "$@"\n' \
+    "$root/usr/lib/$multiarch:$root/lib/$multiarch" "$program" >"$UNPACKED/$1.$BASHPID"
+  chmod +x "$UNPACKED/$1.$BASHPID"
+  mv "$UNPACKED/$1.$BASHPID" "$UNPACKED/bin/$1"
+}
+
+# pip_install DIR REQUIREMENT…: creates a virtual environment with these packages. Debian's python3 comes without pip.
+pip_install() {
+  local pip=(-m pip) without_pip=() wheels=$UNPACKED/root/usr/share/python-wheels
+  if ! python3 -c 'import ensurepip' 2>/dev/null; then
+    [ -d "$wheels" ] || unpack_packages python3-pip-whl || return
+    pip=("$(echo "$wheels"/pip-*.whl)/pip")
+    without_pip=(--without-pip)
+  fi
+  python3 -m venv "${without_pip[@]}" "$1" && "$1/bin/python" "${pip[@]}" install --quiet "${@:2}"
 }
 
 npm_ready() {
@@ -51,10 +105,8 @@ actionlint_ready() {
     { echo "cannot install actionlint: install it, micromamba or Go"; return 1; }
 }
 
-unit_packages() {
+integration_packages() {
   need ip iproute2
-  # The clock's reference model runs beside the code.
-  need python3 python3
   # A backup test steps the wall clock.
   need faketime faketime
   # Item videos are transcoded in a sandbox.
@@ -62,14 +114,14 @@ unit_packages() {
   need bwrap bubblewrap
   need vips libvips-tools
   need /usr/sbin/nginx nginx-light
-  need promtool prometheus
+  unpack promtool prometheus
   need curl curl
   # E-mail is sent to a real SMTP server.
   /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || need python3-aiosmtpd python3-aiosmtpd
 }
 
 browser_packages() {
-  unit_packages
+  integration_packages
   need chromium chromium
   # A machine may have a browser without these fonts.
   need fc-list fontconfig

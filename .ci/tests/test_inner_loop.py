@@ -25,11 +25,11 @@ class InnerLoopTest(WorkspaceTest):
         self.assertTrue(any((self.checkout / "target/debug/incremental").iterdir()))
         self.assertEqual(compiled(self.run_in(self.checkout, SUITE_BUILD)), set())
 
-    def test_it_runs_the_default_suites_tests_unless_a_filter_selects_others(self) -> None:
+    def test_it_runs_the_tests_that_match_except_those_of_cassandra(self) -> None:
         for arguments, expected in [
-            ("router-orders", {"refund", "isolated"}),
-            ("./router/edge/router-orders/ --test-threads 1", {"refund", "isolated"}),
-            ("router-orders re", {"refund", "slow_restore"}),
+            ("router-orders", {"refund", "restore", "isolated"}),
+            ("./router/edge/router-orders/ --test-threads 1", {"refund", "restore", "isolated"}),
+            ("router-orders re", {"refund", "restore"}),
             ("router/edge/router-orders refund isolated", {"refund", "isolated"}),
         ]:
             self.assertEqual(passed(self.run_in(self.checkout, f".ci/quick {arguments}")), expected, arguments)

@@ -55,12 +55,6 @@ class MirrorTest(WorkspaceTest):
         self.run_in(self.first, RUN)
         self.assertIn("router-orders", compiled(self.run_in(self.first, f"MIRROR_LIMIT_KIB=100 {RUN}")))
 
-    def test_incremental_caches_are_deleted_before_the_build(self) -> None:
-        self.run_in(self.first, RUN)
-        size_kib = int(self.run_in(self.first, ".ci/mirror du -sk target").stdout.split()[0])
-        self.run_in(self.first, ".ci/mirror sh -c 'head -c 4M /dev/urandom >target/debug/incremental/old'")
-        self.assertNotIn("router-orders", compiled(self.run_in(self.first, f"MIRROR_LIMIT_KIB={size_kib} {RUN}")))
-
     def test_it_can_be_disabled_and_refuses_to_overlap_the_checkout(self) -> None:
         self.assertEqual(self.run_in(self.first, "RUSHROOM_MIRROR= .ci/mirror pwd").stdout.strip(), str(self.first))
         self.assertIn("overlaps", self.run_in(self.first, "RUSHROOM_MIRROR=. .ci/mirror pwd", status=2).stdout)

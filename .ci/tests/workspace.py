@@ -24,7 +24,7 @@ UPSTREAM = {
 ORDERS = """
 pub use leaf::N;
 #[test] fn refund() { assert_eq!(N, 1) }
-#[test] fn slow_restore() { assert_eq!(N, 1) }
+#[test] fn restore() { assert_eq!(N, 1) }
 #[test] fn the_live_list_is_read_from_the_database_once() { panic!("needs a JVM") }
 #[test] fn isolated() { assert_eq!(std::env::var("RUSHROOM_NETNS").unwrap(), "1") }
 """
@@ -86,7 +86,6 @@ class WorkspaceTest(unittest.TestCase):
             write(clone, source | {f"{package}/Cargo.toml": manifest(package, rest)})
         leaf = f"[lib]\ndoctest = false\n[dependencies]\nleaf = {{ {self.source} }}"
         files = {
-            ".ci/slow-tests.txt": "# A comment.\nslow_restore\n",
             "Cargo.toml": f'[workspace]\nresolver = "3"\nmembers = {[*packages, "router/edge/router-orders"]}\n',
             "router/edge/router-orders/Cargo.toml": manifest("router-orders", leaf),
             "router/edge/router-orders/src/lib.rs": ORDERS,

@@ -22,7 +22,9 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       # A hosted runner is used once, so it would never reuse a mirror.
-      - run: make test RUSHROOM_MIRROR=
+      - run: .ci/run
+        env:
+          RUSHROOM_MIRROR: ''
       - uses: actions/upload-artifact@v4
         if: always()
         with:
