@@ -19,6 +19,7 @@ from typing import Any, Self, TypeVar
 
 TIMEOUT_S = 60
 SHARDS = 4
+FIRST_PORT = 18000
 # A test-only value for `cluster.secret`. Recorded fixtures depend on it.
 SECRET = "0123456789abcdef" * 4
 # Releases whose binaries report another version.
@@ -87,12 +88,12 @@ def remove_faketime_files(pid: int) -> None:
         Path("/dev/shm", name).unlink(missing_ok=True)
 
 
-def wait_for(what: str, probe: Callable[[], T | None]) -> T:
+def wait_for(what: str, probe: Callable[[], T | None], timeout_s: float = TIMEOUT_S) -> T:
     """Polls until `probe` returns a true value, and returns it."""
-    deadline = time.monotonic() + TIMEOUT_S
+    deadline = time.monotonic() + timeout_s
     while not (value := probe()):
         if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {TIMEOUT_S} s for {what}")
+            raise TimeoutError(f"waited {timeout_s} s for {what}")
         time.sleep(0.05)
     return value
 
@@ -203,7 +204,7 @@ class Cluster:
     """
 
     def __init__(
-        self, directory: Path, size: int, settings: dict[str, str] | None = None, first_port: int = 18000
+        self, directory: Path, size: int, settings: dict[str, str] | None = None, first_port: int = FIRST_PORT
     ) -> None:
         self.nodes = [Node(i, directory.resolve() / f"node{i}", first_port) for i in range(1, size + 1)]
         self.settings = {

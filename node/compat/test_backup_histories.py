@@ -5,7 +5,7 @@ A failure here means that the build breaks existing installations. Fix the build
 
 import json
 
-from cluster import wait_for
+from cluster import request, wait_for
 from stored import conversion
 from stored.client import Client
 from stored.exchange import Exchange, check
@@ -22,6 +22,7 @@ class ReleasedHistories(StoredDataCase):
         unpack(path.with_name("histories-backups.tar.xz"), backups)
         self.continuous = backups / "continuous"
         self.manual = backups / "manual"
+        self.released_manifests = set(self.continuous.rglob("manifest.json"))
 
     def new_node(self):
         cluster = self.fixture.empty_cluster(self.scratch(), 1)
@@ -40,7 +41,8 @@ class ReleasedHistories(StoredDataCase):
     @for_each(fixture_paths("histories"))
     def test_each_history_restores_its_own_bids(self, path):
         self.load(path)
-        self.assert_format(self.continuous, "rushroom-backup/3")
+        has_checkpoints = self.fixture.manifest.has_version(8)
+        self.assert_format(self.continuous, "rushroom-backup/5" if has_checkpoints else "rushroom-backup/3")
         self.succeeds("admin", "backup", "verify", self.continuous.as_uri())
         histories = self.fixture.manifest.histories
         for restored in histories:
@@ -62,13 +64,25 @@ class ReleasedHistories(StoredDataCase):
         self.continue_history(path, with_checkpoints=True)
 
     def await_checkpoints(self, source):
-        self.succeeds("admin", "--node", source.nodes[0].grpc, "cluster", "upgrade", "--to", conversion.CLUSTER_VERSION)
+        if not self.fixture.manifest.has_version(8):
+            node = source.nodes[0]
+            self.succeeds("admin", "--node", node.grpc, "cluster", "upgrade", "--to", conversion.CLUSTER_VERSION)
 
         def shards_with_checkpoint():
-            manifests = self.continuous.rglob("manifest.json")
+            manifests = set(self.continuous.rglob("manifest.json")) - self.released_manifests
             return {path.parents[1].name for path in manifests if b"rushroom-backup/5" in path.read_bytes()}
 
         wait_for("the checkpoints", lambda: len(shards_with_checkpoint()) == conversion.shard_count(source))
+
+    def assert_paused_until_resumed(self, node):
+        """From cluster version 8, the release has paused itself on finding the rollback."""
+
+        def reports_pause(value):
+            return f"rushroom_cluster_paused {value}" in request(f"{node.http}/metrics").body.decode().splitlines()
+
+        wait_for("the stored pause", lambda: reports_pause(1))
+        self.succeeds("admin", "--node", node.grpc, "cluster", "resume", "--force", "test")
+        wait_for("the end of the pause", lambda: reports_pause(0))
 
     def continue_history(self, path, with_checkpoints):
         self.load(path)
@@ -84,6 +98,8 @@ class ReleasedHistories(StoredDataCase):
 
         with source:
             self.assertEqual(check(self.fixture.exchanges, node.http, self.tokens), [])
+            if self.fixture.manifest.has_version(8):
+                self.assert_paused_until_resumed(node)
             if with_checkpoints:
                 self.await_checkpoints(source)
             Client(node.http, self.tokens["common"]).bid("forked", "later", {"amount": 5_000})

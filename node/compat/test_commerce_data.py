@@ -4,15 +4,10 @@ A failure here means that the build breaks existing installations. Fix the build
 """
 
 import dataclasses
-import json
-import re
-import shutil
-import time
 
-from cluster import request, wait_for
-from stored import conversion, stripe, webhooks
+from cluster import wait_for
+from stored import conversion, webhooks
 from stored.balances import CREDIT, EXTERNAL_REFUND
-from stored.client import Client
 from stored.commerce import (
     ADOPTED,
     COMMISSION_BPS,
@@ -21,21 +16,15 @@ from stored.commerce import (
     PARTIAL_REFUND,
     PREFIX,
     TOTAL,
-    await_order,
     lot,
-    seller_of,
 )
 from stored.exchange import Exchange, check
-from stored.fixtures import RELEASED, Fixture, fixture_paths, unpack
+from stored.fixtures import RELEASED, Fixture, fixture_paths
 from stored.marketplace import ADDRESS, RUNNER_UP_BID
-from stored.record_store import Job, RecordStore
 from stored.scenario import BUY_NOW
-from stored.testing import StoredDataCase, for_each
+from stored.site import LATER_S, MONTHS_LATER_S, SOON_S, Site, SiteCase
+from stored.testing import for_each
 
-# Times after the end of the recording. At the first, the rescheduled jobs are still waiting. At the second, they are
-# due, and so are the retries and polls. At the third, every deadline and retention period has passed.
-SOON_S, LATER_S, MONTHS_LATER_S = 60, 1_200, 200 * 86_400
-BACKOFF_S = 120
 PAYOUT = TOTAL - BUY_NOW * COMMISSION_BPS // 10_000
 PAID_OUT = {"state": "delivered", "payout": {"status": "paid"}}
 # A restore needs Stripe, so the interrupted orders finish during it, which changes the totals. It is audited too.
@@ -62,78 +51,7 @@ def after_restore(exchange: Exchange) -> Exchange:
     return exchange
 
 
-class Site:
-    """A node with a fixture's data, and the users and the Stripe stand-in that belong to it."""
-
-    def __init__(self, fixture, cluster):
-        self.manifest = fixture.manifest
-        self.cluster = cluster
-        (self.node,) = cluster.nodes
-        self.stripe = stripe.Controls(stripe.URL)
-        self.jobs = [Job(**fields) for fields in self.manifest.jobs]
-        self.succeeded_types = set()
-
-    def set_clock(self, downtime_s):
-        self.cluster.clock_offset_s = self.manifest.stopped_at_s + downtime_s - int(time.time())
-
-    def user(self, role):
-        return Client(self.node.http, self.manifest.tokens[role if role == "operator" else f"{PREFIX}-{role}"])
-
-    def act(self, role, name, action, **fields):
-        return self.user(role).post(f"orders/{lot(name)}/actions", action=action, **fields)
-
-    def await_order(self, name, expected):
-        return await_order(self.user(seller_of(name)), name, expected)
-
-    def books(self, name):
-        """Returns the amounts of a lot's charges, and of their refunds and transfers."""
-        charges = self.stripe.charges(lot(name))
-        moved = ([each["amount"] for charge in charges for each in charge[kind]] for kind in ("refunds", "transfers"))
-        return [charge["amount"] for charge in charges], *moved
-
-    def unfinished_jobs(self, jobs):
-        """Maps the unfinished ones to their stored state. A job that has succeeded is deleted, or sleeps."""
-        store = RecordStore(self.node)
-        partitions = {(job.shard, job.partition) for job in jobs}
-        stored = {(job.partition, job.name): job for key in partitions for job in store.jobs(*key)}
-        pairs = ((job, stored.get((job.partition, job.name))) for job in jobs)
-        return {old: new for old, new in pairs if new and (new.failures or new.due_ms <= old.due_ms)}
-
-    def await_due_jobs(self):
-        due = {job: job for job in self.jobs if job.due_ms <= self.cluster.now_s() * 1000}
-
-        def have_succeeded():
-            # Each partition costs a process, so finished ones are not read again.
-            nonlocal due
-            due = self.unfinished_jobs(due)
-            return not due
-
-        try:
-            wait_for("the stored jobs to succeed", have_succeeded)
-        except TimeoutError as error:
-            error.add_note("\n".join(map(str, due.values())))
-            raise
-        self.note_succeeded_types()
-
-    def note_succeeded_types(self):
-        metrics = request(f"{self.node.http}/metrics").body.decode()
-        for labels in re.findall(r'^rushroom_commerce_jobs_total\{(.*outcome="done".*)\}', metrics, re.MULTILINE):
-            self.succeeded_types.add(re.search(r'type="([^"]+)"', labels)[1])
-
-
-class CommerceCase(StoredDataCase):
-    def stand_in(self, fixture):
-        return stripe.StandIn(self.scratch(), [stripe.Call(**fields) for fields in fixture.manifest.stripe_calls])
-
-    def continuous_backup(self, fixture):
-        """Returns the backup's directory, and the arguments that name its key."""
-        directory, identity = self.scratch(), self.scratch() / "backup.key"
-        unpack(fixture.path.with_name("continuous-backup.tar.xz"), directory)
-        identity.write_text(fixture.manifest.backup_identity)
-        return directory, ("--identity", identity)
-
-
-class ReleasedCommerce(CommerceCase):
+class ReleasedCommerce(SiteCase):
     @for_each(fixture_paths("commerce"))
     def test_data_directory(self, path):
         self.reopen(Fixture.load(path))
@@ -142,7 +60,7 @@ class ReleasedCommerce(CommerceCase):
         """The orders, ledgers and jobs of version 6 continue in the same way after the upgrade."""
         self.reopen(Fixture.load(RELEASED / "0.3.0/data/commerce"), upgrade_to=7)
 
-    @for_each(fixture_paths("commerce"))
+    @for_each(conversion.unconverted(fixture_paths("commerce")))
     def test_conversion_with_crashes(self, path):
         fixture = Fixture.load(path)
         site = Site(fixture, fixture.cluster(self.scratch()))
@@ -160,7 +78,7 @@ class ReleasedCommerce(CommerceCase):
             site.set_clock(LATER_S)
             with self.stand_in(fixture) as stand_in:
                 stand_in.set_clock(site.cluster.clock_offset_s)
-                self.pay_on_open_page(fixture, site)
+                site.stripe.submit_page(site.open_page("declined"))
                 with site.cluster:
                     site.await_due_jobs()
                     self.assert_interrupted_orders_finish(site)
@@ -185,7 +103,7 @@ class ReleasedCommerce(CommerceCase):
             site.set_clock(LATER_S)
             with self.stand_in(fixture) as stand_in:
                 stand_in.set_clock(site.cluster.clock_offset_s)
-                self.pay_on_open_page(fixture, site)
+                site.stripe.submit_page(site.open_page("declined"))
                 with site.cluster:
                     site.await_due_jobs()
                     self.assert_webhooks_arrived(site, receiver)
@@ -208,41 +126,11 @@ class ReleasedCommerce(CommerceCase):
         self.assertEqual({job.type for job in site.jobs} - site.succeeded_types, set())
 
     def restore(self, fixture):
-        backup, key = self.continuous_backup(fixture)
-        site = Site(fixture, fixture.empty_cluster(self.scratch(), 1))
-        # The secret is not in a backup. Without it, the recorded tokens would be invalid.
-        site.node.data.mkdir(parents=True)
-        shutil.copy(fixture.cluster(self.scratch()).nodes[0].data / "secret", site.node.data)
-        site.set_clock(LATER_S)
-        self.cli_clock_offset_s = site.cluster.clock_offset_s
-        self.succeeds("admin", "backup", "verify", backup.as_uri(), *key)
-        with webhooks.Receiver() as receiver, self.stand_in(fixture) as stand_in, site.cluster:
-            stand_in.set_clock(site.cluster.clock_offset_s)
-            source = ("--from", backup.as_uri(), *key)
-            report = json.loads(self.succeeds("admin", "--node", site.node.grpc, "--json", "restore", "--all", *source))
-            self.assertEqual((report["consistent"], report["check"]["violations"]), (True, []))
-            # Jobs fail while the shards are offline. The restart skips their backoff.
-            site.cluster.kill()
-            site.set_clock(LATER_S + BACKOFF_S)
-            site.cluster.start()
-            site.await_due_jobs()
+        with self.restored(fixture, "continuous-backup") as (site, receiver):
             unchanged = [each for each in fixture.exchanges if not changes_in_restore(each)]
             self.assertEqual(check(list(map(after_restore, unchanged)), site.node.http, site.manifest.tokens), [])
             self.assert_webhooks_arrived(site, receiver)
             self.assert_interrupted_orders_finish(site)
-
-    def pay_on_open_page(self, fixture, site):
-        """The node gets no event about this payment. Its stored job must find it."""
-        request = (f"/api/v1/orders/{lot('page-open')}", f"{PREFIX}-declined")
-        order = next(each.value for each in fixture.exchanges if (each.path, each.user) == request)
-        site.stripe.submit_page(order["charge"]["url"])
-
-    def assert_webhooks_arrived(self, site, receiver):
-        pending = site.manifest.undelivered
-        wait_for("webhooks", lambda: pending.keys() <= {delivery.id for delivery in receiver.received})
-        # The jobs cause new events too.
-        deliveries = [delivery for delivery in receiver.received if delivery.id in pending]
-        self.assertEqual(webhooks.differences(pending, deliveries, site.cluster.now_s()), [])
 
     def assert_interrupted_orders_finish(self, site):
         """Each movement of money happens once, although the release had already requested it."""
@@ -341,32 +229,38 @@ class ReleasedCommerce(CommerceCase):
         recorded = provider_balance("seller") + provider_balance("new-seller")
         if site.manifest.has_version(7):
             recorded += provider_balance("held-seller")
+        if site.manifest.has_version(8):
+            recorded += provider_balance("overdrawn")
         self.assertEqual(recorded + lost["amount"] - lost["fee"], site.stripe.balance())
-        findings, cursor = [], ""
-        while cursor is not None:
-            page = operator.get(f"admin/payments/reconciliation?cursor={cursor}")
-            findings += page["differences"] + page["in_flight"]
-            cursor = page["next"]
         # The fixture's earlier orders were paid through the `fake` provider, so Stripe has no charge for them.
-        findings = [each for each in findings if not (each["charge"] or "").startswith("fake-")]
-        self.assertEqual([each["charge"] for each in findings], [lost["payment_intent"]], findings)
+        findings = [each for each in site.reconcile() if not (each["charge"] or "").startswith("fake-")]
+        expected = [("unrecorded_charge", lost["payment_intent"])]
+        if site.manifest.has_version(8):
+            expected.append(("negative_balance", None))
+        self.assertEqual([(each["kind"], each["charge"]) for each in findings], expected, findings)
 
 
-class GuardDetectsLoss(CommerceCase):
+class GuardDetectsLoss(SiteCase):
     """Each check fails when something is taken away from a copy of the fixtures."""
 
     def setUp(self):
         self.fixture = Fixture.load(fixture_paths("commerce")[0])
 
     def test_backup_without_its_key(self):
-        backup, _ = self.continuous_backup(self.fixture)
+        backup, _ = self.encrypted_backup(self.fixture, "continuous-backup")
         self.fails("backup_key", "admin", "backup", "verify", backup.as_uri())
 
     def test_corrupt_log_segment(self):
-        backup, key = self.continuous_backup(self.fixture)
+        backup, key = self.encrypted_backup(self.fixture, "continuous-backup")
         segment = max(backup.rglob("*.seg"), key=lambda path: path.stat().st_size)
         content = bytearray(segment.read_bytes())
         self.assertIn(b"rushroom-log-segment/1", content)
         content[-1] ^= 1
         segment.write_bytes(content)
         self.fails("CORRUPT", "admin", "backup", "verify", backup.as_uri(), *key)
+
+    def test_missing_block_of_a_checkpoint(self):
+        fixture = Fixture.load(fixture_paths("earnings")[0])
+        backup, key = self.encrypted_backup(fixture, "earnings-backup")
+        max(backup.glob("blocks/*/shard-*/*/*"), key=lambda path: path.stat().st_size).unlink()
+        self.fails("backup_damaged", "admin", "backup", "verify", backup.as_uri(), *key)

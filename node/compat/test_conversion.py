@@ -1,4 +1,4 @@
-"""The snapshots of every release become heads and packs, and lose nothing to crashes on the way.
+"""The snapshots of releases up to 0.4.0 become heads and packs, and lose nothing to crashes on the way.
 
 `test_commerce_data.py` does the same with card orders and pending jobs.
 """
@@ -55,7 +55,7 @@ class OneNode(ConversionCase):
 
 @ONE_AT_A_TIME
 class ThreeNodes(ConversionCase):
-    @for_each(fixture_paths("three-nodes"))
+    @for_each(conversion.unconverted(fixture_paths("three-nodes")))
     def test_crashes_lose_nothing(self, path):
         self.convert(Fixture.load(path))
 

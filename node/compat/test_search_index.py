@@ -1,30 +1,16 @@
-"""Real nodes index the archive of release 0.4.0, and keep their results across a kill and damage to the index."""
+"""Real nodes index a release's archive or use its index, and keep their results across a kill and damage to it."""
 
-import json
 import shutil
 
 import pytest
 from cluster import request, wait_for
+from stored import conversion
 from stored.client import Client
 from stored.exchange import check
-from stored.fixtures import RELEASED, Fixture
+from stored.fixtures import RELEASED, Fixture, fixture_paths
 from stored.scenario import BUY_NOW, TERMS
-from stored.testing import StoredDataCase
-
-QUERIES = ("q=snapshot", "q=snapshto&fuzzy=true&state=closed", "q=snapshot&currency=KRW&min=1")
-
-
-def index_of(node):
-    return node.data / "archive/search"
-
-
-def is_indexed(node):
-    """Whether the index's last commit completes a rebuild."""
-    try:
-        payload = json.loads((index_of(node) / "meta.json").read_bytes()).get("payload")
-    except FileNotFoundError:
-        return False
-    return bool(payload) and json.loads(payload)[1]["rebuild_from"] is None
+from stored.search_index import QUERIES, index_of, is_indexed
+from stored.testing import StoredDataCase, for_each
 
 
 def search(node, query):
@@ -40,11 +26,14 @@ def await_results(node, expected):
         wait_for(f"{ids} for {query} at node {node.id}", lambda query=query, ids=ids: search(node, query) == ids)
 
 
+def with_index(paths):
+    return sorted(set(paths) - set(conversion.unconverted(paths)))
+
+
 @pytest.mark.xdist_group("three-nodes")
 class SearchIndex(StoredDataCase):
     def test_upgrade_kill_and_damage(self):
         fixture = Fixture.load(RELEASED / "0.4.0/data/three-nodes")
-        tokens = fixture.manifest.tokens
         with fixture.cluster(self.scratch()) as cluster:
             intact, damaged, emptied = cluster.nodes
             self.assert_recorded(fixture, intact)
@@ -53,12 +42,7 @@ class SearchIndex(StoredDataCase):
             self.succeeds("admin", "--node", intact.grpc, "cluster", "upgrade", "--to", "8")
             self.assert_indexed(fixture, cluster, expected)
 
-            seller = Client(intact.http, tokens["log-seller"])
-            seller.post("auctions", id="new", title="Stoneware", buy_now=BUY_NOW, **TERMS)
-            seller.post("auctions/new/start")
-            Client(intact.http, tokens["log-winner"]).bid("new", "buy", {"amount": BUY_NOW})
-            expected["q=stonewrae&fuzzy=true&state=closed"] = ["new"]
-            await_results(intact, expected)
+            self.sell_new_lot(fixture, intact, expected)
             cluster.kill()
 
             postings = list(index_of(damaged).glob("*.idx"))
@@ -73,6 +57,27 @@ class SearchIndex(StoredDataCase):
             self.assert_indexed(fixture, cluster, expected)
             self.assertIn("rebuilding the search index;", damaged.log.read_text())
             self.assertNotIn("rebuilding the search index;", intact.log.read_text())
+
+    @for_each(with_index(fixture_paths("three-nodes")))
+    def test_stored_index_takes_a_new_lot(self, path):
+        fixture = Fixture.load(path)
+        recorded = {each.path: each.value for each in fixture.exchanges}
+        pages = {query: recorded[f"/api/v1/search?{query}&limit=100"] for query in QUERIES}
+        expected = {query: [item["auction"]["id"] for item in page["items"]] for query, page in pages.items()}
+        self.assertTrue(all(expected.values()), expected)
+        with fixture.cluster(self.scratch()) as cluster:
+            self.sell_new_lot(fixture, cluster.nodes[0], expected)
+            self.assert_indexed(fixture, cluster, expected)
+
+    def sell_new_lot(self, fixture, node, expected):
+        """Adds a query that finds it to `expected`."""
+        tokens = fixture.manifest.tokens
+        seller = Client(node.http, tokens["log-seller"])
+        seller.post("auctions", id="new", title="Stoneware", buy_now=BUY_NOW, **TERMS)
+        seller.post("auctions/new/start")
+        Client(node.http, tokens["log-winner"]).bid("new", "buy", {"amount": BUY_NOW})
+        expected["q=stonewrae&fuzzy=true&state=closed"] = ["new"]
+        await_results(node, expected)
 
     def assert_recorded(self, fixture, node):
         recorded = [each for each in fixture.exchanges if each.path.endswith(("/search?q=snapshot", "/me/history"))]

@@ -9,7 +9,7 @@ import shutil
 
 import pytest
 from cluster import NodeExited, request, wait_for
-from stored import continuation, cql, pre_bids, webhooks
+from stored import continuation, cql, moderation, pre_bids, webhooks
 from stored.client import Client
 from stored.exchange import EXPIRY_MARGIN_MS, check, compare, served_by
 from stored.fixtures import RELEASED, Fixture, fixture_paths, releases
@@ -108,6 +108,9 @@ class ReleasedDataCase(StoredDataCase):
         self.assert_auctions_continue(fixture, url)
         if manifest.has_version(7):
             self.assert_pre_bids_continue(fixture, url)
+        if manifest.has_version(8):
+            for prefix in PREFIXES:
+                continuation.Marketplace(fixture, url).moderated_auction(prefix)
         if manifest.shows:
             continuation.Marketplace(fixture, url).run(receiver)
         for prefix in PREFIXES:
@@ -182,9 +185,13 @@ class ReleasedData(ReleasedDataCase):
                 for field in ("id", "leader", "price"):
                     self.assertIn(str(auction[field]), report)
 
-    def test_export_with_pre_bids(self):
-        report = self.succeeds("verify", RELEASED / "0.4.0/data/export-pre-bids.jsonl")
-        self.assertIn(f"price {pre_bids.OPENING_PRICE}", report)
+    @for_each(sorted(RELEASED.glob("*/data/export-pre-bids.jsonl")))
+    def test_export_with_pre_bids(self, path):
+        self.assertIn(f"price {pre_bids.OPENING_PRICE}", self.succeeds("verify", path))
+
+    @for_each(sorted(RELEASED.glob("*/data/export-removal.jsonl")))
+    def test_export_with_removed_bids(self, path):
+        self.assertIn(f"price {moderation.PRICE_AFTER_REMOVAL}", self.succeeds("verify", path))
 
     def test_cql_schema(self):
         for release in releases():

@@ -58,10 +58,6 @@ def lot(name: str) -> str:
     return f"{PREFIX}-{name}"
 
 
-def seller_of(name: str) -> str:
-    return "new-seller" if name == "needs-account" else "seller"
-
-
 def await_order(client: Client, name: str, expected: dict[str, Any]) -> Any:
     """Returns the order once it has the expected fields. Jobs make charges, payouts and refunds in the background."""
     path = f"orders/{lot(name)}"
@@ -76,14 +72,45 @@ def await_order(client: Client, name: str, expected: dict[str, Any]) -> Any:
 class CommerceScenario(Scenario):
     """The recorder calls the public methods in their order here, with upgrades, backups and restores in between."""
 
+    order_plans = ORDERS
+    interrupted_plans = INTERRUPTED
+    # Each has the lots whose names start with theirs.
+    other_sellers: tuple[str, ...] = ("overdrawn",)
+
     def __init__(self, host: Host, operator: Client) -> None:
         super().__init__(PREFIX, host.sign_in, operator)
         self.host = host
-        self.stripe = stripe.Controls(stripe.PROXY_URL)
-        for role in ("declined", "challenged", "new-seller", "applicant", "leaver", "returner"):
-            self.ids[role], self.clients[role] = host.sign_in(f"{PREFIX}-{role}")
+        self.stripe = stripe.Controls(stripe.PROVIDER.proxy_url)
+        self.add_users(("declined", "challenged", "new-seller", "applicant", "leaver", "returner"))
         for role in ("guest", "banned-guest"):
             self.ids[role], self.clients[role] = host.guest(f"{PREFIX}-{role}")
+
+    def add_users(self, roles: tuple[str, ...]) -> None:
+        for role in roles:
+            self.ids[role], self.clients[role] = self.host.sign_in(f"{PREFIX}-{role}")
+
+    def seller_of(self, name: str) -> str:
+        if name == "needs-account":
+            return "new-seller"
+        owner = name.partition("-")[0]
+        return owner if owner in self.other_sellers else "seller"
+
+    def month(self) -> str:
+        return time.strftime("%Y-%m", time.gmtime(self.host.now_s()))
+
+    def approve_seller(self, role: str) -> None:
+        (pending,) = self.clients[role].get("me/consents")["pending"]
+        self.clients[role].post("me/consents", terms=pending["version"])
+        self.operator.put(f"admin/seller-applications/{self.ids[role]}", approved=True, note="Welcome")
+
+    def onboard_seller(self, role: str) -> None:
+        seller = self.clients[role]
+        self.stripe.submit_page(seller.post("me/payout-account/onboarding", country="KR", return_path="/studio")["url"])
+        wait_for("the payout account", lambda: seller.get("me/payout-account")["status"] == "ready")
+
+    def change_balance(self, role: str, action: str, **fields: object) -> None:
+        path = f"/api/v1/admin/users/{self.ids[role]}/balance/actions"
+        self.operator.send("POST", path, {"action": action, "reason": "확인함", **fields}, {"Idempotency-Key": action})
 
     def use_version_5(self) -> None:
         """Writes the kinds that only clusters below version 6 write."""
@@ -93,12 +120,12 @@ class CommerceScenario(Scenario):
         self.clients["rival"].put(f"me/following/{self.ids['new-seller']}")
         seller = self.clients["new-seller"]
         show = seller.post("shows", title="Before the upgrade")["id"]
-        seller.post(f"shows/{show}/lots", auction=self._draft("migrated", "new-seller"))
+        seller.post(f"shows/{show}/lots", auction=self.draft("migrated", "new-seller"))
         seller.post(f"shows/{show}/next")
-        self._buy("migrated", "rival")
+        self.buy("migrated", "rival")
         self.clients["rival"].put(f"orders/{lot('migrated')}/checkout", address=ADDRESS)
         wait_for("a notification", lambda: self.clients["rival"].get("me/notifications")["items"])
-        self._read_order("migrated", "rival", "new-seller")
+        self.read_order("migrated", "rival", "new-seller")
 
     def set_up_site(self) -> None:
         site = self.operator.get("admin/site")
@@ -107,9 +134,7 @@ class CommerceScenario(Scenario):
         self.operator.put("admin/site/logo", png=base64.b64encode(png(192)).decode())
         self.operator.put("admin/site/documents/terms", en="# Terms\n- Pay.", ko="# 약관")
         for role in ("seller", "new-seller"):
-            (pending,) = self.clients[role].get("me/consents")["pending"]
-            self.clients[role].post("me/consents", terms=pending["version"])
-            self.operator.put(f"admin/seller-applications/{self.ids[role]}", approved=True, note="Welcome")
+            self.approve_seller(role)
         self.clients["applicant"].put("me/seller-application", message="Hand-thrown pottery")
         self.operator.put(f"admin/guests/{self.ids['banned-guest']}/ban", reason="Spam")
         token = self.operator.post("admin/tokens", name="orders", scopes=["orders:read"])["token"]
@@ -129,15 +154,13 @@ class CommerceScenario(Scenario):
         self.read("shard", "me/seller-application", "applicant")
 
     def set_up_payments(self) -> None:
+        self.onboard_seller("seller")
+        self.clients["new-seller"].post("me/payout-account/onboarding", country="KR", return_path="/studio")
         for role in ("seller", "new-seller"):
-            link = self.clients[role].post("me/payout-account/onboarding", country="KR", return_path="/studio")
-            if role == "seller":
-                self.stripe.submit_page(link["url"])
             self.read("shard", "me/payout-account", role)
-        wait_for("the payout account", lambda: self.seller.get("me/payout-account")["status"] == "ready")
         for role, card in CARDS.items():
             self.clients[role].put("me/wallet/address", **FULL_ADDRESS)
-            self._save_card(role, card)
+            self.save_card(role, card)
             self.read("shard", "me/wallet", role)
 
     def erase_account(self) -> None:
@@ -145,28 +168,28 @@ class CommerceScenario(Scenario):
 
     def use_version_6(self) -> None:
         """From version 7, no saved card is charged for a seller without a payout account."""
-        self._sell("needs-account", "winner", DELIVERED)
+        self.sell("needs-account", "winner", DELIVERED)
 
     def list_before_restore(self) -> None:
-        self.seller.post(f"auctions/{self._draft(ADOPTED)}/start")
-        self._draft(ON_HOLD)
+        self.seller.post(f"auctions/{self.draft(ADOPTED)}/start")
+        self.draft(ON_HOLD)
 
     def trade_before_restore(self) -> None:
         """The restore discards all of this, and finds the charges at Stripe."""
         self.seller.post(f"auctions/{lot(ON_HOLD)}/start")
         for name in (ADOPTED, ON_HOLD):
-            self._buy(name, "winner")
+            self.buy(name, "winner")
             await_order(self.seller, name, {"state": "paid"})
 
     def trade_after_restore(self) -> None:
-        self._buy(ADOPTED, "winner")
+        self.buy(ADOPTED, "winner")
         await_order(self.seller, ADOPTED, {"state": "paid"})
         self.seller.put(f"auctions/{lot(ON_HOLD)}", version=1, title="Cheaper", buy_now=RUNNER_UP_BID, **TERMS)
         self.seller.post(f"auctions/{lot(ON_HOLD)}/start")
         self.clients["winner"].bid(lot(ON_HOLD), "cheaper", {"amount": RUNNER_UP_BID})
         self.wait_until_closed(lot(ON_HOLD), "sold")
         for name in (ADOPTED, ON_HOLD):
-            self._read_order(name, "winner", "seller")
+            self.read_order(name, "winner", "seller")
 
     def run_show(self) -> None:
         """Leaves a live show with a sold lot, and a waiting one that has a photo, a pre-bid and reminders."""
@@ -175,46 +198,55 @@ class CommerceScenario(Scenario):
             "id"
         ]
         self.host.manifest.shows[PREFIX] = show
-        sold, upcoming, waiting = (self._draft(f"show-{name}") for name in ("sold", "next", "waiting"))
+        sold, upcoming, waiting = (self.draft(f"show-{name}") for name in ("sold", "next", "waiting"))
         self.seller.post(f"shows/{show}/lot-batches", lots=[{"auction": id_} for id_ in (sold, upcoming, waiting)])
         self.image(waiting)
         self.clients["winner"].pre_bid(waiting, RUNNER_UP_BID)
         for auction in (upcoming, waiting):
             self.clients["rival"].put(f"me/reminders/{auction}")
         self.seller.post(f"shows/{show}/next")
-        self._buy("show-sold", "winner")
+        self.buy("show-sold", "winner")
         await_order(self.seller, "show-sold", {"state": "paid"})
-        self._read_order("show-sold", "winner", "seller")
+        self.read_order("show-sold", "winner", "seller")
         for path in (f"shows/{show}", f"shows/{show}/recap", f"shows/{show}/lots/{waiting}"):
             self.read("shard", path, "seller")
         for path in (f"auctions/{waiting}/pre-bid", "me/notifications", "me/following"):
             self.read("shard", path, "winner")
         self.read("shard", "me/reminders", "rival")
 
-    def trade(self) -> None:
-        for name, (buyer, steps, expected) in ORDERS.items():
+    def sell_orders(self) -> None:
+        """Takes each order to its state, and each interrupted one to just before its last step."""
+        for name, (buyer, steps, expected) in self.order_plans.items():
             if name != "needs-account":
-                self._sell(name, buyer, steps)
-            await_order(self.clients[seller_of(name)], name, expected)
-        for name, (buyer, steps, _) in INTERRUPTED.items():
+                self.sell(name, buyer, steps)
+            await_order(self.clients[self.seller_of(name)], name, expected)
+        for name, (buyer, steps, _) in self.interrupted_plans.items():
             if steps:
-                self._sell(name, buyer, steps[:-1])
+                self.sell(name, buyer, steps[:-1])
+            else:
+                self.seller.post(f"auctions/{self.draft(name)}/start")
+
+    def trade(self) -> None:
+        self.sell_orders()
         # Each leaves a job that calls Stripe later: to detach a card, to delete a customer, and to poll a setup page.
-        self._save_card("leaver", "success")
+        self.save_card("leaver", "success")
         self.clients["leaver"].send("DELETE", "/api/v1/me/wallet/card")
         self.clients["leaver"].send("DELETE", "/api/v1/me")
         self.clients["rival"].post("me/wallet/card-setup", return_path="/wallet")
 
-    def trade_while_stripe_is_down(self) -> None:
-        for name, (buyer, steps, expected) in INTERRUPTED.items():
+    def interrupt_orders(self) -> None:
+        """The provider must be down."""
+        for name, (buyer, steps, expected) in self.interrupted_plans.items():
             if steps:
                 self.step(name, buyer, steps[-1])
             else:
-                self.seller.post(f"auctions/{self._draft(name)}/start")
-                self._buy(name, buyer)
+                self.buy(name, buyer)
             await_order(self.seller, name, expected)
-        for name, (buyer, _, _) in (ORDERS | INTERRUPTED).items():
-            self._read_order(name, buyer, seller_of(name))
+        for name, (buyer, _, _) in (self.order_plans | self.interrupted_plans).items():
+            self.read_order(name, buyer, self.seller_of(name))
+
+    def trade_while_stripe_is_down(self) -> None:
+        self.interrupt_orders()
         for role in ("winner", "declined"):
             for path in ("me/bidding", "me/purchases?limit=50"):
                 self.read("shard", path, role)
@@ -226,12 +258,11 @@ class CommerceScenario(Scenario):
             self.read("shard", f"orders/{lot(name)}/messages", "winner")
         self.read("shard", "admin/disputes", "operator")
         self.read("shard", "admin/audit?kind=action", "operator")
-        self.read(
-            "shard", f"admin/sales?from_ms={int(time.time()) // 3_600 * 3_600_000 - 3_600_000}&days=1", "operator"
-        )
+        from_ms = (int(self.host.now_s()) // 3_600 - 1) * 3_600_000
+        self.read("shard", f"admin/sales?from_ms={from_ms}&days=1", "operator")
 
     def step(self, name: str, buyer_role: str, step: str) -> None:
-        seller, buyer, path = self.clients[seller_of(name)], self.clients[buyer_role], f"orders/{lot(name)}"
+        seller, buyer, path = self.clients[self.seller_of(name)], self.clients[buyer_role], f"orders/{lot(name)}"
         actions = f"{path}/actions"
         match step:
             case "open-page":
@@ -254,31 +285,31 @@ class CommerceScenario(Scenario):
             case "rate":
                 buyer.put(f"{path}/rating", stars=4, comment="Well packed.")
             case _:
-                self.stripe.set_chargeback(lot(name), step, seller.url, time.time())
+                self.stripe.set_chargeback(lot(name), step, seller.url, self.host.now_s())
                 await_order(seller, name, {"chargeback": "open" if step == "needs_response" else step})
 
-    def _save_card(self, role: str, card: str) -> None:
+    def save_card(self, role: str, card: str) -> None:
         client = self.clients[role]
         self.stripe.submit_page(client.post("me/wallet/card-setup", return_path="/wallet")["url"], card)
         wait_for(f"the card of {role}", lambda: client.get("me/wallet").get("card"))
 
-    def _draft(self, name: str, seller: str = "seller") -> str:
-        self.clients[seller].post("auctions", id=lot(name), title=f"찻잔 {name}", buy_now=BUY_NOW, **TERMS)
+    def draft(self, name: str, seller: str = "seller", price: int = BUY_NOW) -> str:
+        self.clients[seller].post("auctions", id=lot(name), title=f"찻잔 {name}", buy_now=price, **TERMS)
         return lot(name)
 
-    def _buy(self, name: str, buyer: str) -> None:
-        self.clients[buyer].bid(lot(name), "buy", {"amount": BUY_NOW})
+    def buy(self, name: str, buyer: str, price: int = BUY_NOW) -> None:
+        self.clients[buyer].bid(lot(name), "buy", {"amount": price})
         self.wait_until_closed(lot(name), "sold")
 
-    def _sell(self, name: str, buyer: str, steps: list[str]) -> None:
-        seller = self.clients[seller_of(name)]
-        seller.post(f"auctions/{self._draft(name, seller_of(name))}/start")
-        self._buy(name, buyer)
+    def sell(self, name: str, buyer: str, steps: list[str], price: int = BUY_NOW) -> None:
+        seller = self.clients[self.seller_of(name)]
+        seller.post(f"auctions/{self.draft(name, self.seller_of(name), price)}/start")
+        self.buy(name, buyer, price)
         if buyer in CARDS:
             await_order(seller, name, {"state": "paid"} if buyer == "winner" else {"charge": {"status": "failed"}})
         for step in steps:
             self.step(name, buyer, step)
 
-    def _read_order(self, name: str, buyer: str, seller: str) -> None:
+    def read_order(self, name: str, buyer: str, seller: str) -> None:
         for path, role in (("", buyer), ("", seller), ("/history", seller), ("/after-sale", buyer)):
             self.read("shard", f"orders/{lot(name)}{path}", role)

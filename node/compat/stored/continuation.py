@@ -5,11 +5,12 @@ from typing import Any
 
 from cluster import request, wait_for
 
+from stored import moderation
 from stored.client import Client
 from stored.exchange import compare
 from stored.fixtures import Fixture
 from stored.marketplace import ADDITIONAL_FEE, ADDRESS, RUNNER_UP_BID, SHIPPING_FEE
-from stored.scenario import BUY_NOW, PREFIXES
+from stored.scenario import BUY_NOW, INCREMENT, PREFIXES
 from stored.webhooks import Receiver
 
 # What no later step may change in an order that was checked out.
@@ -145,6 +146,15 @@ class Marketplace:
         expect(case, moderator.get("admin/reports?status=closed")["items"][0], id=case, count=2)
         claim = {"token": self.fixture.manifest.tokens[f"{prefix}-merged-guest"]}
         self.expect_refused(f"{prefix}-rival", "me/guests", claim, "taken")
+
+    def moderated_auction(self, prefix: str) -> None:
+        """The removal has ended the leader's maximum, and the seller's bar also holds in a lot that starts now."""
+        ids, amount = self.fixture.manifest.ids, moderation.PRICE_AFTER_REMOVAL + INCREMENT
+        verdict = self.client(f"{prefix}-runner-up").bid(f"{prefix}-moderated", "again", {"amount": amount})
+        expect("a bid after the removal", verdict, ok=True, leader=ids[f"{prefix}-runner-up"], price=amount)
+        self.client(f"{prefix}-host").post(f"shows/{self.fixture.manifest.shows[f'{prefix}-rehearsed']}/next")
+        for lot in ("moderated", "labelled"):
+            self.expect_refused(f"{prefix}-troll", f"auctions/{prefix}-{lot}/bids", {"amount": 2 * amount}, "barred")
 
     def expect_refused(self, user: str, path: str, body: object, code: str) -> None:
         headers = {"Authorization": f"Bearer {self.client(user).token}", "Idempotency-Key": "refused"}

@@ -4,13 +4,21 @@ import contextlib
 import functools
 import signal
 import subprocess
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
 from cluster import Cluster, Node, NodeExited, run, wait_for
 
+from stored.fixtures import Fixture
+
 CLUSTER_VERSION = "8"
 HEAD_PREFIX = b"RUSHSNAP\x04\0\0\0"
+
+
+def unconverted(paths: list[Path]) -> list[Path]:
+    """Returns those of the fixtures that are below `CLUSTER_VERSION`."""
+    return [path for path in paths if not Fixture.load(path).manifest.has_version(int(CLUSTER_VERSION))]
 
 
 def shard_count(cluster: Cluster) -> int:
@@ -34,6 +42,21 @@ def await_heads(cluster: Cluster) -> None:
     for node in cluster.nodes:
         wait_for(f"the heads of node {node.id}", functools.partial(is_converted, node))
         assert packs(node), f"node {node.id} has no packs"
+
+
+def pack_sizes(node: Node) -> dict[str, int]:
+    """Returns the bytes in the packs of each auction shard that has any."""
+    sizes: Counter[str] = Counter()
+    for pack in packs(node):
+        sizes[pack.name.split("-")[1]] += pack.stat().st_size
+    return {shard: size for shard, size in sizes.items() if size and shard != "0000"}
+
+
+def require_trees(cluster: Cluster) -> None:
+    """Raises `RuntimeError` unless every replica of an auction shard has a head, and blocks in a pack."""
+    for node in cluster.nodes:
+        if not head_count(node) == len(pack_sizes(node)) == shard_count(cluster):
+            raise RuntimeError(f"node {node.id} has {head_count(node)} heads, and the packs {pack_sizes(node)}")
 
 
 @contextlib.contextmanager

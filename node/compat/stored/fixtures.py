@@ -16,6 +16,15 @@ Since 0.4.0:
 histories.tar.xz, histories.jsonl.xz  a node whose disk was rolled back
 histories-backups.tar.xz              its continuous backup with both histories, and an encrypted manual backup
 export-pre-bids.jsonl                 the export of an auction that opened with pre-bids
+
+Since 0.5.0:
+
+earnings.tar.xz, earnings.jsonl.xz    a node with Stripe that began at cluster version 8
+earnings-backup.tar.xz                its encrypted continuous backup, with checkpoints that share blocks
+portone.tar.xz, portone.jsonl.xz      a node with PortOne, and a bank file that waits for its result
+portone-backup.tar.xz                 its encrypted manual backup from just before that file's export
+bank-files/                           that file in each layout, and the bank's result
+export-removal.jsonl                  the export of an auction whose leader's bids were removed
 """
 
 import dataclasses
@@ -73,15 +82,23 @@ class Manifest:
     undelivered: dict[str, Any] = field(default_factory=dict)
     # Recorded since release 0.3.0. The earlier fixtures are below version 6.
     cluster_version: int | None = None
-    # Only the `commerce` fixture has the next two.
+    # Only the fixtures with a payment provider have the next five.
     # The pending jobs, as the fields of `record_store.Job`.
     jobs: list[dict[str, Any]] = field(default_factory=list)
-    # The requests that changed the Stripe stand-in, as the fields of `stripe.Call`.
+    # The requests that changed the provider's stand-in, as the fields of `stand_in.Call`.
     stripe_calls: list[dict[str, Any]] = field(default_factory=list)
+    portone_calls: list[dict[str, Any]] = field(default_factory=list)
+    # The URLs of the open payment pages that no read returns, by the payer's role.
+    pages: dict[str, str] = field(default_factory=dict)
+    # The generated ids of bank files, by name.
+    bank_files: dict[str, str] = field(default_factory=dict)
     # The test-only age identity that decrypts the fixture's backup.
     backup_identity: str | None = None
     # Only in the `histories` fixture: the fields of each `Exchange`, by backup history. The node's own is the last.
     histories: dict[str, list[dict[str, Any]]] = field(default_factory=dict)
+
+    def provider_calls(self) -> list[dict[str, Any]]:
+        return self.portone_calls if self.settings["payments.provider"] == "portone" else self.stripe_calls
 
     def has_version(self, cluster_version: int) -> bool:
         return self.cluster_version is not None and self.cluster_version >= cluster_version

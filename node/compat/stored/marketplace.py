@@ -73,6 +73,8 @@ class Host(Protocol):
 
     def admin(self, *arguments: str) -> str: ...
 
+    def now_s(self) -> float: ...
+
 
 class MarketplaceScenario(Scenario):
     def __init__(self, prefix: str, host: Host, operator: Client) -> None:

@@ -3,8 +3,8 @@
 .ci/services/oidc install
 RUSHROOM_BIN=PATH PYTHONPATH=node/compat .ci/netns python3 -m stored.record VERSION CHECKOUT
 
-It needs age, curl, ffmpeg, libfaketime and Node.js. The release's `fake-stripe` must be in the same directory as
-`rushroom`, or be named by FAKE_STRIPE_BIN.
+It needs age, curl, ffmpeg, libfaketime and Node.js. The release's `fake-stripe` and `fake-portone` must be in the same
+directory as `rushroom`, or be named by FAKE_STRIPE_BIN and FAKE_PORTONE_BIN.
 """
 
 import argparse
@@ -32,14 +32,16 @@ from cluster import (
 )
 from interfaces import sources
 
-from stored import cql, pre_bids, signin, webhooks
+from stored import conversion, cql, moderation, pre_bids, record_membership, search_index, signin, webhooks
 from stored.client import Client
 from stored.exchange import Exchange
 from stored.fixtures import RELEASED, Fixture, Manifest, pack
 from stored.marketplace import MarketplaceScenario
 from stored.record_commerce import CommerceRecorder
+from stored.record_earnings import EarningsRecorder
 from stored.record_histories import HistoriesRecorder
 from stored.record_kinds import Declared
+from stored.record_portone import PortOneRecorder
 from stored.recorder import QUIET_PERIOD_S, Recorder, output
 from stored.scenario import PREFIXES, TERMS
 
@@ -58,11 +60,18 @@ SETTINGS = {
 # than four segments, so they are small.
 COMPACT_EAGERLY = {"raft.snapshot_after_bytes": "1", "raft.cold_after_ms": "100", "log.segment_bytes": str(64 << 10)}
 # Scrubbing erased data takes snapshots too.
-COMPACT_NEVER = {"raft.cold_after_ms": "0", "log.erase_within_hours": "0"}
+NO_SCRUBBING = {"log.erase_within_hours": "0"}
+COMPACT_NEVER = NO_SCRUBBING | {"raft.cold_after_ms": "0"}
 # The values are read this much later, so that the shortest payment deadline has passed.
 TIME_SKIP_S = 2 * 3_600
 # Without the filter, each read of an address would change the list.
 AUDIT_LOG = Exchange("archive", "/api/v1/admin/audit?kind=action", "operator")
+# A replica writes those trees once it has 64 cold auctions.
+COLD_TREE_AUCTIONS = 70
+# The auction that each file exports.
+EXPORTS = {"export.jsonl": "sold", "export-pre-bids.jsonl": "pre-bids-opened", "export-removal.jsonl": "moderated"}
+# Only a sign-in at Google, Kakao or Naver stores these, and no setting points those providers at a stand-in.
+NOT_RECORDED = Declared({"provider_grant"}, {"identity.unlink"})
 
 
 def log_ranges(node: Node) -> dict[int, range]:
@@ -96,19 +105,27 @@ class MarketplaceRecorder(Recorder):
             stack.callback(lambda: self.cluster.kill())
             self.restart(COMPACT_EAGERLY)
             self.manifest.settings["auth.operators"], _ = self.sign_in("operator")
-            self.restart(COMPACT_EAGERLY)
+            self.restart(COMPACT_EAGERLY | NO_SCRUBBING)
             _, operator = self.sign_in("operator")
 
-            self.run_scenario(PREFIXES[0], operator)
+            scenario = self.run_scenario(PREFIXES[0], operator)
+            self.fill_cold_store(operator)
+            record_membership.decommission_fourth_node(self)
+            record_membership.continue_without_third_node(self)
+            self.restart(COMPACT_EAGERLY)
+            self.await_scrub()
+            # These records stay in the heads, where the earlier ones are in the packs.
+            self.add_moderation(scenario)
             self.purge_logs(operator)
             self.restart(COMPACT_NEVER)
             before = [(snapshots(node), log_ranges(node)) for node in self.cluster.nodes]
 
-            self.run_scenario(PREFIXES[1], operator)
+            self.add_moderation(self.run_scenario(PREFIXES[1], operator))
             operator.post("admin/changes", change={"kind": "weight", "node": 1, "weight": 2})
             self.exchanges += [
                 Exchange("map", "/api/v1/cluster", "operator"),
                 Exchange("archive", "/api/v1/auctions?state=live,scheduled,closed"),
+                *(Exchange("archive", f"/api/v1/search?{query}&limit=100") for query in search_index.QUERIES),
             ]
             time.sleep(QUIET_PERIOD_S)
             self.restart(COMPACT_NEVER, TIME_SKIP_S)
@@ -122,16 +139,36 @@ class MarketplaceRecorder(Recorder):
             undelivered = {sent.id: sent.event for sent in receiver.received if not is_accepted(sent.event)}
         for node, (old_snapshots, old_ranges) in zip(self.cluster.nodes, before, strict=True):
             require_log_beyond_snapshots(node, old_snapshots, old_ranges)
+            if not search_index.is_indexed(node) or not any(node.data.glob("raft/cold/*.ids")):
+                raise RuntimeError(f"node {node.id} lacks its search index, or the trees of its cold store")
+        conversion.require_trees(self.cluster)
         if missing := webhooks.TYPES - {event["type"] for event in undelivered.values()}:
             raise RuntimeError(f"no webhook of these types is pending: {sorted(missing)}")
         manifest = dataclasses.replace(self.manifest, stopped_at_s=int(self.cluster.now_s()), undelivered=undelivered)
         Fixture(out / "three-nodes", manifest, self.exchanges).save(self.directory)
 
-    def run_scenario(self, prefix: str, operator: Client) -> None:
+    def run_scenario(self, prefix: str, operator: Client) -> MarketplaceScenario:
         scenario = MarketplaceScenario(prefix, self, operator)
         scenario.run()
         pre_bids.add(scenario, self)
+        return scenario
+
+    def add_moderation(self, scenario: MarketplaceScenario) -> None:
+        moderation.sign_in(scenario, self)
+        moderation.add(scenario, self)
         self.exchanges += scenario.exchanges
+
+    def fill_cold_store(self, operator: Client) -> None:
+        """Gives the first shard enough finished auctions for the block trees that find them by id and by seller."""
+        _, seller = self.sign_in("cold-seller")
+        for number in range(COLD_TREE_AUCTIONS):
+            auction = seller.post("auctions?shard=1", title=f"Saucer {number}", **TERMS)["id"]
+            seller.post(f"auctions/{auction}/start")
+            operator.post(f"auctions/{auction}/cancel", reason="Listed by mistake")
+            if number == 0:
+                self.exchanges.append(Exchange("shard", f"/api/v1/auctions/{auction}"))
+        own = f"seller={self.manifest.ids['cold-seller']}"
+        self.exchanges.append(Exchange("archive", f"/api/v1/auctions?state=closed&limit=100&{own}"))
 
     def purge_logs(self, client: Client) -> None:
         """Edits a draft until every entry written so far is purged, so that the snapshots hold the only copy."""
@@ -192,7 +229,7 @@ def add_backup_and_export(recorder: Recorder, out: Path) -> None:
     backup.mkdir()
     recorder.admin("backup", "--to", backup.as_uri(), "--all")
     pack(backup, "*", out / "backup.tar.xz")
-    for name, auction in (("export.jsonl", "sold"), ("export-pre-bids.jsonl", "pre-bids-opened")):
+    for name, auction in EXPORTS.items():
         (out / name).write_bytes(request(f"{recorder.url}/api/v1/auctions/{PREFIXES[0]}-{auction}/export").body)
         output("verify", out / name)
 
@@ -203,6 +240,16 @@ def add_schema(out: Path, checkout: Path) -> None:
     if schema.encode() not in binary().read_bytes():
         raise RuntimeError(f"{source} is not the schema in RUSHROOM_BIN: record from the released commit")
     (out / "schema.cql").write_text("".join(f"{step};\n" for step in cql.steps(schema)), encoding="utf-8")
+
+
+def record_sites(scratch: Path, provider: dict[str, str], declared: Declared, out: Path) -> None:
+    """A site has one payment provider and one history of upgrades, so only all three together have every kind."""
+    missing = declared.without(NOT_RECORDED)
+    for recorder in (CommerceRecorder, EarningsRecorder, PortOneRecorder):
+        missing = missing.without(recorder(scratch / recorder.name, provider).record(out, declared))
+    if missing.record_kinds or missing.job_types:
+        kinds, types = sorted(missing.record_kinds), sorted(missing.job_types)
+        raise RuntimeError(f"no fixture has the record kinds {kinds} and the job types {types}")
 
 
 def main() -> None:
@@ -225,7 +272,7 @@ def main() -> None:
         out = scratch / "out"
         out.mkdir()
         add_schema(out, options.checkout)
-        CommerceRecorder(scratch / "commerce", provider, declared).record(out)
+        record_sites(scratch, provider, declared, out)
         HistoriesRecorder(scratch / "histories", provider).record(out)
         MarketplaceRecorder(scratch / "cluster", provider).record(out, record_video(scratch / "demo"))
         shutil.copytree(out, destination)

@@ -1,4 +1,4 @@
-"""Checks that a node stores every kind of record and every type of job that its release declares.
+"""Finds the kinds of record and the types of job that a release declares, and those that a node stores.
 
 Most jobs run and are deleted within milliseconds, so no crash leaves one of each type. But a job runs at least once: it
 stays stored if its node fails between the run and the deletion. `Inventory.reschedule_finished_jobs` creates that
@@ -7,11 +7,10 @@ state. It takes finished jobs from the release's own WAL, and commits them again
 
 import contextlib
 import re
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 from cluster import SHARDS, Node
 from interfaces import sources
@@ -23,7 +22,20 @@ from stored.record_store import DUE_MS, JOB_KIND, Job, RecordStore, job_type
 COMMIT_START = re.compile(rb"(?=\x42[\x80-\xff]{0,2}[\x00-\x7f]\x0a)")
 # A restore writes this record straight into a snapshot, and the job `account.changed` deletes it.
 PENDING_ERASURE = "pending_erasure"
+# This one is deleted as soon as every room has the change, which its job otherwise completes.
+PENDING_MODERATION = "seller_moderation_pending"
 ACCOUNT_CHANGED = "account.changed"
+# A restore of all shards to one moment writes this job straight into their snapshots.
+VERIFY_CUT = "sales.verify_cut"
+# The log has only the deletion of a job that a state machine wrote. Such a job has no body.
+STATE_MACHINE_JOBS = {
+    ACCOUNT_CHANGED,
+    *("auction.opened", "auction.closed"),
+    *("show.step", "show.publish"),
+    *("shard.restored", "shard.upgraded"),
+}
+# Rescheduled jobs are due this long after the recording, so that a test can first read what they start from.
+JOB_DELAY_S = 600
 # A job that is due sooner may finish before the node is killed.
 RECORDING_LEFT_S = 45
 
@@ -38,6 +50,9 @@ class Declared:
         code = "".join(sources.rust_code(path) for path in sources.files(checkout, ".rs"))
         return cls(_names(code, "RecordKind", "KIND"), _names(code, "Job", "TYPE"))
 
+    def without(self, other: "Declared") -> "Declared":
+        return Declared(self.record_kinds - other.record_kinds, self.job_types - other.job_types)
+
 
 def _names(code: str, trait: str, constant: str) -> set[str]:
     """Returns an associated constant of every implementation of a trait. It is a literal, or names other constants."""
@@ -49,6 +64,8 @@ def _names(code: str, trait: str, constant: str) -> set[str]:
         raise ValueError(f"cannot find the {constant} of every implementation of {trait}")
     # A generic implementation chooses with `if`.
     values = [value for each in expressions for value in re.findall(r"\{\s*(\S+)\s*\}", each) or [each]]
+    # A wrapper has the constant of the job that it handles, whose own implementation is listed too.
+    values = [value for value in values if not value.endswith(f"::{constant}") or value in literals]
     return {value.strip('"') if '"' in value else literals[re.sub(r"^([a-z_]+::)+", "", value)] for value in values}
 
 
@@ -64,12 +81,21 @@ def _writes(segment: bytes) -> Iterator[tuple[str, str, str, bytes | None]]:
                     yield kind, partition, name, b"".join(write[4]) if write[4] else None
 
 
+def _snapshot_records(snapshot: bytes, kind: str, partition_prefix: bytes) -> Iterator[dict[int, Any]]:
+    """Yields the fields of each uncompressed `Record` of a kind, up to its value."""
+    pattern = re.escape(protobuf.encode({1: kind})) + rb"\x12." + partition_prefix
+    for start in re.finditer(pattern, snapshot, re.DOTALL):
+        number, position, fields = 0, start.start(), {}
+        while number != 5:
+            number, fields[number], position = protobuf.read_field(snapshot, position)
+        yield fields
+
+
 class Inventory:
     """What one node has written during a recording, and what it still stores."""
 
-    def __init__(self, node: Node, declared: Declared) -> None:
+    def __init__(self, node: Node) -> None:
         self.node = node
-        self.declared = declared
         self.store = RecordStore(node)
         # The last value that was seen, by kind, partition and name.
         self.written: dict[tuple[str, str, str], bytes] = {}
@@ -81,16 +107,14 @@ class Inventory:
             for kind, partition, name, value in _writes(path.read_bytes()):
                 if value is not None:
                     self.written[kind, partition, name] = value
-                elif kind == JOB_KIND:
-                    # The log has only the deletion of a job that a state machine wrote. Such a job has no body.
+                elif kind == JOB_KIND and job_type(name) in STATE_MACHINE_JOBS:
                     self.written.setdefault((kind, partition, name), DUE_MS.pack(0))
         for snapshot in map(Path.read_bytes, self.node.data.rglob("*.snap")):
-            for start in re.finditer(re.escape(protobuf.encode({1: PENDING_ERASURE})), snapshot):
-                # The fields of a `Record`, up to its value.
-                number, position, fields = 0, start.start(), {}
-                while number != 5:
-                    number, fields[number], position = protobuf.read_field(snapshot, position)
+            for fields in _snapshot_records(snapshot, PENDING_ERASURE, b""):
                 self.written[PENDING_ERASURE, fields[2].decode(), ""] = fields[5]
+            for fields in _snapshot_records(snapshot, JOB_KIND, b"_shard-"):
+                if job_type(fields[3].decode()) == VERIFY_CUT:
+                    self.written[JOB_KIND, fields[2].decode(), fields[3].decode()] = fields[5]
 
     def locate(self) -> None:
         """Finds the shard of each partition that still has a record."""
@@ -102,16 +126,17 @@ class Inventory:
     def pending_jobs(self) -> list[Job]:
         return [job for partition, shard in self.shards.items() for job in self.store.jobs(shard, partition)]
 
-    def reschedule_finished_jobs(self, due_ms: int) -> None:
-        """Commits a finished job of each type that has no pending one, and the erasure that a restore left pending."""
+    def reschedule_finished_jobs(self, now_s: float) -> None:
+        """Commits a finished job of each type that has no pending one, and the records that only such jobs delete."""
+        due_ms = int(now_s + JOB_DELAY_S) * 1000
         self.scan()
         self.locate()
         jobs = self.pending_jobs()
         stored = {(job.partition, job.name) for job in jobs}
-        pending = {job.type for job in jobs if job.failures or job.due_ms > (time.time() + RECORDING_LEFT_S) * 1000}
+        pending = {job.type for job in jobs if job.failures or job.due_ms > (now_s + RECORDING_LEFT_S) * 1000}
         erased = {partition for kind, partition, _ in self.written if kind == PENDING_ERASURE}
         for (kind, partition, name), value in reversed(self.written.items()):
-            if kind == PENDING_ERASURE:
+            if kind in (PENDING_ERASURE, PENDING_MODERATION):
                 self.store.create(self.shards[partition], kind, partition, name, value)
             elif kind == JOB_KIND and partition in self.shards and job_type(name) not in pending:
                 if (partition, name) in stored or (job_type(name) == ACCOUNT_CHANGED and partition not in erased):
@@ -122,14 +147,11 @@ class Inventory:
                 pending.add(job_type(name))
                 print(f"rescheduled {name} in {partition}")
 
-    def require_all(self) -> list[Job]:
-        """Returns the pending jobs. Raises `RuntimeError` unless the node stores every kind and type at this moment."""
+    def stored_kinds(self, declared: set[str]) -> set[str]:
         stored = set()
-        for kind, partition in {key[:2] for key in self.written if key[1] in self.shards}:
+        # `scan` does not see the keys that a commit adds to the indexes in its shard's own partition.
+        indexes = [(kind, f"_shard-{shard}") for kind in declared for shard in range(1, SHARDS + 1)]
+        for kind, partition in (*{key[:2] for key in self.written if key[1] in self.shards}, *indexes):
             if kind not in stored and self.store.values(self.shards[partition], kind, partition):
                 stored.add(kind)
-        jobs = self.pending_jobs()
-        kinds, types = self.declared.record_kinds - stored, self.declared.job_types - {job.type for job in jobs}
-        if kinds or types:
-            raise RuntimeError(f"the node lacks the record kinds {sorted(kinds)} and the job types {sorted(types)}")
-        return jobs
+        return stored

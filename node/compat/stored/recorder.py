@@ -7,19 +7,21 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
-from cluster import Cluster, request, run, wait_for
+from cluster import SHARDS, Cluster, request, run, wait_for
 
-from stored import signin
+from stored import conversion, signin
 from stored.client import Client
 from stored.exchange import Exchange, compare, served_by
 from stored.fixtures import Manifest, restartable
 
 # Longer than the archive takes to write and sync a change.
 QUIET_PERIOD_S = 3
+# The first round of scrubbing starts up to a minute after a node.
+SCRUB_TIMEOUT_S = 180
 
 
-def output(*arguments: str | Path) -> str:
-    result = run(*arguments)
+def output(*arguments: str | Path, clock_offset_s: int = 0) -> str:
+    result = run(*arguments, clock_offset_s=clock_offset_s)
     if result.returncode != 0:
         raise RuntimeError(f"rushroom {arguments} exited with {result.returncode}: {result.stdout}{result.stderr}")
     return result.stdout
@@ -73,7 +75,11 @@ class Recorder:
         return session["user"]["id"], Client(self.url, token)
 
     def admin(self, *arguments: str) -> str:
-        return output("admin", "--node", self.cluster.nodes[0].grpc, "--who", "recorder", *arguments)
+        admin = ("admin", "--node", self.cluster.nodes[0].grpc, "--who", "recorder")
+        return output(*admin, *arguments, clock_offset_s=self.cluster.clock_offset_s)
+
+    def now_s(self) -> float:
+        return self.cluster.now_s()
 
     def cluster_version(self) -> int:
         return int(json.loads(self.admin("--json", "cluster", "version"))["cluster_version"])
@@ -107,9 +113,19 @@ class Recorder:
         if problems:
             raise RuntimeError("\n".join(["the values to record are not stable:", *problems]))
 
+    def await_scrub(self) -> None:
+        """Waits until a round of scrubbing has merged the recent records of every replica into its packs."""
+        before = [(node, conversion.pack_sizes(node)) for node in self.cluster.nodes]
+
+        def have_grown() -> bool:
+            return all(len(conversion.pack_sizes(node).items() - old.items()) == SHARDS for node, old in before)
+
+        wait_for("a round of scrubbing", have_grown, SCRUB_TIMEOUT_S)
+        time.sleep(QUIET_PERIOD_S)
+
     def await_backup(self, backup: Path) -> None:
         """Waits until the continuous backup can restore the present moment."""
-        now_ms = time.time() * 1000
+        now_ms = self.now_s() * 1000
 
         def is_covered() -> bool:
             listing = json.loads(self.admin("--json", "backup", "list", backup.as_uri()))

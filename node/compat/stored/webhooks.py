@@ -23,6 +23,8 @@ KEY = b"a test-only webhook signing key."
 ENDPOINT = f"http://127.0.0.1:{PORT}/hook whsec_{base64.b64encode(KEY).decode()}"
 # Responds with 410, which disables it.
 GONE_ENDPOINT = ENDPOINT.replace("/hook", "/gone")
+# Accepts Web Push messages.
+PUSH_PATH = "/push"
 ORDER_STEPS = ("created", "checked_out", "payment_reported", "paid", "shipped", "delivered", "canceled")
 TYPES = {"auction.started", "auction.closed", *(f"order.{step}" for step in ORDER_STEPS)}
 # Longer than a test runs, and shorter than the time for which a fixture was down.
@@ -72,6 +74,8 @@ class Receiver:
     def __init__(self, accepts: Callable[[Event], bool] = lambda _: True) -> None:
         self.received: list[Delivery] = []
         received = self.received
+        self.pushed: list[bytes] = []
+        pushed = self.pushed
 
         class Handler(BaseHTTPRequestHandler):
             def do_POST(self) -> None:
@@ -79,6 +83,10 @@ class Receiver:
                 body = self.rfile.read(length)
                 if self.path == "/gone":
                     self.send_response_only(410)
+                    self.end_headers()
+                elif self.path == PUSH_PATH:
+                    pushed.append(body)
+                    self.send_response_only(201)
                     self.end_headers()
                 # The body is short if its node was killed.
                 elif len(body) == length:
