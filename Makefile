@@ -48,8 +48,11 @@ router/web/dist/favicon.svg: $(shell find router/web/src router/web/public route
 
 FORCE:
 
+# Cargo refuses a repeated --no-default-features.
+demo_features = $(if $(findstring -features,$(goal_args)),,--no-default-features --features demo)
+
 demo-build: ## build only rushroom, in the profile that compiles fastest and without the Cassandra driver
-	$(CARGO) build --profile demo --locked -p node --no-default-features --features demo $(goal_args)
+	$(CARGO) build --profile demo --locked -p node $(demo_features) $(goal_args)
 
 build: ## build rushroom and chaos in release mode
 	$(CARGO) build --release --locked -p node -p chaos $(goal_args)

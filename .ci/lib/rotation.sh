@@ -16,10 +16,12 @@ part() {
   for ((index = ${1%/*} - 1; index < ${#items[@]}; index += ${1#*/})); do echo "${items[index]}"; done
 }
 
+spare_seconds() { echo $((DEEP_DEADLINE - STEP_MAX_S - EPOCHSECONDS)); }
+
+# A step's build may take two thirds of the spare time, so that other steps still run if it does not finish.
 has_time_for() {
   [ -n "${DEEP_DEADLINE:-}" ] || return 0
-  local spare_s=$((DEEP_DEADLINE - STEP_MAX_S - EPOCHSECONDS))
-  ((spare_s > 0)) && prepare_step "$1" "$spare_s"
+  (($(spare_seconds) > 0)) && prepare_step "$1" "$(($(spare_seconds) * 2 / 3 + 1))" && (($(spare_seconds) > 0))
 }
 
 # rotate STEP…: runs the steps in a circle from DEEP_START, and prints those that the deadline left out.

@@ -52,17 +52,21 @@ unpack_packages() (
 
 # unpack COMMAND PACKAGE…: like `need`, but changes nothing outside $OUT.
 unpack() {
-  local root=$UNPACKED/root program multiarch
+  local root=$UNPACKED/root wrapper=$UNPACKED/$1.$BASHPID program multiarch
   command -v "$1" >/dev/null && return 0
   unpack_packages "${@:2}" || return
   program=$(PATH=$root/usr/bin:$root/bin:$root/usr/sbin:$root/sbin && command -v "$1") ||
     { echo "${*:2} has no $1"; return 1; }
   multiarch=$(cc -print-multiarch)
   mkdir -p "$UNPACKED/bin"
-  printf '#!/usr/bin/env bash\nLD_LIBRARY_PATH=%q exec %q "$@"\n' \
-    "$root/usr/lib/$multiarch:$root/lib/$multiarch" "$program" >"$UNPACKED/$1.$BASHPID"
-  chmod +x "$UNPACKED/$1.$BASHPID"
-  mv "$UNPACKED/$1.$BASHPID" "$UNPACKED/bin/$1"
+  # The paths are relative, so that the checkout can move.
+  cat >"$wrapper" <<WRAPPER
+#!/bin/sh
+root=\$(dirname "\$(readlink -f "\$0")")/../root
+LD_LIBRARY_PATH=\$root/usr/lib/$multiarch:\$root/lib/$multiarch exec "\$root/${program#"$root"/}" "\$@"
+WRAPPER
+  chmod +x "$wrapper"
+  mv "$wrapper" "$UNPACKED/bin/$1"
 }
 
 # pip_install DIR REQUIREMENT…: creates a virtual environment with these packages. Debian's python3 comes without pip.

@@ -10,7 +10,11 @@ FAKES = """
 unset EPOCHSECONDS
 EPOCHSECONDS=0
 stages() { echo "$1"; EPOCHSECONDS=$((EPOCHSECONDS + 400)); }
-prepare_step() { [ "$1" != built ] || (($2 >= 1000)); }
+prepare_step() {
+  [ "$1" = built ] || return 0
+  EPOCHSECONDS=$((EPOCHSECONDS + ($2 < 1000 ? $2 : 1000)))
+  (($2 >= 1000))
+}
 source .ci/lib/rotation.sh
 """
 
@@ -33,9 +37,10 @@ class RotationTest(unittest.TestCase):
         left_out = '=== left out for lack of time: make test-deep ARGS="d a"'
         self.assertEqual(lines("DEEP_START=1 DEEP_DEADLINE=1200 rotate a b c d"), ["b", "c", left_out])
 
-    def test_a_step_whose_build_does_not_fit_is_left_out(self):
+    def test_a_build_that_does_not_fit_leaves_time_for_other_steps(self):
         left_out = '=== left out for lack of time: make test-deep ARGS="built"'
         self.assertEqual(lines("DEEP_DEADLINE=1200 rotate built a"), ["a", left_out])
+        self.assertEqual(lines("DEEP_DEADLINE=2400 rotate built a"), ["built", "a"])
 
     def test_a_setting_that_is_no_number_is_refused(self):
         result = run("DEEP_DEADLINE=1h rotate a")

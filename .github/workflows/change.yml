@@ -31,6 +31,6 @@ jobs:
           name: logs
           path: |
             out/*.log
-            out/junit
+            out/junit*
             out/times
             router/web/artifacts
