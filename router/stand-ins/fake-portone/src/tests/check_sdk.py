@@ -46,7 +46,8 @@ def strict(value: Any) -> Any:
 
 
 def control(route: str, **body: Any) -> Any:
-    response = http.post(route, json=body)
+    # hyper closes a connection whose body a route leaves unread, and the next request would race with that.
+    response = http.post(route, json=body or None)
     assert response.is_success, response.text
     return response.json() if response.content else None
 
