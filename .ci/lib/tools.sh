@@ -55,7 +55,7 @@ unpack() {
   local root=$UNPACKED/root wrapper=$UNPACKED/$1.$BASHPID program multiarch
   command -v "$1" >/dev/null && return 0
   unpack_packages "${@:2}" || return
-  program=$(PATH=$root/usr/bin:$root/bin:$root/usr/sbin:$root/sbin && command -v "$1") ||
+  program=$(PATH=$root/usr/bin:$root/bin:$root/usr/sbin:$root/sbin command -v "$1") ||
     { echo "${*:2} has no $1"; return 1; }
   multiarch=$(cc -print-multiarch)
   mkdir -p "$UNPACKED/bin"
