@@ -7,6 +7,7 @@ use tracing_subscriber::filter::{EnvFilter, ParseError};
 /// A released path, and a path under which its code logs now.
 #[rustfmt::skip]
 const MOVED_MODULES: &[(&str, &str)] = &[
+    ("commerce_settlement", "commerce_orders"),
     ("router_services::account_store", "router_users::account_store"),
     ("router_services::audit", "router_audit"),
     ("router_services::chat", "router_ephemeral::chat"),

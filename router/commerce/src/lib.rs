@@ -12,8 +12,7 @@
 //!   statements             sum a period of the ledgers
 //!   reconcile              compares the orders with the card processor
 //!   processor              card setups, seller onboarding and events of a card processor
-//!   commerce-orders        what buyers, sellers and staff do with orders
-//!   commerce-settlement    stored orders and their money, on top of `order-model`
+//!   commerce-orders        orders and their money, on top of `order-model`
 //!   commerce-shows         shows and their announcements
 //!   commerce-bank          the pure rules of payouts by bank file
 //!   commerce-identity      sellers' legal identities

@@ -2,6 +2,7 @@
 
 use super::{
     balances::{Funds, PayoutBlock, Wait},
+    exclusions,
     guests::party_ids,
     handover::await_handover,
     records::{Offer, Purchase, Sale},
@@ -16,7 +17,6 @@ use commerce_core::{
     seller_moderation::SellerLists,
     seller_status::SellerStatus,
 };
-use commerce_settlement::exclusions;
 use commerce_types::error::{Error, Result};
 use order_model::{Actor, LineIndex, Order, PaymentMode, Role};
 use serde::{Deserialize, Serialize};

@@ -6,6 +6,7 @@
 use super::{
     access::{Access, Caller, OrderRef, OrderView, is_unpaid_and_excluded},
     bank::returned,
+    exclusions,
     handover::await_handover,
     pages::{self, CombinedPayment},
     provider,
@@ -20,7 +21,6 @@ use commerce_core::{
     registry::Registry,
     wallet::Wallet,
 };
-use commerce_settlement::exclusions;
 use commerce_types::{
     cards::ChargeSource,
     error::{Error, Result},

@@ -2,7 +2,6 @@
 
 use crate::{
     aftersale,
-    handler::Handler,
     jobs::orders::ErasePurchases,
     migration::privacy::erase_checkouts,
     operations::{ApplyAsSystem, LoadOrder},
@@ -33,7 +32,7 @@ const ERASURE_BATCH: usize = 50;
 const IN_FLIGHT_MAX_MS: u64 = 60_000;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.job::<Handler<ErasePurchases>>();
+    registry.job::<ErasePurchases>();
     registry.operation::<RepeatOrderErasure>().job::<RepeatOrderErasure>();
 }
 
@@ -110,7 +109,7 @@ async fn cancel_unpaid(cx: &Context, entry: &Stored<Purchase>) -> Result<()> {
 }
 
 #[erased::boxed]
-impl RunJob for Handler<ErasePurchases> {
+impl RunJob for ErasePurchases {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let erased = erase_purchases(cx, attempt.partition).await;
         erased.map(|()| JobOutcome::Done)

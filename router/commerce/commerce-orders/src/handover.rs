@@ -4,6 +4,7 @@
 use super::{
     balances,
     close::{self, Close, Win},
+    exclusions,
     import::import,
     lot_rates::{self, LotRates},
     outcomes, pages, provider,
@@ -19,7 +20,6 @@ use commerce_core::{
     seller_status::SellerStatus,
     wallet::Wallet,
 };
-use commerce_settlement::exclusions;
 use commerce_types::{
     cards::ChargeSource,
     error::{Error, Result},

@@ -11,7 +11,6 @@ use super::{
 use auction::{Id, Phase};
 use commerce_core::{context::Operation as _, records::RecordKind};
 use commerce_orders::{
-    Handler,
     aftersale::{
         disputes::{OpenDispute, QueuedDispute, SyncDispute},
         thread::Thread,
@@ -94,7 +93,7 @@ pub(super) async fn dispute<'a>(reader: &Reader<'a>, seller: &Id, name: &str) ->
         Some(LineRef { order, line })
     });
     let at = at.ok_or_else(|| Error::Corrupt(OpenDispute::KIND.into()))?;
-    let sync = Handler(SyncDispute::new(seller, at, &dispute));
+    let sync = SyncDispute::new(seller, at, &dispute);
     let entry = reader
         .get::<QueuedDispute>(sync.partition(), &sync.entry_name())
         .await?;
@@ -131,7 +130,7 @@ pub(super) async fn thread<'a>(reader: &Reader<'a>, seller: &Id, name: &str) -> 
             name_of(&sync),
         );
         let description = format!("Its thread is missing from the unread threads of {user}.");
-        let remedy = Remedy::run_job("Add the thread to the list.", reader.cx, seller, Handler(sync));
+        let remedy = Remedy::run_job("Add the thread to the list.", reader.cx, seller, sync);
         suspects.push(Suspect::new(Code::UnreadThreadMissing, object, description, remedy).unless_job(seller, job));
     }
     Ok(suspects)

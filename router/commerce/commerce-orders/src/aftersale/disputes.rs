@@ -3,12 +3,11 @@
 //! An order's commit keeps one [`OpenDispute`] for each disputed lot. A job copies that record's current state to the
 //! queue, which is one partition for the whole site, and tells the operators.
 
-pub use commerce_settlement::related::disputes::{OpenDispute, SyncDispute};
+pub use crate::related::disputes::{OpenDispute, SyncDispute};
 
 use super::{prune, set_index_entry, thread::ProblemReason};
 use crate::{
     access::OrderView,
-    handler::Handler,
     records::LineRef,
     related::disputes::{NO_PERSONAL_DATA, UNTIL_RESOLVED, record_name, write},
     store,
@@ -36,9 +35,7 @@ pub static QUEUE_PARTITION: LazyLock<Id> = LazyLock::new(|| fixed_id("disputes")
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<OpenDispute>().kind::<QueuedDispute>();
-    registry
-        .job::<Handler<SyncDispute>>()
-        .operation::<Handler<SyncDispute>>();
+    registry.job::<SyncDispute>().operation::<SyncDispute>();
 }
 
 /// An entry of the staff's queue, named by `SyncDispute::entry_name`.
@@ -82,7 +79,7 @@ pub(super) async fn open(
 }
 
 #[erased::boxed]
-impl RunJob for Handler<SyncDispute> {
+impl RunJob for SyncDispute {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         if !cx.call(self).await? {
             return Ok(JobOutcome::Done);
@@ -101,7 +98,7 @@ impl RunJob for Handler<SyncDispute> {
 }
 
 #[erased::boxed]
-impl Operation for Handler<SyncDispute> {
+impl Operation for SyncDispute {
     const NAME: &'static str = "dispute.sync";
     /// Whether the dispute is open.
     type Output = bool;
@@ -146,7 +143,7 @@ pub async fn list(cx: &Context, after: Option<&str>, limit: usize) -> Result<Dis
 }
 
 async fn confirm(cx: &Context, entry: QueuedDispute) -> Option<QueuedDispute> {
-    let sync = Handler(SyncDispute::new(&entry.seller, entry.at, &entry.dispute));
+    let sync = SyncDispute::new(&entry.seller, entry.at, &entry.dispute);
     let is_resolved = prune(cx, sync.source(cx), &sync).await;
     (!is_resolved).then_some(entry)
 }
@@ -164,7 +161,7 @@ mod tests {
     /// A run of the job on a deposed leader. Between its read and its commit, the dispute ends and a newer run finishes.
     #[derive(Serialize, Deserialize)]
     struct Overtaken {
-        sync: Handler<SyncDispute>,
+        sync: SyncDispute,
         #[serde(skip)]
         new_leader: Option<Arc<Context>>,
     }
@@ -205,7 +202,7 @@ mod tests {
             reason: None,
         };
         node.records.put(&seller, &record_name(at), &dispute).await.unwrap();
-        let sync = Handler(SyncDispute::new(&seller, at, &dispute));
+        let sync = SyncDispute::new(&seller, at, &dispute);
         let new_leader = Some(cluster.context());
         node.call(&Overtaken { sync, new_leader }).await.unwrap();
         assert_eq!(cluster.records(OpenDispute::KIND).len(), 0);

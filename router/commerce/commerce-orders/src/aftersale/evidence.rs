@@ -6,7 +6,6 @@ use super::{evidence_text, messages::read_page, thread::Message};
 use crate::{
     access::{Caller, OrderRef, OrderView},
     actions,
-    handler::Handler,
     jobs::payments::HOUR_MS,
     provider,
     related::evidence::{SellerStatement, SubmitEvidence},
@@ -35,7 +34,7 @@ const MAX_MESSAGES: u32 = 100;
 const LAST_CHECK_LEAD_MS: u64 = 6 * HOUR_MS;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.kind::<SellerStatement>().job::<Handler<SubmitEvidence>>();
+    registry.kind::<SellerStatement>().job::<SubmitEvidence>();
     registry.operation::<WriteStatement>().operation::<BeginSubmission>();
 }
 
@@ -194,7 +193,7 @@ async fn gather(cx: &Context, order: &Order, job: &SubmitEvidence, texts: PartyT
 }
 
 #[erased::boxed]
-impl RunJob for Handler<SubmitEvidence> {
+impl RunJob for SubmitEvidence {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut order = provider::load(cx, attempt.partition, self.order).await?;
         provider::sync(cx, &mut order, self.payment).await?;
@@ -218,7 +217,7 @@ impl RunJob for Handler<SubmitEvidence> {
         }
         let begin = BeginSubmission {
             seller: order.seller.clone(),
-            job: self.0.clone(),
+            job: self.clone(),
         };
         let Some(texts) = cx.call(&begin).await? else {
             return Ok(JobOutcome::Done);

@@ -24,7 +24,7 @@ pub mod ratings;
 pub mod summary;
 pub mod unread;
 
-pub use commerce_settlement::{records::LotLink, related::thread};
+pub use crate::{records::LotLink, related::thread};
 
 use super::{access::Access, handover::await_handover};
 use commerce_core::{

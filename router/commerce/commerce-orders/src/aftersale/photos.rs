@@ -1,7 +1,7 @@
 //! The photos of an order's messages. They are records beside the thread, so they commit with their message, only the
 //! order's parties and operators can read them, and they are erased with the thread.
 
-pub use commerce_settlement::related::thread::Photo;
+pub use crate::related::thread::Photo;
 
 use super::call;
 use crate::access::{Access, Caller, OrderRef};

@@ -1,7 +1,7 @@
 //! Buyers' ratings of their orders, and each seller's reputation, which changes in the same commits.
 //! `related::score` decides which ratings count.
 
-pub use commerce_settlement::related::ratings::{OrderRating, Rating, Reputation};
+pub use crate::related::ratings::{OrderRating, Rating, Reputation};
 
 use super::call;
 use crate::{

@@ -1,11 +1,10 @@
 //! The index of a user's unread threads, which marks their orders. The notice of a message goes through the inbox.
 
-pub use commerce_settlement::related::unread::SyncUnread;
+pub use crate::related::unread::SyncUnread;
 
 use super::{LotLink, prune, set_index_entry, thread::Thread};
 use crate::{
     guests::{party_ids, same_person},
-    handler::Handler,
     records::sortable,
     related::unread::job_key,
 };
@@ -27,7 +26,7 @@ const MAX_LISTED: usize = 100;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<UnreadThread>().operation::<UpdateUnread>();
-    registry.job::<Handler<SyncUnread>>().job::<NotifyParticipant>();
+    registry.job::<SyncUnread>().job::<NotifyParticipant>();
 }
 
 /// In a user's partition: a thread with messages that they have not read. Named by its seller, its order and the role.
@@ -76,9 +75,9 @@ async fn unread_thread(cx: &Context, seller: &Id, order: u64, role: Role) -> Res
 }
 
 #[erased::boxed]
-impl RunJob for Handler<SyncUnread> {
+impl RunJob for SyncUnread {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        let (seller, job) = (attempt.partition.clone(), self.0.clone());
+        let (seller, job) = (attempt.partition.clone(), self.clone());
         cx.call(&UpdateUnread { seller, job }).await.map(|()| JobOutcome::Done)
     }
 }

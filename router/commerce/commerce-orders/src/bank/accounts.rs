@@ -3,6 +3,7 @@
 //! A stolen session could redirect the payouts, so a change delays them and notifies the seller.
 
 use super::{holders, ledgers, require_enabled, validate};
+use crate::jobs::payments::wake_seller;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -12,7 +13,6 @@ use commerce_core::{
     registry::Registry,
     seller_status::SellerStatus,
 };
-use commerce_settlement::jobs::payments::wake_seller;
 use commerce_types::error::{Error, Result};
 use order_model::ledger::Balances;
 use serde::{Deserialize, Serialize};

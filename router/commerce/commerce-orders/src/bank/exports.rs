@@ -10,6 +10,10 @@ use super::{
     records::{ExportState, FileAccounts, FileRows, STAFF_RECORD, WITHOUT_DETAILS, restore_epoch},
     require_enabled, require_live, restores,
 };
+use crate::{
+    balances::{SellerBook, bank},
+    provider,
+};
 use auction::{Currency, Id, Money, money::MONEY_MAX};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -17,10 +21,6 @@ use commerce_core::{
     payout_accounts::{BankAccount, FILES_PARTITION, TransferFacts, TransferState, TransferStatus, file_id},
     records::{Erasure, Export, MAX_ATTEMPTS, RecordKind, Retention, contention},
     registry::Registry,
-};
-use commerce_settlement::{
-    balances::{SellerBook, bank},
-    provider,
 };
 use commerce_types::{
     error::{Error, Result},

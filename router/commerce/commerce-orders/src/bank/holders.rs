@@ -1,6 +1,7 @@
 //! Compares an account's holder with the bank's records and with the seller's identity.
 
 use super::validate;
+use crate::provider::with_timeout;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -8,7 +9,6 @@ use commerce_core::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use commerce_settlement::provider::with_timeout;
 use commerce_types::{
     error::{Error, Result},
     payouts::HolderLookup,

@@ -3,6 +3,7 @@
 //! This only keeps balances current. An export does not depend on it, because it follows the log itself.
 
 use super::{CONCURRENCY, QUEUE, require_version};
+use crate::balances::{MAX_CURRENCIES, SellerBook, bank};
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -11,7 +12,6 @@ use commerce_core::{
     records::Page,
     registry::Registry,
 };
-use commerce_settlement::balances::{MAX_CURRENCIES, SellerBook, bank};
 use commerce_types::error::Result;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,6 @@
 //! The stored files. They share one partition, so an export and an import of results are each one commit.
 
+pub(super) use crate::balances::bank::ExportState;
 use auction::{Currency, Id, Money};
 use commerce_core::{
     context::Transaction,
@@ -7,7 +8,6 @@ use commerce_core::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-pub(super) use commerce_settlement::balances::bank::ExportState;
 use commerce_types::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 

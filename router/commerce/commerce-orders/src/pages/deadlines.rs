@@ -1,14 +1,13 @@
 //! Gives a show's unpaid wins the deadline of the latest, and reminds their buyer before it.
 
 use super::is_usual;
-use crate::{activities, store};
+use crate::{activities, jobs::payments::HOUR_MS, store};
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
-use commerce_settlement::jobs::payments::HOUR_MS;
 use commerce_types::error::Result;
 use order_model::{Deadline, Order};
 use serde::{Deserialize, Serialize};

@@ -5,8 +5,9 @@
 //! may have shipped, or it may belong to the live cluster of which this one is a copy.
 
 use crate::{
-    Handler, balances,
+    balances,
     debts::{DebtPayment, DebtPaymentState},
+    jobs::payments::{FindStrayCharges, HOUR_MS, POLL_INTERVAL_MS, TRANSFER_QUEUE},
     provider::{self, STRAY_LINE, processor, with_timeout},
     records::sortable,
 };
@@ -17,7 +18,6 @@ use commerce_core::{
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
-use commerce_settlement::jobs::payments::{FindStrayCharges, HOUR_MS, POLL_INTERVAL_MS, TRANSFER_QUEUE};
 use commerce_types::{
     EARNINGS_VERSION,
     activity::RefundStatus,
@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {
     registry.job::<RefundIfStray>().operation::<RefundIfStray>();
-    registry.job::<Handler<FindStrayCharges>>();
+    registry.job::<FindStrayCharges>();
 }
 
 /// Makes sure that a successful charge is refunded unless its payment takes it.
@@ -47,7 +47,7 @@ pub async fn review(cx: &Context, payment: PaymentRef, hold: String) -> Result<(
 }
 
 #[erased::boxed]
-impl RunJob for Handler<FindStrayCharges> {
+impl RunJob for FindStrayCharges {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
         let charges = cx.ports.payments.charges();
         let Some(charges) = charges.filter(|charges| charges.late_payment_window().is_some()) else {

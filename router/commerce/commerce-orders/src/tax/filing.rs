@@ -3,13 +3,12 @@
 //! The job compares the two before each call, so one path handles a lost response, a second node and a restore.
 
 use super::service::{after_failure, service, with_timeout};
-use crate::handler::Handler;
+use crate::{jobs::tax::FileTax, operations::ApplyAsSystem, provider};
 use commerce_core::{
     context::Context,
     jobs::{JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
-use commerce_settlement::{jobs::tax::FileTax, operations::ApplyAsSystem, provider};
 use commerce_types::{
     error::Result,
     tax::{FilingStep, MAX_PARTIAL_REVERSALS, TaxEntry, TaxResult, TaxedAmount, TaxedPayment, next_step},
@@ -21,7 +20,7 @@ const MAX_CALLS_PER_RUN: usize = MAX_PARTIAL_REVERSALS + 16;
 const DISAGREEMENT_RETRY_MS: u64 = 3_600_000;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.job::<Handler<FileTax>>();
+    registry.job::<FileTax>();
 }
 
 /// `None` if the order has no such payment to file, as after a restore.
@@ -60,7 +59,7 @@ async fn note_entries(cx: &Context, order: &Order, payment: PaymentIndex, entrie
 }
 
 #[erased::boxed]
-impl RunJob for Handler<FileTax> {
+impl RunJob for FileTax {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let at = self.payment;
         let mut order = provider::load(cx, attempt.partition, self.order).await?;

@@ -1,7 +1,7 @@
 //! Gets and commits the quotes that an order's payments wait for. No transaction and no bid waits for the port.
 
 use super::service::{after_failure, service, with_timeout};
-use crate::handler::Handler;
+use crate::{jobs::tax::QuoteTax, provider, records::LineRef, store};
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -12,7 +12,6 @@ use commerce_core::{
     site,
     wallet::Wallet,
 };
-use commerce_settlement::{jobs::tax::QuoteTax, provider, records::LineRef, store};
 use commerce_types::{
     cards::ChargeSource,
     error::Result,
@@ -24,11 +23,11 @@ use order_model::{Action, Line, Order, TaxAction, TaxBasis};
 use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.job::<Handler<QuoteTax>>().operation::<StoreQuote>();
+    registry.job::<QuoteTax>().operation::<StoreQuote>();
 }
 
 #[erased::boxed]
-impl RunJob for Handler<QuoteTax> {
+impl RunJob for QuoteTax {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let mut order = provider::load(cx, attempt.partition, self.order).await?;
         match quote_all(cx, &mut order).await? {

@@ -1,6 +1,0 @@
-//! The payloads of the jobs that a commit of an order schedules. Their handlers commit to orders in turn, and so are
-//! above `store`.
-
-pub mod orders;
-pub mod payments;
-pub mod tax;
