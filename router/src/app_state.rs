@@ -2,6 +2,7 @@
 //!
 //! A handler names only its own feature's state, which `api::routes` passes to the handler's crate.
 
+use crate::leftovers::Leftovers;
 use admission::Controller;
 use commerce::{Commerce, ports::Payments};
 use egress::{Effect, Egress};
@@ -34,7 +35,6 @@ use router_core::{
         Accounts, Admin, Auctions, Chats, ClusterMapSource, MediaJobs, Orders, Recordings, Records, ShardClocks,
         Streams,
     },
-    record_store::RecordStore,
     routing::ShardRouter,
     util::{cache_capacity::CacheCapacity, rate_limit::RateLimiter, shared_cache::SharedCache, time::Uptime},
 };
@@ -62,13 +62,9 @@ use router_media::{
     recordings::cache::RecordingsState,
     video::VideoState,
 };
-use router_orders::orders::legacy::webhooks::{self, Webhooks};
 use router_orders::{
     aftersale::{AfterSaleState, ratings},
-    orders::{
-        OrdersState,
-        legacy::{self, service::OrderService, settlement},
-    },
+    orders::OrdersState,
     payments_api::{self, PaymentsState},
     sale_terms,
     shipping_fees::StoredShippingFees,
@@ -137,7 +133,7 @@ pub struct Ports {
     pub redis: RedisState,
     /// The archive of past auctions. `None` disables search and history.
     pub archive: Option<archive::Archive>,
-    /// Write queue of the archive, for audit entries below cluster version 6.
+    /// Write queue of the archive, for the moderation log.
     pub journal: archive::Outbox,
     /// Store for item images and videos. `None` disables uploads and downloads on this node.
     pub media_store: Option<media_store::MediaStore>,
@@ -181,7 +177,6 @@ pub(crate) struct Services {
     pub(crate) uptime: Uptime,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) accounts: Arc<AccountStore>,
-    pub(crate) records: Arc<RecordStore>,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) submitter: Arc<CommandSubmitter>,
     pub(crate) auction_lists: Arc<AuctionLists>,
@@ -191,7 +186,7 @@ pub(crate) struct Services {
     /// All of commerce, with its job runner. Most features need only its context, `commerce`.
     pub(crate) commerce_service: Arc<Commerce>,
     pub(crate) commerce: Arc<commerce::Context>,
-    pub(crate) legacy_orders: Arc<OrderService>,
+    pub(crate) webhooks: Arc<HttpWebhookSender>,
 }
 
 fn commerce(
@@ -199,7 +194,8 @@ fn commerce(
     ports: &Ports,
     push: &Arc<PushService>,
     mailer: Option<Arc<SiteMailer>>,
-    webhooks: &Arc<Webhooks>,
+    cluster: Arc<RoutedCluster>,
+    webhooks: Arc<HttpWebhookSender>,
 ) -> Commerce {
     let settings = commerce::Options {
         webhook_retry_ms: ports.webhooks.retry_ms,
@@ -212,9 +208,9 @@ fn commerce(
         ..options.orders.clone()
     };
     let ports = commerce::ports::Ports {
-        cluster: webhooks.cluster.clone(),
+        cluster,
         payments: ports.payments.clone(),
-        webhooks: webhooks.clone(),
+        webhooks,
         notifier: Arc::new(Channels {
             push: PushNotifier {
                 service: push.clone(),
@@ -232,7 +228,6 @@ fn commerce(
         summary::register(registry);
         tombstones::register(registry);
         unlink::register(registry);
-        webhooks::register_kinds(registry);
     })
 }
 
@@ -263,23 +258,28 @@ impl Services {
         let egress = Egress::following(ports.map.map());
         let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options, egress.clone()));
         let mailer = SiteMailer::new(&options, egress.clone());
-        let sender = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone(), egress.clone()));
+        let webhooks = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone(), egress.clone()));
         let cluster = wire!(RoutedCluster from ports(records, orders, accounts, chats):
             routes; marked_shards: Mutex::default());
-        let records = Arc::new(RecordStore {
-            store: commerce::records::RecordStore::new(cluster.clone()),
-        });
-        let audit = AuditLog::new(cluster.clone(), ports.journal.clone(), deadline);
-        let webhooks = wire!(Webhooks:
-            routes, records, sender; cluster: cluster, config: ports.webhooks.clone(), orders: ports.orders.clone());
-        let commerce_service = Arc::new(commerce(&options, ports, &push, mailer.clone(), &webhooks));
+        let audit = AuditLog::new(cluster.clone(), deadline);
+        let commerce_service = Arc::new(commerce(
+            &options,
+            ports,
+            &push,
+            mailer.clone(),
+            cluster,
+            webhooks.clone(),
+        ));
         let commerce = commerce_service.context().clone();
         Unlinker::install(&commerce, &options.providers, signer.clone(), accounts.clone(), egress);
         let rooms = wire!(Rooms from ports(chats, redis):
             options, routes, accounts, commerce, uptime; rooms: Default::default(),
             redactions: Redactions::new(&commerce, &routes, &ports.chats, &ports.journal, ports.archive.clone()));
         let attempts = limits.clone();
-        let verifier = ApiTokenVerifier::new(records.clone(), Box::new(move |peer| attempts.check_api_token(peer)));
+        let verifier = ApiTokenVerifier::new(
+            commerce.records.clone(),
+            Box::new(move |peer| attempts.check_api_token(peer)),
+        );
         let tokens = Arc::new(Tokens::new(&options));
         Services {
             admission: ports.admission.clone(),
@@ -290,7 +290,7 @@ impl Services {
             redis: ports.redis.clone(),
             draining: watch::Sender::new(false),
             submitter: wire!(CommandSubmitter:
-                options, routes, accounts, rooms, webhooks, commerce;
+                options, routes, accounts, rooms, commerce;
                 admission: Default::default(), new_bidders: Default::default(), clock_bounds: Default::default(),
                 destinations: destination_gate(&routes, &commerce)),
             auction_lists: wire!(AuctionLists:
@@ -298,9 +298,6 @@ impl Services {
                 active_list: Default::default(), closed_pages: Default::default(),
                 page_permits: Semaphore::new(MAX_CONCURRENT_PAGES)),
             chat: wire!(ChatService from ports(chats): routes, limits, audit, rooms; sellers: Default::default()),
-            legacy_orders: wire!(OrderService from ports(payments):
-                options, routes, records, webhooks, push;
-                port: ports.orders.clone(), uncleared: AtomicUsize::new(0)),
             options,
             routes,
             limits,
@@ -308,7 +305,7 @@ impl Services {
             audit,
             uptime,
             accounts,
-            records,
+            webhooks,
             rooms,
             push,
             mailer,
@@ -338,6 +335,7 @@ pub(crate) struct Features {
     pub(crate) history: Arc<HistoryState>,
     pub(crate) hls: Arc<HlsState>,
     pub(crate) inbox: Arc<InboxState>,
+    pub(crate) leftovers: Arc<Leftovers>,
     pub(crate) link_previews: Arc<LinkPreviews>,
     pub(crate) my_auctions: Arc<MyAuctionsState>,
     pub(crate) orders: Arc<OrdersState>,
@@ -404,6 +402,11 @@ fn item_media_state(services: &Services, ports: &Ports) -> Arc<ItemMediaState> {
         deleted: SharedCache::new(gallery::CAPACITY))
 }
 
+fn leftovers(services: &Services, ports: &Ports) -> Arc<Leftovers> {
+    wire!(Leftovers from services(options, routes, commerce) from ports(orders);
+        webhook_poll_ms: ports.webhooks.poll_ms, waiting_payouts: AtomicUsize::new(0))
+}
+
 /// Registers the features' topics with the socket.
 fn topic_sources(
     services: &Services,
@@ -451,12 +454,12 @@ pub(crate) struct AppState(Arc<Features>);
 impl AppState {
     pub(crate) fn new(options: Options, ports: Ports) -> AppState {
         let services = Services::new(options, &ports);
-        let social = wire!(Social from services(options, routes, limits, audit, accounts, records, commerce);
+        let social = wire!(Social from services(options, routes, limits, audit, accounts, commerce);
             images: Default::default(), live_sellers: Default::default());
         let history = history_state(&services, &ports);
-        let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, records, commerce):
+        let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, commerce):
             history; identities: router_orders::orders::IdentityCache::default(),
-            legacy: services.legacy_orders.clone(), sale_terms: SharedCache::new(sale_terms::CAPACITY),
+            sale_terms: SharedCache::new(sale_terms::CAPACITY),
             destinations: services.submitter.destinations.clone());
         let auctions = wire!(AuctionsState
             from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce)
@@ -475,7 +478,8 @@ impl AppState {
                 options, routes, limits, tokens, authorizer, signer, providers, redis, audit, accounts, commerce
             ) from history(redactions): auctions, social; name_policy: NamePolicy::new(&services.options.banned_words)),
             admin: wire!(AdminState from services(options, routes, audit, authorizer) from ports(admin);
-                restore_permits: Semaphore::new(1), api_tokens: wire!(ApiTokens from services(records, audit))),
+                restore_permits: Semaphore::new(1),
+                api_tokens: wire!(ApiTokens from services(audit); records: services.commerce.records.clone())),
             after_sale: after_sale_state(&services),
             bidders: wire!(BiddersState from services(tokens): auctions),
             books: wire!(BooksState from services(limits, audit, accounts, commerce)),
@@ -487,6 +491,7 @@ impl AppState {
             extractors: extractor_state(&services),
             hls: hls_state(&services, &ports),
             inbox,
+            leftovers: leftovers(&services, &ports),
             link_previews: wire!(LinkPreviews:
                 social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState from services(routes, accounts, rooms): orders),
@@ -494,7 +499,7 @@ impl AppState {
             probe: wire!(DependencyProbe from services(providers);
                 store: ports.media_store.clone(), warnings: Mutex::default()),
             public_pages: public_pages_state(&search, &show_directory),
-            redis_sync: wire!(RedisSync from services(redis, routes, limits, tokens, rooms)),
+            redis_sync: wire!(RedisSync from services(redis, limits, tokens, rooms)),
             shows: wire!(ShowsState from services(commerce): auctions, show_directory),
             video: video_state(&services, &ports),
             ws: socket_state(&services, &ports, &show_directory, topics),
@@ -543,12 +548,7 @@ impl AppState {
         erased::spawn(site::poll(Arc::downgrade(&services.commerce), site_interval));
         erased::spawn(dependency_probe::run(Arc::downgrade(&self.probe)));
         erased::spawn(payments_api::monitor::run(Arc::downgrade(&services.commerce_service)));
-        erased::spawn(settlement::run(Arc::downgrade(&services.legacy_orders)));
-        let sweep_interval = Duration::from_millis(services.options.intervals.address_sweep_ms);
-        erased::spawn(legacy::sweep_addresses(
-            Arc::downgrade(&services.commerce),
-            sweep_interval,
-        ));
+        self.leftovers.spawn(egress);
         let jobs = run_jobs(
             services.commerce_service.clone(),
             services.admission.clone(),
@@ -560,12 +560,6 @@ impl AppState {
             let dropped = async { while draining.changed().await.is_ok() {} };
             tokio::select! { () = jobs => {}, () = dropped => {} }
         });
-        if !services.legacy_orders.webhooks.config.endpoints.is_empty() {
-            let interval = Duration::from_millis(services.legacy_orders.webhooks.config.poll_ms);
-            let webhooks = Arc::downgrade(&services.legacy_orders.webhooks);
-            let deliver = move || webhooks::delivery::run(webhooks.clone(), interval);
-            erased::spawn(async move { egress.while_allowed(Effect::Message, deliver).await });
-        }
         if services.redis.is_configured() {
             erased::spawn(redis_sync::run(Arc::downgrade(&self.redis_sync)));
         }

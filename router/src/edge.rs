@@ -6,16 +6,14 @@ use crate::{
     stream_access,
 };
 use bytes::Bytes;
+use commerce::orders::migration::{self, MigrationProgress};
 use futures_util::future::BoxFuture;
 use router_admin::{consistency::ConsistencyCheck, tokens::ApiTokens, webhooks::FailedWebhooks};
 use router_auth::Tokens;
 use router_core::options::{IceServers, Options, ProviderOptions, Secret, SmtpLogin};
 use router_core::webhook_endpoint::WebhookEndpoint;
 use router_live::room::RoomStats;
-use router_orders::{
-    orders::legacy::settlement,
-    payments_api::reconciliation::{self, ReconciliationError, ReconciliationPage},
-};
+use router_orders::payments_api::reconciliation::{self, ReconciliationError, ReconciliationPage};
 use router_socket::server;
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -97,7 +95,7 @@ impl Edge {
         self.state.spawn_background_tasks();
     }
 
-    /// Copies the cluster map's audit entries, and those that older cluster versions left in the archive, to the audit
+    /// Copies the cluster map's audit entries, and those that earlier releases left in the archive, to the audit
     /// log. Every shard node runs it.
     pub fn copy_audit_entries(
         &self,
@@ -150,9 +148,7 @@ impl Edge {
             }
         }
         router_outbound::unlink::Unlinker::replace_secrets(&services.commerce, secrets.providers);
-        for endpoint in &services.legacy_orders.webhooks.config.endpoints {
-            endpoint.replace_secrets(secrets.webhook_endpoints);
-        }
+        services.webhooks.replace_secrets(secrets.webhook_endpoints);
         if let Some(mailer) = &services.mailer {
             mailer.replace_login(secrets.smtp_login);
         }
@@ -187,7 +183,7 @@ impl Edge {
         let unshared = is_local && self.state.services.routes.map().nodes.len() > 1;
         let unshared = unshared.then(|| UNSHARED_STORE_WARNING.to_owned());
         let redis = state.services.redis.warning();
-        let webhooks = state.services.legacy_orders.webhooks.sender.warning();
+        let webhooks = state.services.webhooks.warning();
         let warnings = redis.into_iter().chain(webhooks).chain(archive).chain(unshared);
         let mail = state
             .services
@@ -200,7 +196,8 @@ impl Edge {
     fn job_warnings(&self) -> Vec<String> {
         let services = &self.state.services;
         let mut failing = services.commerce_service.failing_jobs();
-        let payments = failing.remove("transfers").unwrap_or(0) + settlement::waiting(&services.legacy_orders);
+        let old_payments = self.state.leftovers.waiting_payouts.load(Ordering::Relaxed);
+        let payments = failing.remove("transfers").unwrap_or(0) + old_payments;
         let payments =
             (payments > 0).then(|| format!("payouts and refunds waiting for the payment provider: {payments}"));
         let others = failing
@@ -237,6 +234,16 @@ impl Edge {
         cursor: Option<&str>,
     ) -> Result<ReconciliationPage, ReconciliationError> {
         Ok(reconciliation::page(&self.state.services.commerce, since_ms, cursor).await?)
+    }
+
+    /// Starts whatever the data of an older release still needs, and reports what remains. It keeps no state, so any
+    /// node may call it at any time, except while a restore has shards left to install.
+    ///
+    /// # Errors
+    /// While a shard is unavailable.
+    #[erased::boxed]
+    pub async fn advance_migration(&self) -> commerce::Result<MigrationProgress> {
+        migration::advance(&self.state.services.commerce).await
     }
 
     /// The audit of the invariants that span shards.

@@ -19,6 +19,7 @@
 mod api;
 mod app_state;
 mod edge;
+mod leftovers;
 mod stream_access;
 
 pub use self::api::{asyncapi, openapi};
@@ -28,6 +29,7 @@ pub use app_state::Ports;
 pub use commerce::{
     Options as OrderOptions,
     ids::RoomId,
+    orders::migration::MigrationProgress,
     ports::{mail::MailError, payments},
 };
 pub use edge::{Edge, ServiceSecrets};

@@ -1,6 +1,6 @@
 //! One node's commerce service: all features, put together.
 
-use crate::{accounts, check, lifecycle, order_lookup, processor, reconcile, statements};
+use crate::{accounts, check, lifecycle, processor, reconcile, statements};
 use bytes::Bytes;
 use commerce_core::{
     bidders,
@@ -41,7 +41,7 @@ fn registry() -> Registry {
     announcements::register(&mut registry);
     shows::register(&mut registry);
     orders::register(&mut registry);
-    order_lookup::register(&mut registry);
+    commerce_core::order_keys::register(&mut registry);
     processor::register(&mut registry);
     reconcile::register(&mut registry);
     statements::register(&mut registry);
@@ -75,6 +75,7 @@ impl Commerce {
             .filter(|(_, kind)| kind.export == Export::Verbatim);
         let exported = exported.map(|(name, _)| *name).collect();
         let cx = Arc::new(Context::new(options, ports, erased, exported, registry.erasure_hook));
+        orders::migration::install(&cx);
         Commerce {
             runner: JobRunner::new(cx.clone(), registry.jobs.clone()),
             cx,
@@ -98,16 +99,7 @@ impl Commerce {
     pub fn run_jobs(&self, admission: admission::Controller) -> BoxFuture<'static, ()> {
         let (runner, cx) = (self.runner.clone(), self.cx.clone());
         Box::pin(async {
-            let migration = orders::migration::ledgers::start_after_upgrade(cx.clone());
-            let history = orders::reviews::history::start_after_upgrade(cx.clone());
-            let keys = order_lookup::start_after_upgrade(cx.clone());
-            tokio::join!(
-                runner.run(admission),
-                shows::poll_until_upgrade(cx),
-                migration,
-                history,
-                keys
-            );
+            tokio::join!(runner.run(admission), orders::migration::start_jobs(cx));
         })
     }
 

@@ -79,12 +79,8 @@ pub fn closing_hash(view: &AuctionView) -> String {
     hex::encode(&view.hash[..8])
 }
 
-/// Reads a closed auction. It fails until the records of older releases can no longer change.
+/// Reads a closed auction.
 pub(super) async fn read(cx: &Context, view: &AuctionView) -> Result<Close> {
-    let (cluster, seller) = (&cx.ports.cluster, &view.definition.seller);
-    if tokio::try_join!(cluster.is_outbox_on(&view.id), cluster.is_outbox_on(seller))? != (true, true) {
-        return Err(Error::Unavailable("the order's shards are being upgraded".into()));
-    }
     let job = job_name(AUCTION_QUEUE, AUCTION_CLOSED, "");
     let (opened_ms, closed_ms, job, win) = tokio::try_join!(
         terms::opened_ms(cx, view),
@@ -95,7 +91,7 @@ pub(super) async fn read(cx: &Context, view: &AuctionView) -> Result<Close> {
     let is_plain_sale = view.truncations.is_empty() && win.as_ref().is_some_and(|win| win.show.is_none());
     Ok(Close {
         lot: FreezeTerms {
-            seller: seller.clone(),
+            seller: view.definition.seller.clone(),
             auction: view.id.clone(),
             currency: view.definition.terms.currency,
             opened_ms: opened_ms.unwrap_or_default(),
@@ -128,10 +124,7 @@ async fn read_win(cx: &Context, view: &AuctionView) -> Result<Option<Win>> {
         offer: stored.offer,
         price: stored.amount,
         runners_up: stored.runners_up.iter().map(|(bidder, _)| bidder.clone()).collect(),
-        lot_number: show
-            .as_ref()
-            .and_then(|show| show.lot(&view.id)?.number)
-            .filter(|_| super::balances::is_enabled(cx)),
+        lot_number: show.as_ref().and_then(|show| show.lot(&view.id)?.number),
         lot_label: show.as_ref().and_then(|show| show.lot(&view.id)?.label.clone()),
         category: show
             .as_ref()

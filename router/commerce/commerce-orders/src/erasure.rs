@@ -3,7 +3,7 @@
 use crate::{
     aftersale,
     jobs::orders::ErasePurchases,
-    migration::privacy::erase_checkouts,
+    old_data,
     operations::{ApplyAsSystem, LoadOrder},
     records::{LineRef, Purchase},
     sellers,
@@ -39,7 +39,7 @@ pub(super) fn register(registry: &mut Registry) {
 /// Erases a buyer's personal data from their checkouts and orders, and cancels the unpaid ones.
 #[erased::boxed]
 pub async fn erase_purchases(cx: &Context, buyer: &Id) -> Result<()> {
-    erase_checkouts(cx, buyer).await?;
+    old_data::hook(cx)?.erase_checkouts(cx, buyer).await?;
     let status = cx.records.get::<SellerStatus>(buyer, "").await?;
     let status = status.map(|status| status.value).unwrap_or_default();
     let Some(erased_ms) = status.erased_ms else {

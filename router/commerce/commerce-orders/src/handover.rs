@@ -5,9 +5,8 @@ use super::{
     balances,
     close::{self, Close, Win},
     exclusions,
-    import::import,
     lot_rates::{self, LotRates},
-    outcomes, pages, provider,
+    old_data, outcomes, pages, provider,
     records::{LineRef, Offer, Sale},
     store,
 };
@@ -61,9 +60,6 @@ pub async fn hand_over_view(cx: &Context, view: &AuctionView) -> Result<bool> {
 
 /// Like [`hand_over`], for a request that has found no sale. It joins the job's handover if that is running.
 pub(super) async fn await_handover(cx: &Context, auction: &AuctionId) -> Result<bool> {
-    if cx.ports.cluster.version() < commerce_types::BALANCES_VERSION {
-        return hand_over(cx, auction).await;
-    }
     cx.delegate(&AwaitHandover(auction.clone())).await
 }
 
@@ -97,7 +93,7 @@ async fn record_close(cx: &Context, view: &AuctionView) -> Result<()> {
     }
     let close = close::read(cx, view).await?;
     if close::is_sold(view) && !close.has_job && known_hash.is_none() {
-        import(cx, close).await?;
+        old_data::hook(cx)?.import_sale(cx, close).await?;
     } else {
         let saved = SavedCheckout::of_winner(cx, &close).await?;
         let needs_card = view.definition.terms.vetting.as_ref().is_some_and(|it| it.needs_card);
@@ -135,7 +131,7 @@ pub async fn realign_sale(cx: &Context, seller: Id, auction: AuctionId) -> Resul
     match close::read(cx, &view).await? {
         close if known.is_some() => cx.call(&RecordClose(close, None)).await,
         close if close.has_job => Ok(()),
-        close => import(cx, close).await,
+        close => old_data::hook(cx)?.import_sale(cx, close).await,
     }
 }
 
@@ -350,7 +346,7 @@ async fn hold_if_paid_before(tx: &mut Transaction<'_>, sale: &Sale, win: &Win, a
 /// Adds a line with the default deadline. Its buyer is not charged while the seller has no payout account.
 pub(super) async fn add_line(tx: &mut Transaction<'_>, order: &Order, line: Line, actor: &Actor) -> Result<LineRef> {
     let cx = tx.context();
-    let needs_account = balances::is_enabled(cx) && cx.pays_balances() && !cx.ports.payments.is_direct();
+    let needs_account = cx.pays_balances() && !cx.ports.payments.is_direct();
     let is_unpayable = needs_account && PayoutAccount::ready_id(tx).await?.is_none();
     let mut line = Line {
         deadline: Deadline::Expires(tx.now_ms() + cx.options.payment_period_ms),

@@ -11,8 +11,8 @@
 //!   parcels    a seller's parcels, and a show's recap       aftersale  messages, disputes and ratings
 //!   staff      the staff's changes of a seller's balance    pages      payment pages as the usual way to pay
 //!   tax        quotes, and a tax service's records          bank       payouts by bank file
-//!   import     the orders of sales whose close wrote no job
-//!   migration  the orders of older releases
+//!   restores   hands every sale over again after a restore  old_data   the hook that `migration` installs
+//!   migration  the data of older releases
 //! ```
 //!
 //! Below them, the stored order and its money:
@@ -50,17 +50,18 @@ pub mod erasure;
 mod exclusions;
 pub mod guests;
 pub mod handover;
-mod import;
 mod jobs;
 pub mod lists;
 pub mod migration;
 pub mod offers;
+pub mod old_data;
 pub mod outcomes;
 pub mod pages;
 pub mod parcels;
 pub mod provider;
 pub mod records;
 mod related;
+pub mod restores;
 pub mod reviews;
 pub mod sales_totals;
 pub mod sellers;
@@ -94,7 +95,6 @@ pub fn register(registry: &mut Registry) {
     erasure::register(registry);
     guests::register(registry);
     handover::register(registry);
-    import::register(registry);
     lists::register(registry);
     migration::register(registry);
     offers::register(registry);
@@ -105,6 +105,7 @@ pub fn register(registry: &mut Registry) {
     provider::register(registry);
     records::register(registry);
     related::register(registry);
+    restores::register(registry);
     reviews::register(registry);
     sales_report::register(registry);
     sales_totals::register(registry);

@@ -1,20 +1,13 @@
 //! Whether every shard serves, and has finished the scan of its sales that follows a restore or an upgrade.
 
-use auction::Id;
 use commerce_core::context::Context;
-use commerce_orders::migration::{cut, scan};
+use commerce_orders::restores::{cut, scan, shard_partitions};
 use commerce_types::error::{Error, Result};
 use futures_util::future::join_all;
-use marketplace::outbox::{MARKER_KIND, shard_partition};
+use marketplace::outbox::MARKER_KIND;
 use std::time::Duration;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-
-fn shard_partitions(cx: &Context) -> Vec<Id> {
-    (1..=cx.ports.cluster.shard_count())
-        .filter_map(shard_partition)
-        .collect()
-}
 
 /// Returns whether every shard has its outbox marker, or an error that names the shards that do not respond.
 async fn probe(cx: &Context) -> Result<bool> {

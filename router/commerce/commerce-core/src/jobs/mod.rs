@@ -17,7 +17,7 @@ use auction::Id;
 use commerce_types::error::{Error, Result};
 use marketplace::{
     outbox::{JOB_KIND, due_and_body, job_name, job_value},
-    record::Change,
+    record::{Change, Record, RecordWrite},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
@@ -85,13 +85,22 @@ impl JobBody {
 }
 
 /// The write that schedules a job, for a commit outside a transaction.
-pub fn scheduling_write<J: Job>(job: &J, due_ms: u64) -> Result<marketplace::record::RecordWrite> {
+pub fn scheduling_write<J: Job>(job: &J, due_ms: u64) -> Result<RecordWrite> {
+    retry_write(job, 0, due_ms)
+}
+
+/// Like [`scheduling_write`], for a job whose first attempts have failed.
+pub(crate) fn retry_write<J: Job>(job: &J, failures: u32, due_ms: u64) -> Result<RecordWrite> {
     let data = Some(serde_json::value::to_raw_value(job).map_err(|_| corrupt_job())?);
-    let (name, body) = (
-        job_name(&job.queue(), J::TYPE, &job.key()),
-        JobBody { failures: 0, data },
-    );
-    Ok(crate::records::write(JOB_KIND, &name, None, body.to_change(due_ms)?))
+    let name = job_name(&job.queue(), J::TYPE, &job.key());
+    let change = JobBody { failures, data }.to_change(due_ms)?;
+    Ok(crate::records::write(JOB_KIND, &name, None, change))
+}
+
+/// How many of a stored job's latest runs have failed in a row.
+#[must_use]
+pub fn stored_failures(job: &Record) -> u32 {
+    serde_json::from_slice::<JobBody>(due_and_body(&job.value).1).map_or(0, |body| body.failures)
 }
 
 pub(crate) fn corrupt_job() -> Error {
@@ -102,7 +111,7 @@ pub(crate) fn corrupt_job() -> Error {
 pub async fn failures_of<J: Job>(cx: &Context, partition: &Id, job: &J) -> Result<Option<u32>> {
     let name = job_name(&job.queue(), J::TYPE, &job.key());
     let stored = cx.records.get_raw(JOB_KIND, partition, &name).await?;
-    Ok(stored.map(|job| serde_json::from_slice::<JobBody>(due_and_body(&job.value).1).map_or(0, |body| body.failures)))
+    Ok(stored.as_ref().map(stored_failures))
 }
 
 /// Whether the job with this record name has work left: it is due, running or being retried. A job that has succeeded
@@ -114,9 +123,7 @@ pub async fn is_pending(cx: &Context, partition: &Id, name: &str) -> Result<bool
     let Some(job) = cx.records.get_raw(JOB_KIND, partition, name).await? else {
         return Ok(false);
     };
-    let (due_ms, body) = due_and_body(&job.value);
-    let has_failed = serde_json::from_slice::<JobBody>(body).is_ok_and(|body| body.failures > 0);
-    Ok(has_failed || due_ms <= cx.now_ms() + CLOCK_SKEW_MS)
+    Ok(stored_failures(&job) > 0 || due_and_body(&job.value).0 <= cx.now_ms() + CLOCK_SKEW_MS)
 }
 
 impl Transaction<'_> {

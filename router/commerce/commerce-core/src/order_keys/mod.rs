@@ -4,8 +4,7 @@
 //! A lookup reads one range in every shard.
 
 use crate::{
-    context::{Context, Operation, Transaction},
-    jobs::Job,
+    context::{Context, Transaction},
     ports::Consistency,
     records::{Erasure, Export, Page, RecordKind, Retention, kind, write},
     registry::Registry,
@@ -15,7 +14,7 @@ use commerce_types::{error::Result, ids::short_hash};
 use futures_util::future::try_join_all;
 use marketplace::{
     outbox::shard_partition,
-    record::{CROSS_PARTITION_VERSION, Change, ScanKey},
+    record::{CROSS_PARTITION_VERSION, Change},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,10 +24,9 @@ const MATCHES_MAX: usize = 100;
 /// Most shards have no match, so the first read is short.
 const FIRST_READ: usize = 2;
 
-/// Registers this feature's record kinds and operations.
+/// Registers this feature's record kinds.
 pub fn register(registry: &mut Registry) {
     registry.kind::<IndexedOrder>().kind::<BackfillStarted>();
-    registry.operation::<BackfillPage>();
 }
 
 /// The order that a key leads to. Named by [`key_name`].
@@ -152,9 +150,10 @@ async fn find_in(cx: &Context, index: Id, prefix: &str) -> Result<Vec<(String, I
 
 /// In a shard's own partition, with an empty name. It commits with the first job, so a restore removes both or neither.
 #[derive(Serialize, Deserialize)]
-struct BackfillStarted {
+pub struct BackfillStarted {
+    /// Whether the migration has indexed all older orders and ledgers.
     #[serde(default)]
-    is_done: bool,
+    pub is_done: bool,
 }
 
 impl RecordKind for BackfillStarted {
@@ -163,74 +162,4 @@ impl RecordKind for BackfillStarted {
     const EXPORT: Export = Export::Omitted("it belongs to no user");
     const ERASURE: Erasure = Erasure::Keep("it belongs to no user");
     const RETENTION: Retention = Retention::Permanent;
-}
-
-/// Starts to index a shard's older orders, unless that has been done or the cluster version has no index.
-#[erased::boxed]
-pub async fn start_backfill(cx: &Context, shard: &Id) -> Result<()> {
-    if !is_enabled(cx) || cx.records.get::<BackfillStarted>(shard, "").await?.is_some() {
-        return Ok(());
-    }
-    let partition = shard.clone();
-    cx.call(&BackfillPage {
-        partition,
-        stage: BackfillStage::Orders,
-        after: None,
-    })
-    .await
-}
-
-/// What a backfill is indexing.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum BackfillStage {
-    /// The numbers of orders.
-    Orders,
-    /// The ledgers, for the sales report.
-    Ledgers,
-    /// Nothing is left.
-    Done,
-}
-
-/// The job that indexes a shard's next page, and the operation that schedules it. The `commerce` crate runs the job.
-#[derive(Serialize, Deserialize)]
-pub struct BackfillPage {
-    /// The shard's own partition.
-    pub partition: Id,
-    /// The records that the page is of.
-    pub stage: BackfillStage,
-    /// The last record of the previous page.
-    pub after: Option<ScanKey>,
-}
-
-impl Job for BackfillPage {
-    const TYPE: &'static str = "order_keys.backfill";
-
-    fn queue(&self) -> String {
-        "backfills".into()
-    }
-}
-
-#[erased::boxed]
-impl Operation for BackfillPage {
-    const NAME: &'static str = "order_keys.backfill";
-    type Output = ();
-
-    fn partition(&self) -> &Id {
-        &self.partition
-    }
-
-    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        let is_first = self.stage == BackfillStage::Orders && self.after.is_none();
-        let started = tx.get::<BackfillStarted>("").await?;
-        if started.is_some_and(|started| is_first || started.is_done) {
-            return Ok(());
-        }
-        let is_done = self.stage == BackfillStage::Done;
-        tx.put("", &BackfillStarted { is_done }).await?;
-        if is_done {
-            return Ok(());
-        }
-        tx.schedule(self)
-    }
 }

@@ -9,7 +9,7 @@ mod tests;
 
 use crate::{
     context::{Context, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome, RunJob},
+    jobs::{Job, JobAttempt, JobOutcome, RunJob, retry_write},
     metrics,
     ports::{Consistency, DeliveryResult, Endpoint},
     records::{Erasure, Export, RecordKind, Retention},
@@ -22,6 +22,7 @@ use commerce_types::{
     ids::{fixed_id, short_hash},
 };
 use failed::FailedDelivery;
+use marketplace::record::RecordWrite;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
@@ -100,6 +101,25 @@ pub fn publish(tx: &mut Transaction<'_>, event: &WebhookEvent) -> Result<()> {
         })?;
     }
     Ok(())
+}
+
+/// The write that schedules an event's next attempt at one endpoint, for a commit outside a transaction.
+pub fn delivery_write(
+    cx: &Context,
+    endpoint: &str,
+    event: &WebhookEvent,
+    failures: u32,
+    due_ms: u64,
+) -> Result<RecordWrite> {
+    let endpoints = cx.ports.webhooks.endpoints();
+    let configured = endpoints.into_iter().find(|known| known.id == endpoint);
+    let job = DeliverWebhook {
+        endpoint: endpoint.into(),
+        event: event.clone(),
+        revision: configured.map(|known| known.revision).unwrap_or_default(),
+        replay_to: None,
+    };
+    retry_write(&job, failures, due_ms)
 }
 
 /// Named after an endpoint that returned 410. A change of its secrets enables it again.

@@ -2,7 +2,7 @@
 //!
 //! Any change of an order does the same, so this only completes the books. Each shard's leader walks its sellers.
 
-use crate::{balances, guests::RescanClaims, provider, records::sortable, store};
+use crate::{guests::RescanClaims, records::sortable, restores::outages::AwaitsShards, store};
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -12,20 +12,20 @@ use commerce_core::{
 };
 use commerce_types::error::Result;
 use marketplace::{
-    outbox::{shard_of_partition, shard_partition},
+    outbox::shard_of_partition,
     record::{KeyScan, KeySource, ScanKey},
 };
 use order_model::{Order, ledger::Balances};
 use serde::{Deserialize, Serialize};
-use std::{sync::Arc, time::Duration};
 
 const ORDERS_PER_COMMIT: usize = 20;
 const LEDGERS_PER_RUN: usize = 20;
-const VERSION_RECHECK: Duration = Duration::from_secs(1);
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<LedgerMigration>().operation::<UpgradeOrders>();
-    registry.operation::<UpgradeLedgers>().job::<UpgradeLedgers>();
+    registry
+        .operation::<UpgradeLedgers>()
+        .job::<AwaitsShards<UpgradeLedgers>>();
 }
 
 /// In a shard's own partition, with an empty name. Its job was scheduled with it, so a restore to before the migration
@@ -41,27 +41,6 @@ impl RecordKind for LedgerMigration {
     const RETENTION: Retention = Retention::Permanent;
 }
 
-/// Waits for cluster version 7, and then starts that version's jobs. No shard writes a marker for it.
-#[erased::boxed]
-pub async fn start_after_upgrade(cx: Arc<Context>) {
-    let mut shard = 1;
-    loop {
-        while balances::is_enabled(&cx) && shard <= cx.ports.cluster.shard_count() {
-            let Some(partition) = shard_partition(shard) else {
-                return;
-            };
-            if start(&cx, &partition).await.is_err() {
-                break;
-            }
-            shard += 1;
-        }
-        if shard > cx.ports.cluster.shard_count().max(1) && provider::start_sweep(&cx).await.is_ok() {
-            return;
-        }
-        tokio::time::sleep(VERSION_RECHECK).await;
-    }
-}
-
 /// Starts the migration of one shard, unless that has been done.
 pub(super) async fn start(cx: &Context, partition: &Id) -> Result<()> {
     if cx.records.get::<LedgerMigration>(partition, "").await?.is_some() {
@@ -73,7 +52,7 @@ pub(super) async fn start(cx: &Context, partition: &Id) -> Result<()> {
 
 /// The job that upgrades the next sellers of a shard, and the operation that schedules it.
 #[derive(Serialize, Deserialize)]
-struct UpgradeLedgers {
+pub(super) struct UpgradeLedgers {
     partition: Id,
     after: Option<ScanKey>,
 }
@@ -152,9 +131,6 @@ impl Operation for UpgradeOrders {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<u64>> {
-        if !balances::is_enabled(tx.context()) {
-            return Err(commerce_core::context::upgrade_pending());
-        }
         let after = self.after.map(sortable);
         let page = Page {
             after: after.as_deref(),

@@ -1,12 +1,13 @@
 //! The export, erasure and expiry of the checkouts that cluster version 5 stored.
 //!
-//! They still matter at version 6: a sale may not have been migrated yet, and the checkout of an offer that a
+//! They outlast the migration: a sale may have failed to import, and the checkout of an offer that a
 //! second-chance offer replaced never is.
 
-use super::{AddressPointer, Fulfillment};
+use super::formats::{AddressPointer, Fulfillment};
+use crate::old_data::OldCheckout;
 use auction::Id;
 use commerce_core::{
-    context::{Context, Operation, Transaction, upgrade_pending},
+    context::{Context, Operation, Transaction},
     records::{Page, Stored},
     registry::Registry,
 };
@@ -23,7 +24,7 @@ pub(super) fn register(registry: &mut Registry) {
 
 /// A buyer's checkouts that no order has taken over.
 #[erased::boxed]
-pub async fn checkouts_of(cx: &Context, buyer: &Id) -> Result<Vec<Stored<Fulfillment>>> {
+pub(super) async fn checkouts_of(cx: &Context, buyer: &Id) -> Result<Vec<OldCheckout>> {
     let (mut found, mut after) = (Vec::new(), None::<String>);
     loop {
         let page = Page {
@@ -34,7 +35,7 @@ pub async fn checkouts_of(cx: &Context, buyer: &Id) -> Result<Vec<Stored<Fulfill
         for pointer in &pointers {
             if let Some(seller) = Id::parse(&pointer.value.seller) {
                 let stored = cx.records.get::<Fulfillment>(&seller, &pointer.name).await?;
-                found.extend(stored.filter(|stored| !stored.value.is_migrated));
+                found.extend(stored.filter(|stored| !stored.value.is_migrated).map(to_checkout));
             }
         }
         if pointers.len() < PAGE_SIZE {
@@ -44,8 +45,18 @@ pub async fn checkouts_of(cx: &Context, buyer: &Id) -> Result<Vec<Stored<Fulfill
     }
 }
 
+fn to_checkout(stored: Stored<Fulfillment>) -> OldCheckout {
+    OldCheckout {
+        offer_name: stored.name,
+        address: stored.value.address,
+        payment_note: stored.value.payment_note,
+        carrier: stored.value.carrier,
+        tracking_number: stored.value.tracking_number,
+    }
+}
+
 /// Erases the personal data of all of a buyer's checkouts. An interrupted call continues where it stopped.
-pub(crate) async fn erase_checkouts(cx: &Context, buyer: &Id) -> Result<()> {
+pub(super) async fn erase_checkouts(cx: &Context, buyer: &Id) -> Result<()> {
     loop {
         let pointers = cx
             .records
@@ -61,7 +72,7 @@ pub(crate) async fn erase_checkouts(cx: &Context, buyer: &Id) -> Result<()> {
 
 /// Erases the expired checkouts whose buyers are in the shards that this node leads.
 #[erased::boxed]
-pub async fn erase_expired(cx: &Context) {
+pub async fn erase_expired_checkouts(cx: &Context) {
     let cutoff_ms = cx.now_ms().saturating_sub(cx.options.address_retention_ms);
     let mut expired = cx.records.led::<AddressPointer>().await;
     expired.retain(|pointer| pointer.value.checkout_ms < cutoff_ms);
@@ -72,7 +83,7 @@ pub async fn erase_expired(cx: &Context) {
     }
 }
 
-/// Both writes are conditional, so a concurrent checkout keeps its address and its index entry.
+/// The pointer goes last, so that an interrupted erasure finds the address again.
 async fn erase(cx: &Context, pointer: &Stored<AddressPointer>, before_ms: u64) -> Result<()> {
     if let Some(seller) = Id::parse(&pointer.value.seller) {
         let name = pointer.name.clone();
@@ -109,8 +120,6 @@ impl Operation for RedactCheckout {
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<bool> {
         match tx.get::<Fulfillment>(&self.name).await? {
-            // The address has moved to an order, which only an erasure at cluster version 6 reaches.
-            Some(stored) if stored.is_migrated && !tx.has_outbox() => Err(upgrade_pending()),
             Some(stored) if stored.checkout_ms.is_some_and(|at_ms| at_ms >= self.before_ms) => Ok(false),
             Some(stored) => tx.put(&self.name, &stored.redacted()).await.map(|()| true),
             None => Ok(true),

@@ -2,10 +2,8 @@
 //!
 //! ```text
 //!   resume    the job that follows a change of an exposure      index     the staff's list, worst first
-//!   history   counts the orders from before the upgrade
 //! ```
 
-pub mod history;
 pub mod index;
 mod resume;
 
@@ -35,7 +33,6 @@ const MAX_BOOKS: usize = 1_000;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.operation::<ReadExposures>().operation::<SetLimit>();
-    history::register(registry);
     index::register(registry);
     resume::register(registry);
 }

@@ -17,6 +17,8 @@ const HOUSEKEEPING: &[&str] = &[
     "erasure",
     "indexes",
 ];
+/// The further queues that the migration of an older release's data waits for.
+const MIGRATION: &[&str] = &["backfills", "ledgers"];
 /// The queues that call the payment provider or send messages, besides those of the webhook endpoints.
 const OUTBOUND: &[&str] = &[
     RESTORE_QUEUE,
@@ -33,6 +35,11 @@ const OUTBOUND: &[&str] = &[
 ];
 
 pub(super) fn is_held(state: &RunState, queue: &str) -> bool {
+    if state.is_migrating {
+        // Claims are auction commands, which would only fail and back off while the shard clocks are stopped.
+        return queue == commerce_core::bidders::CLAIM_QUEUE
+            || !(HOUSEKEEPING.contains(&queue) || MIGRATION.contains(&queue));
+    }
     if state.holds_jobs() {
         return !HOUSEKEEPING.contains(&queue);
     }
@@ -60,6 +67,21 @@ mod tests {
             };
             let held: Vec<&str> = queues.into_iter().filter(|queue| is_held(&state, queue)).collect();
             assert_eq!(held, queues[first_held..], "{state:?}");
+        }
+    }
+
+    #[test]
+    fn the_migration_runs_its_queues_even_in_a_pause() {
+        let running = [MIGRATION_QUEUE, "backfills", "ledgers", "indexes"];
+        let held = [commerce_core::bidders::CLAIM_QUEUE, "orders", "transfers", "webhook-1f"];
+        for is_paused in [false, true] {
+            let state = RunState {
+                is_migrating: true,
+                is_paused,
+                ..RunState::default()
+            };
+            assert_eq!(running.map(|queue| is_held(&state, queue)), [false; 4]);
+            assert_eq!(held.map(|queue| is_held(&state, queue)), [true; 4]);
         }
     }
 }

@@ -6,10 +6,11 @@ use crate::{
     balances::risk::{self, SyncBuyerClaim},
     jobs::payments::MakeTransfers,
     provider,
+    restores::outages::AwaitsShards,
 };
 use auction::Id;
 use commerce_core::{
-    context::{Context, Operation, Transaction, upgrade_pending},
+    context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
@@ -17,19 +18,17 @@ use commerce_core::{
 use commerce_types::error::Result;
 use futures_util::future::try_join_all;
 use marketplace::{
-    outbox::{shard_of_partition, shard_partition},
+    outbox::shard_of_partition,
     record::{KeyScan, KeySource, ScanKey},
 };
 use order_model::Order;
 use serde::{Deserialize, Serialize};
-use std::{sync::Arc, time::Duration};
 
 const ORDERS_PER_RUN: usize = 20;
-const VERSION_RECHECK: Duration = Duration::from_secs(1);
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<HistoryCounted>().operation::<CountOrder>();
-    registry.operation::<CountHistory>().job::<CountHistory>();
+    registry.operation::<CountHistory>().job::<AwaitsShards<CountHistory>>();
 }
 
 /// In a shard's own partition, with an empty name. It commits with the first job, so a restore removes both or neither.
@@ -44,26 +43,9 @@ impl RecordKind for HistoryCounted {
     const RETENTION: Retention = Retention::Permanent;
 }
 
-/// Waits until the site has limits, and then starts each shard's job.
-#[erased::boxed]
-pub async fn start_after_upgrade(cx: Arc<Context>) {
-    if cx.options.balance_policy.is_none() || (cx.ports.payments.payouts().is_none() && cx.options.bank_files.is_none())
-    {
-        return;
-    }
-    let mut shard = 1;
-    while let Some(partition) = shard_partition(shard).filter(|_| shard <= cx.ports.cluster.shard_count().max(1)) {
-        if cx.balance_policy().is_some() && start(&cx, &partition).await.is_ok() {
-            shard += 1;
-        } else {
-            tokio::time::sleep(VERSION_RECHECK).await;
-        }
-    }
-}
-
 /// Starts the job of one shard, unless that has been done or the site has no limits.
-pub async fn start(cx: &Context, partition: &Id) -> Result<()> {
-    if cx.balance_policy().is_none() {
+pub(super) async fn start(cx: &Context, partition: &Id) -> Result<()> {
+    if cx.balance_policy().is_none() || cx.records.get::<HistoryCounted>(partition, "").await?.is_some() {
         return Ok(());
     }
     let partition = partition.clone();
@@ -72,7 +54,7 @@ pub async fn start(cx: &Context, partition: &Id) -> Result<()> {
 
 /// The job that counts a shard's next orders, and the operation that schedules it.
 #[derive(Serialize, Deserialize)]
-struct CountHistory {
+pub(super) struct CountHistory {
     partition: Id,
     after: Option<ScanKey>,
 }
@@ -150,7 +132,6 @@ impl Operation for CountOrder {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<SyncBuyerClaim>> {
-        super::require_enabled(tx.context()).map_err(|_| upgrade_pending())?;
         let is_paid = |order: &Order| order.payments.iter().any(|payment| payment.hold().is_some());
         let Some(order) = tx.get::<Order>(&self.name).await?.filter(is_paid) else {
             return Ok(None);

@@ -95,7 +95,7 @@ impl StoredSale {
 
 /// Appends one buyer's sales to an order.
 ///
-/// A payout or refund that was still pending counts as made, because the shard's old retry loop keeps running.
+/// A payout or refund that was still pending counts as made, because `payouts` retries it until it is.
 pub(super) fn append(order: &mut Order, sales: &[StoredSale]) {
     let first = order.lines.len();
     for (position, sale) in sales.iter().enumerate() {

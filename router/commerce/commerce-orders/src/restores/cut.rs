@@ -4,7 +4,10 @@
 //! leaving one shard behind the others. Each shard therefore compares its latest sales and its open auctions with their
 //! parties' records, and starts the full scan if they disagree.
 
-use super::scan::{CONCURRENT_REPAIRS, purchase_entries, request_full_scan, start_migrations};
+use super::{
+    outages::AwaitsShards,
+    scan::{CONCURRENT_REPAIRS, purchase_entries, request_full_scan, restart_jobs},
+};
 use crate::{
     close,
     records::{Purchase, Sale, sortable},
@@ -29,7 +32,7 @@ use serde::{Deserialize, Serialize};
 const INSTALL_POLL_MS: u64 = 2_000;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.job::<VerifyCut>();
+    registry.job::<AwaitsShards<VerifyCut>>();
 }
 
 /// Whether these shards were last restored together, and none has found a sign of different moments.
@@ -82,7 +85,7 @@ impl RunJob for VerifyCut {
             // The full scan reports a sale that cannot be read, and goes on without it.
             Ok(false) | Err(_) => abandon_cut(cx, own).await?,
         }
-        start_migrations(cx, own).await?;
+        restart_jobs(cx, own).await?;
         Ok(JobOutcome::Done)
     }
 }

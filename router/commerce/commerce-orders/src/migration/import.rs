@@ -3,9 +3,10 @@
 //!
 //! The sales of one show are imported in one commit, so that lots which were checked out together stay together.
 
-mod convert;
-pub(crate) mod formats;
-
+use super::{
+    convert::{self, StoredSale},
+    formats::Fulfillment,
+};
 use crate::{
     balances,
     close::{self, Close},
@@ -21,8 +22,6 @@ use commerce_core::{
     seller_status::SellerStatus,
 };
 use commerce_types::error::{Error, Result};
-use convert::StoredSale;
-use formats::Fulfillment;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use marketplace::order::{Order as StoredOrder, OrderStatus as Stage};
 use order_model as model;
@@ -37,7 +36,7 @@ pub(super) fn register(registry: &mut Registry) {
 }
 
 /// Imports a sale, and the other sales of its show.
-pub(crate) async fn import(cx: &Context, own: Close) -> Result<()> {
+pub(super) async fn import(cx: &Context, own: Close) -> Result<()> {
     let seller = own.lot.seller.clone();
     let show = commerce_shows::show_of(cx, &own.lot.auction).await?;
     let closes = match show {

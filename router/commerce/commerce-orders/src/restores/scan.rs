@@ -3,26 +3,26 @@
 //! A shard cannot tell which sales its sellers are missing, so each such event scans all shards. The scan waits until
 //! the events have stopped, because a sale's records are spread over several shards that are restored one by one.
 
+use super::{outages::AwaitsShards, shard_partitions};
 use crate::{
-    balances,
     guests::RescanClaims,
     handover::hand_over,
     jobs::orders::IndexPurchase,
     lists::offers_of,
-    provider,
+    old_data, provider,
     records::{LineRef, Purchase, list_name},
 };
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{Job, JobAttempt, JobOutcome, RunJob},
+    jobs::{FAILURES_TO_REPORT, Job, JobAttempt, JobOutcome, RunJob, scheduling_write, stored_failures},
     records::Page,
     registry::Registry,
 };
 use commerce_types::{error::Result, ids::fixed_id};
 use futures_util::{StreamExt as _, future::try_join_all, stream};
 use marketplace::outbox::{
-    JOB_KIND, MIGRATION_QUEUE, SHARD_UPGRADED, job_name, queue_and_type, shard_of_partition, shard_partition,
+    JOB_KIND, MIGRATION_QUEUE, SHARD_UPGRADED, due_and_body, job_name, queue_and_type, shard_of_partition,
 };
 use serde::{Deserialize, Serialize};
 
@@ -30,13 +30,20 @@ const SCAN_DELAY_MS: u64 = 5_000;
 const AUCTIONS_PER_JOB: usize = 100;
 /// Most sales need only reads, and concurrent reads of a shard share one confirmation of its leader.
 pub(super) const CONCURRENT_REPAIRS: usize = 8;
-/// The partition of the job that starts the scans of all shards.
-const CLUSTER_PARTITION: &str = "migration";
+/// The type of the job that scans a page of one shard.
+pub(crate) const SCAN_SHARD: &str = "sales.scan_shard";
 const RETRY_SUFFIX: &str = ".retry";
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.job::<ShardUpgraded>().job::<ScanCluster>().job::<ScanShard>();
+    registry.job::<AwaitsShards<ShardUpgraded>>();
+    registry.job::<AwaitsShards<ScanCluster>>();
+    registry.job::<AwaitsShards<ScanShard>>();
     registry.operation::<ScheduleScan>();
+}
+
+/// The partition of the job that starts the scans of all shards.
+pub(crate) fn cluster_partition() -> Id {
+    fixed_id("migration")
 }
 
 /// Whether a scan is due or running, given the shards' own partitions. A page that is being retried does not count.
@@ -44,7 +51,7 @@ pub(super) fn register(registry: &mut Registry) {
 /// Each job schedules its successor before it is deleted, so reading the partitions in that order misses none.
 #[erased::boxed]
 pub async fn is_running(cx: &Context, shards: &[Id]) -> Result<bool> {
-    for partitions in [shards, &[fixed_id(CLUSTER_PARTITION)], shards] {
+    for partitions in [shards, &[cluster_partition()], shards] {
         let reads: Vec<_> = partitions.iter().map(|partition| has_scan_job(cx, partition)).collect();
         if try_join_all(reads).await?.contains(&true) {
             return Ok(true);
@@ -77,29 +84,40 @@ impl Job for ShardUpgraded {
 #[erased::boxed]
 impl RunJob for ShardUpgraded {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        // A record that keeps failing must not hold up the scan. The node's own poll retries it.
+        if attempt.failures < FAILURES_TO_REPORT {
+            old_data::hook(cx)?.convert_webhooks(cx, attempt.partition).await?;
+        }
         if !is_new_shard(cx, attempt.partition).await? {
             request_full_scan(cx).await?;
         }
-        start_migrations(cx, attempt.partition).await?;
+        restart_jobs(cx, attempt.partition).await?;
         Ok(JobOutcome::Done)
     }
 }
 
 pub(super) async fn request_full_scan(cx: &Context) -> Result<()> {
-    let partition = fixed_id(CLUSTER_PARTITION);
+    let partition = cluster_partition();
     cx.call(&ScheduleScan { partition, shard: None }).await
 }
 
-/// Starts what a shard lacks of the later cluster versions, because a restore may have gone back to before an upgrade.
-pub(super) async fn start_migrations(cx: &Context, shard: &Id) -> Result<()> {
-    if balances::is_enabled(cx) {
-        super::ledgers::start(cx, shard).await?;
-        crate::reviews::history::start(cx, shard).await?;
-        commerce_core::order_keys::start_backfill(cx, shard).await?;
-        cx.call(&RescanClaims::first_page(shard)).await?;
-        provider::start_sweep(cx).await?;
-    }
-    Ok(())
+/// Starts a requested scan without its delay, for a caller who knows that no shard is about to be installed.
+pub(crate) async fn skip_delay(cx: &Context) -> Result<()> {
+    let partition = cluster_partition();
+    let mut write = scheduling_write(&ScanCluster {}, cx.now_ms())?;
+    let stored = cx.records.get_raw(JOB_KIND, &partition, &write.name).await?;
+    let Some(job) = stored.filter(|job| due_and_body(&job.value).0 > cx.now_ms() && stored_failures(job) == 0) else {
+        return Ok(());
+    };
+    write.if_version = Some(job.version);
+    cx.records.commit(&partition, vec![write]).await.map(drop)
+}
+
+/// Starts the jobs whose work a restore may have undone, which includes the migrations.
+pub(super) async fn restart_jobs(cx: &Context, shard: &Id) -> Result<()> {
+    old_data::hook(cx)?.start_migrations(cx, shard).await?;
+    cx.call(&RescanClaims::first_page(shard)).await?;
+    provider::start_sweep(cx).await
 }
 
 /// Whether the marker's commit was the shard's first, and the shard has no closed auction.
@@ -155,7 +173,7 @@ impl Job for ScanCluster {
 #[erased::boxed]
 impl RunJob for ScanCluster {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
-        for partition in (1..=cx.ports.cluster.shard_count()).filter_map(shard_partition) {
+        for partition in shard_partitions(cx) {
             let shard = Some(ScanShard::default());
             cx.call(&ScheduleScan { partition, shard }).await?;
         }
@@ -212,7 +230,7 @@ struct ScanShard {
 }
 
 impl Job for ScanShard {
-    const TYPE: &'static str = "sales.scan_shard";
+    const TYPE: &'static str = SCAN_SHARD;
 
     fn queue(&self) -> String {
         MIGRATION_QUEUE.into()
