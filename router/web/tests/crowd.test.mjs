@@ -10,7 +10,6 @@ import * as act from './lib/people.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 
 const forward = (to, frame) => frame && to.send(JSON.stringify(frame));
-const without = (names) => names.filter((name) => name !== 'viewer-state');
 
 const stage = stageWithProvider('crowd', { RUSHROOM_PAYMENTS_PROVIDER: 'direct' });
 const { url, member, post } = shopOf(stage, 'crowd');
@@ -42,8 +41,8 @@ async function liveLot(seller) {
   return id;
 }
 
-/** Passes a page's sockets through. `up` and `down` may change a frame, or drop it by returning nothing. */
-async function proxy({ page }, { up = (frame) => frame, down = (frame) => frame } = {}) {
+/** Passes a page's sockets through. `up` may change a frame that the page sends, or drop it by returning nothing. */
+async function proxy({ page }, { up = (frame) => frame } = {}) {
   const sockets = [];
   await page.routeWebSocket(/\/ws$/, (socket) => {
     const server = socket.connectToServer();
@@ -53,7 +52,7 @@ async function proxy({ page }, { up = (frame) => frame, down = (frame) => frame 
         up(JSON.parse(text), (reply) => forward(socket, reply)),
       ),
     );
-    server.onMessage((text) => forward(socket, down(JSON.parse(text))));
+    server.onMessage((text) => socket.send(text));
     sockets.push(socket);
   });
   return sockets;
@@ -139,25 +138,6 @@ test('a spectator of a show makes no request from its first lot to its end', opt
   await post(seller, `/shows/${show.id}/end`);
   await expectNoRequest('end', crowd, b.at('show-ended'));
   await leave(seller, buyer, ...crowd);
-});
-
-test('with an edge that lacks viewer-state, the page uses the routes', options, async () => {
-  const [seller, buyer] = [await sellerWithShipping('sam'), await member('bo')];
-  const id = await liveLot(seller);
-  await post(buyer, `/auctions/${id}/bids`, { amount: 15_000, max: true });
-  const { page, requests } = await spectate(buyer, `/a/${id}`, {
-    up: (frame) => ({ ...frame, viewer_state: undefined }),
-    down: (frame) =>
-      frame.t === 'hello'
-        ? { ...frame, capabilities: without(frame.capabilities), hears: without(frame.hears) }
-        : frame,
-  });
-  await page.waitForSelector(TERMS);
-  assert.match(await page.textContent(b.at('maximum')), /15,000/);
-  await post(seller, `/auctions/${id}/cancel`, { reason: 'Chipped' });
-  await page.waitForSelector(`${b.at('why')}:has-text("Chipped")`);
-  assert.ok(requests.includes(`/api/v1/auctions/${id}/recordings`), requests.join());
-  await leave(seller, buyer);
 });
 
 function assertPatient(times, what) {

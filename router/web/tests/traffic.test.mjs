@@ -147,39 +147,26 @@ test('the bid log offers the bids that state mode skipped', { timeout: 120_000 }
   await context.close();
 });
 
-test(
-  'the home page makes no request per card, and works with a node that lacks its list',
-  { timeout: 120_000 },
-  async () => {
-    const auction = await liveAuction('Listed lot');
-    const { page, context, errors } = await browser.person(stage.chrome);
-    const traffic = record(page);
-    const visit = async () => {
-      await page.goto(stage.cluster.base(act.node(stage.cluster, 2)));
-      await page.waitForSelector(`a[href="/a/${auction.id}"]`);
-    };
-    await visit();
-    await page.waitForResponse('**/api/v1/home');
-    // The demo's cards have photos. The list names their files, so the page need not look up a cover.
-    const lookups = traffic.requests.filter((path) => !/^\/goods\/[^/]+\/[0-9a-f]{32}\/w\d+\.webp$/.test(path));
-    assert.deepEqual([new Set(lookups), traffic.sockets], [new Set(['/api/v1/home', '/api/v1/site']), 0]);
-    await page.route('**/api/v1/home', (route) =>
-      route.fulfill({ status: 404, json: { code: 'no_such_path', title: '', status: 404 } }),
-    );
-    await visit();
-    assert.deepEqual(errors, []);
-    await context.close();
-  },
-);
+test('the home page makes no request per card', { timeout: 120_000 }, async () => {
+  const auction = await liveAuction('Listed lot');
+  const { page, context, errors } = await browser.person(stage.chrome);
+  const traffic = record(page);
+  await page.goto(stage.cluster.base(act.node(stage.cluster, 2)));
+  await page.waitForSelector(`a[href="/a/${auction.id}"]`);
+  await page.waitForResponse('**/api/v1/home');
+  // The demo's cards have photos. The list names their files, so the page need not look up a cover.
+  const lookups = traffic.requests.filter((path) => !/^\/goods\/[^/]+\/[0-9a-f]{32}\/w\d+\.webp$/.test(path));
+  assert.deepEqual([new Set(lookups), traffic.sockets], [new Set(['/api/v1/home', '/api/v1/site']), 0]);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
 
 const PAGE_LOAD = JSON.parse(readFileSync(new URL('page-load.json', import.meta.url), 'utf8'));
 const LOT = { title: 'Bowl', currency: 'KRW', start_price: 10_000, increments: [[0, 1_000]], duration_ms: 600_000 };
 const sorted = (list) => list.map((item) => JSON.stringify(item, Object.keys(item).toSorted())).toSorted();
-const asProduction = (hello) => ({ ...hello, demo: false });
-const asOlder = (hello) => ({ ...hello, demo: undefined, hears: hello.hears.filter((name) => name !== 'summary') });
 
-/** Records all that a page sends, in the form of `page-load.json`. `greet` rewrites the edge's `hello`. */
-async function recordLoad(page, ids, greet) {
+/** Records all that a page sends, in the form of `page-load.json`. The edge's `hello` denies that it is a demo. */
+async function recordLoad(page, ids) {
   const load = { requests: [], sent: [], received: new Set(), events: new EventEmitter() };
   const generic = (text) => Object.entries(ids).reduce((all, [name, id]) => all.replaceAll(id, `{${name}}`), text);
   page.on('request', (request) => {
@@ -199,35 +186,30 @@ async function recordLoad(page, ids, greet) {
     server.onMessage((text) => {
       const frame = JSON.parse(text);
       for (const { t } of frame.frames ?? [frame]) load.received.add(t);
-      socket.send(frame.t === 'hello' ? JSON.stringify(greet(frame)) : text);
+      socket.send(frame.t === 'hello' ? JSON.stringify({ ...frame, demo: false }) : text);
     });
   });
   return load;
 }
 
-// These come last, because the home page would request their sellers' photos.
-for (const [edge, expected, greet] of [
-  ['current', PAGE_LOAD, asProduction],
-  ['older', PAGE_LOAD.without_summary, asOlder],
-]) {
-  test(`a room page sends the ${edge} edge exactly what page-load.json lists`, { timeout: 120_000 }, async () => {
-    const shop = shopOf(stage, 'traffic');
-    const seller = await shop.member(`${edge}-seller`);
-    const auction = await shop.post(seller, '/auctions', LOT);
-    await shop.post(seller, `/auctions/${auction.id}/start`);
-    const { page, context, errors, id } = await shop.member(`${edge}-viewer`);
-    await page.goto('about:blank');
+// This comes last, because the home page would request its seller's photo.
+test('a room page sends exactly what page-load.json lists', { timeout: 120_000 }, async () => {
+  const shop = shopOf(stage, 'traffic');
+  const seller = await shop.member('seller');
+  const auction = await shop.post(seller, '/auctions', LOT);
+  await shop.post(seller, `/auctions/${auction.id}/start`);
+  const { page, context, errors, id } = await shop.member('viewer');
+  await page.goto('about:blank');
 
-    const load = await recordLoad(page, { auction: auction.id, seller: seller.id, user: id }, greet);
-    await page.goto(shop.url(`/a/${auction.id}`));
-    await page.waitForSelector(browser.at('watch'));
-    // The first idle ping follows everything that the page does at load.
-    await untilPings(load, FIRST_PINGS + 1);
-    assert.deepEqual(sorted(load.requests), sorted(expected.requests));
-    assert.deepEqual(sorted(load.sent.filter((frame) => frame.t !== 'ping')), sorted(expected.frames));
-    for (const type of expected.awaits) assert.ok(load.received.has(type), `no ${type} frame`);
-    assert.deepEqual(errors, []);
-    await context.close();
-    await seller.context.close();
-  });
-}
+  const load = await recordLoad(page, { auction: auction.id, seller: seller.id, user: id });
+  await page.goto(shop.url(`/a/${auction.id}`));
+  await page.waitForSelector(browser.at('watch'));
+  // The first idle ping follows everything that the page does at load.
+  await untilPings(load, FIRST_PINGS + 1);
+  assert.deepEqual(sorted(load.requests), sorted(PAGE_LOAD.requests));
+  assert.deepEqual(sorted(load.sent.filter((frame) => frame.t !== 'ping')), sorted(PAGE_LOAD.frames));
+  for (const type of PAGE_LOAD.awaits) assert.ok(load.received.has(type), `no ${type} frame`);
+  assert.deepEqual(errors, []);
+  await context.close();
+  await seller.context.close();
+});

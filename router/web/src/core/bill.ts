@@ -47,9 +47,9 @@ export function parcelRows<T extends Listed & Returnable>(orders: T[]): ParcelRo
   return [...rows.values()];
 }
 
-/** The lots of an order's parcel, starting with its own. An older node sends only `lots`. */
+/** The lots of an order's parcel, starting with its own. */
 export function billedLots(order: OrderPage): BilledLot[] {
-  const lots = order.parcel_lots ?? order.lots.map((lot) => ({ ...lot, offer: order.offer, state: lot.status }));
+  const lots = order.parcel_lots ?? [];
   const isOwn = (lot: BilledLot) => lot.auction === order.auction;
   return [...lots.filter(isOwn), ...lots.filter((lot) => !isOwn(lot))];
 }

@@ -51,26 +51,20 @@ export const STATUS_GROUPS = {
 
 export const isUnpaid = (state: OrderState): boolean => (STATUS_GROUPS.unpaid as OrderState[]).includes(state);
 
-/** Shipping only some lots needs cluster version 6. So does a dispute, which any paid order allows from that version. */
-export const canSplitParcel = ({ state, available_actions: actions }: Pick<OrderPage, 'state' | 'available_actions'>): boolean => state === 'paid' && actions.includes('open_dispute');
-
-export type FollowUp = 'latest' | 'deadline' | 'offer' | 'unpriced_offer' | 'relist';
+export type FollowUp = 'latest' | 'deadline' | 'offer' | 'relist';
 
 /**
- * What the seller's side can do besides the order's actions. `sale` is the lot's latest offer. Only a cluster below
- * version 6 creates orders without a deadline, and it makes offers without listing or pricing them.
+ * What the seller's side can do besides the order's actions. `sale` is the lot's latest offer. An order that was migrated
+ * from release 0.2.0 or earlier may have no deadline.
  */
-export function followUps(order: Pick<OrderPage, 'offer' | 'state' | 'role' | 'due_ms' | 'seller_active' | 'actions' | 'available_actions'>, sale: Pick<Order, 'offer' | 'next'>): FollowUp[] {
+export function followUps(order: Pick<OrderPage, 'offer' | 'state' | 'role' | 'due_ms' | 'seller_active' | 'available_actions'>, sale: Pick<Order, 'offer'>): FollowUp[] {
   if (sale.offer > order.offer) return ['latest'];
   const { state, due_ms: dueMs } = order;
   const isPayable = state === 'awaiting_checkout' || state === 'awaiting_payment';
   const isEnded = state === 'canceled' || state === 'refund_due' || state === 'refunded';
-  // By the server's clock: `actions` lets a seller cancel an unpaid order only after its deadline.
-  const isOverdue = isPayable && order.actions.includes('cancel');
   const steps: FollowUp[] = isPayable && dueMs == null ? ['deadline'] : [];
   if (!order.seller_active) return steps;
   if (order.available_actions.includes('offer')) steps.push('offer');
-  else if (sale.next && (isEnded || isOverdue)) steps.push('unpriced_offer');
   if (isEnded && order.role === 'seller') steps.push('relist');
   return steps;
 }

@@ -25,10 +25,6 @@ const BRANDS: Record<string, string> = {
 export const cardLabel = ({ brand, last4 }: SavedCard): string =>
   `${BRANDS[brand] ?? brand.charAt(0).toUpperCase() + brand.slice(1)} •••• ${last4}`;
 
-/** A node of release 0.4.0 sends no `saves_cards`, and its processor always does. */
-export const savesCards = (setup: Pick<PaymentSetup, 'takes_cards' | 'saves_cards'> | undefined): boolean | undefined =>
-  setup?.saves_cards ?? setup?.takes_cards;
-
 /** What the buyer has to add next. A card is charged only for an order with an address, so the address comes first. */
 export function missingItem(wallet: Wallet, needs: WalletItem): WalletItem | undefined {
   if (!wallet.address) return 'address';

@@ -21,22 +21,18 @@ export const upcoming = (show: Show): Lot[] => show.lots.filter((lot) => lot.sta
 
 export const lastClosed = (show: Show): Lot | undefined => show.lots.findLast((lot) => lot.status === 'closed');
 
-/** The lots, each with a number. Below cluster version 7 the server assigns none, so the position stands in. */
-export const numberedLots = (show: Show): Lot[] =>
-  show.lots.map((lot, index) => (lot.number == null ? { ...lot, number: index + 1 } : lot));
-
 /** The seller's own label, or else the assigned number. */
 export const shownNumber = (lot: Pick<Lot, 'label' | 'number'> | undefined): string =>
   String(lot?.label ?? lot?.number ?? '');
 
 export const lotNumber = (show: Show, auction: string): string | undefined =>
-  shownNumber(numberedLots(show).find((lot) => lot.auction === auction)) || undefined;
+  shownNumber(show.lots.find((lot) => lot.auction === auction)) || undefined;
 
 /** Whether a show or a lot belongs to a rehearsal. The server reserves this prefix for them. */
 export const isRehearsal = (id: string): boolean => id.startsWith('rehearsal-zq7x-');
 
 /** The lots that shoppers see. */
-export const listedLots = (show: Show): Lot[] => numberedLots(show).filter((lot) => lot.status !== 'skipped');
+export const listedLots = (show: Show): Lot[] => show.lots.filter((lot) => lot.status !== 'skipped');
 
 /** An auction in the form of a lot, so that stand-alone auctions and shows share one result view. */
 export function asLot(auction: Auction): Lot {

@@ -1,4 +1,4 @@
-/** API calls for an order's messages, problems and rating. They need cluster version 6, so polls are not retried. */
+/** API calls for an order's messages, problems and rating. */
 import type { AfterSale, OrderMessage, OrderRating, ProblemReason } from '../core/aftersale';
 import type { components } from '../core/openapi';
 import type { OrderRef } from '../core/order';
@@ -24,9 +24,8 @@ export async function listMessages(order: OrderRef, hat: Hat, before?: number): 
   return items.toReversed();
 }
 
-/** A node of release 0.3.0 refuses the field `photos`, so an empty list is left out. */
 const withPhotos = <B>(body: B, photos: string[], key: string) => ({
-  body: { ...body, ...(photos.length > 0 && { photos: photos as NonNullable<Schemas['NewOrderMessage']['photos']> }) },
+  body: { ...body, photos: photos as NonNullable<Schemas['NewOrderMessage']['photos']> },
   headers: { 'Idempotency-Key': key },
   ...(photos.length > 0 && { ms: PHOTO_TIMEOUT_MS }),
 });

@@ -112,17 +112,14 @@ export const findAuctions = (query: Wanted, signal: AbortSignal) => ask('get', '
 export const listHistory = async (signal: AbortSignal) => (await ask('get', '/api/v1/me/history', { query: { limit: 100 }, hat: 'bidder', signal })).items;
 
 /** What is over, of everybody or of one seller: the newest first. */
-export const listEnded = async (limit: number, signal: AbortSignal, seller?: string) =>
-  (await ask('get', '/api/v1/search', { query: { state: 'closed', limit, ...(seller && { seller }) }, signal, once: true })).items.map(({ auction }) => auction as Auction);
+export const listEnded = async (limit: number, signal: AbortSignal, seller: string) =>
+  (await ask('get', '/api/v1/search', { query: { state: 'closed', limit, seller }, signal, once: true })).items.map(({ auction }) => auction as Auction);
 
 /** `hat`: drafts are seen by their seller. */
 export const getAuction = (id: string, hat: Hat) => ask('get', '/api/v1/auctions/{id}', { at: { id }, hat });
-/** An auction's public state, which the edge shares among all viewers. Nodes of release 0.1.0 have no snapshots. */
-export const getSnapshot = (id: string) => ask('get', '/api/v1/auctions/{id}/snapshot', { at: { id } })
-  .catch((caught: unknown) => (problemOf(caught).code === 'no_such_path' ? getAuction(id, 'bidder') : Promise.reject(caught)));
-/** The home page's list, or `undefined` from a node of release 0.1.0. */
-export const getHome = (signal: AbortSignal) => ask('get', '/api/v1/home', { signal })
-  .catch((caught: unknown) => (problemOf(caught).status === 404 ? undefined : Promise.reject(caught)));
+/** An auction's public state, which the edge shares among all viewers. */
+export const getSnapshot = (id: string) => ask('get', '/api/v1/auctions/{id}/snapshot', { at: { id } });
+export const getHome = (signal: AbortSignal) => ask('get', '/api/v1/home', { signal });
 export const getOwnStanding = (id: string, signal: AbortSignal) => ask('get', '/api/v1/auctions/{id}/standing', { at: { id }, hat: 'bidder', signal });
 /** `seq`: that of the close, which excludes replicas that have not reached it. */
 export const getReceipt = (id: string, seq: number) => ask('get', '/api/v1/auctions/{id}/receipt', { at: { id }, query: { at_least: seq } });

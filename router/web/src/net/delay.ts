@@ -6,7 +6,7 @@
  *   frame callback ──> newest frame     look: capture {media} ──socket──> table ──> delay ──> overlay, seen {legs}
  * ```
  *
- * Asked only of an edge that says it understands (`hello.hears`), and only while frames come. A table is good for one
+ * Asked only while frames come. A table is good for one
  * session: another session, or another edge, has other RTP times and another clock.
  */
 import { signal } from '@preact/signals';
@@ -91,7 +91,7 @@ export class DelayMeter {
     const media = this.#media();
     const held = this.#table;
     const isDue = this.isShown.value || this.connection.isUrgent || !held || held.media !== media || performance.now() - held.at >= IDLE_MS;
-    if (media && isDue && this.#frame && this.connection.hears('capture')) this.#isWaiting = this.connection.send({ t: 'capture', media });
+    if (media && isDue && this.#frame && this.connection.isGreeted) this.#isWaiting = this.connection.send({ t: 'capture', media });
     this.#timer = window.setTimeout(() => this.#look(), this.isShown.value ? SHOWN_MS : QUIET_MS);
   }
 
@@ -117,6 +117,6 @@ export class DelayMeter {
 
   #tell(legs: Record<string, number>): void {
     const rounded = Object.fromEntries(Object.entries(legs).map(([leg, ms]) => [leg, Math.round(ms * 10) / 10]));
-    if (this.connection.hears('seen')) this.connection.send({ t: 'seen', legs: rounded });
+    if (this.connection.isGreeted) this.connection.send({ t: 'seen', legs: rounded });
   }
 }

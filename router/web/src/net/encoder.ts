@@ -32,10 +32,9 @@ export interface EncoderStatus {
   problem?: string;
   /** A node that is newer than this page may report others than `ENCODER_WARNINGS`. */
   warnings: string[];
-  /** Older nodes omit this field and the next. */
-  codec_unfit_for_hls?: boolean;
+  codec_unfit_for_hls: boolean;
   /** A bit mask, with bit 0 for the lowest layer. */
-  unwatched_layers?: number;
+  unwatched_layers: number;
 }
 
 const POLL_MS = 2_000;

@@ -1,4 +1,4 @@
-/** The staff's API calls for exposures and their limits. They need cluster version 8. */
+/** The staff's API calls for exposures and their limits. */
 import type { components } from '../core/openapi';
 import { ask } from './api';
 

@@ -42,8 +42,8 @@ export class HlsPlayer {
   #positionS: number | undefined;
   #isAutoplayRefused = false;
 
-  /** `baseUrl` is the edge's `hls_base_url`: empty without a CDN, and undefined if the edge's release has no HLS. */
-  constructor(video: HTMLVideoElement, baseUrl: string | undefined, id: string) {
+  /** `baseUrl` is the edge's `hls_base_url`, which is empty without a CDN. */
+  constructor(video: HTMLVideoElement, baseUrl: string, id: string) {
     this.#video = video;
     video.addEventListener(
       'loadedmetadata',
@@ -52,9 +52,7 @@ export class HlsPlayer {
       },
       { signal: this.#abort.signal },
     );
-    if (baseUrl === undefined) this.#fail('unsupported');
-    else
-      this.#load(`${baseUrl || origin()}/hls/${encodeURIComponent(id)}/index.m3u8`).catch(() => this.#fail('failed'));
+    this.#load(`${baseUrl || origin()}/hls/${encodeURIComponent(id)}/index.m3u8`).catch(() => this.#fail('failed'));
   }
 
   /** The capture time of the current frame, in Unix milliseconds. */

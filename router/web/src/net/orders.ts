@@ -1,15 +1,7 @@
 /** API calls for checkout, orders and the seller's shipping and payment settings. */
 import { signal as createSignal } from '@preact/signals';
 import type { components } from '../core/openapi';
-import type {
-  NextOffer,
-  OrderActionRequest,
-  OrderDetails,
-  OrderPage,
-  OrderRef,
-  Quote,
-  SellerSettings,
-} from '../core/order';
+import type { NextOffer, OrderActionRequest, OrderPage, OrderRef, Quote, SellerSettings } from '../core/order';
 import type { OrderSearchParams } from '../core/salesreport';
 import { localStore } from '../storage';
 import { ask, call, problemOf } from './api';
@@ -56,22 +48,13 @@ export async function claimGuest(): Promise<void> {
 const afterClaim = <T>(request: () => Promise<T>): Promise<T> => claimGuest().then(request);
 const pageAt = (cursor: string | undefined) => ({ limit: 50, ...(cursor && { cursor }) });
 
-// During a rolling upgrade, a node of release 0.2.0 may respond without the newer fields.
-const withState = <T extends OrderDetails>(order: T): T =>
-  Object.assign({ state: order.status, commission: 0, refunded: 0 }, order);
-const completePage = (order: OrderPage): OrderPage =>
-  Object.assign({ available_actions: order.actions, seller_active: true }, withState(order));
-const completeList = (list: OrderList): OrderList => ({ ...list, items: list.items.map(withState) });
-
 /** Without `offer`: a buyer's own latest offer, and for anyone else the latest of all. */
 export const getOrderPage = (
   id: string,
   hat: Hat,
   { offer, signal }: { offer?: number | undefined; signal?: AbortSignal } = {},
 ): Promise<OrderPage> =>
-  afterClaim(() => ask('get', '/api/v1/orders/{id}', { at: { id }, query: offer ? { offer } : {}, hat, signal })).then(
-    completePage,
-  );
+  afterClaim(() => ask('get', '/api/v1/orders/{id}', { at: { id }, query: offer ? { offer } : {}, hat, signal }));
 export const getOrderHistory = async (
   { auction: id, offer }: OrderRef,
   hat: Hat,
@@ -89,9 +72,9 @@ export const getParcelReceipt = (
 export const getQuote = (id: string, combine: boolean, to?: { country: string; postal_code: string }): Promise<Quote> =>
   ask('get', '/api/v1/orders/{id}/quote', { at: { id }, query: { combine, ...to }, hat: 'bidder' });
 export const checkOut = (id: string, body: Schemas['Checkout']): Promise<OrderPage> =>
-  ask('put', '/api/v1/orders/{id}/checkout', { at: { id }, body, hat: 'bidder' }).then(completePage);
+  ask('put', '/api/v1/orders/{id}/checkout', { at: { id }, body, hat: 'bidder' });
 export const actOnOrder = ({ auction: id, offer }: OrderRef, hat: Hat, body: OrderActionRequest): Promise<OrderPage> =>
-  ask('post', '/api/v1/orders/{id}/actions', { at: { id }, query: { offer }, body, hat }).then(completePage);
+  ask('post', '/api/v1/orders/{id}/actions', { at: { id }, query: { offer }, body, hat });
 /** Requests with the same `key` refund once. */
 export const refundPart = (
   { auction: id, offer }: OrderRef,
@@ -107,7 +90,7 @@ export const refundPart = (
     hat,
   });
 export const markPaid = (id: string, body: Schemas['ExternalPayment']): Promise<OrderPage> =>
-  ask('post', '/api/v1/admin/orders/{id}/mark-paid', { at: { id }, body, hat: 'bidder' }).then(completePage);
+  ask('post', '/api/v1/admin/orders/{id}/mark-paid', { at: { id }, body, hat: 'bidder' });
 export const getNextOffer = (id: string, hat: Hat): Promise<NextOffer> =>
   ask('get', '/api/v1/orders/{id}/offers/next', { at: { id }, hat });
 export const makeOffer = (id: string, hat: Hat, body: Schemas['NewOffer']): Promise<OrderPage> =>
@@ -115,15 +98,13 @@ export const makeOffer = (id: string, hat: Hat, body: Schemas['NewOffer']): Prom
 export const listOrders = (side: 'purchases' | 'sales', cursor?: string, signal?: AbortSignal): Promise<OrderList> =>
   afterClaim(() =>
     ask('get', `/api/v1/me/${side}`, { query: pageAt(cursor), hat: side === 'sales' ? 'seller' : 'bidder', signal }),
-  ).then(completeList);
+  );
 export const listAllOrders = (
   cursor?: string,
   search: OrderSearchParams = {},
   signal?: AbortSignal,
 ): Promise<OrderList> =>
-  ask('get', '/api/v1/admin/orders', { query: { ...search, ...pageAt(cursor) }, hat: 'bidder', signal }).then(
-    completeList,
-  );
+  ask('get', '/api/v1/admin/orders', { query: { ...search, ...pageAt(cursor) }, hat: 'bidder', signal });
 export const getLedger = (cursor: string | undefined, signal: AbortSignal): Promise<Schemas['LedgerPage']> =>
   ask('get', '/api/v1/ledger', { query: pageAt(cursor), hat: 'seller', signal });
 export const exportSales = async (format: 'xlsx' | 'csv'): Promise<Blob> =>

@@ -19,12 +19,6 @@ export interface LoadedParcels {
   hasMore: boolean;
 }
 
-/** Whether the node is of an older release, or the cluster is below version 6. */
-export function isUnsupported(caught: unknown): boolean {
-  const { code, detail } = problemOf(caught);
-  return code === 'no_such_path' || Boolean(detail?.includes('needs cluster version'));
-}
-
 /** Reads pages until the list ends or has at least `wanted` parcels. */
 export async function loadParcels(scope: ParcelScope, wanted: number, signal?: AbortSignal): Promise<LoadedParcels> {
   const parcels: ParcelDetails[] = [];

@@ -32,7 +32,7 @@ export async function find(auction: string, seq: number | undefined, signal: Abo
       seq === undefined ? undefined : ask<Receipt>(`${at}${path}/receipt?at_least=${seq}`, signal), ask<RecordingList>(`${at}${path}/recordings`, signal),
     ]);
     if (receipt && !found.receipt?.clip) found.receipt = { ...receipt, ...(receipt.clip && { clip: whole(at, receipt.clip) }) };
-    // Nodes list each other's recordings, except during an upgrade from 0.1.0.
+    // Nodes list each other's recordings too.
     const unseen = (list?.items ?? []).filter((one) => !found.recordings.some((seen) => seen.playlist.endsWith(one.playlist)));
     found.recordings.push(...unseen.map((one) => whole(at, one)));
     if (list?.shared) break;

@@ -84,14 +84,11 @@ export class Connection {
   readonly rtt = signal<number | undefined>(undefined);
   /** Counts the nodes that asked us to go elsewhere since they are about to end. */
   readonly moves = signal(0);
-  /** Whether the latest edge accepts `viewer_state` in a join. */
-  readonly hasViewerState = signal(false);
   readonly clock = new OffsetEstimator();
-  /** From the latest `hello`. */
-  hlsBaseUrl: string | undefined;
-  /** Absent until the edge has sent `hello`. */
-  #hears: Set<string> | undefined;
-  /** The edge's wall clock less its monotonic clock. Edges without HLS do not send it. */
+  /** From the latest `hello`. Empty without a CDN. */
+  hlsBaseUrl = '';
+  #hasHello = false;
+  /** The edge's wall clock less its monotonic clock. */
   #unixOffsetMs: number | undefined;
   #socket: WebSocket | undefined;
   #subscribers = new Set<Subscriber>();
@@ -107,7 +104,7 @@ export class Connection {
   #pingTimer = 0;
   #retryTimer = 0;
   #ended = false;
-  #mayBeDemo = true;
+  #hasAskedForNodes = false;
   #unwatch: () => void;
 
   constructor(hat: Hat) {
@@ -129,9 +126,9 @@ export class Connection {
     return this.#socket?.readyState === WebSocket.OPEN;
   }
 
-  /** Whether `hears` knows this edge's capabilities yet. */
+  /** Whether the edge has sent `hello` on this socket. */
   get isGreeted(): boolean {
-    return this.isOpen && this.#hears !== undefined;
+    return this.isOpen && this.#hasHello;
   }
 
   get isUrgent(): boolean {
@@ -185,11 +182,6 @@ export class Connection {
     return now === undefined || this.#unixOffsetMs === undefined || !this.isGreeted ? undefined : now + this.#unixOffsetMs;
   }
 
-  /** Whether this edge understands a message that not every edge does. */
-  hears(t: string): boolean {
-    return this.isOpen && this.#hears?.has(t) === true;
-  }
-
   send(frame: Record<string, unknown>): boolean {
     if (!this.isOpen) return false;
     this.#socket?.send(JSON.stringify(frame));
@@ -228,7 +220,7 @@ export class Connection {
       this.clock.reset();
       wasOpen = true;
       this.#busySince = undefined;
-      this.#hears = undefined;
+      this.#hasHello = false;
       this.#heartbeat = { pings: 0, pingedAt: 0, heardAt: 0 };
       const token = session(this.#hat).value?.token;
       if (token) this.#hello(token);
@@ -249,9 +241,9 @@ export class Connection {
 
   /** A demo's nodes have an address each, which the page needs to fail over. */
   #learnDemoNodes(): void {
-    if (!this.#mayBeDemo) return;
-    this.#mayBeDemo = false;
-    void getCluster().then((cluster) => cluster.demo && learn(cluster.nodes.map((n) => n.http))).catch(() => undefined);
+    if (this.#hasAskedForNodes) return;
+    this.#hasAskedForNodes = true;
+    void getCluster().then((cluster) => learn(cluster.nodes.map((n) => n.http))).catch(() => undefined);
   }
 
   #hello(token: string): void {
@@ -274,11 +266,9 @@ export class Connection {
       this.rtt.value = this.clock.best(heardAt)?.rttMs;
     } else if (message.t === 'hello') {
       this.node.value = { node: message.node, region: message.region };
-      this.#hears = new Set(message.hears ?? []);
-      this.hasViewerState.value = this.#hears.has('viewer-state');
-      if (message.demo === false) this.#mayBeDemo = false;
-      this.#learnDemoNodes();
-      this.hlsBaseUrl = message.hls_base_url;
+      this.#hasHello = true;
+      if (message.demo) this.#learnDemoNodes();
+      this.hlsBaseUrl = message.hls_base_url ?? '';
       this.#unixOffsetMs = message.unix_ms === undefined ? undefined : message.unix_ms - message.s;
     }
     const messages = message.t === 'batch' ? (message.frames as unknown as ServerMessage[]) : [message];

@@ -5,7 +5,7 @@ import type { QueuedLot } from '../core/import/submit';
 import type { components } from '../core/openapi';
 import type { Show } from '../core/show';
 import type { Auction } from '../core/types';
-import { ask, listAuctions, problemOf } from './api';
+import { ask, listAuctions } from './api';
 
 export interface ShowDetails {
   title: string;
@@ -60,18 +60,13 @@ export const reorderLots = (id: string, order: string[]): Promise<Show> =>
 export const changeLot = (id: string, lot: string, action: 'skip' | 'requeue' | 'relist'): Promise<Show> =>
   ask('post', `/api/v1/shows/{id}/lots/{lot}/${action}`, { at: { id, lot }, hat });
 
-/** The number of pre-bids by lot. A node of release 0.3.0 cannot count them, which must not block an edit. */
+/** The number of pre-bids by lot. */
 export async function countPreBids(
   id: string,
   { lot, ...options }: { lot?: string; signal?: AbortSignal } = {},
 ): Promise<Record<string, number>> {
   const query = { ...(lot && { lot }) };
-  try {
-    return (await ask('get', '/api/v1/shows/{id}/pre-bids', { at: { id }, query, hat, ...options })).counts;
-  } catch (caught) {
-    if (problemOf(caught).code === 'no_such_path') return {};
-    throw caught;
-  }
+  return (await ask('get', '/api/v1/shows/{id}/pre-bids', { at: { id }, query, hat, ...options })).counts;
 }
 
 /** The currency of each of the seller's recent listings, or of none if they cannot be listed. */

@@ -1,4 +1,4 @@
-/** Watches a topic on the page's socket (docs/api/websocket.md). With a node of release 0.1.0 it polls instead. */
+/** Watches a topic on the page's socket (docs/api/websocket.md). */
 import type { ServerMessage } from '../core/types';
 import type { Hat } from './session';
 import { connect, type Subscriber } from './socket';
@@ -13,27 +13,26 @@ export type Topic = { what: 'summary' | 'me' | 'inbox' | 'staff' } | { what: 'me
 
 /**
  * Why the value may have changed. `reconnected`: the edge reports the current value, but not that the user has stopped
- * being a party in the meantime. `poll`: this edge reports nothing.
+ * being a party in the meantime.
  */
-export type Change = Extract<ServerMessage, { t: 'media' | 'invalidate' }> | { t: 'reconnected' } | { t: 'poll' };
+export type Change = Extract<ServerMessage, { t: 'media' | 'invalidate' }> | { t: 'reconnected' };
 
 /** Whether a frame may refuse a watch of auction `a`. `busy` refuses only joins and chat. */
 const isRefusal = (message: ServerMessage, a: string | undefined): boolean =>
   message.t === 'problem' && message.id == null && message.problem.code !== 'busy' && (message.a ?? a) === a;
 
 /** Returns the function that ends the watch. */
-export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: Change) => void): () => void {
+export function watch(hat: Hat, topic: Topic, changed: (change: Change) => void): () => void {
   const a = 'a' in topic ? topic.a : undefined;
   const key = `${topic.what}/${a}`;
   let state: 'new' | 'started' | 'interrupted' = 'new';
-  let poll = 0;
   let retry = 0;
   let refusals = 0;
   let version: string | undefined;
   let interruptedAt = 0;
   // A refusal does not name its topic. Repeating a watch that the edge did accept is harmless.
   const retryLater = (): void => {
-    if (retry !== 0 || state !== 'started' || !connection.hears('watch')) return;
+    if (retry !== 0 || state !== 'started') return;
     refusals += 1;
     retry = window.setTimeout(
       () => {
@@ -43,8 +42,7 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
       Math.min(RETRY_MAX_MS, RETRY_MS * 2 ** (refusals - 1)) * (0.5 + Math.random() / 2),
     );
   };
-  const stopTimers = (): void => {
-    window.clearInterval(poll);
+  const stopRetrying = (): void => {
     window.clearTimeout(retry);
     [retry, refusals] = [0, 0];
   };
@@ -53,18 +51,13 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
     const isResumed = state === 'interrupted';
     if (isResumed && Date.now() - interruptedAt > VERSION_TTL_MS) version = undefined;
     state = 'started';
-    if (connection.hears('watch')) {
-      connection.send({ t: 'watch', ...topic });
-      if (isResumed) changed({ t: 'reconnected' });
-    } else {
-      poll = window.setInterval(() => changed({ t: 'poll' }), pollMs);
-      changed({ t: 'poll' });
-    }
+    connection.send({ t: 'watch', ...topic });
+    if (isResumed) changed({ t: 'reconnected' });
   };
   const subscriber: Subscriber = {
     opened: start,
     closed: () => {
-      stopTimers();
+      stopRetrying();
       if (state === 'started') [state, interruptedAt] = ['interrupted', Date.now()];
     },
     message: (message) => {
@@ -81,8 +74,8 @@ export function watch(hat: Hat, topic: Topic, pollMs: number, changed: (change: 
   const connection = connect(hat, subscriber);
   connection.hold(key);
   return () => {
-    stopTimers();
-    if (connection.drop(key) && connection.hears('watch')) connection.send({ t: 'unwatch', ...topic });
+    stopRetrying();
+    if (connection.drop(key) && connection.isGreeted) connection.send({ t: 'unwatch', ...topic });
     connection.release(subscriber);
   };
 }

@@ -294,7 +294,7 @@ export class Broadcaster {
   #pollEncoder(session: MediaSession): () => void {
     return pollEncoder(this.#auction, async (status) => {
       if (status) this.isLagging.value = status.warnings.includes('source_lagging');
-      if (status) this.isUnfitForHls.value = status.codec_unfit_for_hls ?? false;
+      if (status) this.isUnfitForHls.value = status.codec_unfit_for_hls;
       const isPaused = await pauseLayers(session.pc, status?.unwatched_layers ?? 0);
       if (session === this.#session) this.hasPausedLayers.value = isPaused;
       return isPaused;

@@ -2,7 +2,6 @@
 import type { VNode } from 'preact';
 import { t } from '../i18n';
 import { arriving, hasAccount, users } from '../net/session';
-import { site } from '../state/branding';
 import { openSignIn, useTitle } from '../state/chrome';
 import { Bell } from '../ui/icons';
 import { EmailPanels } from '../ui/inbox/email';
@@ -19,14 +18,14 @@ export default function Activity(): VNode {
   return (
     <div class="narrow-page stack">
       <h1 tabIndex={-1}>{t('inbox.title')}</h1>
-      {site.value.has_inbox && <Tabs tabs={TABS} label={t('inbox.title')} name={(tab) => t(`inbox.tab.${tab}`)} />}
+      <Tabs tabs={TABS} label={t('inbox.title')} name={(tab) => t(`inbox.tab.${tab}`)} />
       {!arriving.value && <TabContent key={`${users.bidder.value?.id} ${users.seller.value?.id}`} />}
     </div>
   );
 }
 
 function TabContent(): VNode {
-  if (site.value.has_inbox && currentTab(TABS) === 'email') {
+  if (currentTab(TABS) === 'email') {
     if (hasAccount.value) return <EmailPanels />;
     return (
       <EmptyState icon={<Bell />} title={t('signin.needed')} text={t('email.signIn')}>

@@ -9,7 +9,6 @@ import type { Auction } from '../core/types';
 import { t, withStrings } from '../i18n';
 import { navigate } from '../state/navigation';
 import { Room } from '../state/room';
-import { useRoomTerms } from '../state/saleterms';
 import { closeSheet, sheetValue } from '../state/sheets';
 import { useWinOrders } from '../state/wins';
 import { coverOf } from '../ui/cover';
@@ -44,10 +43,10 @@ export default function RoomPage({ id = '' }: { id?: string }): VNode {
 function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; show: Feed['show'] }): VNode {
   const [watched, watch] = useState<Watched | undefined>(undefined);
   const isClosed = auction.phase === 'closed';
-  const found = useRecordings(room, { seq: auction.seq, isSold: auction.outcome === 'sold', hadStream: auction.stream != null || show !== undefined });
+  const found = useRecordings(room);
   const me = room.me.value?.id;
   const cover = coverOf(room.media.value ?? []);
-  const terms = useRoomTerms(room);
+  const terms = room.terms.value;
   const wins = wonBy([{ ...asLot(auction), cover: cover ?? null }], me);
   useWinOrders(wins, me);
   useResultAnnouncements([asLot(auction)], me);
@@ -68,7 +67,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
   ) : <LotDock room={room} auction={auction} cover={cover} terms={terms} studioPath={href({ page: 'studio', id: auction.id })} />;
   const details = (
     <>
-      <ItemDetails room={room} auction={auction} terms={terms} show={show?.id} mayBeCopy>{me !== auction.seller && !isRehearsal(auction.id) && <WatchStar id={auction.id} />}</ItemDetails>
+      <ItemDetails room={room} auction={auction} terms={terms} show={show?.id}>{me !== auction.seller && !isRehearsal(auction.id) && <WatchStar id={auction.id} />}</ItemDetails>
       {auction.outcome === 'sold' && <SaleRecord auction={auction} found={found} me={me} />}
       <TechnicalDetails channel={room} lot={room} />
     </>
@@ -85,13 +84,13 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
 function Result({ room, auction }: { room: Room; auction: Auction }): VNode {
   const [order, setOrder] = useState<Told>(undefined);
   const me = room.me.value?.id;
-  const role = me === auction.seller || me === auction.leader ? 'party' : room.ownBids.value.hasBid ? 'bidder' : 'viewer';
+  const isParty = me === auction.seller || me === auction.leader;
   return (
     <>
       <Outcome lot={asLot(auction)} me={me} isForfeited={me !== undefined && hasLost(order, me)} />
       {auction.cancel_reason && <p class="muted small" data-testid="why">{t('room.cancelledWhy', { why: auction.cancel_reason })}</p>}
-      {auction.outcome === 'sold' && <OrderCard auction={auction.id} hat={room.hat} role={role} winner={auction.leader} onChange={setOrder} />}
-      {role !== 'party' && !order && <a class="button" href="/">{t('room.browse')}</a>}
+      {auction.outcome === 'sold' && <OrderCard auction={auction.id} hat={room.hat} isParty={isParty} winner={auction.leader} onChange={setOrder} />}
+      {!isParty && !order && <a class="button" href="/">{t('room.browse')}</a>}
     </>
   );
 }

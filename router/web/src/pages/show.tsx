@@ -5,7 +5,6 @@ import { href } from '../core/routes';
 import { lastClosed, listedLots, type Lot, type NextShow, type Show, shownNumber, upcoming, wonBy } from '../core/show';
 import { t, tn, when, withStrings } from '../i18n';
 import { usePaymentSetup } from '../state/payments';
-import { useRoomTerms } from '../state/saleterms';
 import { closeSheet, sheetValue } from '../state/sheets';
 import { ShowRoom } from '../state/show';
 import { useWinOrders } from '../state/wins';
@@ -45,11 +44,11 @@ export default function ShowPage({ id = '' }: { id?: string }): VNode {
 function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const [watched, watch] = useState<Watched | undefined>(undefined);
   const isEnded = show.phase === 'ended';
-  const found = useRecordings(room, { hadStream: show.live_at_ms != null });
+  const found = useRecordings(room);
   const me = room.me.value?.id;
   const lot = room.lot.value;
   const auction = lot?.auction.value;
-  const terms = useRoomTerms(lot);
+  const terms = lot?.terms.value;
   // Loaded now, or the whole audience would request it when the first lot starts.
   usePaymentSetup();
   const current = listedLots(show).find((one) => one.auction === show.current);

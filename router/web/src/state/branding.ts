@@ -10,13 +10,10 @@ const DEFAULTS: Site = {
   categories: [],
   selling: 'open',
   documents: [],
-  has_inbox: false,
+  has_inbox: true,
   has_email: false,
 };
 
-/** Fills in the fields that a node of an older release does not send. */
-export const withDefaults = (known: Partial<Site>): Site => ({ ...DEFAULTS, ...known });
-
 const embedded = globalThis.document?.querySelector<HTMLMetaElement>('meta[name=site]')?.content;
 
-export const site = signal(withDefaults(JSON.parse(embedded ?? '{}') as Partial<Site>));
+export const site = signal(embedded ? (JSON.parse(embedded) as Site) : DEFAULTS);

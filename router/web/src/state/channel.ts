@@ -28,8 +28,6 @@ export abstract class Channel {
   readonly refusedLine = signal<{ text: string; problem: Problem } | undefined>(undefined);
   /** Counts the draining nodes that sent us elsewhere since we joined. */
   readonly moves: ReadonlySignal<number>;
-  /** Whether the edge pushes the terms, the user's standing and the replays, so that the page need not request them. */
-  readonly isPushed = computed(() => this.hat === 'bidder' && this.connection.hasViewerState.value);
   readonly ended = signal<Ended | undefined>(undefined);
   /** The connection's state, or that of a join which an overloaded edge has refused. */
   readonly link = computed(
@@ -112,7 +110,7 @@ export abstract class Channel {
   }
 
   react(kind: Feeling): void {
-    if (this.connection.hears('react')) this.connection.send({ t: 'react', a: this.id, kind });
+    if (this.connection.isGreeted) this.connection.send({ t: 'react', a: this.id, kind });
   }
 
   /** Sends a chat message. With the `id` of a failed one, sends that again. */

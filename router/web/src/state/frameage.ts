@@ -125,7 +125,7 @@ export class FrameAgeMonitor {
   #requestMapping(stream: string, now: number): void {
     const { connection, feed } = this.#room;
     const media = this.#watcher.session;
-    if (media === undefined || !connection.hears('capture')) return;
+    if (media === undefined || !connection.isGreeted) return;
     const picture = this.#watcher.picture.peek();
     // Rewritten timestamps can make a frame seem old, or from the future, until the mapping is renewed.
     const isDoubtful = isDelayed.peek() || Math.abs(now - (frameAge.peek()?.capturedAt ?? now)) >= LIVE_MS;

@@ -19,10 +19,10 @@ export interface Listing {
 
 export const home = signal<Listing | undefined>(undefined);
 
-/** Builds a listing from the auction list and the archive: for one seller, or for a node of release 0.1.0. */
-export async function fetchListing(abort: AbortSignal, seller?: string): Promise<Listing> {
+/** Builds one seller's listing from the auction list and the archive. */
+export async function fetchListing(abort: AbortSignal, seller: string): Promise<Listing> {
   const [open, ended] = await Promise.all([
-    listAuctions({ states: 'live,scheduled', ...(seller && { seller }), signal: abort }).then((page) => ({
+    listAuctions({ states: 'live,scheduled', seller, signal: abort }).then((page) => ({
       ...page,
       at: performance.now(),
     })),
@@ -45,10 +45,6 @@ export async function fetchListing(abort: AbortSignal, seller?: string): Promise
 export async function refreshHome(abort: AbortSignal): Promise<void> {
   if (document.hidden && home.value) return;
   const page = await getHome(abort);
-  if (!page) {
-    home.value = await fetchListing(abort);
-    return;
-  }
   hearNames(
     Object.fromEntries(
       page.items.flatMap((card) => (card.seller_name == null ? [] : [[card.seller, card.seller_name]])),

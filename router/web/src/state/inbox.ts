@@ -17,8 +17,6 @@ import { watch } from '../net/watch';
 import { badges } from './badges';
 import { type Summary, summary } from './mine';
 
-/** Only for a node without watches, which no cluster with an inbox has. */
-const POLL_MS = 60_000;
 /** For this long after opening a page, the user is taken to be looking at it. */
 const JUST_OPENED_MS = 10_000;
 
@@ -74,7 +72,7 @@ function fetchOnChange(hat: Hat): () => void {
     if (!stopped.aborted) store(hat, counts);
   });
   fetchers.set(hat, fetcher);
-  const unwatch = watch(hat, { what: 'inbox' }, POLL_MS, (change) => change.t !== 'reconnected' && fetcher.run());
+  const unwatch = watch(hat, { what: 'inbox' }, (change) => change.t !== 'reconnected' && fetcher.run());
   return () => {
     unwatch();
     fetcher.stop();
@@ -87,7 +85,7 @@ export function followStaffQueues(): () => void {
     const queues = await getStaffQueues(stopped);
     if (!stopped.aborted) staffQueues.value = queues;
   });
-  const unwatch = watch('bidder', { what: 'staff' }, POLL_MS, (change) => change.t !== 'reconnected' && fetcher.run());
+  const unwatch = watch('bidder', { what: 'staff' }, (change) => change.t !== 'reconnected' && fetcher.run());
   return () => {
     unwatch();
     fetcher.stop();

@@ -4,11 +4,8 @@ import type { components } from '../core/openapi';
 
 export type Summary = components['schemas']['UserSummary'];
 
-/** `undefined` until the edge sends it. `null` if it does not, and each part must be fetched. `ui/notices.tsx` sets it. */
+/** `undefined` until the edge sends it. `null` if that takes too long, and each part must be fetched. `ui/notices.tsx` sets it. */
 export const summary = signal<Summary | null | undefined>(undefined);
 
 /** Whether the user's own photo is worth a request. */
 export const mayHavePhoto = (): boolean => summary.value === null || summary.value?.has_images === true;
-
-/** Counts this page's changes to the watch list, for an edge that pushes none. */
-export const changes = signal(0);

@@ -52,7 +52,7 @@ export class OwnBidsTracker {
       const { status, max_bid: max } = await getOwnStanding(this.auction, stopped);
       if (!stopped.aborted) this.learn({ hasBid: status !== 'none', max: max ?? 0 });
     } catch (caught) {
-      // Nodes of release 0.1.0 lack the route.
+      // Only a failure that can pass is worth a retry.
       if (!isFinalRefusal(caught)) throw caught;
     }
   }

@@ -10,7 +10,6 @@ const setup = signal<PaymentSetup | undefined>(undefined);
 let isRequested = false;
 
 function load(): void {
-  // A node of an older release lacks the route, but the next request may reach a newer one.
   getPaymentSetup().then(
     (found) => (setup.value = found),
     () => window.setTimeout(load, RETRY_MS),

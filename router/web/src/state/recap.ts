@@ -11,7 +11,7 @@ const POLL_MS = 5_000;
 export interface ShowSales {
   /** The show's lots, with their current buyers and prices once `recap` has loaded. */
   lots: Lot[];
-  /** Stays `undefined` for a show without sales, and below cluster version 6. */
+  /** Stays `undefined` for a show without sales. */
   recap: ShowRecap | undefined;
 }
 

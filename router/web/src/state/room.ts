@@ -9,10 +9,9 @@ import { Countdown } from '../core/countdown';
 import * as feed from '../core/feed';
 import { freshId } from '../core/names';
 import type { SaleTerms } from '../core/order';
-import { refetcher } from '../core/refetch';
 import { NO_OWN_BIDS, standingOf } from '../core/standing';
 import type { Auction, AuctionEvent, ChatLine, Good, Problem, ServerMessage } from '../core/types';
-import { getAuction, getSnapshot, listEvents, listGoods } from '../net/api';
+import { getAuction, getSnapshot, listEvents } from '../net/api';
 import type { DelayMeter } from '../net/delay';
 import { isClaimedBy } from '../net/orders';
 import type { Hat } from '../net/session';
@@ -45,8 +44,6 @@ const WHY_MS = 2_000;
 const WHY_TRIES = 5;
 /** With this little time left, a dead connection must be detected at once. */
 const LAST_SECONDS_MS = 15_000;
-/** For nodes that do not push an item's media. */
-const MEDIA_POLL_MS = 20_000;
 
 export class Room extends Channel {
   readonly bids = signal<bids.Bids>(bids.noBids);
@@ -74,9 +71,9 @@ export class Room extends Channel {
   });
   /** The item's images and videos, for viewers. */
   readonly media = signal<Good[] | undefined>(undefined);
-  /** For a copy without media of its own, its original's. Only if `isPushed`. */
+  /** For a copy without media of its own, its original's. */
   readonly originalMedia = signal<Good[] | undefined>(undefined);
-  /** Only if `isPushed`. */
+  /** The edge pushes them to viewers, and not to the studio. */
   readonly terms = signal<SaleTerms | undefined>(undefined);
   readonly countdown = new Countdown();
   #host: LotHost | undefined;
@@ -102,7 +99,6 @@ export class Room extends Channel {
       this.bids.value = bids.restore(this.#stored(), performance.now());
       this.#tracker.peek()?.end();
       this.#tracker.value = user && hat === 'bidder' ? new OwnBidsTracker(id, user.id) : undefined;
-      if (!this.isPushed.peek()) this.#refreshOwnBids();
     });
     this.#timer = window.setInterval(() => this.#tick(), TICK_MS);
   }
@@ -141,9 +137,6 @@ export class Room extends Channel {
       this.#maxEndedSeq = removal?.seq ?? Math.min(before.offset, auction?.seq ?? 0);
       this.#tracker.peek()?.forgetMax();
     }
-    // A pre-bid that is outbid at the opening may have no event.
-    const isOpening = before.auction?.phase === 'scheduled' && auction?.phase === 'live';
-    if (isOpening && !this.isPushed.peek()) this.#tracker.peek()?.refresh();
     const own = events.filter(
       ({ ty, actor, seq }) => (ty === 'bid' || ty === 'raise') && actor === me && seq > before.offset,
     );
@@ -152,24 +145,17 @@ export class Room extends Channel {
       own.at(-1)?.seq ?? (auction?.leader === me && before.auction?.leader !== me ? auction.seq : undefined);
     if (newestSeq === undefined) return;
     this.#tracker.peek()?.learn({ hasBid: true, max: 0 });
+    const isOpening = before.auction?.phase === 'scheduled' && auction?.phase === 'live';
     // A `standing` frame follows the opening and each snapshot.
-    if (this.isPushed.peek() && (isOpening || isSnapshot)) return;
+    if (isOpening || isSnapshot) return;
     if (!this.pending.peek() && newestSeq > this.#ownSeq.peek()) this.#refreshOwnBids();
   }
 
   #watchMedia(): () => void {
-    const poll = refetcher(async (stopped) => {
-      this.media.value = await listGoods(this.id, undefined, stopped);
-    });
-    const unwatch = watch(this.hat, { what: 'media', a: this.id }, MEDIA_POLL_MS, (change) => {
+    return watch(this.hat, { what: 'media', a: this.id }, (change) => {
       if (change.t === 'media')
         [this.media.value, this.originalMedia.value] = [change.items, change.original_items ?? undefined];
-      else if (change.t === 'poll') poll.run();
     });
-    return () => {
-      poll.stop();
-      unwatch();
-    };
   }
 
   /** Milliseconds left now, as drawn. */
@@ -343,14 +329,13 @@ export class Room extends Channel {
       }
     }
     const ended = this.feed.value.auction;
-    if (ended?.outcome === 'cancelled' && ended.cancel_reason == null && !this.#askedWhy && !this.isPushed.peek())
+    if (ended?.outcome === 'cancelled' && ended.cancel_reason == null && !this.#askedWhy && this.hat === 'seller')
       void this.#why();
     if ('a' in message && message.a === this.id) this.#receiveViewerState(message);
     if (message.t === 'snap' && message.a === this.id) {
       this.countdown.held();
       // After a restore, the feed may never reach it.
       this.#ownSeq.value = 0;
-      if (!this.isPushed.peek()) this.#refreshOwnBids();
       if (this.hat === 'seller' && message.offset > 0 && (message.recent ?? []).length === 0)
         void this.#history(message.epoch, message.offset);
     }

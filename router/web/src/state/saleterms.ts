@@ -4,7 +4,6 @@ import type { SaleTerms } from '../core/order';
 import type { Auction } from '../core/types';
 import { ask, isFinalRefusal } from '../net/api';
 import type { Hat } from '../net/session';
-import type { Room } from './room';
 
 const RETRY_MS = 5_000;
 
@@ -41,10 +40,4 @@ export function useSaleTerms(
     };
   }, [key]);
   return loaded?.key === key ? loaded.terms : undefined;
-}
-
-/** The terms of a room's lot. They are requested only from an edge that does not push them. */
-export function useRoomTerms(room: Room | undefined): SaleTerms | undefined {
-  const fetched = useSaleTerms(room?.isPushed.value ? undefined : room?.auction.value, room?.hat);
-  return fetched ?? room?.terms.value;
 }

@@ -2,7 +2,7 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Seen } from '../core/home';
 import { applyFilters, hasExactMatch, type SearchQuery, type ShowResults, wantsShows } from '../core/search';
-import { findAuctions, listNames, problemOf } from '../net/api';
+import { findAuctions, listNames } from '../net/api';
 import { searchShows } from '../net/discovery';
 import { findNames } from './names';
 import { type Page, type Paged, type PagedState, usePaged } from './paged';
@@ -34,9 +34,8 @@ async function loadShows(request: SearchQuery): Promise<ShowResults> {
       listNames,
     );
     return found;
-  } catch (caught) {
-    // A node of release 0.2.0 lacks the route.
-    return { ...NO_SHOWS, partial: problemOf(caught).status !== 404 };
+  } catch {
+    return { ...NO_SHOWS, partial: true };
   }
 }
 

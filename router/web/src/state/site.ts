@@ -1,7 +1,7 @@
 /** The site's settings, refreshed once per page load. */
 import { useEffect } from 'preact/hooks';
 import { getSiteLinks } from '../net/social';
-import { type Site, site, withDefaults } from './branding';
+import { type Site, site } from './branding';
 
 export { site };
 
@@ -12,7 +12,7 @@ export function useSite(isWanted = true): Site {
     if (isRequested || !isWanted) return;
     isRequested = true;
     getSiteLinks().then(
-      (found) => (site.value = withDefaults(found)),
+      (found) => (site.value = found),
       () => (isRequested = false),
     );
   }, [isWanted]);

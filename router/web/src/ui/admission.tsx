@@ -26,7 +26,7 @@ function useOwnStatus(id: string, me: string | undefined, on: boolean): [Bidder[
   useEffect(() => {
     if (!on) return undefined;
     const fetcher = refetcher(async (stopped) => setBidders(await listBidders(id, 'bidder', stopped)));
-    const unwatch = watch('bidder', { what: 'bidders', a: id }, LOOK_MS, (change) => {
+    const unwatch = watch('bidder', { what: 'bidders', a: id }, (change) => {
       if (change.t !== 'reconnected' || hasStatus.current) fetcher.run();
     });
     return () => {

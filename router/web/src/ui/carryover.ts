@@ -9,19 +9,18 @@ import type { Channel } from '../state/channel';
 
 /**
  * Makes a change in all of a seller's rooms. Returns false if the caller must make it in one room instead: they moderate
- * only that room, the ban list is full, or the cluster has not been upgraded. The last two show a notice.
+ * only that room, or the ban list is full, which shows a notice.
  */
 export async function changeInAllRooms(seller: string, change: ListChange, role: SessionRole): Promise<boolean> {
   try {
     await changeSellerList(seller, change, role);
     return true;
   } catch (caught) {
-    const { code, detail } = problemOf(caught);
+    const { code } = problemOf(caught);
     if (code === 'auth') return false;
-    const isBanListFull = code === 'limit' && change.list === 'barred';
-    if (!isBanListFull && !detail?.includes('cluster version')) throw caught;
+    if (code !== 'limit' || change.list !== 'barred') throw caught;
     await withStrings(Promise.resolve(), 'moderation');
-    toast(t(isBanListFull ? 'lists.notCarried' : 'lists.hereOnly'));
+    toast(t('lists.notCarried'));
     return false;
   }
 }

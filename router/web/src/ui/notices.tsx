@@ -9,7 +9,6 @@ import { refetcher } from '../core/refetch';
 import { href } from '../core/routes';
 import type { Problem, ServerMessage } from '../core/types';
 import { lang, money, t } from '../i18n';
-import { ignoreNotFound } from '../net/api';
 import { claimGuest } from '../net/orders';
 import { keepListening } from '../net/push';
 import { hasAccount, users } from '../net/session';
@@ -19,13 +18,11 @@ import { watch } from '../net/watch';
 import { reportLocale } from '../state/locale';
 import { type Summary, summary } from '../state/mine';
 import { path } from '../state/navigation';
-import type { AccountFetcher, Notice } from '../state/ownauctions';
+import type { Notice } from '../state/offers';
 import { localStore } from '../storage';
 import { Bell, Bolt, Camera, Close, Tag, Trophy, Up } from './icons';
 import { notify } from './platform';
 
-/** The polling interval for a node without watches. */
-const LOOK_MS = 20_000;
 /** A show that goes live invalidates all of its followers at once. */
 const SPREAD_MS = 1_000;
 /** A closed auction can leave the summary before its last event has arrived. */
@@ -121,7 +118,7 @@ async function announceOffers(me: string, stopped: AbortSignal): Promise<void> {
   for (const id of summary.peek()?.offers ?? []) {
     const key = `offer/${id}/${me}`;
     if (toldKeys().includes(key) || path.peek() === href({ page: 'room', id })) continue;
-    const notices = await (await import('../state/ownauctions')).fetchOffer(id, me);
+    const notices = await (await import('../state/offers')).fetchOffer(id, me);
     if (!stopped.aborted && isNews(key)) notices.forEach(tell);
   }
 }
@@ -130,10 +127,7 @@ async function announceOffers(me: string, stopped: AbortSignal): Promise<void> {
 function follow(me: string): () => void {
   const joined = new Set<string>();
   let wanted: string[] = [];
-  let unwatch: (() => void) | undefined;
-  let fallback: AccountFetcher | undefined;
   const message = (told: ServerMessage) => {
-    if (told.t === 'hello') chooseSource();
     if (told.t === 'summary' && told.user === me) {
       summary.value = told.summary;
       setAuctions(told.summary.auctions);
@@ -145,8 +139,6 @@ function follow(me: string): () => void {
     // A show's viewer sees this in the room, whose path is not the lot's.
     if (told.t === 'notice' && told.user === me && !connection.isHeld(`room/${told.a}`)) tell(told);
     if (told.t === 'snap') firstRefusalAt = undefined;
-    const states = told.t === 'snap' ? [told.auction] : told.t === 'event' ? [told.event] : told.t === 'state' ? (told.events ?? []) : [];
-    if (states.some(({ outcome }) => outcome === 'sold')) fallback?.watchOrder(told.a);
   };
   // The edge keeps one join per auction and socket. While the page shows an auction's room, its viewer needs no notices.
   const send = (a: string, frame: Record<string, unknown>) => connection.isHeld(`room/${a}`) || connection.send({ ...frame, a });
@@ -157,14 +149,8 @@ function follow(me: string): () => void {
     if (performance.now() - firstRefusalAt < BUSY_PATIENCE_MS) window.setTimeout(() => joined.has(a) && join(a), busyDelayMs(problem, Math.random()));
   };
   const subscriber: Subscriber = {
-    opened: () => {
-      joined.forEach(join);
-      chooseSource();
-    },
-    closed: () => {
-      unwatch?.();
-      unwatch = undefined;
-    },
+    opened: () => joined.forEach(join),
+    closed: () => undefined,
     dropped: (key) => [...joined].filter((a) => key === `room/${a}`).forEach(join),
     message,
   };
@@ -186,26 +172,13 @@ function follow(me: string): () => void {
     }
   };
   const shows = refetcher(async (stopped) => {
-    const found = await listNotifications(stopped).catch(ignoreNotFound);
-    // A node of release 0.2.0 sends no reminders.
-    if (found && !stopped.aborted) announceShows(found.items, found.reminders ?? []);
+    const found = await listNotifications(stopped);
+    if (!stopped.aborted) announceShows(found.items, found.reminders);
   });
   const offered = refetcher((stopped) => announceOffers(me, stopped));
-  const startFallback = refetcher(async (stopped) => {
-    const { fetchOnChange } = await import('../state/ownauctions');
-    if (!stopped.aborted && !unwatch) fallback ??= fetchOnChange(me, { setAuctions, tell, fetchShows: () => shows.run() });
+  const unwatch = watch('bidder', { what: 'summary' }, (change) => {
+    if (change.t === 'invalidate') window.setTimeout(() => shows.run(), Math.random() * SPREAD_MS);
   });
-  // During a rolling upgrade, each reconnect may reach another release.
-  const chooseSource = () => {
-    if (connection.hears('summary')) {
-      fallback?.stop();
-      fallback = undefined;
-      unwatch ??= watch('bidder', { what: 'summary' }, LOOK_MS, () => window.setTimeout(() => shows.run(), Math.random() * SPREAD_MS));
-    } else if (connection.isGreeted) {
-      summary.value = null;
-      startFallback.run();
-    }
-  };
   // What was not announced inside a room is announced on leaving it.
   const stop = effect(() => void (path.value, summary.value && offered.run()));
   const timeout = window.setTimeout(() => (summary.value ??= null), SUMMARY_TIMEOUT_MS);
@@ -213,8 +186,9 @@ function follow(me: string): () => void {
     stop();
     joined.clear();
     window.clearTimeout(timeout);
-    for (const fetcher of [shows, offered, startFallback, fallback]) fetcher?.stop();
-    unwatch?.();
+    shows.stop();
+    offered.stop();
+    unwatch();
     connection.release(subscriber);
     summary.value = undefined;
   };

@@ -14,21 +14,18 @@ import { useSingleAction } from '../state/action';
 import { Confirm } from './kit/dialog';
 import { ErrorLine } from './kit/states';
 
-/** For nodes that do not push changes. */
-const POLL_MS = 5_000;
-
 interface OrderCardProps {
   auction: string;
   hat: Hat;
-  /** Only the seller and the winner (`party`) fetch the order at once. Others do when the edge says that it concerns them. */
-  role?: 'party' | 'bidder' | 'viewer';
+  /** Only the seller and the winner fetch the order at once. Others do when the edge says that it concerns them. */
+  isParty?: boolean;
   /** The auction's winner, who may be a guest that this account has claimed. */
   winner?: string | null | undefined;
   onChange?: (order: Order | null) => void;
 }
 
 /** Renders nothing for a user who is not a party to the order. */
-export function OrderCard({ auction, hat, role = 'party', winner, onChange }: OrderCardProps): VNode | null {
+export function OrderCard({ auction, hat, isParty = true, winner, onChange }: OrderCardProps): VNode | null {
   const [order, setOrder] = useState<Told>(undefined);
   const me = users[hat].value?.id;
   const isShown = useRef(false);
@@ -46,15 +43,15 @@ export function OrderCard({ auction, hat, role = 'party', winner, onChange }: Or
         if (!stopped.aborted) setOrder((known) => (known ? { ...known, stage: 'free' } : null));
       }
     });
-    if (role === 'party') fetcher.run();
-    const unwatch = watch(hat, { what: 'order', a: auction }, POLL_MS, ({ t: why }) => {
-      if (why === 'invalidate' || isShown.current || (why === 'poll' && role !== 'viewer')) fetcher.run();
+    if (isParty) fetcher.run();
+    const unwatch = watch(hat, { what: 'order', a: auction }, ({ t: why }) => {
+      if (why === 'invalidate' || isShown.current) fetcher.run();
     });
     return () => {
       fetcher.stop();
       unwatch();
     };
-  }, [auction, hat, me, role, isFinal]);
+  }, [auction, hat, me, isParty, isFinal]);
   useEffect(() => {
     if (order !== undefined) onChange?.(order);
   }, [order]);

@@ -5,7 +5,7 @@ import { t } from '../i18n';
 import { listMine, watchAuction } from '../net/api';
 import { offerPush } from '../net/push';
 import { hasAccount } from '../net/session';
-import { changes, summary } from '../state/mine';
+import { summary } from '../state/mine';
 import { Bookmark, Check } from './icons';
 
 export function WatchStar({ id }: { id: string }): VNode | null {
@@ -21,7 +21,7 @@ export function WatchStar({ id }: { id: string }): VNode | null {
   const turn = () => {
     setOn(!on);
     if (!on) offerPush();
-    watchAuction(id, !on).then(() => (changes.value += 1), () => setOn(on));
+    watchAuction(id, !on).catch(() => setOn(on));
   };
   return <button type="button" class="chip watch" aria-pressed={on} data-testid="watch" onClick={turn}>{on ? <Check /> : <Bookmark />}{t('watch.save')}</button>;
 }

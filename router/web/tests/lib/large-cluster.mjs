@@ -100,7 +100,7 @@ const CASCADE = [
   [24, 6],
 ];
 
-/** The first nodes' admission control. The others report none, as release 0.3.0 does. */
+/** The first nodes' admission control. The others report none. */
 const ADMISSION = [
   { scheduler_lag_ms: 0.4, refused_per_s: {} },
   { scheduler_lag_ms: 18, refused_per_s: { order: 12, read: 2_400, listing: 35 } },

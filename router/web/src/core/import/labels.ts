@@ -1,5 +1,5 @@
 /** Checks the seller's own lot numbers by the server's rules, so that an import does not fail halfway. */
-import { numberedLots, type Show, shownNumber } from '../show';
+import { type Show, shownNumber } from '../show';
 import { type CellError, type CheckedRow, checkRow, type ImportRules, optional } from './check';
 import type { Cells } from './names';
 import { copyLabel } from './plan';
@@ -10,9 +10,7 @@ const labelOf = ({ label = '' }: Cells): string => optional(label.normalize('NFK
 
 /** An unsold lot gives up its number when it is relisted. */
 export const numbersInUse = (show: Show): string[] =>
-  numberedLots(show)
-    .filter((lot) => !lot.relisted_as || lot.outcome === 'sold')
-    .map(shownNumber);
+  show.lots.filter((lot) => !lot.relisted_as || lot.outcome === 'sold').map(shownNumber);
 
 /**
  * Returns a function that checks the rows to import, one after another. Of two rows with one number, the second fails.

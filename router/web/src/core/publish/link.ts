@@ -21,12 +21,6 @@ const OUTAGE_MAX_MS = 15_000;
 export type LinkAction = 'wait' | 'probe' | 'restart' | 'replace';
 export type RestartResult = 'accepted' | 'failed';
 
-/**
- * Whether the node that sent `answer` survives a publisher's ICE restart. Older nodes accept one, but then discard all
- * simulcast video. They are the ones that do not negotiate RTX.
- */
-export const supportsIceRestart = (answer: string): boolean => /^a=rtpmap:\d+ rtx\//im.test(answer);
-
 export class LinkRecovery {
   #bytes = 0;
   #heardAtMs: number;

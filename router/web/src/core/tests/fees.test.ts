@@ -10,7 +10,7 @@ it('keeps saved rules through the form, and tells a cap of zero from no cap', ()
   expect(parseFees(toFeesDraft(fees))).toEqual(fees);
 });
 
-it('sends no rule for a blank form, which a cluster below version 7 accepts', () => {
+it('sends no rule for a blank form', () => {
   const draft = { ...toFeesDraft(undefined), rows: [blankFeeRow('USD')] };
   expect(parseFees(draft)).toEqual({ processing_bps: 0, currencies: [] });
 });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blankForm, checkForm } from '../draft';
 import { figures, netSales } from '../ledger';
-import { canSplitParcel, followUps, hasLost, isSecondChance, mergeNewest, milestones, offerInQuery, orderHref } from '../order';
+import { followUps, hasLost, isSecondChance, mergeNewest, milestones, offerInQuery, orderHref } from '../order';
 import { availableSteps, stepRequest } from '../ordersteps';
 import type { Order } from '../types';
 
@@ -45,22 +45,15 @@ it('names the offer in a link, and ignores a malformed one', () => {
 
 type Follow = Parameters<typeof followUps>;
 it.each<[string, Partial<Follow[0]>, Partial<Follow[1]>, string[]]>([
-  ['unpaid', { state: 'awaiting_payment', due_ms: 1, available_actions: ['cancel'] }, { next: 1 }, []],
-  ['canceled, with a runner-up', { available_actions: ['offer'] }, { next: 1 }, ['offer', 'relist']],
-  ['canceled, seen by an operator', { role: 'operator', available_actions: ['offer'] }, { next: 1 }, ['offer']],
-  ['offered to another bidder since', {}, { offer: 2, next: 1 }, ['latest']],
-  ['canceled and disputed', { state: 'disputed' }, { next: 1 }, []],
-  ['of a banned seller', { seller_active: false }, { next: 1 }, []],
-  ['unpaid, below version 6', { state: 'awaiting_checkout' }, { next: 1 }, ['deadline']],
-  ['overdue, below version 6', { state: 'awaiting_payment', due_ms: 1, actions: ['cancel'] }, { next: 1 }, ['unpriced_offer']],
-  ['canceled, below version 6', {}, { next: 1 }, ['unpriced_offer', 'relist']],
+  ['unpaid', { state: 'awaiting_payment', due_ms: 1, available_actions: ['cancel'] }, {}, []],
+  ['canceled, with a runner-up', { available_actions: ['offer'] }, {}, ['offer', 'relist']],
+  ['canceled, seen by an operator', { role: 'operator', available_actions: ['offer'] }, {}, ['offer']],
+  ['offered to another bidder since', {}, { offer: 2 }, ['latest']],
+  ['canceled and disputed', { state: 'disputed' }, {}, []],
+  ['of a banned seller', { seller_active: false }, {}, []],
+  ['migrated without a deadline', { state: 'awaiting_checkout' }, {}, ['deadline']],
 ])('follows up an order that is %s', (_, order, sale, steps) => {
-  expect(followUps({ offer: 1, state: 'canceled', role: 'seller', seller_active: true, actions: [], available_actions: [], ...order }, { offer: 1, ...sale })).toEqual(steps);
-});
-
-it('does not split a parcel below version 6', () => {
-  expect(canSplitParcel({ state: 'paid', available_actions: ['ship', 'cancel'] })).toBe(false);
-  expect(canSplitParcel({ state: 'paid', available_actions: ['ship', 'cancel', 'open_dispute'] })).toBe(true);
+  expect(followUps({ offer: 1, state: 'canceled', role: 'seller', seller_active: true, available_actions: [], ...order }, { offer: 1, ...sale })).toEqual(steps);
 });
 
 it.each([['buyer', ['withdraw_dispute']], ['operator', ['refund_dispute', 'dismiss_dispute']]] as const)('the %s can end a dispute with %o', (role, steps) => {

@@ -10,7 +10,6 @@ import {
   nextPollMs,
   partialRefund,
   paymentProgress,
-  savesCards,
   setupSteps,
   unratedCurrencies,
   allowedCurrencies,
@@ -175,10 +174,4 @@ it('suggests one payment after the show where the provider saves no cards', () =
   const order = { state: 'awaiting_payment', payment_mode: 'provider', due_ms: 48 * 3_600_000 } as const;
   expect(canPayAfterShow(order, 0, { saves_cards: false })).toBe(true);
   expect(canPayAfterShow(order, 0, { saves_cards: true })).toBe(false);
-});
-
-it('asks for a card only where one can be saved, which an older node does not say', () => {
-  expect(savesCards({ takes_cards: true, saves_cards: false })).toBe(false);
-  expect(savesCards({ takes_cards: true })).toBe(true);
-  expect(savesCards({ takes_cards: false })).toBe(false);
 });

@@ -25,7 +25,7 @@ export const dashboard = {
   'dashboard.day': 'Day',
   'dashboard.noSales': 'Totals appear here after the first sale.',
   'dashboard.noPayments': 'No payments in this period.',
-  'dashboard.failed': 'Totals couldn’t be loaded. They need cluster version 6, and every shard to be available.',
+  'dashboard.failed': 'Totals couldn’t be loaded. They need every shard to be available.',
 
   'dashboard.orders': 'Orders',
   'dashboard.search': 'Search orders',

@@ -64,8 +64,6 @@ export const importer = {
   'import.blank': 'Blank',
   'import.labelTaken':
     'One of these lot numbers is now taken. Close this window, undo any lots just imported, and import again.',
-  'import.labelsUnavailable':
-    'This site can’t keep your lot numbers until its upgrade is finished. To go on, set “Lot number” to “Don’t import”.',
   'import.photoNames': 'Photo file names',
   'import.attach': 'Attach photos',
   'import.attachHint': 'Matched by the Photos column, or by a file named like the title.',

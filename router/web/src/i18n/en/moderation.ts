@@ -11,7 +11,6 @@ export const moderation = {
   'lists.remove': 'Remove {name}',
   'lists.full': 'This list is full. Remove an entry first.',
   'lists.notCarried': 'Not applied to your other shows: your Moderation list is full.',
-  'lists.hereOnly': 'This applies only to this show or listing.',
   'lists.find': 'Find entries from recent shows',
   'lists.found': 'From recent shows and listings. Select one to apply it everywhere.',
   'lists.noneFound': 'Your recent shows and listings have no other entries.',

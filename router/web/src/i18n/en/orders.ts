@@ -302,7 +302,6 @@ export const orders = {
   'order.warn.dismiss_dispute': 'The order goes back to its earlier status.',
   'order.warn.refund_dispute': 'This ends the sale and can’t be undone. The seller must refund any direct payment.',
   'order.warn.offer': 'This is what they would have paid if the earlier buyers hadn’t bid. They can decline.',
-  'order.warn.unpricedOffer': 'The price is their highest bid, even if that is below your reserve price.',
 
   'me.eraseRefused':
     'You can’t delete your account while you’re the highest bidder on a live lot, or have a scheduled or running auction or an unfinished sale. Let those auctions close or cancel your own, complete or refund your sales, and try again.',
@@ -342,7 +341,6 @@ export const orders = {
   'order.ask.refund_dispute': 'Refund {amount} to the buyer?',
   'order.ask.dismiss_dispute': 'Close the dispute without a refund?',
   'order.ask.offer': 'Offer it to the next bidder for {amount}?',
-  'order.ask.unpricedOffer': 'Offer it to the next bidder?',
   'order.action.accept_delivery': 'Confirm it arrived',
   'order.ask.accept_delivery': 'Did it arrive as described?',
   'order.action.refund': 'Refund in full',

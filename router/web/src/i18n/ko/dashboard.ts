@@ -27,7 +27,7 @@ export const dashboard: Record<keyof typeof english, string> = {
   'dashboard.day': '날짜',
   'dashboard.noSales': '첫 판매가 이루어지면 여기에 매출이 표시돼요.',
   'dashboard.noPayments': '이 기간에는 결제가 없어요.',
-  'dashboard.failed': '매출을 불러오지 못했어요. 클러스터 버전이 6 이상이고 모든 샤드가 정상이어야 해요.',
+  'dashboard.failed': '매출을 불러오지 못했어요. 모든 샤드가 정상이어야 해요.',
 
   'dashboard.orders': '주문',
   'dashboard.search': '주문 검색',

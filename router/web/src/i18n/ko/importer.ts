@@ -66,8 +66,6 @@ export const importer: Record<keyof typeof en, string> = {
   'import.blank': '빈칸',
   'import.labelTaken':
     '그사이 이 라이브에 번호가 같은 상품이 생겼어요. 창을 닫고, 방금 불러온 상품이 있으면 되돌린 뒤 다시 불러와 주세요.',
-  'import.labelsUnavailable':
-    '사이트 업그레이드가 끝나야 상품 번호를 불러올 수 있어요. 계속하려면 ‘상품 번호’를 ‘불러오지 않음’으로 바꿔 주세요.',
   'import.photoNames': '사진 파일명',
   'import.attach': '사진 연결',
   'import.attachHint': '사진 열의 파일명이나 상품명과 같은 이름의 파일을 연결해요.',

@@ -13,7 +13,6 @@ export const moderation: Record<keyof typeof en, string> = {
   'lists.remove': '{name} 삭제',
   'lists.full': '목록이 가득 찼어요. 먼저 항목을 삭제해 주세요.',
   'lists.notCarried': '차단·채팅 관리 목록이 가득 차서 다른 라이브에는 적용되지 않았어요.',
-  'lists.hereOnly': '이 라이브 또는 상품에만 적용돼요.',
   'lists.find': '최근 라이브에서 불러오기',
   'lists.found': '최근 라이브와 상품에 등록한 항목이에요. 선택하면 모든 곳에 적용돼요.',
   'lists.noneFound': '최근 라이브와 상품에 다른 항목이 없어요.',

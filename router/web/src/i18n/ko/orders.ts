@@ -302,7 +302,6 @@ export const orders: Record<keyof typeof english, string> = {
   'order.warn.dismiss_dispute': '주문이 이전 상태로 돌아가요.',
   'order.warn.refund_dispute': '거래가 취소되며 되돌릴 수 없어요. 직접 입금받은 금액은 판매자가 환불해야 해요.',
   'order.warn.offer': '이전 구매자가 입찰하지 않았을 때의 낙찰가예요. 입찰자는 제안을 거절할 수 있어요.',
-  'order.warn.unpricedOffer': '해당 입찰자의 최고 입찰가로 제안돼요. 최저 낙찰가보다 낮을 수 있어요.',
 
   'me.eraseRefused':
     '최고 입찰 중인 상품, 예약되었거나 진행 중인 경매, 끝나지 않은 판매가 있으면 탈퇴할 수 없어요. 경매를 취소하거나 마감하고, 판매를 완료하거나 환불한 뒤 다시 시도해 주세요.',
@@ -340,7 +339,6 @@ export const orders: Record<keyof typeof english, string> = {
   'order.ask.refund_dispute': '구매자에게 {amount}{을/를} 환불할까요?',
   'order.ask.dismiss_dispute': '환불 없이 분쟁을 종료할까요?',
   'order.ask.offer': '차순위 입찰자에게 {amount}에 제안할까요?',
-  'order.ask.unpricedOffer': '차순위 입찰자에게 제안할까요?',
   'order.action.accept_delivery': '구매 확정',
   'order.ask.accept_delivery': '상품을 문제없이 받으셨나요?',
   'order.action.refund': '전액 환불',

@@ -2,7 +2,7 @@
 import { withTimeout } from '../../core/abort';
 import { type Sent, together } from '../../core/layers';
 import { type FrameFlow, FrameMeter } from '../../core/publish/frames';
-import { LinkRecovery, supportsIceRestart } from '../../core/publish/link';
+import { LinkRecovery } from '../../core/publish/link';
 import { bytesIn } from '../../core/stats';
 import type { MediaSession } from '../mediasession';
 import { onNetworkChange } from '../network';
@@ -46,8 +46,7 @@ export function monitorSession(session: MediaSession, { onHealth, onLost }: Moni
     if (await canReachEdge()) link.onReachable(sentAtMs);
   };
   const restart = async (): Promise<void> => {
-    const isSupported = supportsIceRestart(session.pc.remoteDescription?.sdp ?? '');
-    const isAccepted = isSupported && (await session.restartIce().catch(() => false));
+    const isAccepted = await session.restartIce().catch(() => false);
     link.onRestartResult(isAccepted ? 'accepted' : 'failed', performance.now());
   };
   const sample = async (): Promise<void> => {

@@ -106,7 +106,7 @@ async function sentAfter(ms: number): Promise<string> {
 
 it.each([
   ['a viewer wants the middle layer', { warnings: [], unwatched_layers: 0b100 }, 'qh'],
-  ['an older node responds', { warnings: [] }, 'qhf'],
+  ['viewers want every layer', { warnings: [], unwatched_layers: 0 }, 'qhf'],
   ['the poll fails', undefined, 'qhf'],
 ])('resumes within a second when %s', async (_, next, sent) => {
   const broadcaster = await goLive();
@@ -145,17 +145,15 @@ it('pauses the layers again after a renegotiation has resumed them', async () =>
   expect(await sentAfter(1_000)).toBe('q');
 });
 
-it.each([
-  ['restarts ICE', 'a=rtpmap:97 rtx/90000', 1],
-  ['publishes again to an older node', 'a=rtpmap:96 H264/90000', 2],
-])('%s when RTCP stops', async (_, sdp, sessions) => {
+it('restarts ICE when RTCP stops', async () => {
   const restartIce = vi.spyOn(MediaSession.prototype, 'restartIce').mockResolvedValue(true);
   vi.stubGlobal('fetch', async () => new Response());
   await goLive();
-  Object.assign(connections[0]!, { remoteDescription: { sdp }, getStats: async () => new Map() });
+  Object.assign(connections[0]!, { getStats: async () => new Map() });
   await vi.advanceTimersByTimeAsync(3_000);
+  const restarts = restartIce.mock.calls.length;
   restartIce.mockRestore();
-  expect(connections).toHaveLength(sessions);
+  expect([restarts, connections.length]).toEqual([1, 1]);
 });
 
 it('warns for as long as the source lags', async () => {

@@ -104,7 +104,7 @@ const offers = (): string[] => post.mock.calls.map(([path]) => path as string);
 const openConnections = (): number => connections.filter((one) => one.connectionState !== 'closed').length;
 
 /** A spectator who is refused as `busy`, five seconds later. */
-async function overflowed(connection: { hlsBaseUrl?: string } = { hlsBaseUrl: 'https://cdn.test' }) {
+async function overflowed(connection: { hlsBaseUrl: string } = { hlsBaseUrl: 'https://cdn.test' }) {
   const [webrtc, hls] = [new FakeVideo(), new FakeVideo()] as const;
   const watcher = new Watcher('lamp', () => !isBidding());
   watcher.expect(true);
@@ -228,17 +228,14 @@ it('does not reload a paused player, and skips to the live edge when it resumes'
   expect([playlistRequests.length, Math.round(hls.currentTime)]).toEqual([1, 300]);
 });
 
-it.each([
-  ['a VP8 stream', { hlsBaseUrl: '' }, 1],
-  ['an edge without HLS', {}, 0],
-])('returns to WebRTC without the spectator mark for %s', async (_, connection, requests) => {
+it('returns to WebRTC without the spectator mark for a VP8 stream', async () => {
   playlistRefusal = { status: 409, code: 'unsupported_codec' };
-  const { overflow, watcher } = await overflowed(connection);
+  const { overflow, watcher } = await overflowed({ hlsBaseUrl: '' });
   expect([offers(), watcher.picture.value, overflow.picture.value, playlistRequests.length]).toEqual([
     [AS_SPECTATOR, WITHOUT_HLS],
     'playing',
     undefined,
-    requests,
+    1,
   ]);
 });
 

@@ -14,7 +14,6 @@ vi.mock('../socket', () => ({
     edge.subscriber = subscriber;
     return {
       isGreeted: true,
-      hears: () => true,
       send: (frame: Record<string, unknown>) => edge.sent.push(frame),
       hold: () => undefined,
       drop: () => true,
@@ -35,7 +34,7 @@ beforeEach(() => {
   vi.useFakeTimers();
   vi.stubGlobal('window', globalThis);
   edge.sent = [];
-  unwatch = watch('bidder', { what: 'media', a: 'lamp' }, 1_000, () => undefined);
+  unwatch = watch('bidder', { what: 'media', a: 'lamp' }, () => undefined);
   edge.subscriber?.opened();
 });
 afterEach(() => {

@@ -21,7 +21,6 @@ vi.mock('../../net/socket', () => ({
       moves: signal(0),
       link: signal('open'),
       isOpen: true,
-      hasViewerState: signal(true),
       send: (frame: Record<string, unknown>) => edge.sent.push(frame),
       hold: () => undefined,
       drop: () => false,

@@ -87,7 +87,9 @@ function fakeRoom(): Channel {
     clock: { best: () => ({ offset: EDGE_CLOCK_OFFSET_MS }) },
     subscribe: (one: Subscriber) => (subscriber = one),
     release() {},
-    hears: () => world.isOnline,
+    get isGreeted() {
+      return world.isOnline;
+    },
     send({ media }: { media: string }) {
       const now = performance.now();
       const line = {

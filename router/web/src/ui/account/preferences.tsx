@@ -4,7 +4,6 @@ import { t } from '../../i18n';
 import { keepQuiet, speaksUp, speakUp } from '../../net/push';
 import { hasAccount } from '../../net/session';
 import { useSingleAction } from '../../state/action';
-import { site } from '../../state/branding';
 import { setTheme, themeChoice } from '../../state/theme';
 import { Forward } from '../icons';
 import { ErrorLine } from '../kit/states';
@@ -35,7 +34,7 @@ export function Preferences(): VNode {
         </div>
       )}
       <ErrorLine problem={problem} />
-      {hasAccount.value && site.value.has_inbox && (
+      {hasAccount.value && (
         <div class="setting">
           <a class="setting-text" href="/activity?tab=email">
             <span>{t('inbox.tab.email')}</span>

@@ -14,7 +14,6 @@ const activityOf = (id: number): NodeActivity | undefined => activity.value?.nod
 const refusedPerS = (node: NodeActivity): number =>
   Object.values(node.refused_per_s ?? {}).reduce((sum, rate) => sum + rate, 0);
 
-/** A node of release 0.3.0 or earlier reports neither this nor its refusals. */
 export function schedulerLagOf(id: number): string {
   const lagMs = activityOf(id)?.scheduler_lag_ms;
   return lagMs === undefined ? '–' : `${formatNumber(lagMs)} ms`;

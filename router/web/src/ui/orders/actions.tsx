@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { suggestedCarriers } from '../../core/carriers';
-import { canSplitParcel, type OrderActionRequest, type OrderPage } from '../../core/order';
+import { type OrderActionRequest, type OrderPage } from '../../core/order';
 import { availableSteps, isPaymentStep, type Step, stepAmount, stepRequest } from '../../core/ordersteps';
 import { href } from '../../core/routes';
 import { money, t } from '../../i18n';
@@ -245,7 +245,7 @@ function PaymentForm({ amount, onReport }: { amount: string; onReport: (note: st
 
 function ShipForm({ order, send }: { order: OrderPage; send: Send }): VNode {
   const [heldBack, holdBack] = useState<string[]>([]);
-  const paid = canSplitParcel(order) ? order.lots.filter(({ status }) => status === 'paid') : [];
+  const paid = order.state === 'paid' ? order.lots.filter(({ status }) => status === 'paid') : [];
   const submit = (event: Event) => {
     const value = submitted(event);
     const lots = paid.map(({ auction }) => auction).filter((id) => !heldBack.includes(id));

@@ -13,7 +13,7 @@ import { useSingleAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
 import { navigate } from '../../state/navigation';
 import { Again } from '../again';
-import { Confirm, Dialog } from '../kit/dialog';
+import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine } from '../kit/states';
 
@@ -33,14 +33,15 @@ export function SellerFollowUp({
   onChange: () => void;
 }): VNode {
   const { isBusy, problem, run } = useSingleAction();
-  const [asking, ask] = useState<NextOffer | 'unpriced' | undefined>(undefined);
+  const [asking, ask] = useState<NextOffer | undefined>(undefined);
   const { auction } = order;
   const steps = followUps(order, sale);
   const offerHref = (offer: number) => orderHref({ auction, offer }, order.role === 'seller');
   const close = () => ask(undefined);
-  const offer = (request: () => Promise<{ offer: number }>) => {
+  const offer = (next: NextOffer) => {
     close();
-    run(async () => navigate(offerHref((await request()).offer)));
+    const body = { offer: next.offer, below_reserve: next.below_reserve };
+    run(async () => navigate(offerHref((await makeOffer(auction, hat, body)).offer)));
   };
   const button = (step: string, label: string, style: string, onClick: () => void) => (
     <GuardedButton
@@ -66,28 +67,9 @@ export function SellerFollowUp({
         )}
       {steps.includes('offer') &&
         button('offer', t('order.offer'), '', () => run(async () => ask(await getNextOffer(auction, hat))))}
-      {steps.includes('unpriced_offer') && button('offer', t('order.offer'), '', () => ask('unpriced'))}
       {steps.includes('relist') && <Relist lot={auction} />}
       <ErrorLine problem={problem} />
-      {typeof asking === 'object' && (
-        <OfferDialog
-          next={asking}
-          onClose={close}
-          onOffer={() =>
-            offer(() => makeOffer(auction, hat, { offer: asking.offer, below_reserve: asking.below_reserve }))
-          }
-        />
-      )}
-      {asking === 'unpriced' && (
-        <Confirm
-          title={t('order.ask.unpricedOffer')}
-          text={t('order.warn.unpricedOffer')}
-          yes={t('order.sendOffer')}
-          no={t('order.back')}
-          onNo={close}
-          onYes={() => offer(() => takeOrder(auction, { step: 'offer' }, hat))}
-        />
-      )}
+      {asking && <OfferDialog next={asking} onClose={close} onOffer={() => offer(asking)} />}
     </div>
   );
 }

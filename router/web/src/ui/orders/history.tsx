@@ -39,7 +39,6 @@ function actorName(role: string): string | undefined {
   return isKey(key) ? t(key) : undefined;
 }
 
-/** Renders nothing on a cluster below version 6, which keeps no history. */
 export function OrderHistory({ order, hat }: { order: OrderPage; hat: Hat }): VNode | null {
   const { data: events, reload } = usePolling(POLL_MS, (signal) => getOrderHistory(order, hat, signal), []);
   useEffect(reload, [JSON.stringify(order)]);

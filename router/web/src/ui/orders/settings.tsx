@@ -82,12 +82,10 @@ export function SellerSettingsForm({
       additional_fee: parseFee(additional_fee, currency) ?? 0,
     }));
     run(async () => {
-      // A node of release 0.3.0 refuses the field, so it is sent only if there is an address to set or to remove.
-      const sender = (returnAddress || settings.return_address) && { return_address: returnAddress.trim() };
       const saved = await saveSellerSettings({
         shipping,
         payment_instructions: instructions.trim(),
-        ...sender,
+        return_address: returnAddress.trim(),
         ...(settings.site_shipping && { shipping_zones }),
       });
       onSaved(saved);

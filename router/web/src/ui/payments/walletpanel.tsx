@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { addressLines, blankAddress } from '../../core/address';
 import type { ShippingAddress } from '../../core/order';
-import { cardLabel, savesCards, type Wallet, type WalletItem, withParameter } from '../../core/payments';
+import { cardLabel, type Wallet, type WalletItem, withParameter } from '../../core/payments';
 import { CARD_RETURN } from '../../core/routes';
 import { t } from '../../i18n';
 import { getWallet, removeAddress, removeCard, saveAddress, startCardSetup } from '../../net/payments';
@@ -20,9 +20,8 @@ import { SimulatedNotice } from './parts';
 const POLL_MS = 60_000;
 const REMOVE = { address: removeAddress, card: removeCard };
 
-/** Renders nothing on a cluster below version 6, which has no wallets. */
 export function WalletPanel(): VNode | null {
-  const canSaveCard = savesCards(usePaymentSetup());
+  const canSaveCard = usePaymentSetup()?.saves_cards;
   const { data: wallet, setData: setWallet } = usePolling(POLL_MS, getWallet, []);
   const [isEditing, setEditing] = useState(false);
   const [removing, setRemoving] = useState<WalletItem | undefined>(undefined);

@@ -142,10 +142,9 @@ function priceRanges(items: readonly Item<File>[]): string {
   return ranges.join(', ');
 }
 
-/** Explains the two refusals of lot numbers that the preview cannot foresee. */
+/** Explains the refusal of a lot number that the preview cannot foresee. */
 function failureText({ problem, error }: Action): string | undefined {
-  if (problem?.code === 'label_taken') return t('import.labelTaken');
-  return problem?.code === 'labels_unavailable' ? t('import.labelsUnavailable') : error;
+  return problem?.code === 'label_taken' ? t('import.labelTaken') : error;
 }
 
 function Preview({

@@ -1,13 +1,11 @@
 /** An auction's photos, description, rules and bid history, and the technical details that most shoppers never need. */
 import type { ComponentChildren, VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
 import { heldMs } from '../../core/feed';
 import type { SaleTerms } from '../../core/order';
 import { href } from '../../core/routes';
 import { increment, rushWords } from '../../core/terms';
-import type { Auction, Good } from '../../core/types';
+import type { Auction } from '../../core/types';
 import { money, t } from '../../i18n';
-import { getLotDetails } from '../../net/prebids';
 import { isModerator } from '../../net/session';
 import type { Channel } from '../../state/channel';
 import type { Room } from '../../state/room';
@@ -25,34 +23,14 @@ interface ItemDetailsProps {
   terms: SaleTerms | undefined;
   /** The id of the lot's show. */
   show: string | undefined;
-  /** The lot may be a copy, which shows the photos of another lot of its show. */
-  mayBeCopy: boolean;
   children?: ComponentChildren;
 }
 
-function useMedia({ room, show, mayBeCopy }: ItemDetailsProps): Good[] | undefined {
-  const [shared, setShared] = useState<Good[] | undefined>(undefined);
-  const own = room.media.value;
-  const source = mayBeCopy && own?.length === 0 && !room.isPushed.value ? show : undefined;
-  useEffect(() => {
-    const abort = new AbortController();
-    if (source)
-      getLotDetails(source, room.id, abort.signal).then(
-        ({ media }) => setShared(media),
-        () => undefined,
-      );
-    return () => abort.abort();
-  }, [source, room]);
-  return source ? shared : (room.originalMedia.value ?? own);
-}
-
-export function ItemDetails(props: ItemDetailsProps): VNode {
-  const { room, auction, terms, show, children } = props;
-  const media = useMedia(props);
+export function ItemDetails({ room, auction, terms, show, children }: ItemDetailsProps): VNode {
   return (
     <>
       <section class="room-section">
-        <Gallery goods={media} />
+        <Gallery goods={room.originalMedia.value ?? room.media.value} />
         <h2>{auction.title}</h2>
         {auction.description !== '' && <p class="room-prose">{auction.description}</p>}
         {auction.again_of != null && (

@@ -2,7 +2,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type BidderLevel, obstacleFor } from '../../core/bidders';
-import { savesCards } from '../../core/payments';
 import { href } from '../../core/routes';
 import { claimsOf } from '../../core/token';
 import { t, when } from '../../i18n';
@@ -62,7 +61,7 @@ const askForCard = (): void => {
 /** Offers to save a card where bidding does not require one, so that a win needs no checkout. */
 export function CardPrompt(): VNode | null {
   const own = session('bidder').value;
-  if (!savesCards(usePaymentSetup()) || !own || claimsOf(own.token)?.bidding?.includes('card')) return null;
+  if (!usePaymentSetup()?.saves_cards || !own || claimsOf(own.token)?.bidding?.includes('card')) return null;
   return (
     <button type="button" class="button small room-wins card-prompt" data-testid="card-prompt" onClick={askForCard}>
       <CreditCard />

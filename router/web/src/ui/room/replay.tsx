@@ -4,7 +4,7 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Auction, Receipt, Tape } from '../../core/types';
 import { money, t, when } from '../../i18n';
 import { getReceipt } from '../../net/api';
-import { type Found, find, play, whole } from '../../net/replay';
+import { type Found, play, whole } from '../../net/replay';
 import { useSingleAction } from '../../state/action';
 import type { Channel } from '../../state/channel';
 import { Play } from '../icons';
@@ -16,36 +16,10 @@ export interface Watched {
   what: 'sale' | 'all';
 }
 
-/** The last segments of a recording are stored a few seconds after the close. */
-const POLL_MS = 3_000;
-const POLLS = 8;
-
-/** Polls only an edge that does not push the replays. `seq` is that of an auction's close. A show has none. */
-export function useRecordings(
-  room: Channel,
-  { seq, isSold = false, hadStream }: { seq?: number; isSold?: boolean; hadStream: boolean },
-): Found | undefined {
-  const [found, setFound] = useState<Found>();
-  const [isPolled, ended] = [room.isOver.value && !room.isPushed.value, room.ended.value];
-  useEffect(() => {
-    if (!isPolled) return undefined;
-    const abort = new AbortController();
-    let timer = 0;
-    const poll = async (left: number): Promise<void> => {
-      const next = await find(room.id, seq, abort.signal);
-      if (abort.signal.aborted) return;
-      setFound(next);
-      const isComplete = isSold ? next.clip?.whole === true : next.recordings.length > 0;
-      if (!isComplete && left > 0 && (hadStream || next.recordings.length > 0))
-        timer = window.setTimeout(() => void poll(left - 1), POLL_MS);
-    };
-    void poll(POLLS);
-    return () => {
-      abort.abort();
-      window.clearTimeout(timer);
-    };
-  }, [room, isPolled, seq]);
-  const pushed = useMemo(
+/** The replays that the edge has pushed. */
+export function useRecordings(room: Channel): Found | undefined {
+  const ended = room.ended.value;
+  return useMemo(
     () =>
       ended && {
         clip: ended.clip && whole(ended.edge, ended.clip),
@@ -53,7 +27,6 @@ export function useRecordings(
       },
     [ended],
   );
-  return isPolled ? (found ?? pushed) : (pushed ?? found);
 }
 
 export function ReplayButtons({
@@ -114,10 +87,7 @@ export function SaleRecord({
   const isParty = me !== undefined && (me === auction.seller || me === auction.leader);
   useEffect(() => void (isParty && load()), [isParty]);
   // The clip completes a few seconds after the close.
-  const receipt = useMemo(
-    () => found?.receipt ?? (fetched && { ...fetched, ...(found?.clip && { clip: found.clip }) }),
-    [found, fetched],
-  );
+  const receipt = useMemo(() => fetched && { ...fetched, ...(found?.clip && { clip: found.clip }) }, [found, fetched]);
   if (receipt) return <SaleFacts id={auction.id} receipt={receipt} me={me} />;
   return (
     <section class="room-section">

@@ -17,12 +17,9 @@ interface ShowDetailsProps {
 export function ShowDetails({ room, show, terms }: ShowDetailsProps): VNode {
   const lot = room.lot.value;
   const auction = lot?.auction.value;
-  const isCopy = show.lots.some((one) => one.auction === lot?.id && one.media_of != null);
   return (
     <>
-      {lot && auction && (
-        <ItemDetails key={lot.id} room={lot} auction={auction} terms={terms} show={show.id} mayBeCopy={isCopy} />
-      )}
+      {lot && auction && <ItemDetails key={lot.id} room={lot} auction={auction} terms={terms} show={show.id} />}
       <section class="room-section">
         <h2>{t('show.about')}</h2>
         <p>

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { areaOf, type ShippingArea } from '../../core/destinations';
 import type { SaleTerms } from '../../core/order';
-import { hasOpenParcel, savesCards } from '../../core/payments';
+import { hasOpenParcel } from '../../core/payments';
 import { claimsOf } from '../../core/token';
 import { money, t, withStrings } from '../../i18n';
 import { session } from '../../net/session';
@@ -53,7 +53,7 @@ const taxLabel = ({ tax }: SaleTerms): string => t(tax?.inclusive ? 'room.tax.in
 /** The line under a price. It keeps its height while it loads, so that the bid button does not move. */
 export function TermsLine({ terms }: { terms: SaleTerms | undefined }): VNode {
   const site = usePaymentSetup();
-  const method = savesCards(site) ? t('room.payBy.card') : site?.provider === 'direct' && t('room.payBy.direct');
+  const method = site?.saves_cards ? t('room.payBy.card') : site?.provider === 'direct' && t('room.payBy.direct');
   const own = ownTerms(terms);
   const isCombined =
     own && own.additional_shipping_fee !== own.shipping_fee && hasOpenParcel(ordersByAge(), own.currency);
@@ -106,7 +106,7 @@ export function SaleTermsSection({
         {!terms.frozen && <li>{t('room.shipping.mayChange')}</li>}
         {site?.takes_cards && (
           <li>
-            {t(savesCards(site) ? 'room.pay.card' : 'room.pay.page')}
+            {t(site?.saves_cards ? 'room.pay.card' : 'room.pay.page')}
             {site.simulated && ` (${t('pay.simulated')})`}
           </li>
         )}

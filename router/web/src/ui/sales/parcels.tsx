@@ -17,13 +17,7 @@ import {
 import type { Problem } from '../../core/types';
 import { locale, t, tn } from '../../i18n';
 import { isFinalRefusal, problemOf } from '../../net/api';
-import {
-  exportShippingList,
-  isUnsupported,
-  type LoadedParcels,
-  loadParcels,
-  type ParcelScope,
-} from '../../net/parcels';
+import { exportShippingList, type LoadedParcels, loadParcels, type ParcelScope } from '../../net/parcels';
 import { listOwnShows } from '../../net/studio';
 import { useSingleAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
@@ -35,7 +29,6 @@ import { lazy } from '../kit/lazy';
 import { partyName } from '../kit/names';
 import { EmptyState, ErrorLine, SkeletonRows } from '../kit/states';
 import { AddressView } from '../orders/address';
-import { OrderList } from '../orders/list';
 import { SalesFigures } from './figures';
 import { BuyerSection } from './rows';
 import { ParcelShipForm } from './shipform';
@@ -61,11 +54,10 @@ function scopeOf(show: string): ParcelScope {
   return show ? { show } : {};
 }
 
-async function load(show: string, wanted: number, signal: AbortSignal): Promise<LoadedParcels | Problem | null> {
+async function load(show: string, wanted: number, signal: AbortSignal): Promise<LoadedParcels | Problem> {
   try {
     return await loadParcels(scopeOf(show), wanted, signal);
   } catch (caught) {
-    if (isUnsupported(caught)) return null;
     if (isFinalRefusal(caught)) return problemOf(caught);
     throw caught;
   }
@@ -83,8 +75,6 @@ export function Parcels(): VNode {
   } = usePolling(pollMs, (signal) => load(show, wanted.current, signal), [show]);
   const [search, setSearch] = useState('');
   const [filter, setFilter] = useState<ParcelFilter>('all');
-  // An older cluster has only the list by lot.
-  if (loaded === null) return <OrderList side="sales" />;
   const list = loaded && 'parcels' in loaded ? loaded : undefined;
   const isFound = (parcel: ParcelDetails) =>
     matchesSearch(parcel, partyName(parcel.buyer.id, parcel.buyer.name), search);

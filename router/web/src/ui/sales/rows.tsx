@@ -68,7 +68,6 @@ function ParcelRow({ parcel, slipHref, onConfirm, onShip }: { parcel: ParcelDeta
     <LotLinks lots={some} currency={parcel.currency} hasBadges={oneOfEachState.length > 1} />
   );
   const isReady = isReadyToShip(parcel);
-  const [reported] = lotsIn(parcel, 'payment_reported');
   const [toRefund] = lotsIn(parcel, 'refund_due');
   const shipLabel = t(isReady ? 'parcels.ship' : 'order.editTracking');
   return (
@@ -102,12 +101,6 @@ function ParcelRow({ parcel, slipHref, onConfirm, onShip }: { parcel: ParcelDeta
           <button type="button" class="button small" data-action="open-transfers" onClick={() => onConfirm(parcel)}>
             {t('order.action.confirm_payment')}
           </button>
-        )}
-        {/* A node of release 0.3.0 does not list the transfers. */}
-        {reported && !parcel.reported_payments && (
-          <a class="button small" href={orderHref(reported, true)}>
-            {t('order.action.confirm_payment')}
-          </a>
         )}
         {toRefund && (
           <a class="button small" href={orderHref(toRefund, true)}>

@@ -4,7 +4,7 @@ import { isKey, locale, t } from '../../i18n';
 import { isOperator } from '../../net/session';
 import { getChecklist, type SetupStep } from '../../net/setup';
 import { getSiteLinks } from '../../net/social';
-import { site, withDefaults } from '../../state/branding';
+import { site } from '../../state/branding';
 import { usePaged } from '../../state/paged';
 import { PageEnd } from '../kit/states';
 import { sectionPath, type SiteSection } from '../site/sections';
@@ -33,7 +33,7 @@ export function SetupTab(): VNode {
   if (!checklist) return <PageEnd list={list} />;
   const reload = async (): Promise<void> => {
     const [latest, summary] = await Promise.all([getChecklist(), getSiteLinks()]);
-    site.value = withDefaults(summary);
+    site.value = summary;
     list.update(() => [latest]);
   };
   const open = checklist.steps.filter(({ status }) => status !== 'done');

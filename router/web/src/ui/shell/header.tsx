@@ -23,7 +23,7 @@ export function Header({ route }: { route: Route }): VNode {
   const user = users.bidder.value ?? users.seller.value;
   const isStaffPage = route.page === 'staff' || route.page === 'cluster';
   // A room renders the header for a moment, which must not download the inbox.
-  const hasBell = user && site.value.has_inbox && !current('room', 'show');
+  const hasBell = user && !current('room', 'show');
   return (
     <header class="top">
       <a class="skip" href="#main">

@@ -32,9 +32,6 @@ const DEFAULT_ACCENT = '#5b2bff';
 type TextField = 'name' | 'headlineEn' | 'headlineKo' | 'accent' | 'currencies' | 'commission' | 'addressSearch';
 type Draft = Record<TextField, string> & {
   fees: FeesDraft;
-  hadFees: boolean;
-  hadHeadline: boolean;
-  hadAddressSearch: boolean;
   categories: CategoryRow[];
   selling: SiteSettings['selling'];
 };
@@ -43,14 +40,11 @@ const toDraft = (settings: SiteSettings): Draft => ({
   name: settings.name,
   headlineEn: settings.headline?.en ?? '',
   headlineKo: settings.headline?.ko ?? '',
-  hadHeadline: settings.headline != null,
   addressSearch: settings.address_search_origin ?? '',
-  hadAddressSearch: settings.address_search_origin != null,
   accent: settings.accent ?? '',
   currencies: settings.currencies.join(', '),
   commission: typeof settings.commission_bps === 'number' ? String(settings.commission_bps / 100) : '',
   fees: toFeesDraft(settings.fees),
-  hadFees: settings.fees != null,
   categories: settings.categories.map((category) => ({ ...category, key: category.id })),
   selling: settings.selling,
 });
@@ -62,19 +56,16 @@ function toSettings(draft: Draft): SiteSettings | undefined {
   if (accent === undefined || currencies === undefined || commission_bps === undefined || !fees) return undefined;
   const categories = withCategoryIds(draft.categories).map(({ id, name, name_ko }) => ({ id, name, name_ko }));
   const { name, selling, headlineEn: en, headlineKo: ko } = draft;
-  // A node of release 0.3.0 refuses these fields, so each is sent only if there is something to set or to remove.
-  const hasFees = draft.hadFees || fees.processing_bps > 0 || fees.currencies.length > 0;
-  const headline = (draft.hadHeadline || en + ko !== '') && { headline: { en, ko } };
   return {
     name,
-    ...headline,
+    headline: { en, ko },
     accent,
     currencies,
     commission_bps,
-    ...(hasFees && { fees }),
+    fees,
     categories,
     selling,
-    ...((draft.hadAddressSearch || draft.addressSearch !== '') && { address_search_origin: draft.addressSearch }),
+    address_search_origin: draft.addressSearch,
   };
 }
 
@@ -204,9 +195,9 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
         spellcheck={false}
       />
       <ErrorLine problem={problem} />
-      {(problem?.code === 'invalid' || problem?.detail?.includes('cluster version')) && (
+      {problem?.code === 'invalid' && (
         <p class="hint" lang="en">
-          {problem?.detail}
+          {problem.detail}
         </p>
       )}
       {wasSubmitted && !toSettings(draft) && (

@@ -4,13 +4,10 @@ import type { VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
 import type { BidderLevel } from '../../core/bidders';
 import { t } from '../../i18n';
-import { problemOf } from '../../net/api';
 import { listBidderLevels } from '../../net/bidders';
 import { Field } from './fields';
 
 const RETRY_MS = 2_000;
-/** A node of an older release lacks the route, and knows only whether guests may bid. */
-const LEVELS_OF_OLDER_NODES: BidderLevel[] = ['anyone', 'account'];
 
 const offered = signal<BidderLevel[]>([]);
 
@@ -21,9 +18,8 @@ export function useOfferedLevels(): BidderLevel[] {
     const load = () =>
       void listBidderLevels().then(
         (levels) => (offered.value = levels),
-        (caught: unknown) => {
-          if (problemOf(caught).status === 404) offered.value = LEVELS_OF_OLDER_NODES;
-          else if (isMounted) timer = window.setTimeout(load, RETRY_MS);
+        () => {
+          if (isMounted) timer = window.setTimeout(load, RETRY_MS);
         },
       );
     load();

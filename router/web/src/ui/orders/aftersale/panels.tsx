@@ -15,7 +15,6 @@ const Chargebacks = lazy(async () => (await import('./chargebacks')).Chargebacks
 
 const POLL_MS = 4_000;
 
-/** Renders nothing on a cluster below version 6. */
 export function AfterSalePanels({ order, hat }: { order: OrderPage; hat: Hat }): VNode | null {
   const { data: summary, reload } = usePolling(POLL_MS, (signal) => getAfterSale(order, hat, signal), []);
   useEffect(reload, [order.state]);

@@ -1,7 +1,7 @@
 /** Reorders the queue by dragging or with the keyboard. */
 import type { RefObject } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type Lot, numberedLots, type Show } from '../../../core/show';
+import { type Lot, type Show } from '../../../core/show';
 import { inOrder, isWaiting, moveTo } from '../../../core/studio';
 import { t } from '../../../i18n';
 import { reorderLots } from '../../../net/studio';
@@ -62,7 +62,7 @@ export function useReordering(room: ShowRoom, show: Show, action: Action): Reord
     refocus.current?.focus();
     refocus.current = null;
   });
-  const waiting = inOrder(numberedLots(show).filter(isWaiting), order);
+  const waiting = inOrder(show.lots.filter(isWaiting), order);
   const ids = waiting.map(({ auction }) => auction);
   const move = (lot: Lot, index: number, control: HTMLElement) => {
     const next = moveTo(ids, lot.auction, index);

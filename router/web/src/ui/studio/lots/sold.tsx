@@ -2,7 +2,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { searchLots } from '../../../core/lotsearch';
-import { type Lot, numberedLots, type Show } from '../../../core/show';
+import { type Lot, type Show } from '../../../core/show';
 import { isWaiting } from '../../../core/studio';
 import { money, t } from '../../../i18n';
 import { changeLot, listRecentSales } from '../../../net/studio';
@@ -19,10 +19,7 @@ import { LotSummary } from './summary';
 
 const SALES_POLL_MS = 5_000;
 
-const startedLots = (show: Show): Lot[] =>
-  numberedLots(show)
-    .filter((lot) => !isWaiting(lot))
-    .toReversed();
+const startedLots = (show: Show): Lot[] => show.lots.filter((lot) => !isWaiting(lot)).toReversed();
 
 export function SoldLots({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const action = useAction();
