@@ -161,7 +161,7 @@ keys! {
     gateway_transcode_streams: u32 = "gateway.transcode_streams", "0", "streams", "Streams that are transcoded at once. 0: one for each of gateway.transcode_cores.";
     gateway_low_layer: bool = "gateway.low_layer", "true", "", "Adds a low simulcast layer for viewers on slow links, while the transcoding budget allows it.";
     gateway_max_streams: u32 = "gateway.max_streams", "256", "streams", "Maximum streams of the gateway. One seller may have 8.";
-    backup_url: String = "backup.url", "", "", "Turns on continuous backup to this location, which all nodes must share: s3://BUCKET/PREFIX or file:///DIRECTORY. Needs cluster version 6.";
+    backup_url: String = "backup.url", "", "", "Turns on continuous backup to this location, which all nodes must share: s3://BUCKET/PREFIX or file:///DIRECTORY.";
     backup_endpoint: String = "backup.endpoint", "", "", "The S3 endpoint of backup.url, such as https://s3.example.com. With it, the backup needs its own key and ignores all AWS_* variables. Empty: from AWS_* variables.";
     backup_region: String = "backup.region", "", "", "The S3 region of backup.url. Empty: us-east-1 with backup.endpoint, and otherwise from AWS_* variables.";
     backup_access_key_id: String = "backup.access_key_id" [Sensitive], "", "", "The id of an S3 key that only the backup uses. Empty: credentials from AWS_* variables.";
@@ -212,11 +212,11 @@ keys! {
     push_services: String = "push.services", "fcm.googleapis.com,*.push.services.mozilla.com,*.notify.windows.com,*.push.apple.com", "", "Comma-separated hosts allowed as Web Push endpoints. A leading `*.` matches subdomains, and fcm.googleapis.com includes jmt17.google.com. Empty: push notifications are disabled.";
     push_contact: String = "push.contact", "", "", "VAPID contact for push services, such as mailto:ops@example.com. Apple requires it.";
     archive_url: String = "archive.url" [Sensitive], "", "", "Cassandra or ScyllaDB for search and history, shared by all nodes: cql://[USER:PASSWORD@]HOST[:PORT][,HOST]/KEYSPACE[?OPTION[&OPTION]]. Options: replicas=N (default 3), datacenter=NAME (the one that receives requests), and ca=FILE (PEM CA certificates, enables TLS). Empty: an embedded archive in each node's node.dir.";
-    archive_backlog: u32 = "archive.backlog", "50000", "records", "Maximum chat records (and, below cluster version 6, audit entries) buffered while the archive is unavailable. The excess is lost. Auctions, bids and orders never are.";
+    archive_backlog: u32 = "archive.backlog", "50000", "records", "Maximum chat records buffered while the archive is unavailable. The excess is lost. Auctions, bids and orders never are.";
     archive_cache_bytes: u64 = "archive.cache_bytes", archive::EMBEDDED_CACHE_BYTES, "bytes", "Page cache of the embedded archive.";
     archive_cql_cache_bytes: u64 = "archive.cql_cache_bytes", archive::CQL_CACHE_BYTES, "bytes", "Memory for cached search results when archive.url is set.";
     items_free_bytes: u64 = "items.free_bytes", "4294967296", "bytes", "Minimum free space on a local item media disk. Uploads that would go below it are rejected.";
-    items_quota_bytes: u64 = "items.quota_bytes", edge().orders.upload_quota_bytes, "bytes", "Maximum total size of the images and videos that one seller may upload in 30 days. Applies from cluster version 6. 0: no quota.";
+    items_quota_bytes: u64 = "items.quota_bytes", edge().orders.upload_quota_bytes, "bytes", "Maximum total size of the images and videos that one seller may upload in 30 days. 0: no quota.";
     items_url: String = "items.url", "", "", "Base URL of a CDN that serves item images and videos, with the nodes as its origin. Requires items.store. Empty: the nodes serve them.";
     items_signed_url_hours: u32 = "items.signed_url_hours" or "items.sign_h", edge().signed_url_hours, "h", "Minimum lifetime of item media URLs. They expire after at most twice as long. 0: they never expire.";
     items_store: String = "items.store", "", "", "Storage for item images and videos, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `items` in each node's node.dir.";

@@ -19,9 +19,8 @@ mod source;
 mod tests;
 
 use admission::Controller;
-use archive::Archive;
+use archive::{Archive, ShardEpoch};
 use changes::ChangeFanout;
-use epoch::ReplicaEpoch;
 use erased::JoinSetExt as _;
 use parking_lot::Mutex;
 use pass::{Pass, PassError};
@@ -68,6 +67,8 @@ impl Archiver {
     /// Keeps the archive and its indexes up to date. Never returns.
     #[erased::boxed]
     pub async fn run(self) {
+        // The search index replaces the word lists, which an older release needs.
+        crate::migration::wait_for_served_version(self.host.map()).await;
         let mut tasks = JoinSet::new();
         tasks.spawn_boxed(sellers::index_sellers(self.host.clone(), self.archive.clone()));
         if let Some(index) = self.archive.local_index() {
@@ -140,8 +141,8 @@ impl Archiver {
         }
     }
 
-    async fn epoch_changed(&self, shard: ShardId, epoch: ReplicaEpoch) {
-        while ReplicaEpoch::of(&self.host, shard) == Some(epoch) {
+    async fn epoch_changed(&self, shard: ShardId, epoch: ShardEpoch) {
+        while epoch::of_replica(&self.host, shard) == Some(epoch) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -149,30 +150,23 @@ impl Archiver {
     async fn run_pass(
         &self,
         shard: ShardId,
-        epoch: ReplicaEpoch,
+        epoch: ShardEpoch,
         on_caught_up: impl FnOnce() + Send,
     ) -> Result<Infallible, PassError> {
-        if self.archive.is_local_index() && !epoch.can_rewind {
-            // No edge reads it yet. A new cluster version restarts the pass.
-            return std::future::pending().await;
-        }
-        let Some(mut writer) = epoch.open_writer(&self.archive).await? else {
+        let Some(writer) = epoch::open_writer(&self.archive, epoch).await? else {
             // An empty replica is waiting for its snapshot or its restore, which is no failure.
             while self.host.pending_changes(shard, 0, 0, 0).await?.is_empty() {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
-            let is_outdated = ReplicaEpoch::of(&self.host, shard) == Some(epoch);
+            let is_outdated = epoch::of_replica(&self.host, shard) == Some(epoch);
             return Err(if is_outdated {
-                epoch.outdated_error()
+                epoch::outdated_error(epoch)
             } else {
                 PassError::Replaced
             });
         };
-        // The same cluster version rules out a return to a release that needs the word lists.
-        if epoch.can_rewind {
-            writer.enable_index().await?;
-            writer = writer.without_copies();
-        }
+        writer.enable_index().await?;
+        let writer = writer.without_copies();
         let source = ReplicaSource::new(shard, self.host.clone(), writer.clone(), self.fanout.clone());
         Pass::new(shard.0, &source, &writer, self.admission.clone())
             .run(on_caught_up)
@@ -183,7 +177,7 @@ impl Archiver {
     async fn follow(&self, shard: ShardId) {
         let mut failure_logged = false;
         loop {
-            let Some(epoch) = ReplicaEpoch::of(&self.host, shard) else {
+            let Some(epoch) = epoch::of_replica(&self.host, shard) else {
                 return;
             };
             let on_caught_up = || {

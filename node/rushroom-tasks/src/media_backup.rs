@@ -1,5 +1,6 @@
 //! This node's stores of item media and recordings, and their continuous backup (`storage::media_backup`).
 
+use crate::migration::wait_for_served_version;
 use anyhow::{Context as _, Result};
 use egress::{Effect, Egress};
 use erased::JoinSetExt as _;
@@ -46,6 +47,7 @@ impl Cluster {
     /// Maintains `history`. A copied disk has its source's id, so an id counts only once a running node has compared
     /// the log with the backup.
     async fn follow_history(&self) {
+        wait_for_served_version(self.map.clone()).await;
         let mut maps = self.map.clone();
         loop {
             let map = maps.borrow_and_update().clone();
@@ -61,10 +63,6 @@ impl Cluster {
     }
 
     async fn has_joined_history(&self, map: &ClusterMap) -> bool {
-        // Without sessions, nothing can tell a copy from its source.
-        if map.backup_session == 0 {
-            return true;
-        }
         if let Some(host) = &self.host {
             return host.joined_backup_history() == Some(map.cluster_id);
         }
@@ -139,6 +137,7 @@ impl MediaBackup {
             if let Some((mirror, location)) = store.mirror.clone().zip(location.cloned()) {
                 let (recipients, cluster, egress) = (recipients.clone(), cluster.clone(), egress.clone());
                 tasks.spawn_boxed(async move {
+                    wait_for_served_version(cluster.map.clone()).await;
                     let open = || CopyStore::at(location.clone(), collection, recipients.clone()).boxed();
                     let run = || mirror.run(open, retention, &*cluster).boxed();
                     let run = || cluster.rerun_in_each_history(run);

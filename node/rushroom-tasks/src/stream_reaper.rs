@@ -8,7 +8,7 @@
 //!
 //! ```text
 //!   the origin responds                 its list decides, which covers a restart that is too quick to be detected
-//!   a shard node does not respond       its heartbeat decides, because it may be overloaded or run release 0.1.0
+//!   a shard node does not respond       its heartbeat decides, because it may be overloaded
 //!   a stateless node does not respond   the stream is missing, because such a node has no heartbeat
 //! ```
 //!
@@ -203,6 +203,10 @@ pub async fn run(host: Host, shards: ShardAdapter, media: Option<Media>) {
         let origins = probe.poll(&streams, &reporter.shards.peers).await;
         let now = Instant::now();
         missing.observe(&streams, &origins, now);
+        // The shards accept no command until the migration has finished.
+        if reporter.map.borrow().run_state.is_migrating {
+            continue;
+        }
         let orphans = streams.iter().filter(|stream| {
             if stream.origin == host.node() && probe.is_starting() {
                 let (auction, id) = (stream.auction.as_str(), stream.id.as_str());

@@ -42,8 +42,6 @@ const SUBMIT_TIMEOUT: Duration = Duration::from_secs(120);
 const IDLE_CHECK: Duration = Duration::from_secs(10);
 /// How long a stream may outlast its auction. Bans and sign-outs find only the streams of unclosed auctions.
 const LINGER_AFTER_CLOSE: Duration = Duration::from_secs(60);
-/// The cluster version from which relays and the stream reaper know the id of a stream that has returned.
-const VIDEO_WATCH_VERSION: u32 = 8;
 
 /// Whether the publisher of an auction's stream, which has this age and is down, may continue. `None` if unknown.
 pub type ResumeCheck = Arc<dyn Fn(AuctionId, Duration) -> BoxFuture<'static, Option<bool>> + Send + Sync>;
@@ -213,8 +211,7 @@ impl StreamSync {
         let StreamEvent::Up { auction, stream } = event else {
             return None;
         };
-        let is_enabled = self.reporter.map.borrow().cluster_version() >= VIDEO_WATCH_VERSION;
-        let is_watched = is_enabled && self.media.ingest_progress(auction)?.expects_video;
+        let is_watched = self.media.ingest_progress(auction)?.expects_video;
         let auction = AuctionId::parse(auction)?;
         is_watched.then(|| VideoWatch::new(self.clone(), checks.clone(), auction, stream.clone()))
     }

@@ -15,7 +15,7 @@ pub(super) fn addressed_to(node: Option<u64>, endpoint: &Endpoint) -> Endpoint {
     addressed.unwrap_or_else(|| endpoint.clone())
 }
 
-/// The node that a call is for. Operators, nodes that dial a seed address and releases up to 0.4.0 name none.
+/// The node that a call is for. Operators and nodes that dial a seed address name none.
 pub fn intended_node(headers: &HeaderMap) -> Option<u64> {
     let mut products = headers.get(USER_AGENT)?.to_str().ok()?.split(' ');
     products.find_map(|product| product.strip_prefix(PREFIX))?.parse().ok()

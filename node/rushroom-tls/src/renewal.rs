@@ -10,7 +10,6 @@
 //! No private key crosses the network. Nothing changes before the last step, so the exchange may stop at any point.
 
 use super::{Certificates, HttpsCertificate, Tls, TlsError};
-use marketplace::outbox::OUTBOX_VERSION;
 use parking_lot::Mutex;
 use placement::ClusterMap;
 use proto::cluster::v1::{self as pb, CertificateUse, certificates_server};
@@ -20,8 +19,6 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
-/// Earlier releases ignore a renewed pair, so a node that was rolled back could start with an expired certificate.
-const MIN_CLUSTER_VERSION: u32 = OUTBOX_VERSION;
 const CERTIFICATE_BYTES_MAX: usize = 64 << 10;
 
 pub struct RenewalService {
@@ -57,12 +54,11 @@ impl RenewalService {
     }
 
     fn target(&self, used_for: CertificateUse) -> Result<Target, Status> {
-        let (tls, version) = (self.tls()?, self.map.borrow().cluster_version());
-        if version < MIN_CLUSTER_VERSION {
-            let why = format!(
-                "online renewal needs cluster version {MIN_CLUSTER_VERSION}, and this node sees {version}; \
-                 run `rushroom admin cluster upgrade --to {MIN_CLUSTER_VERSION}`"
-            );
+        let tls = self.tls()?;
+        // A node can still return to a release that ignores a renewed pair, and would start with an expired certificate.
+        if raft_store::migration::is_waiting(&self.map.borrow()) {
+            let why =
+                "this node has no cluster map yet, or its cluster waits for an upgrade; see `rushroom admin status`";
             return Err(refusal("too_old", why));
         }
         match (used_for, &self.certificates.https) {

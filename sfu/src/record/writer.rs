@@ -36,11 +36,6 @@ pub struct StoreError(pub String);
 pub trait RecordingStore: Send + Sync + std::fmt::Debug {
     /// Writes a complete file, replacing any existing one. `path` is separated by `/`.
     async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError>;
-
-    /// Whether all readers of this store follow a manifest's journal. Otherwise every segment rewrites the manifest.
-    fn supports_journal(&self) -> bool {
-        false
-    }
 }
 
 /// Stores one recording.
@@ -120,7 +115,7 @@ impl Writer {
             }
         };
         // A failed write may or may not have taken effect. The whole manifest supersedes it in both cases.
-        if !is_stored || !self.store.supports_journal() {
+        if !is_stored {
             self.journal = JournalCursor::default();
         }
     }
@@ -162,7 +157,6 @@ mod tests {
         files: Mutex<BTreeMap<String, Bytes>>,
         failures: Mutex<Vec<(&'static str, u32)>>,
         uploaded_bytes: Mutex<usize>,
-        has_old_readers: bool,
     }
 
     impl MemoryStore {
@@ -190,10 +184,6 @@ mod tests {
             *self.uploaded_bytes.lock() += bytes.len();
             self.files.lock().insert(path.into(), bytes);
             Ok(())
-        }
-
-        fn supports_journal(&self) -> bool {
-            !self.has_old_readers
         }
     }
 
@@ -288,19 +278,5 @@ mod tests {
             }
             assert_eq!(times_behind, 1, "{file}");
         }
-    }
-
-    #[tokio::test]
-    async fn old_readers_get_the_whole_manifest_after_each_segment() {
-        let store = Arc::new(MemoryStore {
-            has_old_readers: true,
-            ..MemoryStore::default()
-        });
-        let mut writer = Writer::new(store.clone(), Manifest::new(1, "lamp", "s"));
-        for number in 1..=50 {
-            writer.add(segment(number, false)).await;
-            assert_eq!(store.recover(), writer.manifest);
-        }
-        assert!(store.files.lock().keys().all(|path| !path.contains("journal")));
     }
 }

@@ -19,8 +19,6 @@ use router_ephemeral::chat::{ChatError, ChatRegistry, SenderRules, word_filter::
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
-/// The cluster version from which every edge knows `Refusal::BannedName`. An older edge would retry it.
-const BANNED_NAME_VERSION: u32 = 8;
 const EVICTION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Access to all chats from this node.
@@ -155,7 +153,6 @@ impl ChatBackend for ChatAdapter {
         let settings = settings.map_err(|reason| PortError::Refused(Refusal::Reason(reason)))?;
         let at_ms = self.local.wall_ms();
         let mut rules = SenderRules::of(&settings, &message, &self.banned_words, at_ms);
-        rules.banned_word |= rules.banned_name && self.map.borrow().cluster_version() < BANNED_NAME_VERSION;
         rules.muted |= self.local.is_banned(shard, auction, &message.from);
         let posted = self
             .registry
@@ -203,10 +200,10 @@ impl ChatBackend for ChatAdapter {
             } => self.delete_message(shard, epoch, auction, actor, *position).await,
             ChatCommand::Announce { auction, actor, line } => self.announce(shard, epoch, auction, actor, line).await,
         };
-        if let Ok(settings) = &result {
-            let cluster_version = self.map.borrow().cluster_version();
-            let entries = records::moderation(&command, settings, self.local.wall_ms(), cluster_version);
-            entries.into_iter().for_each(|entry| self.outbox.push(entry));
+        if result.is_ok()
+            && let Some(entry) = records::moderation(&command, self.local.wall_ms())
+        {
+            self.outbox.push(entry);
         }
         Ok(result)
     }
@@ -244,7 +241,7 @@ impl Chats for ChatAdapter {
         if node == self.me {
             return ChatBackend::archived_records(self, list, after, limit).await;
         }
-        self.peers.get(node)?.archived_records(list, after, limit).await
+        self.peers.shard_peer(node)?.archived_records(list, after, limit).await
     }
 
     async fn archive_lists(
@@ -257,7 +254,7 @@ impl Chats for ChatAdapter {
         if node == self.me {
             return ChatBackend::archived_lists(self, lists, after, limit).await;
         }
-        self.peers.get(node)?.archived_lists(lists, after, limit).await
+        self.peers.shard_peer(node)?.archived_lists(lists, after, limit).await
     }
 
     async fn post(&self, node: NodeId, auction: &AuctionId, message: ChatMessage) -> Result<ChatMessage, PortError> {
@@ -265,7 +262,7 @@ impl Chats for ChatAdapter {
         if node == self.me {
             return ChatBackend::post(self, shard, auction, message).await;
         }
-        self.peers.get(node)?.post_chat(shard, auction, message).await
+        self.peers.shard_peer(node)?.post_chat(shard, auction, message).await
     }
 
     async fn moderate(&self, node: NodeId, command: ChatCommand) -> Result<ModerationResult, PortError> {
@@ -273,7 +270,7 @@ impl Chats for ChatAdapter {
         if node == self.me {
             return ChatBackend::moderate(self, shard, command).await;
         }
-        self.peers.get(node)?.moderate(shard, command).await
+        self.peers.shard_peer(node)?.moderate(shard, command).await
     }
 
     async fn report_presence(
@@ -286,7 +283,10 @@ impl Chats for ChatAdapter {
         if node == self.me {
             return ChatBackend::report_presence(self, shard, auction, report);
         }
-        self.peers.get(node)?.report_presence(shard, auction, report).await
+        self.peers
+            .shard_peer(node)?
+            .report_presence(shard, auction, report)
+            .await
     }
 
     async fn exchange_presence(
@@ -300,7 +300,8 @@ impl Chats for ChatAdapter {
             // Polling in process costs as little as a subscription.
             return self.epoch(shard).map(|_| None);
         }
-        self.peers.get(node)?.exchange_presence(shard, auction, reports).await
+        let peer = self.peers.shard_peer(node)?;
+        peer.exchange_presence(shard, auction, reports).await.map(Some)
     }
 
     async fn follow(
@@ -313,6 +314,6 @@ impl Chats for ChatAdapter {
         if node == self.me {
             return ChatBackend::follow(self, shard, auction, after).await;
         }
-        self.peers.get(node)?.subscribe_chat(shard, auction, after).await
+        self.peers.shard_peer(node)?.subscribe_chat(shard, auction, after).await
     }
 }

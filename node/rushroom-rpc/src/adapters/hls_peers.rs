@@ -2,22 +2,19 @@
 
 use super::hls_disk::DiskStandby;
 use crate::grpc::PeerPool;
-use placement::{ClusterMap, NodeId, roster::Roster};
+use placement::{NodeId, roster::Roster};
 use proto::shard::v1 as pb;
 use sfu::hls::HlsPeers;
 use std::cmp::Reverse;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The first cluster version in which every SFU can take over a timeline.
-const HANDOVER_SINCE: u32 = 7;
 /// Only the first gets copies. The others are asked too, because nodes learn of a change at different times.
 const STANDBYS: usize = 3;
 
 pub(super) struct HlsStandbys {
     pub(super) me: NodeId,
     pub(super) peers: Arc<PeerPool>,
-    pub(super) map: watch::Receiver<Arc<ClusterMap>>,
     pub(super) roster: watch::Receiver<Arc<Roster>>,
     /// Stands in as the node `me` while there is no other SFU.
     pub(super) disk: DiskStandby,
@@ -30,9 +27,6 @@ impl HlsStandbys {
 
     /// The reachable SFUs, starting with the one that continues the timeline while it has no origin.
     pub(super) fn ranked(&self, auction: &str) -> Vec<NodeId> {
-        if self.map.borrow().cluster_version() < HANDOVER_SINCE {
-            return Vec::new();
-        }
         let roster = self.roster.borrow().clone();
         let mut sfus: Vec<_> = roster.sfus().filter(|sfu| self.is_reachable(sfu.id)).collect();
         sfus.sort_by_cached_key(|sfu| (sfu.draining, Reverse(sfu::relay_weight(auction, sfu.id.0))));
@@ -45,7 +39,7 @@ impl HlsPeers for HlsStandbys {
     fn standbys(&self, auction: &str) -> Vec<u64> {
         let others = self.ranked(auction).into_iter().filter(|node| *node != self.me);
         let mut standbys: Vec<u64> = others.map(|node| node.0).take(STANDBYS).collect();
-        if standbys.is_empty() && self.map.borrow().cluster_version() >= HANDOVER_SINCE {
+        if standbys.is_empty() {
             standbys.push(self.me.0);
         }
         standbys

@@ -15,16 +15,14 @@ use router_core::ports::{
 use rushroom_config::Config;
 use rushroom_storage::media_backup::Mirror;
 use rushroom_storage::recordings::RecordingStorage;
+use sfu::record::AuctionClock;
 use sfu::record::manifest::{Entry, Manifest};
-use sfu::record::{AuctionClock, RecordingStore, StoreError};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 
-/// The cluster version from which every node reads a manifest's journal.
-const JOURNAL_VERSION: u32 = 8;
 /// Segment duration. It sets the granularity of a sale's clip, and each segment costs the publisher a keyframe.
 const SEGMENT_DURATION: Duration = Duration::from_secs(4);
 /// Maximum size of a segment, enough for 30 Mbit/s.
@@ -66,7 +64,7 @@ impl RecordingAdapter {
         })
     }
 
-    /// The recordings on the other nodes. A node that is down, or too old to serve them, contributes none.
+    /// The recordings on the other nodes. A node that is down contributes none.
     async fn list_remote(&self, auction: &str) -> Vec<Manifest> {
         let mut calls = Vec::new();
         // One late ping must not hide a recording. Where recording is off, a receipt must not wait for a dead node.
@@ -122,10 +120,7 @@ impl RecordingAdapter {
         Some(sfu::record::RecordingOptions {
             node: config.node_id,
             auction_clock: Arc::new(clocks),
-            store: Arc::new(VersionedStore {
-                store,
-                map: map.clone(),
-            }),
+            store,
             segment: SEGMENT_DURATION,
             segment_bytes: SEGMENT_BYTES,
             segments: QUEUED_SEGMENTS,
@@ -223,24 +218,6 @@ impl Recordings for RecordingAdapter {
 
     fn is_shared(&self) -> bool {
         self.shared
-    }
-}
-
-/// Keeps the recorder to the formats of the cluster version.
-#[derive(Debug)]
-struct VersionedStore {
-    store: Arc<RecordingStorage>,
-    map: watch::Receiver<Arc<ClusterMap>>,
-}
-
-#[erased::boxed]
-impl RecordingStore for VersionedStore {
-    async fn put(&self, path: &str, bytes: Bytes) -> Result<(), StoreError> {
-        self.store.put(path, bytes).await
-    }
-
-    fn supports_journal(&self) -> bool {
-        self.map.borrow().cluster_version() >= JOURNAL_VERSION
     }
 }
 

@@ -103,7 +103,6 @@ impl SessionRouter {
         let standbys = Arc::new(HlsStandbys {
             me,
             peers: peers.clone(),
-            map: map.clone(),
             roster: roster.clone(),
             disk: DiskStandby::new(hls_dir),
         });
@@ -158,7 +157,6 @@ impl SessionRouter {
             kind,
             region,
             me: self.me,
-            cluster_version: self.map.borrow().cluster_version(),
         };
         let mut nodes = request.rank(&roster, |sfu| Observed {
             is_down: self.peers.is_down(sfu.id),

@@ -9,8 +9,6 @@ use std::cmp::Reverse;
 
 /// Maximum SFUs that are tried for one offer. Their timeouts must fit within the HTTP request's.
 const ATTEMPTS_MAX: usize = 6;
-/// The first cluster version that excludes release 0.1.0, whose nodes report no load and accept no forwarded offer.
-const FORWARDED_OFFERS_SINCE: u32 = 5;
 
 /// The kind of session that an offer opens.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,8 +35,7 @@ pub(super) struct Observed {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct RankKey {
     is_draining: bool,
-    /// It has just refused an offer, or may be too old to accept a forwarded one.
-    is_doubtful: bool,
+    has_refused: bool,
     is_outside_client_region: bool,
     is_outside_own_region: bool,
     is_remote: bool,
@@ -56,7 +53,6 @@ pub(super) struct SessionRequest<'a> {
     /// The region that the client named. The default is this node's.
     pub(super) region: Option<&'a str>,
     pub(super) me: NodeId,
-    pub(super) cluster_version: u32,
 }
 
 impl SessionRequest<'_> {
@@ -98,10 +94,9 @@ impl SessionRequest<'_> {
             let is_viewer = self.kind != SessionKind::Publisher;
             // A node that has just started has not reported yet. That must not send its region's clients elsewhere.
             let is_unreported = load.capacity == 0;
-            let may_be_too_old = is_unreported && self.cluster_version < FORWARDED_OFFERS_SINCE;
             let key = RankKey {
                 is_draining: sfu.draining,
-                is_doubtful: is_remote && (observed.has_refused || may_be_too_old),
+                has_refused: is_remote && observed.has_refused,
                 is_outside_client_region: self.region != Some(region),
                 is_outside_own_region: own_region != Some(region),
                 is_remote,
@@ -158,22 +153,11 @@ mod tests {
     }
 
     fn rank(roster: &Roster, kind: SessionKind, region: Option<&str>, observed: &[(u64, Observed)]) -> Vec<u64> {
-        rank_at(FORWARDED_OFFERS_SINCE, roster, kind, region, observed)
-    }
-
-    fn rank_at(
-        cluster_version: u32,
-        roster: &Roster,
-        kind: SessionKind,
-        region: Option<&str>,
-        observed: &[(u64, Observed)],
-    ) -> Vec<u64> {
         let request = SessionRequest {
             auction: "lamp",
             kind,
             region,
             me: NodeId(1),
-            cluster_version,
         };
         let observe = |sfu: &Member| {
             observed
@@ -217,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn unusable_nodes_are_skipped_and_doubtful_ones_come_last() {
+    fn unusable_nodes_are_skipped_and_refusing_ones_come_last() {
         let mut roster = cluster(&[("eu", 1), ("eu", 0), ("eu", 0), ("eu", 0), ("us", 99)]);
         entry(&mut roster, 3).draining = true;
         entry(&mut roster, 4).viewers = Load::default();
@@ -225,8 +209,6 @@ mod tests {
         (refused.has_refused, down.is_down) = (true, true);
         let observed = [(2, refused), (5, down)];
         assert_eq!(rank(&roster, VIEWER, None, &observed), [4, 6, 2]);
-        let beside_old_nodes = rank_at(FORWARDED_OFFERS_SINCE - 1, &roster, VIEWER, None, &observed);
-        assert_eq!(beside_old_nodes, [6, 2, 4]);
     }
 
     #[test]

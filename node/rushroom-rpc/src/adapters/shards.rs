@@ -62,7 +62,7 @@ impl Auctions for ShardAdapter {
         if node == self.me {
             return self.local.standing(shard, auction, bidder).await;
         }
-        self.peers.get(node)?.standing(shard, auction, bidder).await
+        self.peers.shard_peer(node)?.standing(shard, auction, bidder).await
     }
 
     async fn bidder_list(
@@ -75,14 +75,14 @@ impl Auctions for ShardAdapter {
         if node == self.me {
             return self.local.bidder_list(shard, auction, after);
         }
-        self.peers.get(node)?.bidder_list(shard, auction, after).await
+        self.peers.shard_peer(node)?.bidder_list(shard, auction, after).await
     }
 
     async fn active_bids(&self, node: NodeId, shard: ShardId, bidder: &Id) -> Result<Vec<AuctionId>, PortError> {
         if node == self.me {
             return self.local.active_bids(shard, bidder).await;
         }
-        self.peers.get(node)?.active_bids(shard, bidder).await
+        self.peers.shard_peer(node)?.active_bids(shard, bidder).await
     }
 
     fn encode(&self, command: &Command) -> Bytes {
@@ -96,7 +96,7 @@ impl Auctions for ShardAdapter {
             return self.local.submit(shard, epoch, command).await;
         }
         self.local.wake(shard);
-        match self.peers.get(node) {
+        match self.peers.shard_peer(node) {
             Ok(peer) => peer.submit(shard, epoch, bytes).await,
             Err(_) => Reply::Unknown,
         }
@@ -141,21 +141,21 @@ impl Auctions for ShardAdapter {
         {
             return Ok(view);
         }
-        self.peers.get(node)?.read(shard, auction, fresh).await
+        self.peers.shard_peer(node)?.read(shard, auction, fresh).await
     }
 
     async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
         if node == self.me {
             return self.local.list(shard).await;
         }
-        self.peers.get(node)?.list(shard).await
+        self.peers.shard_peer(node)?.list(shard).await
     }
 
     async fn top(&self, node: NodeId, shards: &[ShardId], limit: usize) -> Result<Vec<AuctionView>, PortError> {
         if node == self.me {
             return self.local.top(shards, limit).await;
         }
-        self.peers.get(node)?.top(shards, limit).await
+        self.peers.shard_peer(node)?.top(shards, limit).await
     }
 
     async fn closed_ids(
@@ -169,7 +169,10 @@ impl Auctions for ShardAdapter {
         if node == self.me {
             return self.local.closed_ids(shard, seller, after, limit).await;
         }
-        self.peers.get(node)?.closed_ids(shard, seller, after, limit).await
+        self.peers
+            .shard_peer(node)?
+            .closed_ids(shard, seller, after, limit)
+            .await
     }
 
     async fn follow(
@@ -182,21 +185,21 @@ impl Auctions for ShardAdapter {
         if node == self.me {
             return self.local.follow(shard, auction, from).await;
         }
-        self.peers.get(node)?.subscribe_feed(shard, auction, from).await
+        self.peers.shard_peer(node)?.subscribe_feed(shard, auction, from).await
     }
 
     async fn watch(&self, node: NodeId, shard: ShardId, topic: &Topic) -> Subscribed<()> {
         if node == self.me {
             return self.local.watch(shard, topic.clone()).map(Some);
         }
-        self.peers.get(node)?.watch_topic(shard, topic).await
+        self.peers.shard_peer(node)?.watch_topic(shard, topic).await.map(Some)
     }
 
     async fn follow_head(&self, node: NodeId, shard: ShardId, auction: &AuctionId) -> Subscribed<AuctionHead> {
         if node == self.me {
             return follow_head(self.local.clone(), shard, auction.clone()).map(Some);
         }
-        self.peers.get(node)?.follow_head(shard, auction).await
+        self.peers.shard_peer(node)?.follow_head(shard, auction).await.map(Some)
     }
 
     async fn events(
@@ -210,7 +213,7 @@ impl Auctions for ShardAdapter {
         if node == self.me {
             return self.local.events(shard, auction, after, limit).await;
         }
-        self.peers.get(node)?.events(shard, auction, after, limit).await
+        self.peers.shard_peer(node)?.events(shard, auction, after, limit).await
     }
 }
 
@@ -226,7 +229,10 @@ impl Accounts for ShardAdapter {
         if node == self.me {
             return self.local.account_command(shard, account.clone(), action).await;
         }
-        self.peers.get(node)?.account_command(shard, account, action).await
+        self.peers
+            .shard_peer(node)?
+            .account_command(shard, account, action)
+            .await
     }
 
     fn push_changes(&self, after: &PushCursors) -> PushChangesByShard {
@@ -245,7 +251,7 @@ impl Records for ShardAdapter {
         if node == self.me {
             return self.local.record_request(shard, request).await;
         }
-        self.peers.get(node)?.record_request(shard, request).await
+        self.peers.shard_peer(node)?.record_request(shard, request).await
     }
 
     async fn scan_keys(&self, shard: ShardId, scan: KeyScan) -> Result<Vec<ScanKey>, PortError> {
@@ -263,7 +269,12 @@ impl Records for ShardAdapter {
         operation: Bytes,
     ) -> Result<Option<Bytes>, PortError> {
         if node != self.me {
-            return self.peers.get(node)?.run_operation(shard, operation).await.map(Some);
+            return self
+                .peers
+                .shard_peer(node)?
+                .run_operation(shard, operation)
+                .await
+                .map(Some);
         }
         match self.leader(shard) {
             Some(leader) if leader == node => Ok(None),
@@ -296,7 +307,10 @@ impl Orders for ShardAdapter {
         if node == self.me {
             return self.local.order_command(shard, auction, command).await;
         }
-        self.peers.get(node)?.order_command(shard, auction, command).await
+        self.peers
+            .shard_peer(node)?
+            .order_command(shard, auction, command)
+            .await
     }
 
     fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<order::Order>)> {
@@ -316,7 +330,10 @@ impl MediaJobs for ShardAdapter {
         if node == self.me {
             return self.local.media_command(shard, auction, command).await;
         }
-        self.peers.get(node)?.media_command(shard, auction, command).await
+        self.peers
+            .shard_peer(node)?
+            .media_command(shard, auction, command)
+            .await
     }
 
     fn local_galleries(&self, shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)> {
@@ -331,7 +348,7 @@ impl MediaJobs for ShardAdapter {
         if node == self.me {
             return Ok(self.local.jobs(query, limit));
         }
-        self.peers.get(node)?.jobs(query, limit).await
+        self.peers.shard_peer(node)?.jobs(query, limit).await
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn has_spare_capacity(sfus: &[SfuLoad<'_>], regions: [Option<&str>; 2
         }
     }
     if capacity == 0 {
-        // No SFU has reported its load. They have just started, or run release 0.1.0 and cannot serve HLS.
+        // No SFU has reported its load, because they have just started.
         return reserve_percent < 100;
     }
     free * 100 > capacity * u128::from(reserve_percent)

@@ -7,9 +7,8 @@ use super::propagation::{clock::Clocked, priority};
 use super::subscriptions::Multiplexer;
 use super::{ClockEstimates, GrpcLimits, LEADER_HINT_KEY, convert};
 use archive::{Cursor, ListEntry, Record};
-use auction::{AuctionId, AuctionView, BidderList, Event, FeedItem, FeedPosition, Id, Reply, Standing};
+use auction::{AuctionId, AuctionView, BidderList, Event, Id, Reply, Standing};
 use bytes::Bytes;
-use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::{
     account::{AccountCommand, AccountOp, AccountResult},
     item_media,
@@ -122,7 +121,7 @@ impl PeerClient {
         priority::request(message, self.limits.deadline)
     }
 
-    /// Calls `method` over `stream`, or with `unary` if the stream cannot carry the call.
+    /// Calls `method` over `stream`, or with `unary` if the request is too large for it.
     async fn call<Q: prost::Message, R: prost::Message + Default, F: Future<Output = Result<Response<R>, Status>>>(
         &self,
         stream: &CallStream,
@@ -206,7 +205,7 @@ impl PeerClient {
         views.collect::<Result<_, _>>().map_err(|e| self.malformed(e))
     }
 
-    /// Ranks the auctions of several shards for the home page. A node of release 0.1.0 fails the call.
+    /// Ranks the auctions of several shards for the home page.
     #[erased::boxed]
     pub async fn top(&self, shards: &[ShardId], limit: usize) -> Result<Vec<AuctionView>, PortError> {
         let request = self.request(pb::TopRequest {
@@ -277,30 +276,6 @@ impl PeerClient {
         events.collect::<Result<_, _>>().map_err(|e| self.malformed(e))
     }
 
-    /// Opens a gRPC stream for one auction's feed. It ends on a disconnect or a malformed item.
-    #[erased::boxed]
-    pub async fn follow(
-        &self,
-        shard: ShardId,
-        auction: &AuctionId,
-        from: Option<FeedPosition>,
-    ) -> Result<BoxStream<'static, FeedItem>, PortError> {
-        let request = convert::encode_follow(shard, auction, from);
-        let mut client = self.shards();
-        let opening = tokio::time::timeout(self.limits.deadline, client.follow(request));
-        let stream = opening
-            .await
-            .map_err(|_| PortError::Unreachable(self.node.0))?
-            .map_err(|s| self.port_error(&s))?;
-        let items = stream
-            .into_inner()
-            .map(|item| convert::decode_feed_item(item.ok()?).ok());
-        Ok(items
-            .take_while(|i| std::future::ready(i.is_some()))
-            .filter_map(std::future::ready)
-            .boxed())
-    }
-
     /// Executes an account command.
     pub(crate) async fn account_command(
         &self,
@@ -353,7 +328,7 @@ impl PeerClient {
         Ok(reply.result)
     }
 
-    /// Reads a bidder's position in an auction. A node of release 0.1.0 reports none.
+    /// Reads a bidder's position in an auction.
     pub(crate) async fn standing(
         &self,
         shard: ShardId,
@@ -365,11 +340,8 @@ impl PeerClient {
             auction: auction.into(),
             bidder: bidder.into(),
         });
-        let reply = match self.shards().standing(request).await {
-            Ok(reply) => reply.into_inner(),
-            Err(status) if status.code() == Code::Unimplemented => return Ok(Standing::default()),
-            Err(status) => return Err(self.port_error(&status)),
-        };
+        let reply = self.shards().standing(request).await;
+        let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
         Ok(Standing {
             seq: reply.seq,
             has_bid: reply.has_bid,
@@ -378,7 +350,7 @@ impl PeerClient {
         })
     }
 
-    /// Lists an auction's bidders. A node of release 0.3.0 or earlier reports version 0.
+    /// Lists an auction's bidders.
     pub(crate) async fn bidder_list(
         &self,
         shard: ShardId,
@@ -390,11 +362,8 @@ impl PeerClient {
             auction: auction.into(),
             after,
         });
-        let reply = match self.shards().bidder_list(request).await {
-            Ok(reply) => reply.into_inner(),
-            Err(status) if status.code() == Code::Unimplemented => return Ok(BidderList::default()),
-            Err(status) => return Err(self.port_error(&status)),
-        };
+        let reply = self.shards().bidder_list(request).await;
+        let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
         Ok(BidderList {
             seq: reply.seq,
             bidders: reply.bidders.iter().filter_map(|bidder| Id::parse(bidder)).collect(),
@@ -527,29 +496,6 @@ impl PeerClient {
         Ok(convert::decode_list_pages(reply.into_inner()))
     }
 
-    /// Opens a gRPC stream for one auction's chat.
-    pub(crate) async fn follow_chat(
-        &self,
-        shard: ShardId,
-        auction: &AuctionId,
-        after: Option<(u64, u64)>,
-    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
-        let request = convert::encode_chat_follow(shard, auction, after);
-        let mut client = ChatsClient::new(self.clocked.clone());
-        let opening = tokio::time::timeout(self.limits.deadline, client.follow(request));
-        let stream = opening
-            .await
-            .map_err(|_| PortError::Unreachable(self.node.0))?
-            .map_err(|s| self.port_error(&s))?;
-        let lines = stream
-            .into_inner()
-            .map(|line| convert::decode_chat_message(line.ok()?).ok());
-        Ok(lines
-            .take_while(|l| std::future::ready(l.is_some()))
-            .filter_map(std::future::ready)
-            .boxed())
-    }
-
     /// Fetches the status of the peer's replicas, streams and clock.
     #[erased::boxed]
     pub async fn status(&self) -> Result<StatusReply, PortError> {
@@ -561,7 +507,7 @@ impl PeerClient {
         Ok(reply.into_inner())
     }
 
-    /// `None` if the node does not respond, or runs a release without settings reports.
+    /// `None` if the node does not respond.
     #[erased::boxed]
     pub async fn settings(&self) -> Option<SettingsReport> {
         let request = self.request(StatusRequest { settings_only: true });

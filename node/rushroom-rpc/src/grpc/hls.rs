@@ -59,7 +59,6 @@ pub(super) fn encode_error(error: HlsError) -> Status {
     }
 }
 
-/// Releases 0.1.0 and 0.2.0 lack the method, so their nodes count as unavailable.
 fn decode_error(status: &Status) -> HlsError {
     match status.code() {
         Code::NotFound => HlsError::NotFound,
@@ -271,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_or_unreachable_origin_is_unavailable() {
+    fn an_origin_that_fails_the_call_is_unavailable() {
         for code in [Code::Unimplemented, Code::PermissionDenied, Code::Unknown] {
             assert_eq!(decode_error(&Status::new(code, "10.0.0.2")), HlsError::Unavailable);
         }

@@ -27,26 +27,17 @@ pub(crate) const READ_BYTES_MAX: u64 = 256 << 10;
 /// Maximum size of a response. The manifest of a day's recording needs about 6 MB.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// With TLS, a node of release 0.1.0 denies the calls of a service that it does not know.
-fn denied_as_unimplemented(status: Status) -> Status {
-    match status.code() {
-        tonic::Code::PermissionDenied => Status::unimplemented(status.message()),
-        _ => status,
-    }
-}
-
 impl PeerClient {
     fn media(&self) -> PeerMediaClient<Channel> {
         PeerMediaClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
     }
 
     fn media_answer(&self, reply: Result<Response<pb::OfferReply>, Status>) -> Result<MediaAnswer, PortError> {
-        let reply = reply.map_err(denied_as_unimplemented);
         let pb::OfferReply { session, answer } = reply.map_err(|s| self.port_error(&s))?.into_inner();
         Ok(MediaAnswer { session, sdp: answer })
     }
 
-    /// See [`Streams::publish`]. A node of release 0.1.0 lacks the method, and so counts as unreachable.
+    /// See [`Streams::publish`].
     pub(crate) async fn publish(&self, auction: &AuctionId, offer: String) -> Result<MediaAnswer, PortError> {
         let auction = auction.into();
         let request = self.request(pb::PublishRequest { auction, offer });
@@ -54,7 +45,7 @@ impl PeerClient {
         self.media_answer(reply)
     }
 
-    /// See [`Streams::watch`]. A node of release 0.1.0 lacks the method, and so counts as unreachable.
+    /// See [`Streams::watch`].
     pub(crate) async fn watch_stream(
         &self,
         auction: &AuctionId,
@@ -118,17 +109,14 @@ impl PeerClient {
         reply.map(drop).map_err(|s| self.port_error(&s))
     }
 
-    /// See [`Streams::encoder_status`]. A node of release 0.1.0 measures nothing.
+    /// See [`Streams::encoder_status`].
     pub(crate) async fn encoder_status(&self, auction: &AuctionId, origin: NodeId) -> Result<EncoderStatus, PortError> {
         let request = self.request(pb::GetEncoderStatusRequest {
             auction: auction.into(),
             origin: origin.0,
         });
         let reply = self.media().get_encoder_status(request).await;
-        let reply = match reply.map_err(denied_as_unimplemented) {
-            Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(EncoderStatus::default()),
-            reply => reply.map_err(|s| self.port_error(&s))?.into_inner(),
-        };
+        let reply = reply.map_err(|s| self.port_error(&s))?.into_inner();
         Ok(EncoderStatus {
             b_frames: reply.b_frames,
             keyframe_interval_ms: reply.keyframe_interval_ms,
@@ -143,7 +131,7 @@ impl PeerClient {
         })
     }
 
-    /// See [`Streams::put_ingest_report`]. A node of release 0.3.0 or earlier keeps none.
+    /// See [`Streams::put_ingest_report`].
     pub(crate) async fn put_ingest_report(&self, auction: &AuctionId, report: String) {
         let auction = auction.into();
         let request = self.request(pb::PutIngestReportRequest { auction, report });

@@ -9,7 +9,7 @@ use auction::{Reply, ReplyTo};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use placement::{ClusterMap, NodeId, ShardId, roster::Roster, rtt::RoundTrip};
-use raft_store::{Connector, HybridClock};
+use raft_store::{Connector, HybridClock, migration};
 use router_core::ports::PortError;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -135,6 +135,15 @@ impl PeerPool {
             existing()
         };
         existing().or_else(created).ok_or(PortError::Unreachable(node.0))
+    }
+
+    /// Like `get`, for calls to the node's shards. While the cluster waits for its upgrade, the node may run an older
+    /// release, which must not be given data in this one's formats.
+    pub(crate) fn shard_peer(&self, node: NodeId) -> Result<PeerClient, PortError> {
+        if migration::is_waiting(&self.directory.map.borrow()) {
+            return Err(PortError::Unreachable(node.0));
+        }
+        self.get(node)
     }
 
     /// Forwards an encoded command to `node`, without a timeout.

@@ -11,10 +11,12 @@ use futures_util::stream::{BoxStream, StreamExt as _};
 use marketplace::item_media::{ItemMedia, JobFilter, JobStatus, MediaJob, MediaKind};
 use marketplace::topic::Topic;
 use placement::{ClusterMap, Node, NodeId, ShardId};
+use proto::shard::v1::shards_client::ShardsClient;
 use proto::shard::v1::shards_server::ShardsServer;
 use proto::shard::v1::{CommandBatch, CommandFrame, Ping};
 use raft_store::HybridClock;
 use raft_store::codec::{EncodedCommand, ProtoCodec as _};
+use raft_store::state::cluster_version::MIN_CLUSTER_VERSION;
 use router_core::ports::{Freshness, PortError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,7 +26,6 @@ use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio_stream::wrappers::{TcpListenerStream, WatchStream};
-use tonic::{body::Body, codegen::http};
 
 const OTHER: NodeId = NodeId(2);
 
@@ -215,22 +216,10 @@ struct Pair {
     server_clock: HybridClock,
     /// The server's own runtime. Shutting it down closes all connections, like a process exit.
     server: Option<Runtime>,
-    _map: watch::Sender<Arc<ClusterMap>>,
+    map: watch::Sender<Arc<ClusterMap>>,
 }
 
 async fn pair(in_flight: usize) -> Pair {
-    pair_with(in_flight, |request| request).await
-}
-
-/// Makes the server treat `Subscribe` as an unknown method, as release 0.1.0 does.
-fn hide_subscribe(mut request: http::Request<Body>) -> http::Request<Body> {
-    if request.uri().path().ends_with("/Subscribe") {
-        *request.uri_mut() = http::Uri::from_static("/rushroom.shard.v1.Shards/Unknown");
-    }
-    request
-}
-
-async fn pair_with(in_flight: usize, rewrite: fn(http::Request<Body>) -> http::Request<Body>) -> Pair {
     let limits = GrpcLimits {
         deadline: timing::limit(Duration::from_secs(20)),
         message_max: 1 << 20,
@@ -250,9 +239,7 @@ async fn pair_with(in_flight: usize, rewrite: fn(http::Request<Body>) -> http::R
     server.spawn(async move {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         sender.send(listener.local_addr().unwrap()).unwrap();
-        let server = tonic::transport::Server::builder()
-            .layer(tower::util::MapRequestLayer::new(rewrite))
-            .add_service(service);
+        let server = tonic::transport::Server::builder().add_service(service);
         server
             .serve_with_incoming(TcpListenerStream::new(listener))
             .await
@@ -284,7 +271,7 @@ async fn pair_with(in_flight: usize, rewrite: fn(http::Request<Body>) -> http::R
         node,
         server_clock,
         server: Some(server),
-        _map: sender,
+        map: sender,
     }
 }
 
@@ -409,8 +396,9 @@ async fn reads_feeds_and_errors_round_trip() {
     let events = peer.events(ShardId(1), &id("ok"), 4, 3).await.unwrap();
     assert_eq!(events.iter().map(|e| e.seq).collect::<Vec<_>>(), [5, 6, 7]);
     let from = Some(FeedPosition { epoch: 1, offset: 2 });
-    let feed = peer.follow(ShardId(1), &id("ok"), from).await.unwrap();
-    assert_eq!(feed.count().await, 3);
+    let request = super::convert::encode_follow(ShardId(1), &id("ok"), from);
+    let feed = ShardsClient::new(peer.channel()).follow(request).await.unwrap();
+    assert_eq!(feed.into_inner().map(Result::unwrap).count().await, 3);
     assert!(matches!(pair.peers.get(NodeId(9)), Err(PortError::Unreachable(9))));
 }
 
@@ -467,7 +455,7 @@ async fn a_quiesced_node_reports_clocks_again_when_it_wakes() {
     }
 }
 
-/// A delay that an older peer does not expect outlasts its liveness timeout, and it takes the node for dead.
+/// A delay that a polling peer does not expect outlasts its liveness timeout, and it takes the node for dead.
 #[tokio::test(start_paused = true)]
 async fn a_node_announces_quiescence_before_it_delays_a_pong() {
     let (node, delay) = (scripted_backend(), super::QUIESCED_PONG_DELAY);
@@ -512,26 +500,27 @@ async fn a_quiesced_node_that_dies_is_detected() {
 }
 
 #[tokio::test]
-async fn subscriptions_report_the_same_items_and_errors_with_and_without_multiplexing() {
-    for pair in [pair(64).await, pair_with(64, hide_subscribe).await] {
-        let peer = pair.peers.get(OTHER).unwrap();
-        let from = Some(FeedPosition { epoch: 1, offset: 2 });
-        let feed = peer.subscribe_feed(ShardId(1), &id("ok"), from).await.unwrap();
-        let expected: Vec<_> = (3..=5).map(|seq| FeedItem::Event(Arc::new(event(seq)))).collect();
-        assert_eq!(feed.collect::<Vec<_>>().await, expected);
-        let missing = peer.subscribe_feed(ShardId(1), &id("none"), None).await;
-        assert!(matches!(missing, Err(PortError::NotFound)));
-        let moved = peer.subscribe_feed(ShardId(1), &id("leader"), None).await;
-        assert!(matches!(moved, Err(PortError::NotLeader { hint: Some(NodeId(3)) })));
-    }
+async fn a_subscription_reports_its_items_and_errors() {
+    let pair = pair(64).await;
+    let peer = pair.peers.get(OTHER).unwrap();
+    let from = Some(FeedPosition { epoch: 1, offset: 2 });
+    let feed = peer.subscribe_feed(ShardId(1), &id("ok"), from).await.unwrap();
+    let expected: Vec<_> = (3..=5).map(|seq| FeedItem::Event(Arc::new(event(seq)))).collect();
+    assert_eq!(feed.collect::<Vec<_>>().await, expected);
+    let missing = peer.subscribe_feed(ShardId(1), &id("none"), None).await;
+    assert!(matches!(missing, Err(PortError::NotFound)));
+    let moved = peer.subscribe_feed(ShardId(1), &id("leader"), None).await;
+    assert!(matches!(moved, Err(PortError::NotLeader { hint: Some(NodeId(3)) })));
 }
 
 #[tokio::test]
-async fn a_node_without_the_subscription_stream_offers_no_watches() {
-    let pair = pair_with(64, hide_subscribe).await;
-    let peer = pair.peers.get(OTHER).unwrap();
-    let changes = peer.watch_topic(ShardId(1), &Topic::Media(id("ok"))).await;
-    assert!(matches!(changes, Ok(None)));
+async fn a_peers_shards_are_unreachable_until_the_cluster_is_upgraded() {
+    let pair = pair(64).await;
+    assert!(matches!(pair.peers.shard_peer(OTHER), Err(PortError::Unreachable(2))));
+    pair.map
+        .send_modify(|map| Arc::make_mut(map).rebalance.cluster_version = MIN_CLUSTER_VERSION);
+    let peer = pair.peers.shard_peer(OTHER).unwrap();
+    assert_eq!(peer.list(ShardId(1)).await.unwrap(), []);
 }
 
 #[tokio::test]
@@ -551,13 +540,13 @@ async fn an_unread_subscription_blocks_no_other_and_loses_nothing() {
 async fn a_watch_lasts_until_it_is_dropped_or_the_node_fails() {
     let mut pair = pair(64).await;
     let (peer, topic) = (pair.peers.get(OTHER).unwrap(), Topic::Order(id("ok")));
-    let mut changes = peer.watch_topic(ShardId(1), &topic).await.unwrap().unwrap();
+    let mut changes = peer.watch_topic(ShardId(1), &topic).await.unwrap();
     assert_eq!(changes.next().await, Some(()));
     pair.node.topic.send_replace(());
     assert_eq!(changes.next().await, Some(()));
     drop(changes);
     pair.node.topic.closed().await;
-    let mut changes = peer.watch_topic(ShardId(1), &topic).await.unwrap().unwrap();
+    let mut changes = peer.watch_topic(ShardId(1), &topic).await.unwrap();
     assert_eq!(changes.next().await, Some(()));
     pair.kill_server();
     assert_eq!(changes.next().await, None);
@@ -574,7 +563,7 @@ async fn the_hybrid_clock_travels_with_calls_commands_and_updates() {
     // Open every stream first, so that their headers cannot carry the timestamps below.
     pair.submit("ok").await;
     let topic = Topic::Order(id("ok"));
-    let mut changes = peer.watch_topic(ShardId(1), &topic).await.unwrap().unwrap();
+    let mut changes = peer.watch_topic(ShardId(1), &topic).await.unwrap();
     changes.next().await;
     while !pair.peers.is_alive(OTHER) {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -600,39 +589,4 @@ async fn the_hybrid_clock_travels_with_calls_commands_and_updates() {
     pair.node.topic.send_replace(());
     changes.next().await;
     assert_eq!(client.latest(), 60, "an update");
-}
-
-#[tokio::test]
-async fn a_tls_node_of_release_0_1_0_counts_as_lacking_the_media_service() {
-    use proto::shard::v1::peer_media_server::PeerMediaServer;
-    let service = super::PeerMediaService {
-        streams: None,
-        recordings: None,
-    };
-    let deny = |_: tonic::Request<()>| Err(tonic::Status::permission_denied("[not_allowed]"));
-    let server = tonic::transport::Server::builder().add_service(PeerMediaServer::with_interceptor(service, deny));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-    let limits = GrpcLimits {
-        deadline: timing::limit(Duration::from_secs(20)),
-        message_max: 1 << 20,
-        in_flight: 1,
-        clock_stale_after: Duration::ZERO,
-    };
-    let dial = raft_store::Connector::default();
-    let peer = super::PeerClient::new(
-        OTHER,
-        &address,
-        limits,
-        &dial,
-        HybridClock::default(),
-        super::ClusterFence::default(),
-    )
-    .unwrap();
-    let auction = Id::parse("tea").unwrap();
-    let status = peer.encoder_status(&auction, OTHER).await.unwrap();
-    assert_eq!(status, router_core::ports::EncoderStatus::default());
-    let offer = peer.watch_stream(&auction, None, String::new()).await;
-    assert!(matches!(offer, Err(PortError::Unreachable(2))), "{offer:?}");
 }

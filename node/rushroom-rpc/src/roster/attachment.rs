@@ -7,7 +7,6 @@
 
 use super::convert::{decode_leaders, decode_member, encode_report};
 use super::distance::ShardNodes;
-use super::hub::ensure_serves_roster;
 use super::table::Report;
 use super::{Leaders, LocalMember, REPORT_INTERVAL, REPORT_TTL, VIEW_TIMEOUT, publish};
 use crate::grpc::PeerPool;
@@ -53,8 +52,8 @@ struct Contact {
     last_view: Option<(NodeId, Instant)>,
     /// The end of the contact lease.
     lease_until: Option<Instant>,
-    /// Why the latest attempt failed, unless a view has renewed the lease since.
-    problem: Option<String>,
+    /// Why the latest attempt at each address failed, unless a view has renewed the lease since.
+    problems: BTreeMap<String, String>,
 }
 
 /// Why a stream ended without an error.
@@ -169,7 +168,7 @@ impl Attachment {
         let mut conflict: Option<(Instant, Option<(NodeId, Instant)>)> = None;
         let mut last_failed = None;
         'rounds: loop {
-            let (mut addresses, mut old_releases) = (self.addresses(), 0);
+            let mut addresses = self.addresses();
             self.shard_nodes(peers).sort(&mut addresses, last_failed.as_deref());
             for address in &addresses {
                 let began = Instant::now();
@@ -190,10 +189,6 @@ impl Attachment {
                 let is_final = match status.code() {
                     Code::InvalidArgument => true,
                     Code::AlreadyExists => conflict.get_or_insert((Instant::now(), last_view)).0.elapsed() > ID_WAIT,
-                    Code::Unimplemented => {
-                        old_releases += 1;
-                        false
-                    }
                     _ => false,
                 };
                 if is_final {
@@ -205,13 +200,6 @@ impl Attachment {
                     last_failed = Some(address.clone());
                     continue 'rounds;
                 }
-            }
-            if old_releases == addresses.len() && self.shard_node().is_none() {
-                return Err(format!(
-                    "cluster.join ({}) runs release 0.1.0, which supports no node without the shard role; upgrade all \
-                     shard nodes first",
-                    addresses.join(", ")
-                ));
             }
             last_failed = addresses.pop();
             sleep(RETRY_DELAY).await;
@@ -235,9 +223,9 @@ impl Attachment {
         ShardNodes::new(&map, &self.own.get(), |node| peers.is_alive(node))
     }
 
-    /// Logs a failure unless it repeats the previous one.
+    /// Logs a failure unless it repeats the previous one at that address.
     fn log_problem(&self, address: &str, problem: &str) {
-        let previous = self.contact.lock().problem.replace(problem.to_owned());
+        let previous = self.contact.lock().problems.insert(address.into(), problem.into());
         if previous.as_deref() != Some(problem) {
             tracing::warn!(
                 address,
@@ -306,7 +294,6 @@ impl Attachment {
         reports: mpsc::Receiver<pb::MemberReport>,
     ) -> Result<Streaming<pb::ClusterView>, Status> {
         let channel = self.connect(address, peers).await?;
-        ensure_serves_roster(channel.clone()).await?;
         let mut client = RosterClient::new(channel).max_decoding_message_size(VIEW_BYTES_MAX);
         Ok(client.attach(ReceiverStream::new(reports)).await?.into_inner())
     }
@@ -345,7 +332,8 @@ impl Attachment {
         let is_first = stream.map.nodes.is_empty();
         if let Some(map) = view.map {
             let map = ClusterMap::from_proto(map).map_err(|error| Status::internal(format!("bad map: {error}")))?;
-            stream.map = Arc::new(map);
+            // The serving node may still run the release that this cluster is upgraded from.
+            stream.map = raft_store::migration::mark_if_waiting(Arc::new(map));
         }
         let version = |map: &ClusterMap| (map.epoch, map.rebalance.version);
         let is_older = version(&stream.map) < version(&self.map.borrow());
@@ -369,7 +357,7 @@ impl Attachment {
         contact.last_view = Some((NodeId(view.node), now));
         contact.lease_until = contact.lease_until.max(Some(now + lease));
         if lease >= RENEWAL_TIMEOUT {
-            contact.problem = None;
+            contact.problems.clear();
             if is_first {
                 tracing::info!(via = view.node, "following the cluster");
             }
@@ -380,6 +368,5 @@ impl Attachment {
 
 /// The lease that a view grants. It is capped, because this node's own link can fail right after the view.
 fn offered_lease(view: &pb::ClusterView) -> Duration {
-    let offered = view.quorum_lease_ms.map(|ms| Duration::from_millis(ms.into()));
-    offered.map_or(CONTACT_LEASE, |lease| lease.min(CONTACT_LEASE))
+    Duration::from_millis(view.quorum_lease_ms().into()).min(CONTACT_LEASE)
 }

@@ -6,7 +6,8 @@ use placement::roster::{Load, Member, Roles};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
 
-/// The newest cluster version of release 0.2.0, whose reports name none.
+/// The newest cluster version of release 0.2.0, whose reports name none. A lower one would make such a node exit
+/// while its cluster waits for the upgrade.
 const UNREPORTED_CLUSTER_VERSION: u32 = 5;
 
 pub fn encode_member(member: &Member) -> pb::Member {

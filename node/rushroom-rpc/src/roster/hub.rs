@@ -15,15 +15,13 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tonic::{Code, Status, transport::Channel};
+use tonic::{Status, transport::Channel};
 
 /// Maximum interval between snapshots. Load changes, expiry and the streams' heartbeats wait for it.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(500);
 /// Minimum interval between snapshots, which coalesces the elections of many shards.
 const COALESCE_DELAY: Duration = Duration::from_millis(20);
 const RECONNECT_DELAY: Duration = Duration::from_millis(250);
-/// How often to check whether a peer without a roster has been upgraded.
-const UPGRADE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Everything that this node tells other nodes, at one instant.
 #[derive(Default)]
@@ -156,19 +154,12 @@ impl RosterHub {
             let Some(peer) = peers.get(node).ok().filter(|_| peers.is_alive(node)) else {
                 continue;
             };
-            let ended = match ensure_serves_roster(peer.channel()).await {
-                Ok(()) => self.receive_updates(node, peer.channel()).await,
-                Err(status) => Err(status),
-            };
+            let ended = self.receive_updates(node, peer.channel()).await;
             if self.peer_leaders.lock().remove(&node).is_some() {
                 self.changed.notify_one();
             }
-            let Err(status) = ended else { continue };
-            tracing::debug!(node = node.0, %status, "cannot follow a peer's roster");
-            if status.code() == Code::Unimplemented {
-                // After a rollback, the peer runs all roles again and its last report no longer holds.
-                self.table.lock().remove(node);
-                sleep(UPGRADE_POLL_INTERVAL).await;
+            if let Err(status) = ended {
+                tracing::debug!(node = node.0, %status, "cannot follow a peer's roster");
             }
         }
     }
@@ -191,16 +182,5 @@ impl RosterHub {
             }
         }
         Ok(())
-    }
-}
-
-/// Fails with `Unimplemented` if the node runs release 0.1.0, which is the only one without a settings report. Calling
-/// the roster service instead would count there as an unauthorized call, and raise an alert.
-pub(super) async fn ensure_serves_roster(channel: Channel) -> Result<(), Status> {
-    use proto::cluster::v1::{StatusRequest, cluster_client::ClusterClient};
-    let request = StatusRequest { settings_only: true };
-    match ClusterClient::new(channel).status(request).await?.into_inner().settings {
-        Some(_) => Ok(()),
-        None => Err(Status::unimplemented("the node has no roster")),
     }
 }

@@ -1,7 +1,7 @@
 //! Applies the deadline and admission control to each incoming gRPC call.
 //!
 //! Only a call that names a priority class can be refused. The others are Raft's, an operator's, a job's, or a step of a
-//! request that has already had an effect. Releases before 0.4.0 name none.
+//! request that has already had an effect.
 
 use crate::grpc::propagation::priority;
 use admission::Controller;

@@ -205,7 +205,7 @@ fn a_call_for_another_node_reaches_no_service() {
                 assert_eq!(status.message(), "[wrong_node] node 4 has the address of node 3");
             }
             assert_eq!(node.handled.try_iter().count(), 0);
-            // An older release names no node.
+            // An operator names no node.
             for channel in channels_to(4).into_iter().chain([endpoint.connect_lazy()]) {
                 assert_eq!(call(&channel, service).await.code(), Code::Aborted);
             }

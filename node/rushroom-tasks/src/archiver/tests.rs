@@ -1,7 +1,7 @@
 //! Tests of retries, rescans and checkpoints, with a scripted shard and a real embedded archive on a paused clock.
 
 use super::changes::{ChangeFanout, Subscription};
-use super::epoch::ReplicaEpoch;
+use super::epoch::open_writer;
 use super::pass::{Page, Pass, PassError, ShardSource};
 use archive::{Archive, AuctionState, AuctionSummary, Checkpoint, INDEX_VERSION, Phase, ShardEpoch, project};
 use auction::AuctionId;
@@ -180,29 +180,21 @@ async fn another_epoch_or_index_version_causes_a_rescan() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restored_shard_is_rebuilt_once_the_cluster_version_allows_it() {
-    let replica = |epoch, can_rewind| ReplicaEpoch {
-        feed: ShardEpoch {
-            shard: SHARD,
-            shard_count: 1,
-            epoch,
-        },
-        can_rewind,
+async fn a_restored_shard_is_rebuilt() {
+    let replica = |epoch| ShardEpoch {
+        shard: SHARD,
+        shard_count: 1,
+        epoch,
     };
     let mut shard = FakeShard::new([]);
     shard.run_during(sleep(Duration::from_secs(1))).await;
     shard.feed = EventFeed::new(7);
     shard.faults.lock().insert("jar", ReadError::NotFound);
-    for (can_rewind, archived) in [(false, "cup jar pot"), (true, "cup pot")] {
-        shard.archive = replica(7, can_rewind)
-            .open_writer(&shard.archive)
-            .await
-            .unwrap()
-            .unwrap();
-        shard.run_during(sleep(Duration::from_secs(1))).await;
-        shard.check(archived, "", 3).await;
-    }
-    let deposed = replica(1, true).open_writer(&shard.archive).await.unwrap();
+    shard.check("cup jar pot", "", 3).await;
+    shard.archive = open_writer(&shard.archive, replica(7)).await.unwrap().unwrap();
+    shard.run_during(sleep(Duration::from_secs(1))).await;
+    shard.check("cup pot", "", 3).await;
+    let deposed = open_writer(&shard.archive, replica(1)).await.unwrap();
     assert!(deposed.is_none());
 }
 

@@ -18,6 +18,7 @@ mod snapshots;
 mod tests;
 mod uploader;
 
+use crate::migration::wait_for_served_version;
 use anyhow::{Result, anyhow};
 use context::{BackupContext, BackupSettings, Work};
 use erased::JoinSetExt as _;
@@ -52,7 +53,11 @@ pub fn start(
         secret: location.secret(),
     };
     let (backup, status) = BackupContext::new(host.clone(), settings);
-    tasks.spawn_boxed(crate::run_state::check_for_rollback(host.clone()));
+    let checked = host.clone();
+    tasks.spawn_boxed(async move {
+        wait_for_served_version(checked.map()).await;
+        crate::run_state::check_for_rollback(checked).await;
+    });
     let egress = egress::Egress::following(host.map());
     tasks.spawn_boxed(async move {
         let start = || location.rerun_when_moved(|| run(&backup, &location, &recipients));

@@ -7,7 +7,8 @@ use super::context::{BackupContext, Work};
 use super::schedule::has_clock_gone_back;
 use super::shipper::LogShipper;
 use super::snapshots::SnapshotKeeper;
-use anyhow::{Result, ensure};
+use crate::migration::wait_for_served_version;
+use anyhow::Result;
 use placement::ShardId;
 use raft_store::{BackupPosition, BackupSession, Continuity, Host, SessionState};
 use rushroom_storage::backup::continuous::{ContinuousStore, Origin, OriginReason};
@@ -21,11 +22,12 @@ const UNVERIFIED_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) async fn run_forever(backup: &BackupContext, location: &BackupStore) {
     backup.reset();
+    wait_for_served_version(backup.host.map()).await;
     loop {
         let result = match backup.host.join_backup_session().await {
             SessionState::Joined(session) => write(backup, location, session).await,
             SessionState::Ended(session) => resume(backup, location, session).await,
-            SessionState::Pending => check_cluster_version(backup),
+            SessionState::Pending => Ok(()),
         };
         let mut delay = backup.settings.schedule.interval / 4;
         if result.is_ok() && backup.host.is_unverified() {
@@ -34,15 +36,6 @@ pub(super) async fn run_forever(backup: &BackupContext, location: &BackupStore) 
         backup.report(Work::Log, result);
         sleep(delay).await;
     }
-}
-
-fn check_cluster_version(backup: &BackupContext) -> Result<()> {
-    let map = backup.host.map().borrow().clone();
-    ensure!(
-        map.epoch == 0 || map.cluster_version() >= marketplace::outbox::OUTBOX_VERSION,
-        "continuous backup needs cluster version 6: run `rushroom admin cluster upgrade --to 6`"
-    );
-    Ok(())
 }
 
 async fn open(location: &BackupStore, session: BackupSession) -> Result<ContinuousStore> {

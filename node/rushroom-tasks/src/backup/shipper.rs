@@ -2,7 +2,7 @@
 
 use super::context::{BackupContext, Work};
 use super::schedule::{IdlePacer, has_clock_gone_back};
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use raft_store::{BackupSession, LogBatch};
 use rushroom_storage::backup::continuous::{ContinuousStore, Origin, OriginReason, UploadLedger, of_shard};
 use std::time::Duration;
@@ -48,13 +48,11 @@ impl<'a> LogShipper<'a> {
     /// Runs until the session ends. Returns the origin of a new history, if this node must begin one.
     pub(super) async fn run(mut self) -> Option<Origin> {
         let backup = self.backup;
-        // Cluster version 6 has only session 0.
-        let can_leave = self.session.id != 0;
         let mut ticker = interval(backup.settings.schedule.interval);
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticker.tick().await;
-            let audited = if can_leave { self.audit_if_due().await } else { None };
+            let audited = self.audit_if_due().await;
             let batch = backup.host.collect_log(MAX_BATCH_BYTES).await;
             if !backup.host.is_backup_session_current(self.session) {
                 return None;
@@ -62,7 +60,7 @@ impl<'a> LogShipper<'a> {
             let stored_ms = self.latest_stored_ms(&batch);
             let clock = has_clock_gone_back(stored_ms, backup.now_ms()).then_some(OriginReason::Clock);
             let reason = batch.diverged.map(|_| OriginReason::Diverged).or(audited).or(clock);
-            if let Some(reason) = reason.filter(|_| can_leave) {
+            if let Some(reason) = reason {
                 return Some(Origin {
                     parent: self.store.cluster,
                     parent_session: self.session.id,
@@ -71,15 +69,9 @@ impl<'a> LogShipper<'a> {
                 });
             }
             backup.view.lock().shipped_shards = batch.shards.iter().map(|log| log.shard).collect();
-            let mut result = self.upload_if_due(&batch).await;
+            let result = self.upload_if_due(&batch).await;
             if result.is_ok() && batch.is_truncated {
                 ticker.reset_immediately();
-            }
-            if reason.is_some() {
-                result = result.and(Err(anyhow!(
-                    "the backup is ahead of the cluster's clock or log, and a new history needs cluster version 7: run \
-                     `rushroom admin cluster upgrade --to 7`"
-                )));
             }
             backup.report(Work::Log, result);
         }

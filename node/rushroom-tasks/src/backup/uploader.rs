@@ -1,10 +1,9 @@
-//! Takes and uploads snapshots: checkpoints where the cluster version and the store allow them, and otherwise whole shards.
+//! Takes and uploads snapshots: checkpoints where the store allows them, and otherwise whole shards.
 
 use super::context::BackupContext;
 use super::schedule::{DENIED_BACKOFF, has_clock_gone_back};
 use anyhow::{Context as _, Result, bail, ensure};
 use placement::ShardId;
-use raft_store::BLOCK_TREE_VERSION;
 use rushroom_storage::backup::BackupError;
 use rushroom_storage::backup::continuous::{
     Anchors, ContinuousStore, UploadError, UploadProgress, UploadRequest, Uploaded, of_shard,
@@ -48,8 +47,7 @@ impl<'a> SnapshotUploader<'a> {
 
     /// `None` if snapshots must be self-contained.
     async fn prepare_checkpoints(&mut self, store: &ContinuousStore) -> Result<Option<Anchors>, BackupError> {
-        let cluster_version = self.backup.host.map().borrow().cluster_version();
-        if cluster_version < BLOCK_TREE_VERSION || self.denied_at.is_some_and(|at| at.elapsed() < DENIED_BACKOFF) {
+        if self.denied_at.is_some_and(|at| at.elapsed() < DENIED_BACKOFF) {
             return Ok(None);
         }
         let anchors = store.prepare_checkpoints().await?;

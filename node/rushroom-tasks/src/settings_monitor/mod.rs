@@ -1,6 +1,6 @@
 //! Compares this node's settings with its peers' and with the cluster map, for `/readyz` and `admin status`.
 //!
-//! Each node polls the shard nodes for a `SettingsReport`. A peer that is down, or runs a release that sends none, is left out.
+//! Each node polls the shard nodes for a `SettingsReport`. A peer that is down is left out.
 
 mod fingerprints;
 mod removal;

@@ -54,7 +54,6 @@ mod tests {
             (NodeId(2), report("s3://b/p/", "age1b, age1a")),
             (NodeId(3), report("s3://b/q", "age1a,age1b")),
             (NodeId(4), report("", "")),
-            // Release 0.2.0.
             (NodeId(5), SettingsReport::default()),
         ]);
         let warnings = differences(&fingerprints("s3://b/p", "age1a,age1b"), &peers);

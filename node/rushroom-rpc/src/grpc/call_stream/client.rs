@@ -18,10 +18,7 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Status, Streaming, transport::Channel};
-
-/// How long a peer without the stream gets unary calls before it is tried again. It may have been upgraded.
-const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+use tonic::{Status, Streaming, transport::Channel};
 
 /// The service whose methods a stream carries.
 #[derive(Clone, Copy)]
@@ -65,7 +62,7 @@ impl CallStream {
         CallStream { queue, limits }
     }
 
-    /// Calls `method` on behalf of the current request. `None` means that the call has not run, and must be unary.
+    /// Calls `method` on behalf of the current request. `None` means that the request is too large for a batch.
     pub(in crate::grpc) async fn call<R: Message + Default>(
         &self,
         method: &'static str,
@@ -74,11 +71,8 @@ impl CallStream {
         if request.encoded_len() > batch_bytes(self.limits) {
             return None;
         }
-        match self.exchange(method, request.encode_to_vec().into()).await {
-            Ok(response) => Some(R::decode(response).map_err(|error| Status::internal(error.to_string()))),
-            Err(status) if status.code() == Code::Unimplemented => None,
-            Err(status) => Some(Err(status)),
-        }
+        let response = self.exchange(method, request.encode_to_vec().into()).await;
+        Some(response.and_then(|response| R::decode(response).map_err(|error| Status::internal(error.to_string()))))
     }
 
     async fn exchange(&self, method: &'static str, request: Bytes) -> Result<Bytes, Status> {
@@ -111,13 +105,7 @@ struct Link {
 
 impl Link {
     async fn run(self, mut queue: mpsc::Receiver<QueuedCall>) {
-        let decline = |caller: Caller| drop(caller.send(Err(Status::unimplemented("the peer has no call stream"))));
-        let mut next_probe = Instant::now();
         while let Some(first) = queue.recv().await {
-            if Instant::now() < next_probe {
-                decline(first.caller);
-                continue;
-            }
             let (out, batches) = mpsc::channel(BATCHES_MAX);
             let ended = tokio::select! {
                 biased;
@@ -126,10 +114,6 @@ impl Link {
             };
             let lost = std::mem::take(&mut *self.in_flight.lock());
             tracing::debug!(?ended, lost = lost.len(), "a call stream ended");
-            if ended.is_err_and(|status| status.code() == Code::Unimplemented) {
-                next_probe = Instant::now() + PROBE_INTERVAL;
-                lost.into_values().for_each(decline);
-            }
         }
     }
 

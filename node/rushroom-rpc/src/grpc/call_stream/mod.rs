@@ -4,8 +4,8 @@
 //! do. Here it is one frame of a batch. It keeps its handler, status, deadline, admission control and clock propagation.
 //! It is not cancelled with its caller, though: once sent, it runs until it ends or its deadline passes.
 //!
-//! A broken stream fails the calls in flight with `UNAVAILABLE`, and the next call opens a new one. A call that the
-//! stream cannot carry fails with `UNIMPLEMENTED` without having run, and the caller repeats it as a unary call.
+//! A broken stream fails the calls in flight with `UNAVAILABLE`, and the next call opens a new one. A request that is
+//! too large for a batch is sent as a unary call.
 //!
 //! Commands have a stream of their own, so that a large response never delays a bid.
 

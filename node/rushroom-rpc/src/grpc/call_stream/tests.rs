@@ -30,7 +30,6 @@ use tonic::{Request, Response, Status, Streaming};
 /// Returns each operation as its result, except for a few that it obeys.
 #[derive(Clone)]
 struct Echo {
-    has_stream: bool,
     admission: Controller,
     clock: HybridClock,
     unary_calls: Arc<AtomicUsize>,
@@ -51,9 +50,6 @@ impl Commerce for Echo {
         &self,
         mut request: Request<Streaming<pb::CallBatch>>,
     ) -> Result<Response<Self::CallsStream>, Status> {
-        if !self.has_stream {
-            return Err(Status::unimplemented(""));
-        }
         request.extensions_mut().insert(self.admission.clone());
         let results: ResultStream = serve(Arc::new(self.clone()), request);
         let disconnect = self.disconnect.clone();
@@ -80,9 +76,8 @@ impl Commerce for Echo {
     }
 }
 
-async fn start(has_stream: bool) -> (PeerClient, HybridClock, Echo) {
+async fn start() -> (PeerClient, HybridClock, Echo) {
     let echo = Echo {
-        has_stream,
         admission: Controller::new(1),
         clock: HybridClock::default(),
         unary_calls: Arc::default(),
@@ -116,23 +111,21 @@ async fn call(peer: &PeerClient, operation: impl Into<Bytes>) -> Result<Bytes, P
 }
 
 #[tokio::test]
-async fn only_large_calls_and_those_to_an_older_peer_are_unary() {
-    for (has_stream, unary_calls) in [(true, 1), (false, 102)] {
-        let (peer, _, echo) = start(has_stream).await;
-        let results = join_all((0..100).map(|n| call(&peer, n.to_string()))).await;
-        for (n, result) in results.into_iter().enumerate() {
-            assert_eq!(result.unwrap(), n.to_string());
-        }
-        assert_eq!(call(&peer, vec![0_u8; 1 << 19]).await.unwrap().len(), 1 << 19);
-        let redirect = call(&peer, "redirect").await;
-        assert!(matches!(redirect, Err(PortError::NotLeader { hint: Some(NodeId(3)) })));
-        assert_eq!(echo.unary_calls.load(Relaxed), unary_calls);
+async fn only_large_calls_are_unary() {
+    let (peer, _, echo) = start().await;
+    let results = join_all((0..100).map(|n| call(&peer, n.to_string()))).await;
+    for (n, result) in results.into_iter().enumerate() {
+        assert_eq!(result.unwrap(), n.to_string());
     }
+    assert_eq!(call(&peer, vec![0_u8; 1 << 19]).await.unwrap().len(), 1 << 19);
+    let redirect = call(&peer, "redirect").await;
+    assert!(matches!(redirect, Err(PortError::NotLeader { hint: Some(NodeId(3)) })));
+    assert_eq!(echo.unary_calls.load(Relaxed), 1);
 }
 
 #[tokio::test]
 async fn a_slow_call_delays_no_other_and_fails_with_its_stream() {
-    let (peer, _, echo) = start(true).await;
+    let (peer, _, echo) = start().await;
     let other = async {
         call(&peer, "quick").await.unwrap();
         echo.disconnect.notify_one();
@@ -144,7 +137,7 @@ async fn a_slow_call_delays_no_other_and_fails_with_its_stream() {
 
 #[tokio::test]
 async fn a_call_carries_the_clock_its_class_and_its_deadline() {
-    let (peer, clock, echo) = start(true).await;
+    let (peer, clock, echo) = start().await;
     call(&peer, "open").await.unwrap();
     clock.observe(1_000);
     call(&peer, "tick").await.unwrap();
@@ -162,7 +155,7 @@ async fn a_call_carries_the_clock_its_class_and_its_deadline() {
 
 #[tokio::test]
 async fn a_streamed_call_carries_an_orders_wait() {
-    let (peer, ..) = start(true).await;
+    let (peer, ..) = start().await;
     call(&peer, "open").await.unwrap();
     let order = Work::new(Class::Order, None).having_waited(Duration::from_millis(1_200));
     let (waited_ms, _) = order.run(call(&peer, "waited")).await;

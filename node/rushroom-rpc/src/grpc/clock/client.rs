@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-/// Interval of pings to a peer that pushes. While it has no running shard, its pongs are the only heartbeats.
+/// Interval of pings. While the peer has no running shard, its pongs are the only heartbeats.
 const PROBE_INTERVAL: Duration = QUIESCED_PONG_DELAY;
 /// A stream's first pings are `PING_INTERVAL` apart, so that the round trip and the clock offset are known soon.
 const WARM_UP_PINGS: u64 = 10;
@@ -180,20 +180,17 @@ impl ClockClient {
     }
 
     fn receive(&mut self, pong: &pb::Pong) {
+        let Some(taken_at) = pong.taken_at_us else { return };
         let received = self.clocks.local_us();
         let is_answer = !pong.pushed && self.stream.ping_due_us.is_none() && pong.n == self.stream.pings - 1;
         let sent = is_answer.then_some(self.stream.pinged_at_us);
-        // The first ping also waits for the connection, and a peer that does not push may delay an empty pong.
-        if let Some(sent) = sent.filter(|_| pong.n > 0 && (pong.taken_at_us.is_some() || !pong.readings.is_empty())) {
+        // The first ping also waits for the connection.
+        if let Some(sent) = sent.filter(|_| pong.n > 0) {
             metrics::clock_round_trip(received - sent);
             self.estimator.record(received / 1_000, (received - sent) / 1_000);
             *self.health.round_trip.lock() = self.estimator.estimate();
         }
-        match (pong.taken_at_us, sent) {
-            (Some(taken_at), _) => self.receive_timestamped(pong, taken_at, sent, received),
-            (None, Some(sent)) => self.receive_polled(pong, sent, received),
-            (None, None) => return,
-        }
+        self.record_readings(pong, taken_at, sent, received);
         // A peer without a running shard sends less often, so it gets a longer liveness timeout.
         let is_idle = pong.readings.is_empty() && !pong.partial;
         let next = self.interval + if is_idle { QUIESCED_PONG_DELAY } else { self.interval };
@@ -201,7 +198,7 @@ impl ClockClient {
         self.health.alive_until_us.store(until, Ordering::Relaxed);
     }
 
-    fn receive_timestamped(&mut self, pong: &pb::Pong, taken_at: u64, sent: Option<u64>, received: u64) {
+    fn record_readings(&mut self, pong: &pb::Pong, taken_at: u64, sent: Option<u64>, received: u64) {
         let stream = &mut self.stream;
         let first = sent.map(|sent| ClockOffset::new(sent, taken_at, received));
         let Some(mut offset) = stream.offset.or(first) else {
@@ -242,24 +239,5 @@ impl ClockClient {
         if in_use.iter().any(|shard| !stream.shards.contains(shard)) {
             stream.ping_due_us = stream.ping_due_us.map(|_| received);
         }
-    }
-
-    /// Handles a pong from release 0.1.0 or 0.2.0, whose readings are a whole round trip apart.
-    fn receive_polled(&mut self, pong: &pb::Pong, sent: u64, received: u64) {
-        let round_trip = self.health.round_trip().unwrap_or_default();
-        let sample = Sample {
-            round_trip,
-            max_delay: (loss_delay_ms(round_trip) + round_trip.allowance_ms()) * 1_000,
-            ..Sample::between(sent, received)
-        };
-        let readings = pong.readings.iter().map(convert::decode_reading);
-        self.clocks
-            .record_samples(self.node, readings.map(|reading| (reading, sample)));
-        // A quiesced peer delays its pong. Ping again at once, to get the first reading as soon as it wakes.
-        let mut pause = Duration::ZERO;
-        if Duration::from_micros(received - sent) < self.interval {
-            pause = self.clocks.until_next_sample(received, self.interval);
-        }
-        self.stream.ping_due_us = Some(received + pause.as_micros() as u64);
     }
 }

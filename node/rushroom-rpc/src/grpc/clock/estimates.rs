@@ -59,7 +59,7 @@ pub(super) struct Sample {
     pub(super) earliest: u64,
     pub(super) latest: u64,
     pub(super) received: u64,
-    /// The leader's monotonic time, if it sent that.
+    /// The leader's monotonic time, unless this node leads.
     pub(super) remote_stamp: Option<u64>,
     pub(super) round_trip: RoundTrip,
     /// How much longer than on a LAN the next reading may take.
@@ -68,7 +68,7 @@ pub(super) struct Sample {
 
 impl Sample {
     /// A reading that was taken between a request and its response, on a LAN.
-    pub(super) fn between(sent: u64, received: u64) -> Sample {
+    fn between(sent: u64, received: u64) -> Sample {
         Sample {
             earliest: sent,
             latest: received,
@@ -285,8 +285,7 @@ impl ClockEstimates {
         (self.options.stale_after / 2).clamp(interval, interval * 2)
     }
 
-    /// The time from `t` until the next sample, where this node takes them. Samples fall on multiples of the interval,
-    /// so that those of all nodes share a wake-up.
+    /// The time from `t` until the next sample of the local clocks. Samples fall on multiples of the interval.
     pub fn until_next_sample(&self, t: u64, interval: Duration) -> Duration {
         let interval = if self.in_use.at(t) {
             interval

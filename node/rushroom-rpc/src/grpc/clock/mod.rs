@@ -9,8 +9,6 @@
 //!
 //! Every message has the sender's monotonic time. Pings bound the offset between the two nodes' clocks (`offset`), so a
 //! reading is placed at the time when it was taken, however late it arrives. `estimates` extrapolates from there.
-//!
-//! Releases 0.1.0 and 0.2.0 neither push nor ask for pushes. With them, each reading needs a ping.
 
 mod client;
 mod delta;

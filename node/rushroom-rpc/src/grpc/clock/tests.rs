@@ -73,8 +73,6 @@ struct Link {
     rtt_ms: u64,
     /// Each direction adds up to a tenth of the round trip, and loses one message in 100.
     is_impaired: bool,
-    /// The leader ignores the request for pushes, as releases 0.1.0 and 0.2.0 do.
-    has_old_leader: bool,
     has_fixed_staleness: bool,
 }
 
@@ -139,10 +137,7 @@ impl Edge {
         let (health, remote) = (Arc::<PeerHealth>::default(), leader.clone());
         let client = ClockClient::new(LEADER, clocks.clone(), health.clone(), PING_INTERVAL, ms(2_000));
         tokio::spawn(client.run(move |pings| {
-            let pings = ReceiverStream::new(pings).map(move |mut ping: pb::Ping| {
-                ping.interest.take_if(|_| link.has_old_leader);
-                Ok(ping)
-            });
+            let pings = ReceiverStream::new(pings).map(Ok);
             let pongs = serve(
                 remote.clone(),
                 link.carry(pings.boxed(), 30),
@@ -211,10 +206,9 @@ impl Edge {
 
 #[tokio::test(start_paused = true)]
 async fn a_distant_edge_sees_no_stall_under_jitter_and_loss() {
-    for (rtt_ms, has_old_leader) in [(130, false), (230, false), (300, false), (230, true), (300, true)] {
+    for rtt_ms in [130, 230, 300] {
         let edge = Edge::connect(Link {
             is_impaired: true,
-            has_old_leader,
             ..Link::clean(rtt_ms)
         })
         .await;
@@ -296,14 +290,9 @@ async fn a_silent_leader_counts_as_stalled_and_then_as_down() {
         has_fixed_staleness: true,
         ..Link::clean(300)
     };
-    let old = Link {
-        has_old_leader: true,
-        ..Link::clean(0)
-    };
     // link | ms until the stall | ms until the node is down
     for (link, stall_ms, down_ms) in [
         (Link::clean(0), 202, 602),
-        (old, 202, 602),
         (Link::clean(300), 960, 1_760),
         (fixed, 352, 1_760),
     ] {

@@ -2,7 +2,7 @@
 //! than its cause in another, whatever the nodes' wall clocks say. Consistent backups depend on that.
 //!
 //! Each request and response has the sender's clock in a header. The command and subscription streams have it in each
-//! batch instead. Older releases send neither, and ignore both.
+//! batch instead.
 
 use super::cluster_fence::ClusterFence;
 use futures_util::{FutureExt as _, TryFutureExt as _, future::BoxFuture};

@@ -3,7 +3,7 @@
 //! A cluster's only initial member bootstraps a new cluster after it loses its disk, while the old cluster still routes
 //! requests to its address. Clusters have no permanent id, so each call carries the last replica id in the caller's
 //! cluster map. A sole shard node issues every id of its cluster, so a caller that knows a higher one is a stranger.
-//! `raft-store` has the matching fence for Raft messages. Releases before 0.5.0 do not send the header.
+//! `raft-store` has the matching fence for Raft messages.
 
 use placement::ClusterMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A peer's typed subscriptions, with their fallbacks for nodes that have no subscription stream.
+//! A peer's typed subscriptions.
 
 use super::connection::Subscription;
 use crate::grpc::{client::PeerClient, convert};
@@ -8,10 +8,12 @@ use marketplace::topic::Topic;
 use placement::{NodeId, ShardId};
 use proto::shard::v1::{self as pb, subscription_request::Request, update::Update, watch_request};
 use router_core::{
-    ports::{AuctionHead, ChatMessage, PortError, Subscribed},
+    ports::{AuctionHead, ChatMessage, PortError},
     presence::{PresenceReport, RemotePresence},
 };
 use tonic::{Code, Status};
+
+type Updates<T> = Result<BoxStream<'static, T>, PortError>;
 
 impl PeerClient {
     /// Subscribes to an auction's feed.
@@ -20,11 +22,9 @@ impl PeerClient {
         shard: ShardId,
         auction: &AuctionId,
         from: Option<FeedPosition>,
-    ) -> Result<BoxStream<'static, FeedItem>, PortError> {
+    ) -> Updates<FeedItem> {
         let request = Request::Feed(convert::encode_follow(shard, auction, from));
-        let Some(subscription) = self.subscribe(request).await? else {
-            return self.follow(shard, auction, from).await;
-        };
+        let subscription = self.subscribe(request).await?;
         Ok(decoded(subscription, |update| match update {
             Update::Feed(item) => convert::decode_feed_item(item).ok(),
             _ => None,
@@ -37,11 +37,9 @@ impl PeerClient {
         shard: ShardId,
         auction: &AuctionId,
         after: Option<(u64, u64)>,
-    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
+    ) -> Updates<ChatMessage> {
         let request = Request::Chat(convert::encode_chat_follow(shard, auction, after));
-        let Some(subscription) = self.subscribe(request).await? else {
-            return self.follow_chat(shard, auction, after).await;
-        };
+        let subscription = self.subscribe(request).await?;
         Ok(decoded(subscription, |update| match update {
             Update::Chat(message) => convert::decode_chat_message(message).ok(),
             _ => None,
@@ -49,7 +47,7 @@ impl PeerClient {
     }
 
     /// Watches a topic.
-    pub(crate) async fn watch_topic(&self, shard: ShardId, topic: &Topic) -> Subscribed<()> {
+    pub(crate) async fn watch_topic(&self, shard: ShardId, topic: &Topic) -> Updates<()> {
         let topic = Some(match topic {
             Topic::Auction(id) => watch_request::Topic::Auction(id.into()),
             Topic::Media(id) => watch_request::Topic::Media(id.into()),
@@ -59,11 +57,13 @@ impl PeerClient {
         });
         let request = Request::Watch(pb::WatchRequest { shard: shard.0, topic });
         let subscription = self.subscribe(request).await?;
-        Ok(subscription.map(|changes| decoded(changes, |update| matches!(update, Update::Changed(_)).then_some(()))))
+        Ok(decoded(subscription, |update| {
+            matches!(update, Update::Changed(_)).then_some(())
+        }))
     }
 
     /// Follows an auction's applied version.
-    pub(crate) async fn follow_head(&self, shard: ShardId, auction: &AuctionId) -> Subscribed<AuctionHead> {
+    pub(crate) async fn follow_head(&self, shard: ShardId, auction: &AuctionId) -> Updates<AuctionHead> {
         let request = Request::Head(pb::HeadRequest {
             shard: shard.0,
             auction: auction.into(),
@@ -72,7 +72,7 @@ impl PeerClient {
             Update::Head(pb::AuctionHead { seq, reserve_met }) => Some(AuctionHead { seq, reserve_met }),
             _ => None,
         };
-        Ok(self.subscribe(request).await?.map(|heads| decoded(heads, decode)))
+        Ok(decoded(self.subscribe(request).await?, decode))
     }
 
     /// Streams the presence at the other edges. `reports` is forwarded while the result is polled.
@@ -81,12 +81,10 @@ impl PeerClient {
         shard: ShardId,
         auction: &AuctionId,
         mut reports: BoxStream<'static, PresenceReport>,
-    ) -> Subscribed<RemotePresence> {
+    ) -> Updates<RemotePresence> {
         let first = reports.next().await.unwrap_or_default();
         let request = Request::Presence(convert::encode_presence_report(shard, auction, &first));
-        let Some(subscription) = self.subscribe(request).await? else {
-            return Ok(None);
-        };
+        let subscription = self.subscribe(request).await?;
         let state = (subscription, reports.fuse(), auction.clone());
         let totals = stream::unfold(state, move |(mut subscription, mut reports, auction)| async move {
             let update = loop {
@@ -101,23 +99,18 @@ impl PeerClient {
             let Update::Presence(others) = update else { return None };
             Some((convert::decode_presence(&others), (subscription, reports, auction)))
         });
-        Ok(Some(totals.boxed()))
+        Ok(totals.boxed())
     }
 
-    /// `None` if the peer's release does not have this kind of subscription.
-    async fn subscribe(&self, request: Request) -> Result<Option<Subscription>, PortError> {
+    async fn subscribe(&self, request: Request) -> Result<Subscription, PortError> {
         let round_trip = self.health.round_trip().unwrap_or_default();
-        let why = match self.subscriptions.subscribe(request, round_trip).await {
-            Ok(subscription) => return Ok(Some(subscription)),
-            Err(why) => why,
-        };
-        match Code::from(why.code) {
-            Code::Unimplemented => Ok(None),
-            Code::FailedPrecondition => Err(PortError::NotLeader {
+        let opened = self.subscriptions.subscribe(request, round_trip).await;
+        opened.map_err(|why| match Code::from(why.code) {
+            Code::FailedPrecondition => PortError::NotLeader {
                 hint: why.leader.map(NodeId),
-            }),
-            code => Err(self.port_error(&Status::new(code, why.message))),
-        }
+            },
+            code => self.port_error(&Status::new(code, why.message)),
+        })
     }
 }
 

@@ -10,8 +10,7 @@
 //! has room for, so the edge always drains the stream and a slow room delays no other. A subscription without credit
 //! is not polled: its source then merges updates or catches up later.
 //!
-//! A broken stream ends all of its subscriptions, and each subscriber resumes from its own position. A node of release
-//! 0.1.0 responds with `UNIMPLEMENTED`, and the edge falls back to one call per auction.
+//! A broken stream ends all of its subscriptions, and each subscriber resumes from its own position.
 
 mod client;
 mod connection;

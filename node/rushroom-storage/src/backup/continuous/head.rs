@@ -78,7 +78,7 @@ impl ContinuousStore {
             return Ok(None);
         };
         let mut segments = self.segments_of_hour(last, 0).await?;
-        // Below cluster version 7, a clock step can leave segments in the future.
+        // In a backup of cluster version 6, a clock step can have left segments in the future.
         let present = wall_ms() / HOUR_MS;
         if present < last && hours.contains(&present) {
             segments.extend(self.segments_of_hour(present, 0).await?);

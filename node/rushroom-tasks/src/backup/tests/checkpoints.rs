@@ -1,17 +1,14 @@
-//! When a node uploads checkpoints instead of full snapshots, and what it does when their blocks are gone.
+//! A node uploads checkpoints instead of full snapshots, and replaces them when their blocks are gone.
 
 use super::{Site, wait_until};
 use object_store::ObjectStoreExt as _;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn checkpoints_begin_with_the_upgrade_and_continue_the_history() {
+async fn successive_checkpoints_continue_the_history() {
     let mut site = Site::new();
-    site.cluster_version = 7;
     site.schedule.snapshot_interval_ms = 200;
     let node = site.start("disk").await;
     node.write("a").await;
-    assert!(site.blocks().await.is_empty());
-    node.upgrade(8).await;
     wait_until("several checkpoints", async || site.blocks().await.len() > 3).await;
     node.write("b").await;
     assert_eq!(node.reason(), None);

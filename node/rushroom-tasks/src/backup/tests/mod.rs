@@ -3,6 +3,7 @@
 mod bucket;
 mod checkpoints;
 mod rollback;
+mod upgrade;
 
 use super::context::{BackupContext, BackupSettings};
 use super::schedule::Schedule;
@@ -55,7 +56,7 @@ impl Site {
                 snapshot_interval_ms: 21_600_000,
                 retention_ms: 604_800_000,
             },
-            cluster_version: raft_store::BLOCK_TREE_VERSION,
+            cluster_version: Options::default().initial_cluster_version,
         }
     }
 
@@ -81,7 +82,7 @@ impl Site {
         Host::open(options).await.unwrap()
     }
 
-    async fn back_up(&self, host: Host) -> RunningNode {
+    fn spawn_backup(&self, host: Host) -> RunningNode {
         let settings = BackupSettings {
             url: "s3://bucket".into(),
             schedule: self.schedule,
@@ -92,7 +93,11 @@ impl Site {
         let (backup, status) = BackupContext::new(host.clone(), settings);
         let store = BackupStore::new(self.bucket.clone(), Path::default());
         let task = tokio::spawn(async move { Box::pin(super::session::run_forever(&backup, &store)).await });
-        let node = RunningNode { host, status, task };
+        RunningNode { host, status, task }
+    }
+
+    async fn back_up(&self, host: Host) -> RunningNode {
+        let node = self.spawn_backup(host);
         node.wait_until_backed_up().await;
         node
     }
@@ -194,18 +199,6 @@ impl RunningNode {
     async fn write(&self, name: &str) {
         create_auction(&self.host, name).await;
         self.wait_until_backed_up().await;
-    }
-
-    async fn upgrade(&self, cluster_version: u32) {
-        let upgrade = raft_store::ChangeRequest {
-            change: placement::MapChange::Upgrade(cluster_version),
-            requester: "test".into(),
-            force: None,
-            version: None,
-            dry_run: false,
-            max_cluster_version: 0,
-        };
-        self.host.apply_change(upgrade).await.unwrap();
     }
 
     fn reason(&self) -> Option<OriginReason> {
@@ -368,26 +361,4 @@ async fn retention_stops_at_the_first_denied_delete_and_the_backup_stays_healthy
     assert_eq!(node.status.borrow().error, None);
     node.stop().await;
     assert_eq!(site.restore_all().await, ["a"]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_upgrade_continues_the_history_that_has_the_names_of_release_0_3_0() {
-    let site = Site {
-        cluster_version: 6,
-        ..Site::new()
-    };
-    let node = site.start("disk").await;
-    node.write("a").await;
-    assert!(
-        site.objects(".seg")
-            .await
-            .iter()
-            .all(|path| path.as_ref().ends_with("-1.seg"))
-    );
-    node.upgrade(7).await;
-    node.write("b").await;
-    assert_ne!(node.host.backup_session().id, 0);
-    assert_eq!(node.reason(), None);
-    node.stop().await;
-    assert_eq!(site.restore_all().await, ["a b"]);
 }

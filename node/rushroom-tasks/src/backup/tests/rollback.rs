@@ -14,13 +14,6 @@ use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn site_at(cluster_version: u32) -> Site {
-    Site {
-        cluster_version,
-        ..Site::new()
-    }
-}
-
 /// The run state at the moment when the node stops holding its jobs for the check.
 async fn verified_state(host: &Host) -> RunState {
     assert!(host.is_unverified());
@@ -41,7 +34,7 @@ async fn lose_a_write(site: &Site) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_releases_the_jobs_and_records_nothing() {
-    let site = site_at(8);
+    let site = Site::new();
     for name in ["a", "b"] {
         let node = site.start("disk").await;
         assert_eq!(verified_state(&node.host).await, RunState::default());
@@ -53,7 +46,7 @@ async fn a_restart_releases_the_jobs_and_records_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rollback_pauses_before_the_jobs_are_released_and_is_recorded_once() {
-    let site = site_at(8);
+    let site = Site::new();
     let paused = RunState {
         is_paused: true,
         newer_history: Some(lose_a_write(&site).await),
@@ -80,20 +73,8 @@ async fn a_rollback_pauses_before_the_jobs_are_released_and_is_recorded_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_may_have_older_nodes_neither_waits_nor_records() {
-    let site = site_at(7);
-    lose_a_write(&site).await;
-    let host = site.open("snapshot").await;
-    host.enable_log_backup(0);
-    assert_eq!(verified_state(&host).await, RunState::default());
-    let node = site.back_up(host).await;
-    assert_eq!(node.host.map().borrow().rollback, None);
-    node.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn neither_a_log_that_overtakes_the_store_nor_a_restart_nor_a_clock_step_hides_a_rollback() {
-    let site = site_at(8);
+    let site = Site::new();
     let node = site.start("disk").await;
     node.write("a").await;
     site.copy_disk("disk", "snapshot");
