@@ -51,7 +51,7 @@ pub use group::BackupPosition;
 pub use host::{
     ArmError, BackupSession, CAPTURE_LEASE, CONTACT_LEASE, ChangeError, ChangeRequest, ClockReading, Continuity,
     GroupStatus, Host, LogBatch, NodeVersion, Options, PendingChanges, ReadConsistency, RecoveryError, RecoveryOutcome,
-    RecoveryPlan, RestoreSource, Role, SessionState, ShardLog, VoterWait, report_data_loss,
+    RecoveryPlan, RestoreSource, Role, SessionState, ShardLog, VoterWait, migration, report_data_loss,
 };
 pub use rebalance::rpc::{MovesService, request_rejoin};
 pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};
@@ -62,6 +62,6 @@ pub use server::RaftService;
 pub use state::backlog_audit::EpochBacklog;
 pub use state::replicated_log::{Leadership, ProposeError, ReplicatedLog};
 pub use state::{HistoryGap, LostAuctions, ReplicatedState};
-pub use storage::{blocks::BLOCK_TREE_VERSION, compression::COMPRESSION_VERSION, env::IoEnv, scratch::ScratchDir};
+pub use storage::{env::IoEnv, scratch::ScratchDir};
 pub use transport::connector::{Connector, PeerIdentity};
 pub use types::{MetaCommand, Payload, TraceContext};

@@ -12,7 +12,6 @@ use super::rejection::{self, Rejection, RejectionCode};
 use super::{NodeAdmin, responses};
 use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use marketplace::outbox::OUTBOX_VERSION;
 use placement::{ClusterMap, NodeId, ShardId};
 use proto::cluster::v1::{self as pb, update_captures_request::Action};
 use raft_store::{BackupError, BackupFile, IncomingBackup, ReadError, RecoveryError, RecoveryPlan, RestoreSource};
@@ -99,14 +98,6 @@ impl NodeAdmin {
     /// Begins a cluster backup, and returns its time once that has passed on every live node.
     #[erased::boxed]
     pub async fn begin_backup(&self) -> Result<u64, Status> {
-        // Older builds put no timestamps on their log entries.
-        if self.map.borrow().cluster_version() < OUTBOX_VERSION {
-            let why =
-                format!("a consistent backup needs cluster version {OUTBOX_VERSION}; run `admin cluster upgrade`");
-            return Err(Status::invalid_argument(
-                RejectionCode::NeedsVersion.because(why).to_string(),
-            ));
-        }
         let at_ms = self.host.timestamp_us() / 1_000 + ARMING_LEAD_MS;
         for action in [Action::Arm, Action::Renew] {
             if let Err(why) = self.update_all_captures(at_ms, action).await {

@@ -156,7 +156,7 @@ pub(crate) fn decode_change(proto: Pb, who: &str) -> Result<MapChange, DecodeErr
 
 fn encode_mode_change(change: &ModeChange) -> Option<PbMode> {
     Some(match change.clone() {
-        ModeChange::Checked(_) => return None,
+        ModeChange::Checked(_) | ModeChange::BeginMigration | ModeChange::FinishMigration => return None,
         ModeChange::StartFresh => PbMode::StartFresh(pb::Empty {}),
         ModeChange::BeginRestore(url) => PbMode::BeginRestore(url),
         ModeChange::FinishRestore => PbMode::FinishRestore(pb::Empty {}),

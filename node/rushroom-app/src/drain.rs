@@ -49,7 +49,7 @@ pub(super) async fn drain(
     if let Membership::Stateless(attachment) = &node.membership {
         attachment.leave().await;
         log_step("left the roster");
-        // Requests in flight may add audit entries below cluster version 6, and the outbox's directory may not outlive the process.
+        // The outbox's directory may not outlive the process.
         let _ = serving.await;
         node.outbox.flushed().await;
     }

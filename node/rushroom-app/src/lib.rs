@@ -54,6 +54,7 @@ use rushroom_observability::health;
 use rushroom_observability::log_queue::LogQueue;
 use rushroom_rpc::roster::{LocalMember, Membership};
 use rushroom_tasks::media_backup::MediaBackup;
+use rushroom_tasks::migration::MigrationStatus;
 use rushroom_tasks::readiness::Readiness;
 use rushroom_tasks::settings_monitor::SettingsMonitor;
 use rushroom_tls::Certificates;
@@ -74,6 +75,7 @@ struct RunningNode {
     outbox: Outbox,
     payments: ProviderClient,
     settings: Arc<SettingsMonitor>,
+    migration: Arc<MigrationStatus>,
     /// Absent on a stateless node.
     backup: Option<BackupMonitor>,
     media_backup: MediaBackup,
@@ -183,7 +185,8 @@ fn start_health(
     });
     let edge = node.edge.clone();
     let edge_warnings = Box::new(move || edge.warnings());
-    let readiness = Readiness::new(node.membership.clone(), edge_warnings, node.settings.clone());
+    let (settings, migration) = (node.settings.clone(), node.migration.clone());
+    let readiness = Readiness::new(node.membership.clone(), edge_warnings, settings, migration);
     node.tasks.spawn_boxed(readiness.clone().sample());
     let host = node.membership.host().cloned();
     let (measured, backup) = (certificates.clone(), node.backup.clone());

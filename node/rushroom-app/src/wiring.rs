@@ -37,6 +37,7 @@ use rushroom_storage::backup::BackupLocation;
 use rushroom_storage::media_backup::Collection;
 use rushroom_tasks::archiver::Archiver;
 use rushroom_tasks::media_backup::MediaBackup;
+use rushroom_tasks::migration::{MigrationStatus, Migrator};
 use rushroom_tasks::run_state;
 use rushroom_tasks::settings_monitor::SettingsMonitor;
 use rushroom_tasks::stream_sync::{StreamChecks, StreamSync};
@@ -70,6 +71,7 @@ struct Parts<'a> {
     services: OptionalServices,
     chats: ChatAdapter,
     settings: Arc<SettingsMonitor>,
+    migration: Arc<MigrationStatus>,
     activity: Arc<ActivityMonitor>,
     backup_location: Option<BackupLocation>,
 }
@@ -107,6 +109,7 @@ pub(super) async fn build(
         backup_location,
         chats: chat_adapter(config, &shards, &services, &membership),
         settings: SettingsMonitor::new(config, membership.map(), shards.peers.clone()),
+        migration: Arc::default(),
         config,
         tls,
         own,
@@ -136,6 +139,7 @@ pub(super) async fn build(
         outbox: parts.services.outbox,
         payments: parts.services.payments,
         settings: parts.settings,
+        migration: parts.migration,
         backup,
         media_backup,
         grpc_stop,
@@ -190,6 +194,7 @@ impl Parts<'_> {
         tasks.spawn_boxed(voter_waits.clone().run());
         let admin = Arc::new(NodeAdmin {
             voter_waits,
+            migration: self.migration.clone(),
             backup: backup.clone(),
             hub: hub.clone(),
             demo: config.demo_enabled,
@@ -263,7 +268,8 @@ impl Parts<'_> {
         tasks: &mut JoinSet<()>,
     ) {
         grpc_server::add_operator_services(routes, self.activity.clone(), edge);
-        if self.config.node_roles.shard {
+        if let Membership::Shard(host, hub) = membership {
+            tasks.spawn_boxed(self.migrator(host, hub, edge).run());
             tasks.spawn_boxed(edge.copy_audit_entries(membership.map()));
             grpc_server::add_commerce_service(routes, &self.shards, edge.clone());
         }
@@ -281,6 +287,16 @@ impl Parts<'_> {
         tasks.spawn_boxed(self.activity.clone().run(edge.clone()));
         tasks.spawn_boxed(self.report_load(edge));
         tasks.spawn_boxed(run_state::report(membership.map()));
+    }
+
+    fn migrator(&self, host: &Host, hub: &Arc<RosterHub>, edge: &Edge) -> Migrator {
+        let edge = edge.clone();
+        Migrator {
+            host: host.clone(),
+            hub: hub.clone(),
+            status: self.migration.clone(),
+            migrate_data: Box::new(move || Box::pin(migrate_data(edge.clone()))),
+        }
     }
 
     fn server_options(&self, consensus: Handle) -> ServerOptions {
@@ -351,6 +367,17 @@ impl Parts<'_> {
             web_app: self.web_app,
             admin,
         }
+    }
+}
+
+async fn migrate_data(edge: Edge) -> Option<String> {
+    match edge.advance_migration().await {
+        Ok(progress) if progress.is_complete() => None,
+        Ok(progress) => Some(format!(
+            "{}; {} of {} shards are done",
+            progress.step, progress.migrated_shards, progress.shards
+        )),
+        Err(error) => Some(format!("that needs a leader for every shard ({error})")),
     }
 }
 

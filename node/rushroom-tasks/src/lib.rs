@@ -9,6 +9,7 @@ pub mod join;
 pub mod load_report;
 pub mod local_clocks;
 pub mod media_backup;
+pub mod migration;
 pub mod readiness;
 pub mod recording_retention;
 pub mod relay_peers;

@@ -1,5 +1,6 @@
 //! Decides whether this node should get traffic, for `/readyz` and `rushroom_node_ready`.
 
+use super::migration::MigrationStatus;
 use super::settings_monitor::SettingsMonitor;
 use parking_lot::Mutex;
 use rushroom_observability::health::ReadinessState;
@@ -33,15 +34,22 @@ pub struct Readiness {
     membership: Membership,
     edge_warnings: EdgeWarnings,
     settings: Arc<SettingsMonitor>,
+    migration: Arc<MigrationStatus>,
     contact: Mutex<ContactDeadline>,
 }
 
 impl Readiness {
-    pub fn new(membership: Membership, edge_warnings: EdgeWarnings, settings: Arc<SettingsMonitor>) -> Arc<Readiness> {
+    pub fn new(
+        membership: Membership,
+        edge_warnings: EdgeWarnings,
+        settings: Arc<SettingsMonitor>,
+        migration: Arc<MigrationStatus>,
+    ) -> Arc<Readiness> {
         Arc::new(Readiness {
             membership,
             edge_warnings,
             settings,
+            migration,
             contact: Mutex::default(),
         })
     }
@@ -74,6 +82,10 @@ impl Readiness {
             _ if is_in_contact => return None,
             None => "no shard node is reachable, or none has a quorum; check cluster.join and this node's log",
             Some(_) if corruption.is_some() => return corruption,
+            // Its shards are closed on purpose.
+            Some(host) if !host.serves_cluster_version() && self.membership.map().borrow().run_state.is_migrating => {
+                return None;
+            }
             Some(host) if host.ready() => {
                 "this node cannot reach the leader or a quorum of its shards; check the network and the certificates"
             }
@@ -87,6 +99,9 @@ impl Readiness {
 
     pub fn state(&self) -> ReadinessState {
         let mut state = self.settings.state();
+        state
+            .reasons
+            .extend(self.migration.notice(&self.membership.map().borrow()));
         state.reasons.extend(self.contact_problem());
         let run_state = self.membership.map().borrow().run_state.clone();
         // A waiting node is ready, so that a load balancer shows its maintenance page. `/readyz` is public, so it omits

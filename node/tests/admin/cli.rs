@@ -1,10 +1,10 @@
 //! `rushroom admin` against a real cluster: output, refusals, membership changes and rolling restarts.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SHARDS, auction, run_admin};
 use client::Role;
 use serde_json::Value;
 use std::{process::Command, time::Duration};
+use testkit::polling::{Poller, retry};
 use testkit::timing;
 
 /// Runs an admin command, split at whitespace. Returns the exit code, stdout and stderr.
@@ -136,11 +136,6 @@ const REFUSED: &[(&str, i32, &str)] = &[
         "refused [stale]: the plan is based on map version 99",
     ),
     (
-        "cluster upgrade --to 2",
-        1,
-        "refused [not_newer]: the cluster is at version 8",
-    ),
-    (
         "cluster upgrade --to 9",
         1,
         "refused [version_newer]: node 1: its build supports up to cluster version 8, not 9",
@@ -200,6 +195,9 @@ async fn invalid_commands_are_refused_with_a_reason() {
         .output()
         .unwrap();
     assert_eq!(unreachable_node.status.code(), Some(3));
+    for reached in [2, 8] {
+        json(&cluster, &format!("cluster upgrade --to {reached} --wait"));
+    }
     assert_eq!(json(&cluster, "status")["version"], 0, "something was stored");
     let versions = json(&cluster, "cluster version");
     assert_eq!(versions["cluster_version"], 8);

@@ -1,8 +1,9 @@
 //! Replaces all the initial members of a cluster without shared stores, and then the node that inherited their data.
 
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
-use crate::common::{Cluster, admin_json, auction, create_users, http, poll_json, publish, wait_until};
+use crate::common::{Cluster, admin_json, auction, create_users, http, poll_json, publish};
 use serde_json::{Value, json};
+use testkit::polling::wait_until;
 
 const SETTINGS: &str = "media.record = true";
 const AUCTIONS: [&str; 6] = ["lamp", "jar", "pen", "box", "pot", "cup"];

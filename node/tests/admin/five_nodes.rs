@@ -1,8 +1,8 @@
 //! The admin API on five nodes, where a node holds no replica of some shards: every node gives the same results.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, http, run_admin};
 use serde_json::Value;
+use testkit::polling::{Poller, retry};
 
 /// Five idle nodes, with every replica in its final place.
 async fn five_nodes() -> Cluster {

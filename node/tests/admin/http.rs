@@ -1,10 +1,10 @@
 //! The HTTP admin API against a real cluster: dry runs of every change, server-sent events, versions, manual joins, and
 //! the backup and restore of a shard after the loss of all disks.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SECRET, SHARDS, TIMEOUT, admin_json, auction, create_users, http, run_admin, sample_bid};
 use reqwest::{Client, Method, RequestBuilder, Response};
 use serde_json::{Value, json};
+use testkit::polling::{Poller, retry};
 
 /// An admin API client with an operator's token.
 struct AdminClient {
@@ -399,7 +399,6 @@ const CHANGES: &[(&str, &str, u16, &str)] = &[
     (r#"{"kind": "rebalance"}"#, r#"{"version": 99}"#, 409, "stale"),
     (r#"{"kind": "pause"}"#, r#"{"version": 0}"#, 200, r#""leaders":[]"#),
     (r#"{"kind": "go"}"#, "{}", 200, r#""leaders":[]"#),
-    (r#"{"kind": "upgrade", "to": 1}"#, "{}", 409, "not_newer"),
     (r#"{"kind": "upgrade", "to": 99}"#, "{}", 409, "version_newer"),
     (
         r#"{"kind": "restart", "node": 1}"#,

@@ -1,13 +1,13 @@
 //! Admin commands through one forwarded port of a cluster with mutual TLS. A preloaded library makes every other address
 //! unreachable for the command line, as a cluster's private network is from outside.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SHARDS, auction, create_users};
 use local_cluster::Signal;
 use proto::cluster::v1::{TunnelRequest, tunnel_client::TunnelClient, tunnel_request::Part};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Stdio;
+use testkit::polling::{Poller, retry};
 use tokio::process::Command;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;

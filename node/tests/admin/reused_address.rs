@@ -1,18 +1,11 @@
 //! A new machine has the address of a dead member, in a cluster without TLS.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SHARDS, admin_json, auction, create_users, wait_for_readyz};
 use serde_json::Value;
+use testkit::polling::wait_for;
 
 async fn wait_for_status(cluster: &Cluster, is_wanted: impl Fn(&Value) -> bool) {
-    let poller = Poller::every_ms(200);
-    loop {
-        let status = admin_json(&cluster.nodes[0], &["status"]);
-        if is_wanted(&status) {
-            return;
-        }
-        retry!(poller, "{status:#}").await;
-    }
+    wait_for(async || admin_json(&cluster.nodes[0], &["status"]), is_wanted).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,12 +1,11 @@
 //! Node 2 restarts while node 3 is down, so every shard waits until an operator or the setting ends the wait.
 
 use crate::common::audit::wait_for_audit_entries;
-use crate::common::{
-    Cluster, SECRET, SHARDS, admin_json, auction, create_users, http, run_admin, wait_for_readyz, wait_until,
-};
+use crate::common::{Cluster, SECRET, SHARDS, admin_json, auction, create_users, http, run_admin, wait_for_readyz};
 use client::Api;
 use client::api::admin::StopWaitingRequest;
 use serde_json::json;
+use testkit::polling::wait_until;
 
 /// Every shard, including the meta shard.
 const REPLICAS: usize = SHARDS as usize + 1;

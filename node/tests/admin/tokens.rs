@@ -1,9 +1,9 @@
 //! API tokens against a real cluster: created and revoked by the CLI, and used on other nodes over HTTP.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, NO_ELECTIONS, Node, TIMEOUT, admin_json, http, run_admin};
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
+use testkit::polling::wait_for;
 
 /// A route for each scope, with a body for which the request is valid.
 #[rustfmt::skip]
@@ -50,14 +50,8 @@ impl Http {
 
     /// Repeats a read until its response contains `text`.
     async fn wait_for(&self, node: &Node, token: &str, route: &str, text: &str) -> String {
-        let poller = Poller::every_ms(100);
-        loop {
-            let body = self.call(node, token, route, "").await.1.to_string();
-            if body.contains(text) {
-                return body;
-            }
-            retry!(poller, "no {text} in {body}").await;
-        }
+        let body = async || self.call(node, token, route, "").await.1.to_string();
+        wait_for(body, |body| body.contains(text)).await
     }
 }
 

@@ -54,7 +54,8 @@ fn a_store_touches_only_its_own_files_and_can_be_renamed() {
     assert!(!dir.exists());
     fill(&first, &RECORDS);
     fill(&second, &RECORDS);
-    first.destroy().unwrap();
+    first.close();
+    Store::open(on_real_disk(&dir, "shard-1"), &[]).unwrap();
     assert_eq!(fs::read_dir(&dir).unwrap().count(), 1);
     second.close();
     fs::rename(&second.pack_paths()[0], dir.join("moved-00000001.pack")).unwrap();
@@ -88,7 +89,6 @@ fn a_read_only_store_changes_nothing_and_an_empty_one_discards_old_packs() {
     let read_only = Store::open_read_only(small_config(&replica.disk), &state).unwrap();
     assert_eq!(contents(&read_only.view().tree(RECORDS.name)).unwrap().len(), 100);
     assert_eq!(error_kind(read_only.begin()), Some(ErrorKind::PermissionDenied));
-    assert_eq!(error_kind(read_only.destroy()), Some(ErrorKind::PermissionDenied));
 
     let empty = Replica {
         store: Store::empty(small_config(&replica.disk)),

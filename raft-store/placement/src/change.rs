@@ -93,7 +93,7 @@ pub enum MapChange {
         /// The node that they waited for.
         missing: NodeId,
     },
-    /// Raises the cluster version. This cannot be undone.
+    /// Raises the cluster version, unless it is that high already. This cannot be undone.
     Upgrade(u32),
     /// Fences a shard on every node so that it can be recovered on one. The old replicas keep their data.
     BeginRecovery {
@@ -216,11 +216,6 @@ pub enum ChangeRejection {
     MoveInProgress(ShardId),
     /// There is nothing to cancel, or it is too late to roll back.
     NothingToCancel,
-    /// The cluster is already at this version or a later one.
-    NotNewer {
-        /// The current cluster version.
-        current: u32,
-    },
     /// A node's build does not support the version.
     BuildTooOld {
         /// The node.
@@ -293,7 +288,6 @@ impl ChangeRejection {
             ChangeRejection::VersionTooLow { .. } => "version_too_low",
             ChangeRejection::MoveInProgress(_) => "under_way",
             ChangeRejection::NothingToCancel => "nothing_to_cancel",
-            ChangeRejection::NotNewer { .. } => "not_newer",
             ChangeRejection::BuildTooOld { .. } => "version_newer",
             ChangeRejection::Unreachable(_) => "unheard",
             ChangeRejection::DiscardsReplicas(_) => "gives_up",
@@ -363,14 +357,11 @@ impl fmt::Display for ChangeRejection {
             ChangeRejection::BreaksPolicy(why) => write!(f, "this would violate the region policy: {why}"),
             ChangeRejection::VersionTooLow { current, required } => write!(
                 f,
-                "the cluster is at version {current}: first run `rushroom admin cluster upgrade --to {required}`"
+                "the cluster is at version {current}, and must first upgrade itself to {required}; \
+                 `rushroom admin status` shows what it waits for"
             ),
             ChangeRejection::MoveInProgress(shard) => write!(f, "a move of shard {} is in progress", shard.0),
             ChangeRejection::NothingToCancel => f.write_str("there is nothing that can still be cancelled"),
-            ChangeRejection::NotNewer { current } => write!(
-                f,
-                "the cluster is at version {current} already, and cannot be downgraded"
-            ),
             ChangeRejection::BuildTooOld { node, newest, wanted } => write!(
                 f,
                 "node {}: its build supports up to cluster version {newest}, not {wanted}: upgrade the node first",

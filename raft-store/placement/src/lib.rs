@@ -33,7 +33,7 @@ pub use map::rebalance_state::{
     AuditEntry, FinishedMove, MoveStep, NodeState, RebalanceState, RecoveryFence, RecoverySource, ReplicaMove,
 };
 pub use map::region_policy::{LeaderRegions, RegionLayout, RegionPolicy, Survival};
-pub use map::run_state::{ClusterMode, ModeChange, RUN_STATE_VERSION, RunState, SiteRollback};
+pub use map::run_state::{ClusterMode, ModeChange, RunState, SiteRollback};
 pub use map::{ClusterMap, Node, Placement};
 pub use place::{PlacementRules, place, regions::region_warnings};
 pub use plan::{Plan, PlannedMove, plan};

@@ -120,6 +120,7 @@ impl ProtoCodec for RunState {
             source_url: self.source_url.clone(),
             newer_history: self.newer_history,
             unverified: self.is_unverified,
+            migrating: self.is_migrating,
         }
     }
 
@@ -139,6 +140,7 @@ impl ProtoCodec for RunState {
             source_url: proto.source_url,
             newer_history: proto.newer_history,
             is_unverified: proto.unverified,
+            is_migrating: proto.migrating,
         })
     }
 }

@@ -138,8 +138,7 @@ impl BackupProgress {
 
     /// Adopts a peer's positions, unless the peer uses another store or session.
     pub(crate) fn merge(&self, theirs: &BackupPositions) {
-        // Release 0.3.0 reports no session, and writes in session 0.
-        let scope = |positions: &BackupPositions| (positions.store, positions.session.unwrap_or(0));
+        let scope = |positions: &BackupPositions| (positions.store, positions.session);
         if scope(theirs) == scope(&self.positions.lock()) {
             for (shard, position) in &theirs.shards {
                 self.advance(*shard, *position);

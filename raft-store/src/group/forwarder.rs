@@ -141,7 +141,7 @@ pub(super) async fn forward_proposals(
             continue;
         }
         let leader = LeaderId::new(term, id);
-        if let Some(fence) = fencer.before_proposal(term, lease_keeper.cluster_version.current()) {
+        if let Some(fence) = fencer.before_proposal(term) {
             let format = lease_keeper.cluster_version.entry_format();
             let fence = EncodedPayload::splice(fence, Vec::new(), format, time.timestamp_us());
             // An error means that the group has stopped, which the proposal then reports.

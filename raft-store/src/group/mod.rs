@@ -129,6 +129,8 @@ pub(crate) struct GroupContext {
     pub(crate) job_changes: watch::Sender<u64>,
     /// Whether scheduled auctions wait, because of the cluster's `RunState`.
     pub(crate) holds_starts: Arc<std::sync::atomic::AtomicBool>,
+    /// The source of `Leadership::holds_clock`.
+    pub(crate) holds_clocks: watch::Sender<bool>,
     /// Incremented whenever a quiesced replica wakes.
     pub(crate) wakeups: watch::Sender<u64>,
     /// Incremented whenever a corrupt cold record stops a replica.
@@ -145,6 +147,8 @@ pub(crate) struct Group {
     pub(crate) quiescence: Arc<Quiescence>,
     backup_progress: Arc<BackupProgress>,
     holds_starts: Arc<std::sync::atomic::AtomicBool>,
+    /// Caches that the shard has its outbox marker, which it never loses.
+    has_outbox: std::sync::atomic::AtomicBool,
     /// The directory for incoming snapshots, which must leave `low_water_bytes` bytes free.
     pub(crate) snapshots: SnapshotDir,
     pub(crate) low_water_bytes: u64,
@@ -200,7 +204,6 @@ impl Group {
         recovered: Option<RecoveredLog>,
     ) -> Result<Arc<Group>, GroupOpenError> {
         let (log, mut machine) = files::open_storage(context, shard, id, recovered).await?;
-        machine.cluster_version = Some(context.cluster_version.clone());
         machine.clock = context.cluster_time.hybrid.clone();
         let replica = machine.replica();
         replica.corruptions.get_or_init(|| context.corruptions.clone());
@@ -235,6 +238,7 @@ impl Group {
             quiescence,
             backup_progress: context.backup_progress.clone(),
             holds_starts: context.holds_starts.clone(),
+            has_outbox: false.into(),
             snapshots: context.snapshots.clone(),
             low_water_bytes: context.low_water_bytes,
             leadership: watch::Sender::default(),
@@ -255,8 +259,14 @@ impl Group {
         let fencer = forwarder::BackupFencer::new(shard, group.log.clone(), group.backup_progress.clone());
         erased::spawn(forward_proposals(lease_keeper, time, id, waiting, fencer));
         let (leaders, jobs) = (context.leadership_changes.clone(), context.job_changes.clone());
-        let corruptions = context.corruptions.clone();
-        erased::spawn(publish_leadership(group.clone(), leaders, jobs, corruptions));
+        let (corruptions, holds_clock) = (context.corruptions.clone(), context.holds_clocks.subscribe());
+        erased::spawn(publish_leadership(
+            group.clone(),
+            leaders,
+            jobs,
+            corruptions,
+            holds_clock,
+        ));
         Ok(group)
     }
 
@@ -400,9 +410,11 @@ impl Group {
         }
         let store = self.replica.store.clone();
         // openraft does not wait for a snapshot write in progress, and the next replica may reuse the file name.
-        if let Err(error) = run_blocking(move || store.close()).await {
-            tracing::warn!(shard = self.shard.0, %error, "cannot delete a stopped replica's derived packs");
-        }
+        let close = move || {
+            store.close();
+            Ok(())
+        };
+        let _ = run_blocking(close).await;
     }
 }
 
@@ -522,12 +534,16 @@ async fn publish_leadership(
     leadership_changes: watch::Sender<u64>,
     job_changes: watch::Sender<u64>,
     corruptions: watch::Sender<u64>,
+    mut holds_clock: watch::Receiver<bool>,
 ) {
     let mut server = group.raft.server_metrics();
     let mut data = group.raft.data_metrics();
     loop {
         let applied = data.borrow_watched().last_applied;
-        let latest = leadership(&server.borrow_watched(), applied, group.id);
+        let latest = Leadership {
+            holds_clock: *holds_clock.borrow_and_update(),
+            ..leadership(&server.borrow_watched(), applied, group.id)
+        };
         let changed = group.leadership.send_if_modified(|current| {
             let changed = *current != latest;
             *current = latest;
@@ -542,6 +558,7 @@ async fn publish_leadership(
         let changed = tokio::select! {
             changed = server.changed() => changed,
             changed = data.changed(), if waits => changed,
+            Ok(()) = holds_clock.changed() => Ok(()),
             () = group.replica.job_written.notified(), if latest.leading => {
                 job_changes.send_modify(|count| *count += 1);
                 Ok(())
@@ -582,5 +599,6 @@ fn leadership(metrics: &RaftServerMetrics<TypeConfig>, applied: Option<LogId>, m
         elected,
         leading: elected && applied.is_some_and(|id| id.leader_id == vote.leader_id),
         leader: metrics.current_leader.and_then(node),
+        holds_clock: false,
     }
 }

@@ -7,9 +7,12 @@ use crate::{
 };
 use auction::Action;
 use futures_util::future::join_all;
-use marketplace::outbox::{self, OUTBOX_VERSION};
+use marketplace::outbox;
 use placement::{ClusterMap, ShardId, SiteRollback};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::sync::watch;
 
 /// Retry delay after a change could not be logged.
@@ -68,6 +71,20 @@ pub(crate) async fn ensure_rules(group: &Arc<Group>, map: &ClusterMap) -> bool {
     group.state().read().shard.rules() >= rules_of(map.cluster_version())
 }
 
+/// Whether the shard has logged its outbox marker. Until then it writes no jobs, and shows none of its migration's.
+pub(crate) fn has_outbox(group: &Group) -> bool {
+    if !group.has_outbox.load(Ordering::Relaxed) && outbox::is_enabled(&group.state().read().records) {
+        group.has_outbox.store(true, Ordering::Relaxed);
+    }
+    group.has_outbox.load(Ordering::Relaxed)
+}
+
+/// Upgrades the shard if possible, and returns whether it now has its outbox marker.
+pub(crate) async fn ensure_outbox(group: &Arc<Group>, map: &ClusterMap) -> bool {
+    upgrade(group.clone(), map).await;
+    has_outbox(group)
+}
+
 /// Whether the shard's current rules would reject `action` as invalid, for good, although an upgrade may be due.
 pub(crate) fn needs_newer_rules(group: &Group, action: &Action) -> bool {
     let needed = action.min_rules_version();
@@ -104,7 +121,7 @@ fn missing_entries(group: &Group, version: u32) -> Vec<Payload> {
     if state.shard.rules() < rules_of(version) {
         missing.push(Payload::Rules(rules_of(version)));
     }
-    if version >= OUTBOX_VERSION && !outbox::is_enabled(&state.records) {
+    if !outbox::is_enabled(&state.records) {
         missing.extend(outbox::marker_commit(group.shard.0).map(Payload::Records));
     }
     missing

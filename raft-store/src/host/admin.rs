@@ -10,7 +10,7 @@
 //!
 //! The admin API authorizes the caller.
 
-use super::{Host, replicas::HostHandle};
+use super::{Host, migration, replicas::HostHandle};
 use crate::{
     error::GroupOpError,
     rebalance::{
@@ -122,7 +122,11 @@ impl Host {
             }
             let rules = self.inner.options.moves.rules;
             let now_ms = wall_ms();
-            self.check_builds(&map, &request).await.map_err(ChangeError::Refused)?;
+            migration::check_change(&map, &request.change).map_err(ChangeError::Refused)?;
+            let is_done = matches!(request.change, MapChange::Upgrade(to) if to <= map.cluster_version());
+            if !is_done {
+                self.check_builds(&map, &request).await.map_err(ChangeError::Refused)?;
+            }
             let planned =
                 plan(&map, &request.change, rules, now_ms, request.force.as_deref()).map_err(ChangeError::Refused)?;
             self.check_address(&request).map_err(ChangeError::Refused)?;
@@ -133,6 +137,10 @@ impl Host {
                 return Err(ChangeError::Refused(ChangeRejection::WrongMode(
                     placement::ClusterMode::Restoring,
                 )));
+            }
+            if is_done {
+                let map = ClusterMap::clone(&map);
+                return Ok(Plan { map, ..planned });
             }
             if request.dry_run {
                 return Ok(planned);

@@ -3,9 +3,8 @@
 use super::{Host, read_barrier};
 use crate::{
     error::ReadError,
-    group::Group,
+    group::{Group, shard_upgrade},
     state::{
-        cluster_version,
         lookup::AuctionLocation,
         records::{self, PendingQuery},
         replicated_log::ProposeError,
@@ -20,7 +19,7 @@ use marketplace::{
     item_media::{self, JobFilter, MediaJob},
     moderation::{self, ChatModeration, ModerationResult},
     order::{self, OrderResult},
-    record::{DueJobs, KeyScan, RECORDS_VERSION, Record, RecordQuery, RecordReply, RecordRequest, ScanKey},
+    record::{DueJobs, KeyScan, Record, RecordQuery, RecordReply, RecordRequest, ScanKey},
     topic::Topic,
 };
 use placement::ShardId;
@@ -59,7 +58,7 @@ impl Host {
     /// Executes an account command on `shard`, or returns its refusal. Safe to retry after a lost response.
     ///
     /// # Errors
-    /// If this node is not the leader, there is no quorum, or the cluster version is below 3 (no accounts).
+    /// If this node is not the leader, or there is no quorum.
     #[erased::boxed]
     pub async fn execute_account_op(
         &self,
@@ -78,15 +77,7 @@ impl Host {
             now_ms: self.wall_ms(),
             op,
         };
-        let min_version = if command.op.is_in_first_version() {
-            cluster_version::ACCOUNTS_VERSION
-        } else {
-            cluster_version::ORDERS_VERSION
-        };
-        match self
-            .commit_payload(shard, min_version, Payload::Account(command))
-            .await?
-        {
+        match self.commit_payload(shard, Payload::Account(command)).await? {
             ApplyResponse::Account(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
@@ -158,17 +149,7 @@ impl Host {
     ) -> Result<ModerationResult, ReadError> {
         let now_ms = self.wall_ms();
         let command = moderation::ModerationCommand { now_ms, ..command };
-        let min_version = if command.action.is_in_first_version() {
-            cluster_version::ACCOUNTS_VERSION
-        } else if matches!(command.action, moderation::ModerationAction::Inherit { .. }) {
-            cluster_version::SELLER_LISTS_VERSION
-        } else {
-            cluster_version::ORDERS_VERSION
-        };
-        match self
-            .commit_payload(shard, min_version, Payload::Moderation(command))
-            .await?
-        {
+        match self.commit_payload(shard, Payload::Moderation(command)).await? {
             ApplyResponse::Moderation(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
@@ -203,10 +184,7 @@ impl Host {
         }
         let now_ms = self.wall_ms();
         let command = order::OrderCommand { now_ms, ..command };
-        match self
-            .commit_payload(shard, cluster_version::ORDERS_VERSION, Payload::Order(command))
-            .await?
-        {
+        match self.commit_payload(shard, Payload::Order(command)).await? {
             ApplyResponse::Order(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
@@ -253,13 +231,7 @@ impl Host {
         };
         let now_ms = self.wall_ms();
         let command = item_media::MediaCommand { now_ms, ..command };
-        let version = match command.action {
-            item_media::MediaAction::MarkLost { .. } | item_media::MediaAction::MarkFound { .. } => {
-                item_media::LOST_MEDIA_VERSION
-            }
-            _ => cluster_version::ORDERS_VERSION,
-        };
-        match self.commit_payload(shard, version, Payload::ItemMedia(command)).await? {
+        match self.commit_payload(shard, Payload::ItemMedia(command)).await? {
             ApplyResponse::ItemMedia(result) => Ok(result),
             _ => Err(ReadError::Unavailable),
         }
@@ -320,11 +292,13 @@ impl Host {
             RecordRequest::Query(query) => {
                 let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
                 read_barrier(&local.group).await?;
+                self.ensure_outbox(&local.group).await?;
                 self.query_records(&local.group, query).await
             }
             RecordRequest::LeaderQuery(query) => {
                 let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
                 leader_term(&local.group)?;
+                self.ensure_outbox(&local.group).await?;
                 self.query_records(&local.group, query).await
             }
             RecordRequest::Commit(commit) => {
@@ -337,7 +311,7 @@ impl Host {
                     tracing::warn!(key_bytes, "commit rejected: a record's kind and name exceed 4 KiB");
                     return Err(ReadError::Unavailable);
                 }
-                let applied = self.commit_payload(shard, RECORDS_VERSION, Payload::Records(commit));
+                let applied = self.commit_payload(shard, Payload::Records(commit));
                 let ApplyResponse::Records { committed } = applied.await? else {
                     return Err(ReadError::Unavailable);
                 };
@@ -453,15 +427,10 @@ impl Host {
     }
 
     /// Commits a payload that bypasses the shard's clock. This node must be the leader.
-    async fn commit_payload(
-        &self,
-        shard: ShardId,
-        min_version: u32,
-        payload: Payload,
-    ) -> Result<ApplyResponse, ReadError> {
-        self.check_cluster_version(min_version, &payload)?;
+    async fn commit_payload(&self, shard: ShardId, payload: Payload) -> Result<ApplyResponse, ReadError> {
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
         let term = leader_term(&local.group)?;
+        self.ensure_outbox(&local.group).await?;
         let logged = local.group.write_batched(term, payload).await;
         logged.map_err(|error| match error {
             ProposeError::NotLeader { .. } => ReadError::NotLeader { hint: None },
@@ -469,29 +438,15 @@ impl Host {
         })
     }
 
-    /// Rejects a payload below cluster version `min_version`, because older builds cannot decode it and would stop.
-    fn check_cluster_version(&self, min_version: u32, payload: &Payload) -> Result<(), ReadError> {
-        let version = self.inner.map.borrow().cluster_version();
-        if version >= min_version {
+    /// A request can overtake the task that upgrades a new or restored shard.
+    async fn ensure_outbox(&self, group: &Arc<Group>) -> Result<(), ReadError> {
+        if group.shard == ShardId::META || shard_upgrade::has_outbox(group) {
             return Ok(());
         }
-        // A node that is starting has no cluster map yet, so an upgrade would be the wrong advice.
-        if self.inner.map.borrow().epoch == 0 {
-            return Err(ReadError::Unavailable);
+        let map = self.inner.map.borrow().clone();
+        match Box::pin(shard_upgrade::ensure_outbox(group, &map)).await {
+            true => Ok(()),
+            false => Err(ReadError::NotLeader { hint: None }),
         }
-        let what = match payload {
-            Payload::Order(_) => "orders",
-            Payload::ItemMedia(_) => "item media",
-            Payload::Moderation(_) => "chat moderation",
-            Payload::Records(_) => "records",
-            _ => "accounts",
-        };
-        tracing::warn!(
-            version,
-            needs = min_version,
-            what,
-            "request rejected: the feature needs a newer cluster version; run `rushroom admin cluster upgrade`"
-        );
-        Err(ReadError::Unavailable)
     }
 }

@@ -19,6 +19,7 @@ mod contact;
 mod gauges;
 mod health_monitor;
 mod marketplace;
+pub mod migration;
 mod open;
 mod options;
 mod pinned;

@@ -27,9 +27,9 @@ pub struct Options {
     pub shards: u32,
     /// The cluster's initial members. The list is the same on each of them, and empty on a node that joins later.
     pub initial_members: Vec<Node>,
-    /// The cluster version at bootstrap, by default the newest. Tests of upgrades start lower.
+    /// The cluster version at bootstrap, by default the newest. Tests of the migration start lower.
     pub initial_cluster_version: u32,
-    /// The cluster's mode at bootstrap. Any but the default needs cluster version 7.
+    /// The cluster's mode at bootstrap.
     pub initial_mode: placement::ClusterMode,
     /// Whether the node's map holds jobs and payments until `Host::rule_out_rollback` has returned.
     /// Compaction then keeps entries for the backup even before `Host::enable_log_backup`.

@@ -7,12 +7,17 @@ use super::{Host, LocalReplica, Options, replicas::reconcile_replicas};
 use crate::{
     config::RaftOptions,
     error::ReadError,
-    host::{GroupStatus, ReadConsistency},
+    host::{ChangeRequest, GroupStatus, ReadConsistency},
     proposer::ProposerHandle,
+    state::cluster_version::MIN_CLUSTER_VERSION,
     storage::wal,
 };
 use auction::{Action, Actor, AuctionId, Command, Currency, Definition, Id, Reason, Reply, Rights, Terms};
-use placement::{Node, NodeId, ReplicaId, ShardId, shard_of};
+use marketplace::{
+    outbox,
+    record::{RecordQuery, RecordRequest, Selection},
+};
+use placement::{MapChange, ModeChange, Node, NodeId, ReplicaId, ShardId, shard_of};
 use std::{
     path::Path,
     sync::{Arc, atomic::Ordering},
@@ -333,28 +338,51 @@ async fn the_clock_runs_while_the_callers_runtime_is_blocked() {
 }
 
 #[tokio::test]
-async fn a_command_that_overtakes_the_shards_upgrade_gets_the_new_rules() {
+async fn requests_that_overtake_the_shards_upgrade_get_its_rules_and_its_outbox() {
     let dir = tempfile::tempdir().unwrap();
-    let old = Options {
-        initial_cluster_version: 3,
+    let waiting = Options {
+        initial_cluster_version: MIN_CLUSTER_VERSION - 1,
         ..options(dir.path())
     };
-    let host = Host::open(old).await.unwrap();
-    let create = |n| {
-        let mut definition = definition();
-        definition.terms.buy_now = Some(5_000);
-        command(&lot(ONE, n), "seller", "create", Action::Create(definition.into()))
+    let host = Host::open(waiting).await.unwrap();
+    wait_until("it has a map", || host.map().borrow().epoch > 0).await;
+    // The task that upgrades shards is among them, and the shards are not open yet.
+    host.inner.tasks.lock().abort_all();
+    for change in [
+        MapChange::Upgrade(MIN_CLUSTER_VERSION),
+        MapChange::Mode(ModeChange::FinishMigration),
+    ] {
+        let request = ChangeRequest {
+            change,
+            requester: "test".into(),
+            force: None,
+            version: None,
+            dry_run: false,
+            max_cluster_version: MIN_CLUSTER_VERSION,
+        };
+        host.apply_change(request).await.unwrap();
+    }
+    let leads = |shard| {
+        host.group(shard)
+            .is_some_and(|group| group.current_leadership().leading)
     };
-    assert_eq!(submit(&host, ONE, create(0)).await, Err(Reason::Invalid));
-    // Without a notification, so that the upgrade task stays behind.
-    host.inner.map.send_if_modified(|map| {
-        Arc::make_mut(map).rebalance.cluster_version = 4;
-        false
-    });
+    wait_until("the shards have leaders", || leads(ONE) && leads(TWO)).await;
+
+    let mut definition = definition();
+    definition.terms.buy_now = Some(5_000);
+    let create = command(&lot(ONE, 0), "seller", "create", Action::Create(definition.into()));
     let epoch = host.map().borrow().epoch;
     local_replica(&host, ONE).group.override_leading(false);
-    assert_eq!(host.submit(ONE, epoch, create(1)).await, Reply::NotExecuted);
+    assert_eq!(host.submit(ONE, epoch, create.clone()).await, Reply::NotExecuted);
     local_replica(&host, ONE).group.override_leading(true);
-    assert_eq!(submit(&host, ONE, create(1)).await, Ok(()));
+    assert_eq!(submit(&host, ONE, create).await, Ok(()));
+
+    let jobs = RecordRequest::Query(RecordQuery {
+        kind: outbox::JOB_KIND.into(),
+        partition: outbox::shard_partition(TWO.0).unwrap(),
+        select: Selection::Name("migration/shard.upgraded/".into()),
+    });
+    let found = host.execute_record_request(TWO, jobs).await.unwrap();
+    assert_eq!(found.records.len(), 1);
     close(host).await;
 }

@@ -53,7 +53,7 @@ pub(super) async fn run(shared: Arc<ProposerShared>) {
     loop {
         let now = *leadership.borrow_and_update();
         shared.admission_changed.notify_waiters();
-        if !now.elected {
+        if !now.may_run_clock() {
             tokio::select! {
                 () = shared.stop.cancelled() => return,
                 changed = leadership.changed() => if changed.is_err() { return },
@@ -119,10 +119,12 @@ fn next_epoch(last: auction::LeaderEpoch, term: u64, applied: auction::LeaderEpo
     }
 }
 
-/// Waits until this replica no longer leads in `term`.
+/// Waits until this replica no longer leads in `term`, or must stop its clock.
 async fn deposed(leadership: &mut watch::Receiver<Leadership>, term: u64) {
     // An error means that the group has stopped, which also ends its leadership.
-    let _ = leadership.wait_for(|now| !now.elected || now.term != term).await;
+    let _ = leadership
+        .wait_for(|now| !now.may_run_clock() || now.term != term)
+        .await;
 }
 
 /// Proposes an epoch's marker and starts the epoch once it is applied. All entries of earlier leaders are applied by

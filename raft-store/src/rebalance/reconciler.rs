@@ -18,7 +18,7 @@ use crate::{
     group::Group,
     metrics,
     rebalance::rpc::{MoveClient, NodeReport},
-    state::replicated_log::ReplicatedLog,
+    state::{cluster_version::MIN_CLUSTER_VERSION, replicated_log::ReplicatedLog},
     types::{ApplyResponse, LogId, MetaCommand, Payload},
 };
 use futures_util::future::join_all;
@@ -104,6 +104,8 @@ pub(crate) async fn run(
     loop {
         let latest = *leadership.borrow_and_update();
         let map = maps.borrow_and_update().clone();
+        // The closed replicas of waiting nodes would look lost.
+        let map = map.filter(|map| map.cluster_version() >= MIN_CLUSTER_VERSION);
         let (Some(map), true) = (map, latest.leading) else {
             timers = Timers::default();
             metrics::moves_in_progress(0, 0);

@@ -54,10 +54,6 @@ impl GroupContext {
             ScratchDir::system()
         }
     }
-
-    pub(crate) fn snapshot_format(&self) -> SnapshotFormat {
-        SnapshotFormat::of_cluster_version(self.cluster_version.current())
-    }
 }
 
 /// Rebuilds the state of a closed replica from its snapshot, its readable cold records and its entire log. Unreadable
@@ -224,15 +220,14 @@ pub(crate) async fn write_single_voter_replica(
         last_membership: StoredMembership::new(Some(last), members),
     };
     let staged = SnapshotFile::staged(&context.snapshots, shard.0, replica.0);
-    let (cold_dir, format) = (context.cold.clone(), context.snapshot_format());
-    let block_dir = context.blocks.clone();
+    let (cold_dir, block_dir) = (context.cold.clone(), context.blocks.clone());
     run_blocking(move || {
         cold.store.copy_to(&cold_dir, shard.0, replica.0)?;
         drop(cold);
         state.applied = last.index;
         // The new group may use terms that the old one skipped.
         state.term_jumps.clear();
-        detached::write_replica(&state, &meta, format, &staged, &block_dir, shard.0, replica.0)
+        detached::write_replica(&state, &meta, &staged, &block_dir, shard.0, replica.0)
     })
     .await?;
     let vote = Vote {

@@ -15,11 +15,7 @@ use crate::{
         records,
         snapshot::StateSnapshot,
     },
-    storage::{
-        cold::ColdStore,
-        scratch::ScratchDir,
-        snapshot::{SnapshotFormat, fields::malformed},
-    },
+    storage::{cold::ColdStore, scratch::ScratchDir, snapshot::fields::malformed},
     types::{EncodedPayload, Payload},
 };
 use auction::{AuctionId, FinalizedAuction, Id, RejectionLimits};
@@ -116,8 +112,13 @@ impl ShardReplay {
     }
 
     /// The disk space that a replica needs for the paged-out data.
-    pub(crate) fn disk_bytes(&self, format: SnapshotFormat) -> u64 {
-        detached::disk_bytes(&self.state, format) + self.cold.store.bytes()
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        detached::disk_bytes(&self.state) + self.cold.store.bytes()
+    }
+
+    /// Whether the state is from a release before 0.4.0. Later ones need no migration that users could notice.
+    pub(crate) fn needs_migration(&self) -> bool {
+        self.state.shard.rules() < auction::rules::RULES_V4
     }
 
     /// An auction or an account whose id matches.

@@ -13,8 +13,6 @@ use marketplace::{
 use placement::ShardId;
 use sha2::{Digest as _, Sha256};
 
-/// The first cluster version that fences its logs and records a rollback.
-pub(crate) const ROLLBACK_VERSION: u32 = 8;
 /// How many entries are searched for one that is neither blank nor a membership change.
 pub(crate) const LOOKBACK_ENTRIES: u64 = 32;
 

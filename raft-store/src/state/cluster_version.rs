@@ -1,7 +1,7 @@
 //! The cluster version, which gates new protocol features, log formats and auction rules during a rolling upgrade.
 //!
 //! ```text
-//!   a build supports 1..=N           rolling upgrade: nodes restart with a newer build, but use nothing new yet
+//!   a build serves MIN..=MAX         rolling upgrade: nodes restart with a newer build, but use nothing new yet
 //!   cluster_version, in shard 0      raised by an operator once every node supports it; irreversible
 //!        '--> each leader: uses that version's entry format, and logs Rules{…} and the outbox marker once per shard
 //!        '--> each node:   writes DIR/format, so that an old build refuses the data directory
@@ -12,6 +12,8 @@
 //! combination. It is not raised automatically, because until then a rollback is just a restart, and only the operator
 //! knows when that is no longer needed. Rules versions are logged so that a later replay applies each entry under the
 //! rules that were in force at its position.
+//!
+//! The exception is a cluster below `MIN_CLUSTER_VERSION`, which this build cannot serve. See `host::migration`.
 //!
 //! A new protobuf field that is safe to ignore needs no version, because readers skip unknown fields. `codec` rejects
 //! anything that must not be ignored (an entry format, a rules version, a step of a move) with `[version_newer]`.
@@ -32,14 +34,8 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// The first cluster version with accounts.
-pub(crate) const ACCOUNTS_VERSION: u32 = 3;
-/// The first cluster version with orders, and in which accounts track their auctions.
-pub(crate) const ORDERS_VERSION: u32 = 4;
-/// The first cluster version with `Payload::Batch`.
-pub(crate) const BATCH_VERSION: u32 = 7;
-/// The first cluster version with `ModerationAction::Inherit`.
-pub(crate) const SELLER_LISTS_VERSION: u32 = 8;
+/// The oldest cluster version at which this build serves. It is the newest of the previous release.
+pub const MIN_CLUSTER_VERSION: u32 = 8;
 /// This build's version string.
 pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
     concat!(env!("CARGO_PKG_VERSION"), "-next")
@@ -49,20 +45,19 @@ pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
 
 /// The log entry format of a cluster version.
 fn format_of(version: u32) -> u32 {
-    match version {
-        0..9 => 1,
-        9.. => MAX_ENTRY_FORMAT,
+    if version > MIN_CLUSTER_VERSION {
+        MAX_ENTRY_FORMAT
+    } else {
+        1
     }
 }
 
-/// The auction rules version of a cluster version.
+/// The auction rules version of a cluster version that this build serves.
 pub(crate) fn rules_of(version: u32) -> u32 {
-    match version {
-        0..2 => 1,
-        2..4 => 2,
-        4..7 => auction::rules::RULES_V3,
-        7..9 => auction::rules::RULES_V4,
-        9.. => auction::RULES_VERSION,
+    if version > MIN_CLUSTER_VERSION {
+        auction::RULES_VERSION
+    } else {
+        auction::rules::RULES_V4
     }
 }
 
@@ -157,13 +152,17 @@ pub(crate) fn check_data_dir(disk: &impl Disk, dir: &Path) -> Result<(), DataDir
     }
 }
 
+/// The highest cluster version that a node has recorded in the data directory.
+pub(crate) fn recorded_version(disk: &impl Disk, dir: &Path) -> Option<u32> {
+    let bytes = disk.read(&dir.join("format")).ok()?;
+    String::from_utf8_lossy(&bytes).trim().parse().ok()
+}
+
 /// Durably records `version` in the data directory. Must precede any write that uses that version.
 ///
 /// A version that is already recorded needs no write, so that a node can restart on a full disk.
 pub(crate) fn mark_data_dir(disk: &impl Disk, dir: &Path, version: u32) -> io::Result<()> {
-    let recorded = disk.read(&dir.join("format")).ok();
-    let recorded = recorded.and_then(|bytes| String::from_utf8_lossy(&bytes).trim().parse().ok());
-    if version <= recorded.unwrap_or(1) {
+    if version <= recorded_version(disk, dir).unwrap_or(1) {
         return Ok(());
     }
     replace_file(disk, dir, "format", format!("{version}\n").as_bytes())
@@ -199,11 +198,8 @@ mod tests {
     }
 
     #[test]
-    fn each_cluster_version_has_fixed_rules_and_a_fixed_entry_format() {
-        for (version, rules) in [(4, 3), (5, 3), (6, 3), (7, 4), (8, 4)] {
-            assert!(version <= MAX_CLUSTER_VERSION);
-            assert_eq!((rules_of(version), format_of(version)), (rules, 1));
-        }
+    fn a_released_cluster_version_has_fixed_rules_and_a_fixed_entry_format() {
+        assert_eq!((rules_of(8), format_of(8)), (4, 1));
     }
 
     #[test]

@@ -16,7 +16,6 @@ use crate::{
 };
 use auction::RejectionLimits;
 use block_tree::{Store, Transaction, View};
-use bytes::Bytes;
 use std::io;
 
 /// Trees in temporary files, which are freed with the store and its last view.
@@ -82,34 +81,24 @@ impl DetachedStore {
 pub(crate) fn write_replica(
     state: &ReplicatedState,
     meta: &SnapshotMeta,
-    format: SnapshotFormat,
     staged: &SnapshotFile,
     blocks: &BlockDir,
     shard: u32,
     replica: u64,
 ) -> io::Result<()> {
-    let mut block_store = Bytes::new();
-    if format == SnapshotFormat::Head {
-        let store = Store::open(blocks.config(shard, replica), &[])?;
-        let mut transaction = store.begin()?;
-        transaction.copy_from(&state.trees)?;
-        transaction.prepare()?.commit();
-        block_store = store.state();
-        store.close();
-    }
-    let written = StateSnapshot::capture(state).write_temporary(staged, meta, format, block_store)?;
+    let store = Store::open(blocks.config(shard, replica), &[])?;
+    let mut transaction = store.begin()?;
+    transaction.copy_from(&state.trees)?;
+    transaction.prepare()?.commit();
+    let block_store = store.state();
+    store.close();
+    let written = StateSnapshot::capture(state).write_temporary(staged, meta, block_store)?;
     staged.install(&written, || ())
 }
 
 /// An estimate of the disk space that a replica needs for the records, accounts and orders of `state`.
-pub(crate) fn disk_bytes(state: &ReplicatedState, format: SnapshotFormat) -> u64 {
+pub(crate) fn disk_bytes(state: &ReplicatedState) -> u64 {
     /// Records shrink to about a sixth. A write that needs more fails before its commit point.
     const ASSUMED_COMPRESSION: u64 = 3;
-    let pack_bytes = state.tree_bytes() / ASSUMED_COMPRESSION;
-    let exported_bytes = match format {
-        SnapshotFormat::Plain => state.tree_bytes(),
-        SnapshotFormat::Compressed => pack_bytes,
-        SnapshotFormat::Head => 0,
-    };
-    pack_bytes + exported_bytes + state.overlay_bytes()
+    state.tree_bytes() / ASSUMED_COMPRESSION + state.overlay_bytes()
 }

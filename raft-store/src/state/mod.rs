@@ -277,6 +277,9 @@ impl ReplicatedState {
     pub fn digest(&self) -> [u8; 32] {
         let mut digest = self.shard.digest();
         if let Some(map) = &self.map {
+            // A replica on release 0.5.0 drops this field.
+            let mut map = ClusterMap::clone(map);
+            map.run_state.is_migrating = false;
             let bytes = map.to_bytes();
             for (i, byte) in xxhash_rust::xxh3::xxh3_128(&bytes).to_le_bytes().iter().enumerate() {
                 digest[i] ^= byte;

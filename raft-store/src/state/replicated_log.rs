@@ -30,6 +30,16 @@ pub struct Leadership {
     pub leading: bool,
     /// The node that leads, if one is known.
     pub leader: Option<NodeId>,
+    /// The cluster is migrating, so a leader must not run the shard's clock.
+    pub holds_clock: bool,
+}
+
+impl Leadership {
+    /// Whether this replica may run a leader epoch.
+    #[must_use]
+    pub fn may_run_clock(&self) -> bool {
+        self.elected && !self.holds_clock
+    }
 }
 
 /// Why a proposal failed.

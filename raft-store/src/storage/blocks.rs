@@ -7,8 +7,6 @@ use block_tree::{BlockCache, StoreConfig, store_of_pack};
 use disk::{AnyDisk, remove_matching};
 use std::{io, path::PathBuf};
 
-/// The first cluster version whose snapshots, transfers and backups refer to trees instead of repeating their contents.
-pub const BLOCK_TREE_VERSION: u32 = 8;
 /// The most packs that a node keeps open for reading.
 const MAX_OPEN_PACKS: usize = 128;
 

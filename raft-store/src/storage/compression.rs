@@ -1,10 +1,8 @@
-//! zstd compression of snapshot blocks and transfer chunks.
+//! zstd compression of transfer chunks, and of the blocks in snapshots of version 3.
 
 use bytes::Bytes;
 use std::io;
 
-/// The first cluster version whose snapshot files and backups are compressed.
-pub const COMPRESSION_VERSION: u32 = 7;
 /// The fastest regular level, because a node compresses while it serves bids.
 pub(crate) const LEVEL: i32 = 1;
 

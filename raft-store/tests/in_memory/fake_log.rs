@@ -210,6 +210,7 @@ pub(crate) fn leads(term: u64) -> Leadership {
         elected: true,
         leading: true,
         leader: Some(NodeId(1)),
+        holds_clock: false,
     }
 }
 
@@ -220,6 +221,7 @@ pub(crate) fn follows(term: u64) -> Leadership {
         elected: false,
         leading: false,
         leader: Some(NodeId(2)),
+        holds_clock: false,
     }
 }
 

@@ -7,7 +7,7 @@ use marketplace::{
     record::{Change, Record, RecordCommit, RecordQuery, RecordRequest, RecordWrite, Selection},
 };
 use placement::ShardId;
-use raft_store::{BLOCK_TREE_VERSION, Host, RaftOptions, RecoveryError, RestoreSource};
+use raft_store::{Host, RaftOptions, RecoveryError, RestoreSource};
 
 const SHARD: ShardId = ShardId(1);
 const USER: &str = "m-kim";
@@ -42,9 +42,8 @@ pub(super) async fn backup_of(host: &Host, shard: ShardId) -> RestoreSource {
 }
 
 /// A single node with an account and a record, which a restore has moved into trees.
-async fn restored_node(version: u32) -> (TestCluster, Host) {
+async fn restored_node() -> (TestCluster, Host) {
     let mut cluster = TestCluster::with_nodes(1, 1, RaftOptions::default());
-    cluster.initial_version = version;
     cluster.start_all().await;
     let host = cluster.running[&1].host.clone();
     let has_marker = |_: &TestCluster| !host.due_jobs(0, 10).jobs.is_empty();
@@ -71,39 +70,37 @@ async fn restored_node(version: u32) -> (TestCluster, Host) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsafe_recovery_keeps_the_trees_and_the_log_after_them() {
-    for version in [BLOCK_TREE_VERSION - 1, BLOCK_TREE_VERSION] {
-        let (mut cluster, host) = restored_node(version).await;
-        write(&host, SHARD, ["note", USER, "new"], Change::Put(b"new"[..].into())).await;
-        let ban = AccountOp::Ban {
-            reason: Some("fraud".into()),
-        };
-        let banned = host.execute_account_op(SHARD, id(USER), ban).await.unwrap().unwrap();
-        cluster.fence_shard(SHARD, 1).await;
-        cluster
-            .wait_until("the shard is closed", |_| host.status().len() == 1)
-            .await;
-        host.recover_shard(SHARD, RestoreSource::Survivor, "test", Some("a drill"))
-            .await
-            .unwrap();
-        drop(host);
-        cluster.crash(1).await;
-        cluster.start_all().await;
-        cluster
-            .wait_until("it has a leader", |cluster| cluster.leader_of(SHARD).is_some())
-            .await;
+    let (mut cluster, host) = restored_node().await;
+    write(&host, SHARD, ["note", USER, "new"], Change::Put(b"new"[..].into())).await;
+    let ban = AccountOp::Ban {
+        reason: Some("fraud".into()),
+    };
+    let banned = host.execute_account_op(SHARD, id(USER), ban).await.unwrap().unwrap();
+    cluster.fence_shard(SHARD, 1).await;
+    cluster
+        .wait_until("the shard is closed", |_| host.status().len() == 1)
+        .await;
+    host.recover_shard(SHARD, RestoreSource::Survivor, "test", Some("a drill"))
+        .await
+        .unwrap();
+    drop(host);
+    cluster.crash(1).await;
+    cluster.start_all().await;
+    cluster
+        .wait_until("it has a leader", |cluster| cluster.leader_of(SHARD).is_some())
+        .await;
 
-        let host = &cluster.running[&1].host;
-        for name in ["old", "new"] {
-            assert_eq!(*read(host, SHARD, ["note", USER, name]).await.value, *name.as_bytes());
-        }
-        let account = host.execute_account_op(SHARD, id(USER), AccountOp::Read).await;
-        assert_eq!(account, Ok(Ok(banned)));
+    let host = &cluster.running[&1].host;
+    for name in ["old", "new"] {
+        assert_eq!(*read(host, SHARD, ["note", USER, name]).await.value, *name.as_bytes());
     }
+    let account = host.execute_account_op(SHARD, id(USER), AccountOp::Read).await;
+    assert_eq!(account, Ok(Ok(banned)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_plan_of_an_unsafe_recovery_finds_a_damaged_block_and_a_restore_replaces_it() {
-    let (cluster, host) = restored_node(BLOCK_TREE_VERSION).await;
+    let (cluster, host) = restored_node().await;
     let backup = backup_of(&host, SHARD).await;
     cluster.fence_shard(SHARD, 1).await;
     cluster
@@ -127,13 +124,9 @@ async fn the_plan_of_an_unsafe_recovery_finds_a_damaged_block_and_a_restore_repl
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_replaces_the_scan_unless_one_is_due_or_the_cluster_version_is_older() {
-    for (version, is_scan_due, expected) in [
-        (8, false, VERIFY_CUT),
-        (8, true, SHARD_UPGRADED),
-        (7, false, SHARD_UPGRADED),
-    ] {
-        let (_cluster, host) = restored_node(version).await;
+async fn a_cut_replaces_the_scan_unless_one_is_due() {
+    for (is_scan_due, expected) in [(false, VERIFY_CUT), (true, SHARD_UPGRADED)] {
+        let (_cluster, host) = restored_node().await;
         if !is_scan_due {
             write(
                 &host,
@@ -160,7 +153,7 @@ async fn a_cut_replaces_the_scan_unless_one_is_due_or_the_cluster_version_is_old
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_deletes_the_blocks_that_the_old_replica_was_receiving() {
-    let (cluster, host) = restored_node(BLOCK_TREE_VERSION).await;
+    let (cluster, host) = restored_node().await;
     let spool = cluster.data_dir(1).join("snapshots/shard-0001-ffffff.spool");
     std::fs::write(&spool, "an address").unwrap();
     let backup = backup_of(&host, SHARD).await;

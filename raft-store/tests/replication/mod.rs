@@ -3,6 +3,7 @@
 pub(crate) mod clock_skew;
 pub(crate) mod failover;
 pub(crate) mod leader_transfer;
-pub(crate) mod outbox;
+pub(crate) mod migration;
+mod outbox;
 pub(crate) mod peer_identity;
 pub(crate) mod quiescence;

@@ -5,11 +5,11 @@ use auction::{Action, Reason};
 use futures_util::{FutureExt, StreamExt};
 use marketplace::{
     order::{OrderAction, OrderCommand},
-    outbox::{JOB_KIND, MARKER_KIND, OUTBOX_VERSION, job_value},
+    outbox::{JOB_KIND, MARKER_KIND, job_value},
     record::{Change, Record, RecordCommit, RecordQuery, RecordRequest, RecordWrite, Selection},
     topic::Topic,
 };
-use placement::{MapChange, ShardId};
+use placement::ShardId;
 use raft_store::{Host, ReadError, RestoreSource};
 
 const SHARD: ShardId = ShardId(1);
@@ -103,13 +103,9 @@ async fn only_the_leader_sees_jobs_and_bids_do_not_wake_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_upgrade_and_a_restore_schedule_the_migration() {
+async fn a_new_shard_and_a_restore_schedule_the_migration() {
     let mut cluster = TestCluster::with_nodes(1, 1, raft_store::RaftOptions::default());
-    cluster.initial_version = OUTBOX_VERSION - 1;
     cluster.start_all().await;
-    open_auction(&cluster, "lamp", 600_000).await;
-    assert!(job_names(&cluster.running[&1].host).is_empty());
-    cluster.change_map(MapChange::Upgrade(OUTBOX_VERSION)).await;
     let (_, host) = leader_with_jobs(&cluster, &[MIGRATION]).await;
     write_job(&host, "_shard-1", "migration/shard.upgraded/", Change::Delete).await;
     assert!(job_names(&host).is_empty());

@@ -254,16 +254,3 @@ async fn a_sender_with_a_corrupt_block_is_rebuilt() {
     cluster.wait_for_three_replicas(SHARD).await;
     assert_records_survive_a_restart(&mut cluster).await;
 }
-
-#[tokio::test]
-async fn below_version_8_the_records_travel_in_the_snapshot_file() {
-    let mut cluster = TestCluster::new(1, eager());
-    cluster.initial_version = 7;
-    let mut cluster = with_empty_replica(cluster).await;
-    cluster.start(LAGGING).await;
-    wait_for_install(&cluster).await;
-    let snapshot = std::fs::read(&files(&cluster, LAGGING, "snapshots", "snap")[0]).unwrap();
-    assert_eq!(&snapshot[..12], b"RUSHSNAP\x03\0\0\0");
-    assert!(snapshot.len() as u64 > ALL_BYTES);
-    assert_records_survive_a_restart(&mut cluster).await;
-}

@@ -6,8 +6,8 @@ use marketplace::{
     account::AccountOp,
     record::{Change, RecordCommit, RecordQuery, RecordReply, RecordRequest, RecordWrite, Selection},
 };
-use placement::{MapChange, ShardId};
-use raft_store::{BLOCK_TREE_VERSION, GroupStatus, Host, RaftOptions, ReadError};
+use placement::ShardId;
+use raft_store::{GroupStatus, Host, RaftOptions, ReadError};
 use std::{
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
@@ -289,24 +289,4 @@ async fn an_only_replica_with_a_corrupt_block_reports_it_and_takes_bids_and_snap
             group(cluster, 1).unwrap().snapshot > before
         })
         .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_shard_is_converted_once_the_cluster_version_is_raised() {
-    let mut cluster = TestCluster::with_nodes(1, 1, uncached());
-    cluster.initial_version = BLOCK_TREE_VERSION - 1;
-    cluster.start_all().await;
-    assert!(write(&cluster, "work", None, Some(KEPT)).await);
-    cluster.wait_until("the snapshot covers the log", is_covered).await;
-    cluster.stop(1).await;
-    cluster.raft = RaftOptions::default();
-    cluster.start_all().await;
-    let path = cluster.data_dir(1).join("snapshots/shard-0001.snap");
-    let file_version = || std::fs::read(&path).unwrap()[8];
-    assert_eq!(file_version(), 3);
-    cluster.change_map(MapChange::Upgrade(BLOCK_TREE_VERSION)).await;
-    cluster.wait_until("the file is a head", |_| file_version() == 4).await;
-    cluster.crash(1).await;
-    cluster.start_all().await;
-    assert_eq!(&*on_leader(&cluster, list).await.records[0].value, KEPT.as_bytes());
 }

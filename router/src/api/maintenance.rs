@@ -24,7 +24,7 @@ fn is_for_operators(path: &str) -> bool {
 }
 
 pub(super) async fn keep_users_out(State(state): State<AppState>, request: Request, next: Next) -> Response {
-    if state.services.routes.map().run_state.mode.admits_users() || is_for_operators(request.uri().path()) {
+    if state.services.routes.map().run_state.admits_users() || is_for_operators(request.uri().path()) {
         return next.run(request).await;
     }
     let problem = Problem {

@@ -30,6 +30,7 @@ use rushroom_rpc::adapters::ShardAdapter;
 use rushroom_rpc::grpc::PeerPool;
 use rushroom_rpc::roster::RosterHub;
 use rushroom_storage::wall_clock::wall_ms;
+use rushroom_tasks::migration::MigrationStatus;
 use rushroom_tasks::settings_monitor::SettingsMonitor;
 use rushroom_tasks::voter_waits::{self, VoterWaitMonitor};
 use sfu::Media;
@@ -76,6 +77,8 @@ pub struct NodeAdmin {
     pub settings: Arc<SettingsMonitor>,
     /// Ends the local replicas' wait for missing voters.
     pub voter_waits: Arc<VoterWaitMonitor>,
+    /// What the migration of an older release's data waits for.
+    pub migration: Arc<MigrationStatus>,
     /// The cluster's recent traffic.
     pub activity: Arc<ActivityMonitor>,
     /// This node's item media, recordings and archive.
@@ -166,6 +169,7 @@ impl NodeAdmin {
             .filter_map(|s| Some((s, self.leader_from(&reports, s)?)))
             .collect();
         let mut warnings = rushroom_tasks::run_state::notices(&map.run_state, &map.run_state.source_url);
+        warnings.extend(self.migration.notice(&self.map.borrow()));
         warnings.extend(
             replica_warnings(&self.host)
                 .into_iter()

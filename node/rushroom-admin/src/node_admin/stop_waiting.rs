@@ -105,7 +105,7 @@ impl NodeAdmin {
         let response = tokio::time::timeout(CALL_TIMEOUT, client.local_stop_waiting(request.clone())).await;
         match response.ok()? {
             Ok(reply) => Some(reply.into_inner()),
-            // The replicas of releases up to 0.4.0 never wait.
+            // While a cluster waits for its migration, a node may still run a release whose replicas never wait.
             Err(status) if status.code() == tonic::Code::Unimplemented => Some(pb::StopWaitingReply::default()),
             Err(_) => None,
         }

@@ -3,7 +3,6 @@
 use super::client::NodeClient;
 use crate::{print_stderr, print_stdout};
 use anyhow::Result;
-use marketplace::outbox::OUTBOX_VERSION;
 use proto::cluster::v1 as pb;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -193,13 +192,6 @@ pub(super) async fn run(client: &NodeClient, repair: bool, who: &str, as_json: b
 /// Waits until the shards serve and have scanned their sales, and then repairs and verifies. Returns whether nothing is
 /// left unrepaired, and the report. Prints only on stderr.
 pub(super) async fn after_restore(client: &NodeClient, who: &str, may_skip_history: bool) -> Result<(bool, Value)> {
-    if client.overview().await?.map.cluster_version() < OUTBOX_VERSION {
-        let why = format!("it needs cluster version {OUTBOX_VERSION}");
-        print_stderr(&format!(
-            "skipped the consistency check: {why}. Run `admin check --repair` after `admin cluster upgrade`"
-        ));
-        return Ok((true, json!({"skipped": why})));
-    }
     print_stderr("checking consistency");
     let check = CheckRun {
         client,

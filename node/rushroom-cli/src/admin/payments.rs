@@ -4,7 +4,6 @@ use super::client::{NodeClient, RequestError};
 use crate::{print_stderr, print_stdout};
 use anyhow::Result;
 use clap::Subcommand;
-use marketplace::outbox::OUTBOX_VERSION;
 use proto::cluster::v1 as pb;
 use rushroom_admin::rejection::RejectionCode;
 use rushroom_storage::wall_clock::wall_ms;
@@ -162,12 +161,6 @@ pub(crate) async fn after_restore(client: &NodeClient, restored_to_ms: u64) -> R
     let map = client.overview().await?.map;
     if map.run_state != placement::RunState::default() {
         print_stderr("payments: not reconciled, because this cluster's payments are on hold");
-        return Ok(json!({"status": "skipped"}));
-    }
-    if map.cluster_version() < OUTBOX_VERSION {
-        print_stderr(&format!(
-            "payments: not reconciled, because that needs cluster version {OUTBOX_VERSION}"
-        ));
         return Ok(json!({"status": "skipped"}));
     }
     let client = &client.for_reconciliation().await?;

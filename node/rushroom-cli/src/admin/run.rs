@@ -130,13 +130,14 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
 async fn require_map(client: &NodeClient, node: &str) -> Result<()> {
     let deadline = Instant::now() + MAP_TIMEOUT;
     while client.status().await?.map_epoch == 0 {
-        anyhow::ensure!(
-            Instant::now() < deadline,
-            RejectionCode::NoMap.because(format!(
+        if Instant::now() >= deadline {
+            let warnings = client.overview().await.map(|overview| overview.warnings);
+            let causes: String = warnings.iter().flatten().flat_map(|text| ["\n", text]).collect();
+            anyhow::bail!(RejectionCode::NoMap.because(format!(
                 "{node} has no cluster map yet; check that it can reach the other nodes and that they are running, \
-                 or use another --node"
-            ))
-        );
+                 or use another --node{causes}"
+            )));
+        }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())

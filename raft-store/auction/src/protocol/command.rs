@@ -143,7 +143,7 @@ pub enum Action {
         /// The leading bidder that the sender saw. Rejected as `stale` if they no longer lead.
         bidder: Id,
     },
-    /// Adds and lifts bans of the seller's list or of the auction's show. Requires cluster version 8.
+    /// Adds and lifts bans of the seller's list or of the auction's show.
     InheritBans {
         /// The changes.
         bans: Vec<InheritedBan>,
@@ -151,7 +151,7 @@ pub enum Action {
         overrides: bool,
     },
     /// Edits only the start price and the duration, so a hidden reserve stays. Rejected as `invalid` if the price
-    /// would rise while there are pre-bids. Requires cluster version 8.
+    /// would rise while there are pre-bids.
     SetOpeningTerms {
         /// The definition version that the sender saw.
         version: u32,

@@ -18,7 +18,7 @@ pub mod standing {
     pub const ESTABLISHED: u16 = 1 << 9;
     /// Has too many strikes for unpaid wins.
     pub const SUSPENDED: u16 = 1 << 10;
-    /// Has unpaid wins that use up the limit for new bidders. Edges set it only from cluster version 7 on.
+    /// Has unpaid wins that use up the limit for new bidders.
     pub const AT_LIMIT: u16 = 1 << 11;
 }
 

@@ -308,17 +308,4 @@ impl PackFiles {
         }
         Ok(())
     }
-
-    /// Closes the store, and durably deletes its packs.
-    pub(crate) fn destroy(&self) -> io::Result<()> {
-        self.check_not_read_only()?;
-        self.close();
-        let packs = self.list()?;
-        packs.iter().try_for_each(|pack| self.unlink(*pack))?;
-        if packs.is_empty() {
-            Ok(())
-        } else {
-            self.config.disk.sync_dir(&self.config.dir)
-        }
-    }
 }

@@ -162,11 +162,6 @@ impl Store {
         self.files.close();
     }
 
-    /// Closes the store and deletes its packs. Delete the head first.
-    pub fn destroy(&self) -> io::Result<()> {
-        self.files.destroy()
-    }
-
     fn lock_writer(&self) -> io::Result<WriterLock> {
         self.files.check_writable()?;
         if std::mem::replace(&mut self.ledger.lock().has_writer, true) {

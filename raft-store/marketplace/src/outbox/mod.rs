@@ -8,8 +8,8 @@ mod restores;
 
 pub use crate::job::{JOB_KIND, MARKER_KIND, due_and_body, job_name, job_value, queue_and_type};
 pub use restores::{
-    CUT_VERSION, ConsistentCut, LatestSales, RESTORE_KIND, RESTORE_QUEUE, SHARD_RESTORED, VERIFY_CUT, latest_start_ms,
-    record_cut, record_restore, record_rewind,
+    ConsistentCut, LatestSales, RESTORE_KIND, RESTORE_QUEUE, SHARD_RESTORED, VERIFY_CUT, latest_start_ms, record_cut,
+    record_restore, record_rewind,
 };
 
 use crate::{

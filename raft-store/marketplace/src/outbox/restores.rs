@@ -16,8 +16,6 @@ pub const RESTORE_QUEUE: &str = "restores";
 pub const SHARD_RESTORED: &str = "shard.restored";
 /// The type of the job that takes the place of `shard.upgraded` after a restore of all shards to one moment.
 pub const VERIFY_CUT: &str = "sales.verify_cut";
-/// The first cluster version with that job.
-pub const CUT_VERSION: u32 = 8;
 /// How many of a shard's sales that job compares with their sellers' records.
 const VERIFIED_SALES: usize = 64;
 
@@ -49,7 +47,7 @@ pub struct ConsistentCut {
 }
 
 /// Takes the place of [`after_recovery`] and [`record_restore`], and spares the cluster the scan of all its sales. A
-/// state from before the outbox, or with an unfinished scan, gets the scan all the same. Needs [`CUT_VERSION`].
+/// state from before the outbox, or with an unfinished scan, gets the scan all the same.
 pub fn record_cut(records: &mut RecordTable, auctions: &Shard, cut: ConsistentCut, shard: u32, epoch: u64) {
     let since_ms = latest_start_ms(auctions, u64::MAX).max(cut.cold_start_ms);
     let is_scanning = records
@@ -77,7 +75,7 @@ pub fn record_cut(records: &mut RecordTable, auctions: &Shard, cut: ConsistentCu
 }
 
 /// Records a restore or an unsafe recovery in the state that is about to be installed, so that no transaction can run
-/// before it. `epoch` is the Unix time of the restore, and exceeds that of every earlier one. Needs cluster version 6.
+/// before it. `epoch` is the Unix time of the restore, and exceeds that of every earlier one.
 ///
 /// A state does not say when it was captured. The latest start of one of its auctions is a lower bound for that time.
 /// `cold_start_ms` is the latest start of those that are paged out, or 0.

@@ -54,7 +54,7 @@ pub struct ClusterMap {
     pub rebalance: RebalanceState,
     /// Names the cluster's current history in a backup store. 0 until continuous backup first runs.
     pub cluster_id: u64,
-    /// The latest session of continuous backup. 0 below cluster version 7.
+    /// The latest session of continuous backup. 0 until the first one begins.
     pub backup_session: u64,
     /// Without a policy, placement ignores regions.
     pub region_policy: Option<RegionPolicy>,

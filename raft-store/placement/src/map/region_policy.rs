@@ -8,9 +8,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// The first cluster version with region policies. An older node would drop the policy when it rewrites the map.
-pub(crate) const REGIONS_VERSION: u32 = 6;
-
 /// The regions from which auction shards are led.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LeaderRegions {

@@ -12,9 +12,6 @@
 
 use std::fmt;
 
-/// The first cluster version with a [`RunState`].
-pub const RUN_STATE_VERSION: u32 = 7;
-
 /// A cluster's relation to the site in its backup.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ClusterMode {
@@ -55,7 +52,7 @@ impl ClusterMode {
 
     /// Whether the cluster has a site to show. Otherwise a sign-in would put data where a restore expects none.
     #[must_use]
-    pub fn admits_users(self) -> bool {
+    pub fn has_site(self) -> bool {
         matches!(self, ClusterMode::Live | ClusterMode::Drill)
     }
 }
@@ -76,13 +73,21 @@ pub struct RunState {
     /// Whether jobs wait because the node has yet to rule out a rollback. Each shard node sets this in the map that it
     /// publishes. It is never stored, because a stored answer would be rolled back with the disk.
     pub is_unverified: bool,
+    /// Whether data of an older release is being migrated, or waits for that. Users, jobs and the shard clocks wait.
+    pub is_migrating: bool,
 }
 
 impl RunState {
+    /// Whether the cluster serves its site.
+    #[must_use]
+    pub fn admits_users(&self) -> bool {
+        self.mode.has_site() && !self.is_migrating
+    }
+
     /// Whether all jobs but housekeeping must wait.
     #[must_use]
     pub fn holds_jobs(&self) -> bool {
-        self.is_paused || self.is_unverified || !self.mode.admits_users()
+        self.is_paused || self.is_unverified || !self.admits_users()
     }
 }
 
@@ -127,6 +132,10 @@ pub enum ModeChange {
     Pause,
     /// Releases them.
     Resume,
+    /// A shard is being restored from the backup of an older release. Sent by a node.
+    BeginMigration,
+    /// All data has its current form. Sent by a node.
+    FinishMigration,
 }
 
 impl fmt::Display for ModeChange {
@@ -142,6 +151,8 @@ impl fmt::Display for ModeChange {
             ModeChange::Promote => "the cluster is promoted, and is live",
             ModeChange::Pause => "jobs and scheduled starts are paused",
             ModeChange::Resume => "jobs and scheduled starts resume",
+            ModeChange::BeginMigration => "the migration of an older release's data begins",
+            ModeChange::FinishMigration => "the migration has finished",
         })
     }
 }

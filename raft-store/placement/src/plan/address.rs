@@ -58,8 +58,7 @@ mod tests {
 
     #[test]
     fn an_address_is_taken_until_its_member_is_decommissioned() {
-        let mut active = three_nodes();
-        active.rebalance.cluster_version = plan::HANDOVER_VERSION;
+        let active = three_nodes();
         let lost = force(&active, &MapChange::MarkLost(NodeId(3))).unwrap();
         let leaving = force(&active, &MapChange::Decommission(NodeId(3))).unwrap();
         let released = force(&leaving, &MapChange::Abandon(NodeId(3))).unwrap();

@@ -17,8 +17,6 @@ mod recovery;
 mod regions;
 mod removal;
 
-pub use removal::HANDOVER_VERSION;
-
 use crate::{
     ChangeRejection, ClusterMap, Constraint, MapChange, MoveStep, Node, NodeId, NodeState, Override, PlacementRules,
     ReplicaId, ShardId, TEXT_MAX, WEIGHT_MAX,
@@ -158,7 +156,7 @@ fn apply_change(
             check_enough_nodes_remain(next, rules, Scope::All)?
         }
         MapChange::Drain(node) => set_node_state(next, *node, NodeState::Draining).map_err(unforceable)?,
-        MapChange::Decommission(node) => removal::begin(map, next, *node, rules)?,
+        MapChange::Decommission(node) => removal::enter(map, next, *node, NodeState::Decommissioning, rules)?,
         MapChange::FinishDecommission { node, successor } => removal::finish(next, *node, *successor)?,
         MapChange::Abandon(node) => removal::enter(map, next, *node, NodeState::Decommissioned, rules)?,
         MapChange::MarkLost(node) => {
@@ -184,7 +182,10 @@ fn apply_change(
             existing_node_state(next, *node).map_err(unforceable)?;
             Scope::Nothing
         }
-        MapChange::Upgrade(to) => upgrade(next, *to).map_err(unforceable)?,
+        MapChange::Upgrade(to) => {
+            next.rebalance.cluster_version = map.cluster_version().max(*to);
+            Scope::Nothing
+        }
         MapChange::BeginRecovery { shard, node, from } => return recovery::fence(next, *shard, *node, *from, now_ms),
         MapChange::FinishRecovery(shard) => recovery::finish(next, *shard).map_err(unforceable)?,
         MapChange::Mode(change) => {
@@ -193,15 +194,6 @@ fn apply_change(
         }
     };
     Ok(scope)
-}
-
-fn upgrade(next: &mut ClusterMap, to: u32) -> Result<Scope, ChangeRejection> {
-    let current = next.cluster_version();
-    if to <= current {
-        return Err(ChangeRejection::NotNewer { current });
-    }
-    next.rebalance.cluster_version = to;
-    Ok(Scope::Nothing)
 }
 
 fn existing_node_state(map: &ClusterMap, node: NodeId) -> Result<NodeState, ChangeRejection> {

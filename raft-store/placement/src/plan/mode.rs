@@ -1,6 +1,6 @@
 //! The transitions of a cluster's [`RunState`].
 
-use crate::{ChangeRejection, ClusterMap, ClusterMode, ModeChange, RUN_STATE_VERSION, RunState};
+use crate::{ChangeRejection, ClusterMap, ClusterMode, ModeChange, RunState};
 
 /// Maximum length of [`RunState::source_url`], in characters.
 const URL_MAX: usize = 1_024;
@@ -9,10 +9,6 @@ impl ModeChange {
     /// The state after this change.
     pub(crate) fn apply(&self, map: &ClusterMap) -> Result<RunState, ChangeRejection> {
         use ClusterMode::{Checking, Drill, Live, Restoring, Waiting};
-        let (current, required) = (map.cluster_version(), RUN_STATE_VERSION);
-        if current < required {
-            return Err(ChangeRejection::VersionTooLow { current, required });
-        }
         let state = &map.run_state;
         let to = |mode, source_url: &str, owns_stores| RunState {
             mode,
@@ -40,6 +36,10 @@ impl ModeChange {
                 newer_history: state.newer_history.filter(|_| *self == ModeChange::Pause),
                 ..state.clone()
             },
+            (ModeChange::BeginMigration | ModeChange::FinishMigration, _) => RunState {
+                is_migrating: *self == ModeChange::BeginMigration,
+                ..state.clone()
+            },
             (_, mode) => return Err(ChangeRejection::WrongMode(mode)),
         };
         if next.source_url.chars().nth(URL_MAX).is_some() {
@@ -49,7 +49,7 @@ impl ModeChange {
         // Jobs must not start on a part of the site.
         let opens = next.mode == Live && (state.mode != Live || *self == ModeChange::Resume);
         match map.rebalance.fenced.keys().next() {
-            Some(shard) if opens => Err(ChangeRejection::Recovering(*shard)),
+            Some(shard) if opens || *self == ModeChange::FinishMigration => Err(ChangeRejection::Recovering(*shard)),
             _ => Ok(next),
         }
     }
@@ -63,7 +63,7 @@ mod tests {
 
     fn map_in(mode: ClusterMode) -> ClusterMap {
         let mut map = ClusterMap::default();
-        (map.rebalance.cluster_version, map.run_state.mode) = (RUN_STATE_VERSION, mode);
+        map.run_state.mode = mode;
         map
     }
 
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promotion_keeps_the_pause_and_needs_every_shard() {
+    fn a_promotion_keeps_the_pause_and_opening_needs_every_shard() {
         let mut map = map_in(Drill);
         map.run_state = ModeChange::Pause.apply(&map).unwrap();
         assert!(ModeChange::Promote.apply(&map).unwrap().is_paused);
@@ -117,12 +117,6 @@ mod tests {
         map.rebalance.fenced.insert(ShardId(2), fence);
         let refused = Err(ChangeRejection::Recovering(ShardId(2)));
         assert_eq!(ModeChange::Promote.apply(&map), refused);
-    }
-
-    #[test]
-    fn a_cluster_with_older_nodes_cannot_be_a_drill() {
-        let mut map = map_in(Live);
-        map.rebalance.cluster_version = RUN_STATE_VERSION - 1;
-        assert_eq!(drill().apply(&map).unwrap_err().code(), "version_too_low");
+        assert_eq!(ModeChange::FinishMigration.apply(&map), refused);
     }
 }

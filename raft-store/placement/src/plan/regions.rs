@@ -3,7 +3,7 @@
 use super::{Scope, check_length};
 use crate::{
     ChangeRejection, ClusterMap, NodeId, NodeState, PlacementRules, RegionLayout, RegionPolicy, ShardId, Survival,
-    map::region_policy::REGIONS_VERSION, place::regions::shortfall,
+    place::regions::shortfall,
 };
 
 pub(super) fn set_policy(
@@ -32,12 +32,6 @@ pub(super) fn restore(
 }
 
 fn check_policy(map: &ClusterMap, policy: &RegionPolicy, rules: PlacementRules) -> Result<(), ChangeRejection> {
-    if map.cluster_version() < REGIONS_VERSION {
-        return Err(ChangeRejection::VersionTooLow {
-            current: map.cluster_version(),
-            required: REGIONS_VERSION,
-        });
-    }
     let regions = policy.home_regions();
     regions.iter().try_for_each(|region| check_length("region", region))?;
     let missing = match regions.len() {

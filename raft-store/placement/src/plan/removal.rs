@@ -10,19 +10,7 @@
 use super::{Scope, check_enough_nodes_remain, regions, set_node_state};
 use crate::{ChangeRejection, ClusterMap, NodeId, NodeState, PlacementRules};
 
-/// The first cluster version with `NodeState::Decommissioning`. Below it, a node is decommissioned at once.
-pub const HANDOVER_VERSION: u32 = 8;
-
 type Outcome = Result<Scope, (ChangeRejection, Scope)>;
-
-pub(super) fn begin(map: &ClusterMap, next: &mut ClusterMap, node: NodeId, rules: PlacementRules) -> Outcome {
-    let state = if map.cluster_version() >= HANDOVER_VERSION {
-        NodeState::Decommissioning
-    } else {
-        NodeState::Decommissioned
-    };
-    enter(map, next, node, state, rules)
-}
 
 /// Only the first request is checked. A repeated one plans the node's remaining moves again, in case they were cancelled.
 pub(super) fn enter(

@@ -8,16 +8,11 @@ use super::{GroupOp, ObservedGroup, ReconcilePass};
 use crate::{ClusterMap, NodeId, ReplicaId, ShardId, Survival};
 use std::collections::BTreeMap;
 
-/// The first cluster version with `GroupOp::Swap`.
-const SWAP_VERSION: u32 = 8;
-
 impl ReconcilePass<'_> {
     /// A group of fewer than three voters survives no region anyway, and may have no interim leader.
     pub(super) fn swaps_voters(&self, group: &ObservedGroup) -> bool {
         let survival = self.map.region_policy.as_ref().map(|policy| policy.survival);
-        survival == Some(Survival::Region)
-            && self.map.cluster_version() >= SWAP_VERSION
-            && group.all_voters().len() >= 3
+        survival == Some(Survival::Region) && group.all_voters().len() >= 3
     }
 
     /// The node that leads while the replica on `leaving` loses its vote, preferably an active one.
@@ -39,9 +34,6 @@ impl ReconcilePass<'_> {
         group: &ObservedGroup,
         expected: &BTreeMap<ReplicaId, NodeId>,
     ) -> bool {
-        if stored.cluster_version() < SWAP_VERSION {
-            return false;
-        }
         let leaving = stored.rebalance.moves.get(&shard).and_then(|current| current.from);
         let demoted = stored.replicas_of(shard).iter().copied().find(|placed| {
             Some(*placed) != leaving && group.learners.contains(&placed.1) && self.is_open(shard, placed.1)

@@ -10,11 +10,7 @@ mod tests;
 pub(super) use rounds::Batcher;
 
 use super::{Group, WRITE_TIMEOUT};
-use crate::{
-    metrics,
-    state::{cluster_version::BATCH_VERSION, replicated_log::ProposeError},
-    types::Payload,
-};
+use crate::{metrics, state::replicated_log::ProposeError, types::Payload};
 use placement::NodeId;
 use rounds::{Quorum, WriteResult};
 use std::{sync::Weak, time::Duration};
@@ -29,7 +25,7 @@ impl Group {
     ///
     /// The payload is proposed once the records, accounts or orders that it names are in memory.
     pub(crate) async fn write_batched(&self, term: u64, payload: Payload) -> WriteResult {
-        let is_batched = payload.is_batchable() && self.lease_keeper.cluster_version.current() >= BATCH_VERSION;
+        let is_batched = payload.is_batchable();
         let written = timeout(WRITE_TIMEOUT, async {
             let _place = self.proposals.untimed_window.acquire().await;
             let pins = self.prefetch(&payload).await?;

@@ -4,10 +4,6 @@
 //! snapshot is not snapshotted, because that would write more than it frees.
 //!
 //! A group's overlays count with its log, and are merged if they are the larger part.
-//!
-//! Below `BLOCK_TREE_VERSION`, records accumulate in the snapshot without bound. Waiting for a log of their size would
-//! make memory grow as fast as they do, and a fixed threshold would make the bytes written grow quadratically. Such a
-//! snapshot may therefore rewrite up to `MAX_WRITE_AMPLIFICATION` bytes of records per byte of log.
 
 use std::cmp::Reverse;
 
@@ -17,19 +13,6 @@ const DECODED_FACTOR: u64 = 4;
 const OVERLAY_FACTOR: u64 = 2;
 /// The allocations of an entry that do not depend on its size.
 const ENTRY_OVERHEAD_BYTES: u64 = 256;
-
-/// The most bytes of records that a size-triggered snapshot rewrites per byte of log.
-const MAX_WRITE_AMPLIFICATION: u64 = 64;
-
-/// The log growth that triggers a snapshot which rewrites `record_bytes` of records.
-pub(super) fn snapshot_threshold(configured: u64, record_bytes: u64) -> u64 {
-    configured.max(record_bytes / MAX_WRITE_AMPLIFICATION)
-}
-
-/// The log memory that justifies replacing a snapshot of `file_bytes`, of which `record_bytes` are records.
-pub(super) fn snapshot_cost(file_bytes: u64, record_bytes: u64) -> u64 {
-    file_bytes.saturating_sub(record_bytes) + record_bytes / MAX_WRITE_AMPLIFICATION * DECODED_FACTOR
-}
 
 /// The size of one group's log.
 #[derive(Clone, Copy, Debug)]
@@ -114,26 +97,6 @@ mod tests {
         }];
         assert_eq!(plan(&logs, 1_400, |_| 0), [None]);
         assert_eq!(plan(&logs, 1_399, |_| 0), [Some(Compaction::Merge)]);
-    }
-
-    #[test]
-    fn growing_records_cost_linear_writes_and_a_small_log() {
-        const MIB: u64 = 1024 * 1024;
-        for budget in [0, u64::MAX] {
-            let (mut stored, mut logged, mut written) = (0, 0, 0);
-            for _ in 0..16 * 1024 {
-                logged += MIB;
-                let step = plan(&[log(logged * DECODED_FACTOR, 100)], budget, |_| {
-                    snapshot_cost(stored, stored)
-                })[0];
-                if step == Some(Snapshot) || logged >= snapshot_threshold(16 * MIB, stored) {
-                    stored += std::mem::take(&mut logged);
-                    written += stored;
-                }
-                assert!(logged <= (16 * MIB).max(stored / 64));
-            }
-            assert!(written <= 65 * stored, "{} bytes written per byte", written / stored);
-        }
     }
 
     #[test]

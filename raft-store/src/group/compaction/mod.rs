@@ -4,8 +4,7 @@
 //! in bytes because a burst can write a thousand entries in ten milliseconds, and with a limit in entries any follower
 //! that lagged briefly would need a full snapshot. For the same reason a purge retains `keep_bytes` of entries.
 //!
-//! Below `BLOCK_TREE_VERSION`, a snapshot rewrites all of a shard's records, so its threshold grows with them
-//! (`budget`). From that version on, `merges` converts such files. `scrub` compacts on a schedule, to remove erased data.
+//! `merges` converts the snapshot files of older releases. `scrub` compacts on a schedule, to remove erased data.
 //!
 //! When there are too many WAL segments, the groups that pin the oldest must release it. A group with a short log
 //! rewrites it at the tail of the WAL. One with a long log takes a snapshot and purges everything that it covers.
@@ -51,12 +50,12 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
         groups.sort_by_key(|group| last_snapshot.get(&group.shard.0).copied());
         let logs: Vec<LogSize> = groups.iter().map(|group| log_size(group)).collect();
         metrics::log_memory(logs.iter().map(LogSize::memory_bytes).sum());
-        let snapshot_cost = |at: usize| budget::snapshot_cost(groups[at].snapshot_bytes(), record_bytes(&groups[at]));
+        let snapshot_cost = |at: usize| groups[at].replica.store.file_bytes();
         let steps = budget::plan(&logs, options.log_memory_bytes, snapshot_cost);
         let due = groups
             .iter()
             .zip(&steps)
-            .filter(|(group, step)| **step == Some(Compaction::Merge) || group.needs_conversion());
+            .filter(|(group, step)| **step == Some(Compaction::Merge) || group.replica.store.has_full_file());
         merges.offer(due.map(|(group, _)| group.clone()).collect());
         for ((group, log), step) in groups.iter().zip(logs).zip(steps) {
             let cache_share = options.cold_cache_bytes / groups.len() as u64;
@@ -73,15 +72,6 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
 }
 
 impl Group {
-    fn needs_conversion(&self) -> bool {
-        self.replica.store.has_full_file() && self.writes_heads()
-    }
-
-    /// An estimate of what the next snapshot writes, before compression and without a merge.
-    fn snapshot_bytes(&self) -> u64 {
-        self.replica.store.file_bytes().max(record_bytes(self))
-    }
-
     /// The size of everything that the replica stores, before compression. Does no I/O.
     pub(crate) fn size_bytes(&self) -> u64 {
         let store = &self.replica.store;
@@ -93,14 +83,6 @@ impl Group {
         };
         state_bytes + self.replica.cold.bytes() + self.log.bytes()
     }
-}
-
-/// The size of the paged-out data that each snapshot of the group rewrites.
-fn record_bytes(group: &Group) -> u64 {
-    if group.writes_heads() {
-        return 0;
-    }
-    group.replica.state.read().tree_bytes()
 }
 
 fn log_size(group: &Group) -> LogSize {
@@ -139,8 +121,7 @@ async fn compact_group(
             index(&metrics.purged),
         )
     };
-    let threshold = budget::snapshot_threshold(options.snapshot_bytes, record_bytes(group));
-    let grown = log.uncovered_bytes >= threshold || step == Some(Compaction::Snapshot);
+    let grown = log.uncovered_bytes >= options.snapshot_bytes || step == Some(Compaction::Snapshot);
     let has_new_entries = applied > snapshot;
     let pins_with_long_log = pins && group.log.bytes() > REWRITE_MAX;
     let take_snapshot = has_new_entries && (grown || aged || pins_with_long_log);

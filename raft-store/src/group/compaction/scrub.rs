@@ -202,7 +202,7 @@ fn snapshot_and_purged(group: &Group) -> (Option<u64>, Option<u64>) {
 
 /// Purges the log up to the applied entry `index`, after taking a snapshot unless the last one covers it.
 async fn purge(group: &Group, index: u64) -> io::Result<()> {
-    let deadline = Instant::now() + STEP_TIMEOUT + time_allowance(group.snapshot_bytes());
+    let deadline = Instant::now() + STEP_TIMEOUT + time_allowance(group.replica.store.file_bytes());
     let failed = |what: &str| io::Error::other(format!("shard {} {what}", group.shard.0));
     loop {
         let (snapshot, purged) = snapshot_and_purged(group);

@@ -15,23 +15,17 @@ use crate::{
         cold::ColdStore,
         log_store::{LogStore, RecoveredLog},
         run_blocking,
-        snapshot::{SnapshotDir, SnapshotFile, SnapshotFormat},
+        snapshot::{SnapshotDir, SnapshotFile},
     },
 };
 use placement::ShardId;
 use std::io;
 
 impl Group {
-    /// Whether the replica's next snapshot is a head.
-    pub(super) fn writes_heads(&self) -> bool {
-        self.replica.store.format(self.lease_keeper.cluster_version.current()) == SnapshotFormat::Head
-    }
-
     /// Makes the applied state durable, and returns it. A failed merge is an error too.
     pub(crate) async fn persist(&self, reason: WriteReason) -> io::Result<StateSnapshot> {
-        let cluster_version = self.lease_keeper.cluster_version.current();
-        self.replica.check_snapshot_space(cluster_version, self.log.bytes())?;
-        let Written { copy, merge_error } = self.replica.persist(cluster_version, reason).await?;
+        self.replica.check_snapshot_space(self.log.bytes())?;
+        let Written { copy, merge_error } = self.replica.persist(reason).await?;
         merge_error.map_or(Ok(copy), Err)
     }
 

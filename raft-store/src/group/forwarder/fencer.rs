@@ -2,7 +2,7 @@
 
 use crate::{
     group::{BackupProgress, LogStore},
-    state::backup_fence::{LOOKBACK_ENTRIES, PayloadId, ROLLBACK_VERSION, fence_entry},
+    state::backup_fence::{LOOKBACK_ENTRIES, PayloadId, fence_entry},
     types::Payload,
 };
 use placement::ShardId;
@@ -13,7 +13,6 @@ pub(in crate::group) struct BackupFencer {
     shard: ShardId,
     log: LogStore,
     progress: Arc<BackupProgress>,
-    proposed_term: Option<u64>,
     fenced_term: Option<u64>,
 }
 
@@ -23,26 +22,19 @@ impl BackupFencer {
             shard,
             log,
             progress,
-            proposed_term: None,
             fenced_term: None,
         }
     }
 
     /// The entry that must precede the next proposal, if any.
-    pub(super) fn before_proposal(&mut self, term: u64, cluster_version: u32) -> Option<Payload> {
+    pub(super) fn before_proposal(&mut self, term: u64) -> Option<Payload> {
         if !self.progress.needs_fence() || self.shard == ShardId::META || self.fenced_term >= Some(term) {
-            return None;
-        }
-        let is_first = self.proposed_term < Some(term);
-        self.proposed_term = self.proposed_term.max(Some(term));
-        if cluster_version < ROLLBACK_VERSION {
             return None;
         }
         self.fenced_term = Some(term);
         let (_, last) = self.log.last_term_and_index();
         let tail = self.log.range(last.saturating_sub(LOOKBACK_ENTRIES).., usize::MAX);
-        // Earlier proposals of this term may still be on their way into the log.
-        let previous = PayloadId::last_of(&tail).filter(|_| is_first);
+        let previous = PayloadId::last_of(&tail);
         fence_entry(self.shard, previous.unwrap_or_default())
     }
 }

@@ -15,7 +15,7 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use openraft::async_runtime::watch::WatchReceiver;
 use placement::{NodeId, ReplicaId, ShardId};
 use proto::raft::v1::{self as pb, raft_client::RaftClient};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// What has become of a committed entry.
 pub(crate) enum HistoryVerdict {
@@ -42,7 +42,6 @@ pub(crate) async fn check(
         };
         calls.push(call(peers, node, request));
     }
-    let mut verdict = HistoryVerdict::Unknown;
     while let Some(reply) = calls.next().await {
         match reply.map(|reply| reply.lost_from) {
             Ok(Some(index)) if !mutant_overwrites() => {
@@ -50,12 +49,10 @@ pub(crate) async fn check(
                 return HistoryVerdict::Lost(LogDiverged { index, committed });
             }
             Ok(_) => return HistoryVerdict::Kept,
-            // Releases before 0.5.0 have no override, and a rolling upgrade must not wait for them.
-            Err(status) if status.code() == Code::Unimplemented => verdict = HistoryVerdict::Kept,
             Err(status) => tracing::debug!(shard = shard.0, %status, "a peer cannot check this replica's history"),
         }
     }
-    verdict
+    HistoryVerdict::Unknown
 }
 
 async fn call(peers: &PeerConnections, node: NodeId, request: pb::HistoryRequest) -> Result<pb::HistoryReply, Status> {

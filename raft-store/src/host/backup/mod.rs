@@ -13,7 +13,6 @@ mod shipping;
 
 pub use as_of::{ArmError, CAPTURE_LEASE};
 pub use continuity::Continuity;
-pub(super) use rollback::empty_map;
 pub use session::{BackupSession, SessionState};
 pub use shipping::{LogBatch, ShardLog};
 
@@ -27,7 +26,7 @@ use crate::{
         checkpoint::{Checkpoint, DamageReporter},
     },
     state::snapshot::StateSnapshot,
-    storage::{compression::COMPRESSION_VERSION, run_blocking, scratch::ScratchDir},
+    storage::{run_blocking, scratch::ScratchDir},
 };
 use placement::ShardId;
 use std::{io, sync::Arc, time::Duration};
@@ -98,11 +97,7 @@ impl Host {
             drop(captured);
             Ok((verify_backup(&backup)?, backup))
         });
-        let (verified, mut backup) = made.await.map_err(classify)?;
-        if self.inner.context.cluster_version.current() < COMPRESSION_VERSION {
-            backup = backup.uncompressed().await.map_err(classify)?;
-        }
-        Ok((verified, backup))
+        made.await.map_err(classify)
     }
 }
 

@@ -14,7 +14,6 @@ use crate::{
     group::Group,
     host::{Host, HostInner},
     rebalance::rpc::NodeReport,
-    state::backup_fence::ROLLBACK_VERSION,
 };
 use placement::{AuditEntry, ClusterMap, ClusterMode, ReplicaId, ShardId, SiteRollback};
 use std::{
@@ -27,13 +26,6 @@ use tokio::time::{Instant, sleep};
 /// The check is repeated after a tenth of the time that it has taken so far, within these limits.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(25);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
-
-/// What a node publishes until it has a cluster map.
-pub(in crate::host) fn empty_map(is_unverified: bool) -> Arc<ClusterMap> {
-    let mut map = ClusterMap::default();
-    map.run_state.is_unverified = is_unverified;
-    Arc::new(map)
-}
 
 impl HostInner {
     /// Publishes a stored map, with this node's `RunState::is_unverified`.
@@ -97,7 +89,7 @@ impl Host {
         let has_history = map.cluster_id != 0 && map.run_state.mode == ClusterMode::Live;
         // While a rolling restart turns the backup on, the leader of shard 0 may be unable to begin a session.
         let is_turned_off = leader_report(reports, ShardId::META).is_some_and(|leader| leader.backup.store.is_none());
-        if !has_history || is_turned_off || map.cluster_version() < ROLLBACK_VERSION {
+        if !has_history || is_turned_off {
             return true;
         }
         let locals = self.inner.replicas();
@@ -114,25 +106,23 @@ impl Host {
     #[erased::boxed]
     pub async fn begin_history_after_rollback(&self, previous: BackupSession, next: BackupSession, cutoff_ms: u64) {
         let mut map = ClusterMap::clone(&self.map().borrow());
-        if map.cluster_version() >= ROLLBACK_VERSION {
-            let now_ms = self.timestamp_us() / 1_000;
-            let epoch = now_ms.max(map.rollback.map_or(0, |earlier| earlier.epoch + 1));
-            map.rollback = Some(SiteRollback { epoch, cutoff_ms });
-            map.run_state.is_paused = true;
-            map.run_state.newer_history = Some(previous.cluster);
-            map.epoch += 1;
-            let entry = AuditEntry {
-                at_ms: now_ms,
-                actor: format!("node {}", self.node().0),
-                description: format!(
-                    "the cluster is paused, because it lacks writes of backup history {:016x}",
-                    previous.cluster
-                ),
-                force_reason: None,
-                version: map.rebalance.version + 1,
-            };
-            map.rebalance.append_audit(entry);
-        }
+        let now_ms = self.timestamp_us() / 1_000;
+        let epoch = now_ms.max(map.rollback.map_or(0, |earlier| earlier.epoch + 1));
+        map.rollback = Some(SiteRollback { epoch, cutoff_ms });
+        map.run_state.is_paused = true;
+        map.run_state.newer_history = Some(previous.cluster);
+        map.epoch += 1;
+        let entry = AuditEntry {
+            at_ms: now_ms,
+            actor: format!("node {}", self.node().0),
+            description: format!(
+                "the cluster is paused, because it lacks writes of backup history {:016x}",
+                previous.cluster
+            ),
+            force_reason: None,
+            version: map.rebalance.version + 1,
+        };
+        map.rebalance.append_audit(entry);
         self.store_backup_session(map, previous, next, BTreeMap::new()).await;
     }
 }

@@ -5,12 +5,9 @@
 
 use super::continuity::confirm_last_index;
 use crate::{group::BackupPosition, host::Host, rebalance::rpc::NodeReport};
-use marketplace::outbox::OUTBOX_VERSION;
 use placement::{ClusterMap, ShardId};
 use std::{collections::BTreeMap, time::Duration};
 
-/// The first cluster version with sessions.
-const SESSIONS_VERSION: u32 = 7;
 /// How long a node waits to apply a map that it has stored.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -53,7 +50,7 @@ impl Host {
     /// Whether the cluster map still allows writing in `session`.
     #[must_use]
     pub fn is_backup_session_current(&self, session: BackupSession) -> bool {
-        session == self.backup_session() && (session.id != 0 || !self.has_backup_sessions())
+        session == self.backup_session() && session.id != 0
     }
 
     /// The cluster's id, once this node has joined a session under it. Until then, the id may be that of another
@@ -64,10 +61,6 @@ impl Host {
         (self.inner.context.backup_progress.all().session == Some(session.id)).then_some(session.cluster)
     }
 
-    fn has_backup_sessions(&self) -> bool {
-        self.map().borrow().cluster_version() >= SESSIONS_VERSION
-    }
-
     /// A new id for a session or a history. It includes the time, because a VM snapshot can copy the RNG's state.
     #[must_use]
     pub fn new_backup_id(&self) -> u64 {
@@ -76,19 +69,14 @@ impl Host {
 
     /// Joins the cluster's session, and leaves any other. No upload may be in flight.
     ///
-    /// The leader of shard 0 first assigns the cluster's id. That needs cluster version 6, from which all leaders
-    /// timestamp their entries.
+    /// The leader of shard 0 first assigns the cluster's id.
     #[erased::boxed]
     pub async fn join_backup_session(&self) -> SessionState {
         let meta = self.group(ShardId::META);
         let meta = meta.filter(|group| group.current_leadership().leading);
         let (map, progress) = (self.map().borrow().clone(), &self.inner.context.backup_progress);
-        if map.cluster_id == 0 && meta.is_some() && map.cluster_version() >= OUTBOX_VERSION {
-            let id = if self.has_backup_sessions() {
-                self.new_backup_id()
-            } else {
-                0
-            };
+        if map.cluster_id == 0 && meta.is_some() {
+            let id = self.new_backup_id();
             let cluster = self.new_backup_id();
             self.begin_backup_session(BackupSession::of(&map), BackupSession { cluster, id }, BTreeMap::new())
                 .await;
@@ -106,7 +94,7 @@ impl Host {
         let have_all_responded = polled.iter().all(Option::is_some);
         let reports: Vec<NodeReport> = polled.into_iter().flatten().collect();
         let is_running = reports.iter().any(|report| report.backup.session == Some(session.id));
-        if is_current && (is_running || session.id == 0) {
+        if is_current && is_running {
             progress.reset(Some(session.id), BTreeMap::new());
             reports.iter().for_each(|report| progress.merge(&report.backup));
             return SessionState::Joined(session);

@@ -31,19 +31,17 @@ use placement::{NodeId, ShardId, rtt::ALLOWANCE_MAX_MS};
 use proto::raft::v1 as pb;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering},
     time::Duration,
 };
 use tokio::{sync::Notify, time::Instant};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// The peers are polled at an eighth of the time that the newest replica has waited, within these limits.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
 /// How long a node's report that it has lost its data stays valid.
 const DATA_LOSS_LIFETIME: Duration = Duration::from_secs(5);
-/// From this cluster version on, every member serves `GetPositions`.
-const POSITIONS_VERSION: u32 = 8;
 
 /// A local replica that cannot take part in its shard until other nodes respond.
 #[derive(Clone, Debug)]
@@ -67,6 +65,8 @@ struct Inquiry {
     missing_since: Instant,
     /// An operator has given up on a node, and the term is not raised yet.
     is_overridden: bool,
+    /// The nodes that an operator gave up on before this replica opened.
+    given_up: Vec<NodeId>,
     has_reported_rollback: bool,
 }
 
@@ -80,6 +80,8 @@ pub(super) struct Confirmations {
     pub(super) opening: Mutex<BTreeMap<ShardId, u64>>,
     /// When each node last reported that it has lost its data.
     data_losses: Mutex<BTreeMap<NodeId, Instant>>,
+    /// The nodes that an operator has given up on. This counts for the replicas that open with the first map.
+    given_up: Mutex<BTreeSet<NodeId>>,
     wake: Notify,
 }
 
@@ -105,6 +107,10 @@ impl HostInner {
             return;
         }
         let voters = initial_members.keys().copied().collect();
+        // Those replicas can open long after shard 0, as in a cluster that waits for its migration.
+        let is_first_map = self.reconciled_version.load(Ordering::Acquire) == u64::MAX;
+        let mut given_up = Vec::from_iter(self.confirmations.given_up.lock().iter().copied());
+        given_up.retain(|node| is_first_map && !self.liveness.is_alive(*node));
         let inquiry = Inquiry {
             group: group.clone(),
             opened_at: Instant::now(),
@@ -113,6 +119,7 @@ impl HostInner {
             missing: Vec::new(),
             missing_since: Instant::now(),
             is_overridden: false,
+            given_up,
             has_reported_rollback: false,
         };
         self.confirmations.inquiries.lock().insert(group.shard, inquiry);
@@ -154,12 +161,11 @@ impl Host {
     pub fn stop_waiting_for(&self, nodes: &[NodeId]) -> Vec<ShardId> {
         let mut shards = BTreeSet::new();
         for (shard, inquiry) in self.inner.confirmations.inquiries.lock().iter_mut() {
-            for node in inquiry.missing.extract_if(.., |node| nodes.contains(node)) {
-                inquiry.responses.insert(node, NodeResponse::default());
-                inquiry.is_overridden = true;
+            if inquiry.stop_waiting_for(nodes) {
                 shards.insert(*shard);
             }
         }
+        self.inner.confirmations.given_up.lock().extend(nodes);
         self.inner.confirmations.wake.notify_one();
         shards.into_iter().collect()
     }
@@ -249,12 +255,6 @@ fn record_poll(inner: &HostInner, result: PollResult) {
         Ok(reply) => reply,
         Err(status) => {
             tracing::debug!(node = node.0, %status, "cannot get a peer's log positions");
-            // An older release has no positions to give, and a rolling upgrade must not wait for it.
-            if status.code() == Code::Unimplemented && rpc::stored_map(inner).cluster_version() < POSITIONS_VERSION {
-                for inquiry in inner.confirmations.inquiries.lock().values() {
-                    inquiry.group.set_participation(Participation::Confirmed);
-                }
-            }
             return;
         }
     };
@@ -297,6 +297,16 @@ impl Inquiry {
         }
     }
 
+    /// Returns whether the replica was waiting for one of `nodes`.
+    fn stop_waiting_for(&mut self, nodes: &[NodeId]) -> bool {
+        let before = self.missing.len();
+        for node in self.missing.extract_if(.., |node| nodes.contains(node)) {
+            self.responses.insert(node, NodeResponse::default());
+            self.is_overridden = true;
+        }
+        self.missing.len() < before
+    }
+
     fn set_missing(&mut self, missing: Vec<NodeId>) {
         if missing.iter().any(|node| !self.missing.contains(node)) {
             self.missing_since = Instant::now();
@@ -327,6 +337,10 @@ async fn advance(inner: &HostInner, shard: ShardId) -> Option<()> {
             Ok(bound) => bound.holder.into_iter().filter(is_gone).collect(),
             Err(missing) => missing.clone(),
         });
+        let given_up = std::mem::take(&mut inquiry.given_up);
+        if inquiry.stop_waiting_for(&given_up) {
+            return None;
+        }
         let bound = bound.ok()?;
         let is_leader_lost = evidence::is_leader_lost(&own, bound.vote, &inquiry.responses);
         (bound, inquiry.is_overridden, is_leader_lost)

@@ -32,7 +32,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn report_data_loss(channel: Channel, node: NodeId) {
     let mut client = RaftClient::new(channel);
     let report = client.report_data_loss(pb::DataLossReport { node: node.0 });
-    // The caller's next request reports an unreachable member, and releases before 0.5.0 do not wait.
+    // The caller's next request reports an unreachable member.
     let _ = timeout(REQUEST_TIMEOUT, report).await;
 }
 
@@ -97,7 +97,7 @@ pub(super) async fn local_position(group: &Group) -> Option<Position> {
 }
 
 /// The map in the replica of shard 0. The host publishes it only once the other replicas are open.
-pub(super) fn stored_map(inner: &HostInner) -> Arc<ClusterMap> {
+fn stored_map(inner: &HostInner) -> Arc<ClusterMap> {
     let meta = inner.replica(ShardId::META);
     let map = meta.and_then(|local| local.group.replica.map.borrow().clone());
     map.unwrap_or_default()

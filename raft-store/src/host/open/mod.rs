@@ -6,7 +6,7 @@ use super::{
     Host, HostInner, Options,
     admission::{self, AdmissionState},
     confirmation::{self, Confirmations},
-    health_monitor, repair,
+    health_monitor, migration, repair,
     replicas::{HostHandle, close_corrupt_replicas, open_replica, reconcile_replicas},
 };
 use crate::{
@@ -61,6 +61,9 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     let cluster_time = ClusterTime::new(options.time.clone(), skew_options(&options), health.clone());
     let peers = peer_connections(&options, cluster_time.incarnation(), failed.clone());
     let backup_progress = crate::group::BackupProgress::new(options.raft.backup_hold, options.starts_unverified);
+    let mut empty_map = ClusterMap::default();
+    empty_map.run_state.is_unverified = options.starts_unverified;
+    empty_map.run_state.is_migrating = migration::has_old_data(&snapshots.disk, &options.dir);
     let context = GroupContext {
         cluster_time: Arc::new(cluster_time),
         backup_progress: Arc::new(backup_progress),
@@ -79,6 +82,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         leadership_changes: watch::channel(0).0,
         job_changes: watch::channel(0).0,
         holds_starts: Arc::default(),
+        holds_clocks: watch::channel(false).0,
         wakeups: watch::channel(0).0,
         corruptions: watch::channel(0).0,
     };
@@ -86,7 +90,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
     let liveness = NodeLiveness::new(options.node, &context, registry.clone());
     let inner = Arc::new(HostInner {
         rounds: Arc::new(Rounds::new(options.max_linger, options.saturated_linger)),
-        map: watch::channel(super::backup::empty_map(options.starts_unverified)).0,
+        map: watch::channel(Arc::new(empty_map)).0,
         options,
         context,
         admission: Mutex::new(AdmissionState::new(admission)),
@@ -352,7 +356,11 @@ async fn open_meta(inner: &Arc<HostInner>, me: u64, members: BTreeMap<u64, Repli
     Ok(())
 }
 
+/// The groups that the maintenance tasks work on.
 fn groups(inner: &HostInner) -> Vec<Arc<Group>> {
+    if !inner.may_write_snapshots() {
+        return Vec::new();
+    }
     inner.replicas().iter().map(|local| local.group.clone()).collect()
 }
 
@@ -384,27 +392,15 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
                 return;
             }
             inner.context.cluster_version.adopt(version);
-            let holds_starts = map.run_state.is_paused || !map.run_state.mode.admits_users();
-            inner.context.holds_starts.store(holds_starts, Ordering::Release);
             inner
                 .context
                 .peers
                 .set_addresses(map.nodes.values().map(|node| (node.id, node.grpc.clone())));
-            // Publish the map first: opening a replica can be slow, and bids for other shards already use the new map.
-            if inner.map.borrow().epoch > 0 {
-                inner.publish_map(map.clone());
+            if migration::is_waiting(&map) {
+                inner.publish_map(migration::mark_if_waiting(map));
+            } else {
+                must_retry = apply_map(&inner, map).await;
             }
-            let reconciled = reconcile_replicas(&inner, &map).await;
-            must_retry = reconciled.as_ref().is_ok_and(|retained| !retained.is_empty());
-            if let Err(reason) = reconciled {
-                tracing::error!(%reason, "failed to match this node's replicas to the cluster map");
-                inner
-                    .context
-                    .failed
-                    .send_if_modified(|current| current.replace(reason.to_string()).is_none());
-            }
-            inner.reconciled_version.store(map.rebalance.version, Ordering::Release);
-            inner.publish_map(map);
         }
         let changed = tokio::select! {
             changed = maps.changed() => changed,
@@ -415,4 +411,28 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
             return;
         }
     }
+}
+
+/// Publishes a map, and opens and removes replicas to match it. Returns whether that must be repeated.
+async fn apply_map(inner: &Arc<HostInner>, map: Arc<ClusterMap>) -> bool {
+    let (context, state) = (&inner.context, &map.run_state);
+    let holds_starts = state.is_paused || !state.admits_users();
+    context.holds_starts.store(holds_starts, Ordering::Release);
+    context
+        .holds_clocks
+        .send_if_modified(|holds| std::mem::replace(holds, state.is_migrating) != state.is_migrating);
+    // Publish the map first: opening a replica can be slow, and bids for other shards already use the new map.
+    if inner.map.borrow().epoch > 0 {
+        inner.publish_map(map.clone());
+    }
+    let reconciled = reconcile_replicas(inner, &map).await;
+    if let Err(reason) = &reconciled {
+        tracing::error!(%reason, "failed to match this node's replicas to the cluster map");
+        context
+            .failed
+            .send_if_modified(|current| current.replace(reason.to_string()).is_none());
+    }
+    inner.reconciled_version.store(map.rebalance.version, Ordering::Release);
+    inner.publish_map(map);
+    reconciled.is_ok_and(|retained| !retained.is_empty())
 }

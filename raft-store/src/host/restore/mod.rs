@@ -48,7 +48,7 @@ use crate::{
 use error::io;
 use futures_util::future::join_all;
 use new_replica::{truncate, write_meta_replica, write_replica, write_replica_from_survivor};
-use placement::{ClusterMap, MapChange, NodeId, RecoveryFence, RecoverySource, ReplicaId, ShardId};
+use placement::{ClusterMap, MapChange, ModeChange, NodeId, RecoveryFence, RecoverySource, ReplicaId, ShardId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
@@ -162,7 +162,7 @@ impl Host {
                 .await?;
         }
         if let Some(backup) = &backup {
-            let needed = backup.disk_bytes(inner.context.snapshot_format());
+            let needed = backup.disk_bytes();
             self.scratch_dir().check_space(needed).map_err(io)?;
         }
         let origin = backup
@@ -171,6 +171,11 @@ impl Host {
         let fence = self
             .fence_shard(shard, origin, actor, reason.unwrap_or(EMPTY_REASON))
             .await?;
+        // After the fence, which keeps the migration from finishing without this shard.
+        if backup.as_ref().is_some_and(ShardReplay::needs_migration) {
+            let change = MapChange::Mode(ModeChange::BeginMigration);
+            self.commit_change(change, actor, None).await?;
+        }
         let before = inner.closed_logs.lock().remove(&shard.0);
         let written = match backup {
             Some(state) => write_replica(inner, shard, &fence, state, cut, before.as_ref()).await,

@@ -8,7 +8,7 @@ use crate::{
     state::LostAuctions,
     storage::log_store::RecoveredLog,
 };
-use marketplace::outbox::{self, CUT_VERSION, ConsistentCut, OUTBOX_VERSION};
+use marketplace::outbox::{self, ConsistentCut};
 use placement::{AuditEntry, ClusterMap, Placement, RecoveryFence, RecoverySource, ReplicaId, ShardId, TEXT_MAX};
 use std::sync::Arc;
 
@@ -26,8 +26,7 @@ pub(super) async fn write_replica(
 ) -> Result<RecoveredLog, RecoveryError> {
     let (state, cold_start_ms) = (&mut source.state, source.cold.latest_start_ms);
     state.record_history_gap(fence.source, fence.since_ms);
-    let version = inner.map.borrow().cluster_version();
-    if let Some(id) = cut.filter(|_| version >= CUT_VERSION) {
+    if let Some(id) = cut {
         let cold_sales = source.cold.latest_sales.clone();
         let cut = ConsistentCut {
             id,
@@ -37,15 +36,13 @@ pub(super) async fn write_replica(
         outbox::record_cut(&mut state.records, &state.shard, cut, shard.0, state.feed_epoch);
     } else {
         outbox::after_recovery(&mut state.records, shard.0);
-        if version >= OUTBOX_VERSION {
-            outbox::record_restore(
-                &mut state.records,
-                &state.shard,
-                cold_start_ms,
-                shard.0,
-                state.feed_epoch,
-            );
-        }
+        outbox::record_restore(
+            &mut state.records,
+            &state.shard,
+            cold_start_ms,
+            shard.0,
+            state.feed_epoch,
+        );
     }
     let placement = (fence.node, fence.replica);
     force_new_group::write_single_voter_replica(&inner.context, shard, placement, source, before)
@@ -83,6 +80,7 @@ pub(super) async fn write_meta_replica(
     reason: &str,
 ) -> Result<(RecoveredLog, ReplicaId), RecoveryError> {
     let me = inner.options.node;
+    inner.lock_out_older_builds().await.map_err(io)?;
     let (mut source, before, _) = force_new_group::load_survivor(&inner.context, ShardId::META, before)
         .await
         .map_err(io)?;

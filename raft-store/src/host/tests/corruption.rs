@@ -1,21 +1,18 @@
 //! A host with corrupt files: only the affected replica closes, and unsafe recovery keeps the readable auctions.
 
 use super::{
-    ONE, TWO, close, cold_files, command, create_cold_auction, definition, local_replica, lot, open, options, start,
-    status, submit, submit_unchecked, wait_until,
+    ONE, TWO, close, cold_files, command, create_cold_auction, definition, local_replica, open, start, status, submit,
+    submit_unchecked, wait_until,
 };
 use crate::{
     error::ReadError,
-    host::{Host, Options, ReadConsistency, RecoveryError, RestoreSource},
+    host::{Host, ReadConsistency, RecoveryError, RestoreSource},
 };
 use auction::{Action, AuctionId, Reason, Reply};
 use futures_util::FutureExt as _;
 use marketplace::order;
 use placement::ShardId;
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::path::{Path, PathBuf};
 
 fn corrupt_cold_file(dir: &Path, shard: ShardId) {
     let of = format!("shard-{:04}-", shard.0);
@@ -279,65 +276,5 @@ async fn corrupt_snapshot_closes_only_that_replica() {
     assert_eq!(host.failed().now_or_never(), None, "the node keeps running");
     let problem = host.corrupt_replica().unwrap();
     assert!(problem.contains("shard 1 is offline") && problem.contains("only replica"));
-    close(host).await;
-}
-
-/// The order holds the parties and the amount, so settlement does not need the auction's record.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn order_settles_although_its_auction_record_is_corrupt() {
-    let dir = tempfile::tempdir().unwrap();
-    let before_outbox = Options {
-        initial_cluster_version: marketplace::outbox::OUTBOX_VERSION - 1,
-        ..options(dir.path())
-    };
-    let host = Host::open(before_outbox).await.unwrap();
-    wait_until("the host is ready", || host.ready()).await;
-    let lot = lot(ONE, 0);
-    let mut short = definition();
-    short.terms.duration_ms = 10_000;
-    short.terms.buy_now = Some(900);
-    for (user, key, action) in [
-        ("seller", "create", Action::Create(Box::new(short))),
-        ("seller", "start", Action::Start { schedule_version: None }),
-        ("ann", "buy", Action::Bid { amount: 900 }),
-    ] {
-        assert_eq!(submit(&host, ONE, command(&lot, user, key, action)).await, Ok(()));
-    }
-    let execute = async |user: &str, step| {
-        let (auction, actor) = (lot.clone(), command(&lot, user, "x", Action::Resume).actor);
-        let order_command = order::OrderCommand {
-            auction,
-            actor,
-            now_ms: 0,
-            action: step,
-        };
-        let result = host.execute_order_command(ONE, &lot, Some(order_command)).await;
-        result.unwrap().map(|order| order.status)
-    };
-    let hold = String::from("h-1");
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
-    while execute(
-        "ann",
-        order::OrderAction::Pay {
-            offer: 1,
-            hold: hold.clone(),
-        },
-    )
-    .await
-        != Ok(order::OrderStatus::Paid)
-    {
-        assert!(tokio::time::Instant::now() < deadline, "the auction did not sell");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    wait_until("the auction is cold", || {
-        status(&host, ONE).is_some_and(|group| group.cold == 1)
-    })
-    .await;
-    corrupt_cold_file(dir.path(), ONE);
-    assert_eq!(
-        execute("seller", order::OrderAction::Settle).await,
-        Ok(order::OrderStatus::Settled)
-    );
-    start(&host, ONE, 1).await;
     close(host).await;
 }

@@ -19,7 +19,6 @@ use crate::{
         ReplicatedState,
         backlog_audit::BacklogAudit,
         captures::Captures,
-        cluster_version::ClusterVersion,
         commit_urgency::{CommitUrgency, Urgency},
         consistency_check::{self, ConsistencyCheck},
         feed::EventFeed,
@@ -121,8 +120,6 @@ impl AppliedReplica {
 pub(crate) struct StateMachine {
     /// The node's clock, which observes each entry before its effects become visible.
     pub(crate) clock: HybridClock,
-    /// Selects the format of new snapshots.
-    pub(crate) cluster_version: Option<Arc<ClusterVersion>>,
     replica: Arc<AppliedReplica>,
     log: LogStore,
     /// Commands applied since the last yield.
@@ -134,7 +131,6 @@ impl StateMachine {
     pub(crate) fn new(log: LogStore, store: ReplicaStore, state: ReplicatedState, cold: ColdStore) -> StateMachine {
         StateMachine {
             clock: HybridClock::default(),
-            cluster_version: None,
             replica: Arc::new(AppliedReplica::new(store, state, cold)),
             log,
             commands_since_yield: 0,
@@ -352,11 +348,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         let builder = self.get_snapshot_builder().await;
         // A snapshot that fills the disk would stop the replica, so postpone it until there is space.
-        if !force
-            && let Err(error) = self
-                .replica
-                .check_snapshot_space(builder.cluster_version, self.log.bytes())
-        {
+        if !force && let Err(error) = self.replica.check_snapshot_space(self.log.bytes()) {
             tracing::debug!(%error, "postponing a snapshot");
             return None;
         }
@@ -366,7 +358,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         SnapshotBuilder {
             replica: self.replica.clone(),
-            cluster_version: self.cluster_version.as_ref().map_or(0, |version| version.current()),
         }
     }
 

@@ -8,7 +8,7 @@ use crate::{
         snapshot::StateSnapshot,
         store::{SnapshotData, WAL_HEADROOM_BYTES, WriteReason, Written},
     },
-    storage::{run_blocking, snapshot::SnapshotFormat},
+    storage::run_blocking,
     types::{SnapshotMeta, TypeConfig},
 };
 use openraft::{RaftSnapshotBuilder, storage::Snapshot};
@@ -23,11 +23,10 @@ const DAMAGE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 impl AppliedReplica {
     /// Fails with `StorageFull` if a snapshot might fill the disk. The log has `log_bytes`.
-    pub(crate) fn check_snapshot_space(&self, cluster_version: u32, log_bytes: u64) -> io::Result<()> {
+    pub(crate) fn check_snapshot_space(&self, log_bytes: u64) -> io::Result<()> {
         let store = &self.store;
         // The head that replaces a full file is smaller than it.
-        let is_conversion = store.has_full_file() && store.format(cluster_version) == SnapshotFormat::Head;
-        let copies = if is_conversion { 1 } else { 2 };
+        let copies = if store.has_full_file() { 1 } else { 2 };
         let overlay_bytes = self.state.read().overlay_bytes();
         store
             .file
@@ -35,7 +34,7 @@ impl AppliedReplica {
     }
 
     /// Runs `StoreWriter::write`, and reports a merge that failed.
-    pub(crate) async fn persist(self: &Arc<Self>, cluster_version: u32, reason: WriteReason) -> io::Result<Written> {
+    pub(crate) async fn persist(self: &Arc<Self>, reason: WriteReason) -> io::Result<Written> {
         let writer = self.store.writer().await;
         let replica = self.clone();
         run_blocking(move || {
@@ -46,7 +45,7 @@ impl AppliedReplica {
                     replica.cold.remove_predecessors();
                 }
             };
-            let written = writer.write(&replica.state, cluster_version, reason, on_commit)?;
+            let written = writer.write(&replica.state, reason, on_commit)?;
             if let Some(error) = &written.merge_error {
                 metrics::merge_failed();
                 replica.report_damage(error);
@@ -142,7 +141,6 @@ impl AppliedReplica {
 /// Writes a snapshot of the state that the replica has when the build gets its turn.
 pub(crate) struct SnapshotBuilder {
     pub(super) replica: Arc<AppliedReplica>,
-    pub(super) cluster_version: u32,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
@@ -150,10 +148,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<RaftSnapshot, io::Error> {
         let replica = &self.replica;
-        let written = replica
-            .persist(self.cluster_version, WriteReason::Snapshot)
-            .await
-            .map(drop);
+        let written = replica.persist(WriteReason::Snapshot).await.map(drop);
         written.inspect_err(|error| replica.note_corruption(error))?;
         let current = replica.current_snapshot().await?;
         current.ok_or_else(|| io::Error::other("the new snapshot is missing"))

@@ -8,10 +8,7 @@ use crate::{
         snapshot::StateSnapshot,
         store::{ReplicaStore, WriteReason},
     },
-    storage::{
-        blocks::BLOCK_TREE_VERSION,
-        snapshot::{SnapshotDir, SnapshotFile},
-    },
+    storage::snapshot::{SnapshotDir, SnapshotFile},
     types::{ApplyResponse, Payload},
 };
 use auction::{Id, RejectionLimits};
@@ -43,7 +40,6 @@ struct Replica {
     state: RwLock<ReplicatedState>,
     /// The changes of a merge that has begun.
     merging: Option<Overlays>,
-    cluster_version: u32,
 }
 
 fn open_store(dir: &tempfile::TempDir) -> (Arc<ReplicaStore>, RwLock<ReplicatedState>) {
@@ -69,7 +65,6 @@ impl Replica {
             store,
             state,
             merging: None,
-            cluster_version: BLOCK_TREE_VERSION,
         }
     }
 
@@ -120,10 +115,8 @@ impl Replica {
     fn reopen(&mut self) {
         self.merging = None;
         let writer = self.store.writer().now_or_never().unwrap();
-        writer
-            .write(&self.state, self.cluster_version, WriteReason::Snapshot, |_| ())
-            .unwrap();
-        self.store.close().unwrap();
+        writer.write(&self.state, WriteReason::Snapshot, |_| ()).unwrap();
+        self.store.close();
         (self.store, self.state) = open_store(&self.dir);
     }
 
@@ -260,10 +253,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn paged_records_match_the_table_in_memory(steps in vec(steps(), 20..100), upgrade_at in 0..50_usize) {
+    fn paged_records_match_the_table_in_memory(steps in vec(steps(), 20..100)) {
         let (mut replica, mut model) = (Replica::new(), RecordTable::default());
-        for (at, step) in steps.into_iter().enumerate() {
-            replica.cluster_version = (BLOCK_TREE_VERSION - 2 + (at / (upgrade_at + 1)) as u32).min(BLOCK_TREE_VERSION);
+        for step in steps {
             match step {
                 Step::Commit(partition, writes, is_interrupted) => {
                     let writes = writes.into_iter().map(|write| conditional_write(&model, partition, write)).collect();

@@ -24,7 +24,7 @@ use crate::{
     codec::ProtoCodec,
     storage::{
         cold::ColdStore,
-        snapshot::{SnapshotFile, SnapshotFormat, VerifiedSnapshot, records::RecordWriter},
+        snapshot::{SnapshotFile, VerifiedSnapshot},
     },
     types::SnapshotMeta,
 };
@@ -94,18 +94,14 @@ impl StateSnapshot {
         self.trees = trees;
     }
 
-    /// Writes the copy as in `SnapshotFile::write_temporary`. A head includes `block_store`. Blocks.
+    /// Writes the copy as a head that includes `block_store`. See `SnapshotFile::write_temporary`. Blocks.
     pub(crate) fn write_temporary(
         &mut self,
         file: &SnapshotFile,
         meta: &SnapshotMeta,
-        format: SnapshotFormat,
         block_store: Bytes,
     ) -> io::Result<VerifiedSnapshot> {
-        file.write_temporary(meta, &self.cold(), format, |out| match format {
-            SnapshotFormat::Head => self.write_head_with(block_store, out),
-            SnapshotFormat::Plain | SnapshotFormat::Compressed => self.write_full(out, format),
-        })
+        file.write_temporary(meta, &self.cold(), |out| self.write_head_with(block_store, out))
     }
 
     pub(crate) fn trees(&self) -> &View {
@@ -128,7 +124,7 @@ impl StateSnapshot {
             };
             write_fragment(out, |state| state.shard = Some(shard))?;
         }
-        self.write_full(out, SnapshotFormat::Plain)
+        self.write_full(out)
     }
 
     /// Replaces the cold auctions by those that were salvaged, and renumbers the finalized ones after them.
@@ -168,7 +164,7 @@ impl StateSnapshot {
     #[cfg(test)]
     pub(crate) fn encode(mut self) -> io::Result<Vec<u8>> {
         let mut body = Vec::new();
-        self.write_full(&mut body, SnapshotFormat::Plain)?;
+        self.write_full(&mut body)?;
         Ok(body)
     }
 
@@ -193,8 +189,8 @@ impl StateSnapshot {
         })
     }
 
-    /// Streams a body that has the contents of the trees. Blocks.
-    fn write_full(&mut self, out: &mut dyn Write, format: SnapshotFormat) -> io::Result<()> {
+    /// Streams a backup's body, which has the contents of the trees. Blocks.
+    fn write_full(&mut self, out: &mut dyn Write) -> io::Result<()> {
         self.write_shard(out)?;
         self.accounts
             .for_each(|_, account| write_fragment(out, |state| state.accounts.push(account.to_proto())))?;
@@ -204,11 +200,9 @@ impl StateSnapshot {
             write_fragment(out, |state| state.orders.push(order))
         })?;
         self.write_galleries(out)?;
-        let mut writer = RecordWriter::new(out, format);
         records::for_each(&self.records, &self.trees, stored::all(&self.trees), |record| {
-            writer.push(record)
+            write_fragment(out, |state| state.records.push(record.to_proto()))
         })?;
-        writer.finish()?;
         write_fragment(out, |state| state.record_revision = self.records.revision())
     }
 

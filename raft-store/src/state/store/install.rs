@@ -69,9 +69,7 @@ impl StoreWriter {
         }
         let file = store
             .file
-            .write_temporary(&meta, &received.cold, SnapshotFormat::Head, |out| {
-                out.write_all(&head.encode_to_vec())
-            })?;
+            .write_temporary(&meta, &received.cold, |out| out.write_all(&head.encode_to_vec()))?;
         Ok(PreparedInstall {
             meta,
             state: snapshot::from_decoded_head(head, trees, limits)?,

@@ -9,8 +9,8 @@
 //! Snapshots, merges, installs and erasure all need the replica's one `StoreWriter`. It copies the state only once it
 //! has its turn, so an older snapshot never replaces a newer one. None of them needs a new log entry.
 //!
-//! Below `BLOCK_TREE_VERSION` the file has all of the state, and the packs are derived from it at each start. Converting
-//! a replica is therefore only writing a head.
+//! The file of a release up to 0.4.0 has all of the state, and `open` derives the packs from it. Converting a replica is
+//! therefore only writing a head.
 
 mod install;
 mod open;
@@ -25,13 +25,7 @@ use crate::{
 use auction::RejectionLimits;
 use block_tree::{Prepared, Store, Transaction, View};
 use parking_lot::Mutex;
-use std::{
-    fmt, io,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::{fmt, io, sync::Arc};
 use tokio::sync::OwnedMutexGuard;
 
 pub(crate) use writer::{WriteReason, Written};
@@ -75,8 +69,6 @@ pub(crate) struct ReplicaStore {
     turn: Arc<tokio::sync::Mutex<()>>,
     /// The file as it was last loaded, written or installed.
     current: Mutex<Option<(SnapshotMeta, SnapshotData)>>,
-    /// A head may be on the disk, so the packs are no longer derived data.
-    may_have_head: AtomicBool,
 }
 
 /// The exclusive right to change a replica's files. Its methods block.
@@ -119,23 +111,10 @@ impl ReplicaStore {
             .is_some_and(|(_, snapshot)| snapshot.file.format != SnapshotFormat::Head)
     }
 
-    /// The format of the next snapshot. A head stays one, although a starting node does not know its cluster version.
-    pub(crate) fn format(&self, cluster_version: u32) -> SnapshotFormat {
-        if self.may_have_head.load(Ordering::SeqCst) {
-            return SnapshotFormat::Head;
-        }
-        SnapshotFormat::of_cluster_version(cluster_version)
-    }
-
     /// Fails all later reads and writes, because the files may soon belong to another replica. Blocks.
-    pub(crate) fn close(&self) -> io::Result<()> {
+    pub(crate) fn close(&self) {
         self.blocks.close();
-        let was_open = self.file.close();
-        if !was_open || self.may_have_head.load(Ordering::SeqCst) {
-            return Ok(());
-        }
-        // After a rollback to a release without trees, nothing would erase data from derived packs.
-        self.blocks.destroy()
+        self.file.close();
     }
 
     /// Renames a synced file into place, and commits its trees. `on_success` is as in `SnapshotFile::install`.
@@ -146,8 +125,6 @@ impl ReplicaStore {
         prepared: Prepared,
         on_success: impl FnOnce(),
     ) -> io::Result<View> {
-        self.may_have_head
-            .fetch_or(file.format == SnapshotFormat::Head, Ordering::SeqCst);
         // After an error, a crash may leave either file. Dropping `prepared` keeps the trees of both valid.
         self.file.install(&file, on_success)?;
         let trees = prepared.commit();

@@ -24,11 +24,8 @@ impl ReplicaStore {
         let found = file.open_for_loading()?;
         let position = found.as_ref().map(|(meta, _)| meta.clone()).unwrap_or_default();
         check_end(position.last_log_id)?;
-        let is_head = found
-            .as_ref()
-            .is_some_and(|(_, stored)| stored.format == SnapshotFormat::Head);
         let (blocks, mut state) = match &found {
-            Some((_, stored)) if is_head => open_head(stored, config, options.limits)?,
+            Some((_, stored)) if stored.format == SnapshotFormat::Head => open_head(stored, config, options.limits)?,
             Some((_, stored)) => derive_trees(&file, stored, config, options.limits)?,
             None => (Store::open(config, &[])?, ReplicatedState::new(options.limits)),
         };
@@ -40,7 +37,6 @@ impl ReplicaStore {
             options,
             turn: Arc::default(),
             current: Mutex::default(),
-            may_have_head: is_head.into(),
         };
         if let Some((meta, stored)) = found {
             store.set_current(meta, Arc::new(stored), &state.trees);

@@ -3,7 +3,7 @@
 use super::{StoreWriter, WAL_HEADROOM_BYTES, begin_transaction, is_out_of_space};
 use crate::{
     state::{Overlays, ReplicatedState, snapshot::StateSnapshot},
-    storage::snapshot::{SnapshotFormat, VerifiedSnapshot},
+    storage::snapshot::VerifiedSnapshot,
     types::SnapshotMeta,
 };
 use block_tree::Prepared;
@@ -15,7 +15,7 @@ use std::{io, sync::Arc};
 pub(crate) enum WriteReason {
     /// A file that covers the applied entries. The overlays are merged only if they are large.
     Snapshot,
-    /// Trees that have the applied entries. The file is replaced only if it is a head.
+    /// Trees that have the applied entries.
     Merge,
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct Written {
 /// A write that is synced, but not committed.
 struct StagedWrite {
     meta: SnapshotMeta,
-    file: Option<VerifiedSnapshot>,
+    file: VerifiedSnapshot,
     prepared: Prepared,
     /// The changes that `prepared` includes.
     merged: Option<Overlays>,
@@ -42,34 +42,28 @@ impl StoreWriter {
     pub(crate) fn write(
         &self,
         state: &RwLock<ReplicatedState>,
-        cluster_version: u32,
         reason: WriteReason,
         on_success: impl FnOnce(&StateSnapshot),
     ) -> io::Result<Written> {
         let store = &self.store;
-        let format = store.format(cluster_version);
-        let file_format = (format == SnapshotFormat::Head || reason == WriteReason::Snapshot).then_some(format);
         let overlay_bytes = state.read().overlay_bytes();
         let should_merge = match reason {
             WriteReason::Snapshot => overlay_bytes > store.options.merge_bytes,
             WriteReason::Merge => overlay_bytes > 0 || store.blocks.needs_evacuation(),
         };
-        let staged = match self.stage(state, should_merge, file_format) {
+        let staged = match self.stage(state, should_merge) {
             // The merge may have taken the file's space, and a replica whose snapshot fails stops.
             Err(error) if should_merge && reason == WriteReason::Snapshot && is_out_of_space(&error) => {
-                let mut unmerged = self.stage(state, false, file_format)?;
+                let mut unmerged = self.stage(state, false)?;
                 unmerged.written.merge_error = Some(error);
                 unmerged
             }
             staged => staged?,
         };
         let written = staged.written;
-        let trees = match staged.file {
-            Some(file) => store.commit(staged.meta, Arc::new(file), staged.prepared, || {
-                on_success(&written.copy);
-            })?,
-            None => staged.prepared.commit(),
-        };
+        let trees = store.commit(staged.meta, Arc::new(staged.file), staged.prepared, || {
+            on_success(&written.copy);
+        })?;
         // `overlays` still refers to the merged values, so they are freed outside the lock.
         match staged.merged {
             Some(overlays) => state.write().finish_merge(&overlays, trees),
@@ -79,13 +73,8 @@ impl StoreWriter {
         Ok(written)
     }
 
-    /// Writes the new blocks, and a temporary file if there is a `file_format`. An error leaves neither.
-    fn stage(
-        &self,
-        state: &RwLock<ReplicatedState>,
-        should_merge: bool,
-        file_format: Option<SnapshotFormat>,
-    ) -> io::Result<StagedWrite> {
+    /// Writes the new blocks, and a temporary file. An error leaves neither.
+    fn stage(&self, state: &RwLock<ReplicatedState>, should_merge: bool) -> io::Result<StagedWrite> {
         let store = &self.store;
         let (meta, mut copy, overlays) = self.capture(state, should_merge);
         let (prepared, merged, merge_error) = match overlays.as_ref().map(|overlays| self.merge(overlays)) {
@@ -97,8 +86,7 @@ impl StoreWriter {
             crate::testing::count_merge(&prepared.view());
             copy.finish_merge(overlays, prepared.view());
         }
-        let file = file_format.map(|format| copy.write_temporary(&store.file, &meta, format, prepared.state()));
-        match file.transpose() {
+        match copy.write_temporary(&store.file, &meta, prepared.state()) {
             Ok(file) => Ok(StagedWrite {
                 meta,
                 file,

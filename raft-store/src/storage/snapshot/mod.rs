@@ -32,7 +32,6 @@ pub(crate) mod records;
 
 use crate::{
     codec::{self, raft_proto},
-    storage::{blocks::BLOCK_TREE_VERSION, compression::COMPRESSION_VERSION},
     types::SnapshotMeta,
 };
 use auction::ColdSummary;
@@ -65,24 +64,12 @@ pub(crate) fn time_allowance(bytes: u64) -> Duration {
     Duration::from_micros(bytes)
 }
 
-/// The version of a snapshot file.
+/// The version of a snapshot file. This build writes only heads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SnapshotFormat {
-    Plain = 2,
-    Compressed = 3,
+    /// It has the contents of the trees. Version 3 differs only in a field that `records` expands.
+    Full = 2,
     Head = 4,
-}
-
-impl SnapshotFormat {
-    pub(crate) fn of_cluster_version(version: u32) -> SnapshotFormat {
-        if version >= BLOCK_TREE_VERSION {
-            SnapshotFormat::Head
-        } else if version >= COMPRESSION_VERSION {
-            SnapshotFormat::Compressed
-        } else {
-            SnapshotFormat::Plain
-        }
-    }
 }
 
 /// A node's snapshot directory.
@@ -264,17 +251,26 @@ impl SnapshotFile {
         &self,
         meta: &SnapshotMeta,
         cold: &ColdSummary,
-        format: SnapshotFormat,
         body: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<VerifiedSnapshot> {
         let meta = raft_proto::snapshot_meta_to(meta, cold).encode_to_vec();
         let path = self.temporary_path();
         let written = self.while_open(|| {
-            write_and_sync(&self.disk, &path, format, &meta, body)?;
+            write_and_sync(&self.disk, &path, SnapshotFormat::Head, &meta, body)?;
             VerifiedSnapshot::open(&self.disk, &path)
         });
         let (_, snapshot) = written.inspect_err(|_| self.remove_temporary())?;
         Ok(snapshot)
+    }
+
+    /// Replaces the file by one in the format of releases up to 0.3.0.
+    #[cfg(test)]
+    pub(crate) fn write_full(&self, meta: &SnapshotMeta, cold: &ColdSummary, body: &[u8]) -> io::Result<()> {
+        let meta = raft_proto::snapshot_meta_to(meta, cold).encode_to_vec();
+        write_and_sync(&self.disk, &self.path, SnapshotFormat::Full, &meta, |out| {
+            out.write_all(body)
+        })?;
+        self.disk.sync_dir(&self.dir)
     }
 
     /// Frees the result of `write_temporary`, if there is one. After a failure, the next write or start does. Blocks.
@@ -303,14 +299,12 @@ impl SnapshotFile {
         Ok(Some(found))
     }
 
-    /// Rejects further writes by this replica, and waits for one in progress. Returns `false` if it is repeated.
-    pub(crate) fn close(&self) -> bool {
+    /// Rejects further writes by this replica, and waits for one in progress.
+    pub(crate) fn close(&self) {
         let mut is_closed = self.is_closed.lock();
-        let was_open = !std::mem::replace(&mut *is_closed, true);
-        if was_open {
+        if !std::mem::replace(&mut *is_closed, true) {
             let _ = self.disk.remove(&self.temporary_path());
         }
-        was_open
     }
 
     /// Installs an already synced file by renaming it durably. `close` waits for `on_success` too. Blocks.
@@ -428,8 +422,7 @@ impl FileHeader {
             return Err(HeaderError::Magic);
         }
         let format = match word(8) {
-            2 => SnapshotFormat::Plain,
-            3 => SnapshotFormat::Compressed,
+            2 | 3 => SnapshotFormat::Full,
             4 => SnapshotFormat::Head,
             version => return Err(HeaderError::Version(version)),
         };
@@ -479,7 +472,7 @@ mod tests {
         let meta = raft_proto::snapshot_meta_to(&meta, &ColdSummary::default()).encode_to_vec();
         let body = vec![index as u8; len];
         [
-            encode_header(SnapshotFormat::Plain, &meta, len, crc32c::crc32c(&body)),
+            encode_header(SnapshotFormat::Head, &meta, len, crc32c::crc32c(&body)),
             meta,
             body,
         ]
@@ -491,9 +484,7 @@ mod tests {
             ..file()
         };
         let meta = raft_proto::snapshot_meta_from(Message::decode(&parts[1][..]).unwrap()).unwrap();
-        let written = file.write_temporary(&meta, &ColdSummary::default(), SnapshotFormat::Plain, |out| {
-            out.write_all(&parts[2])
-        })?;
+        let written = file.write_temporary(&meta, &ColdSummary::default(), |out| out.write_all(&parts[2]))?;
         file.install(&written, || ())
     }
 

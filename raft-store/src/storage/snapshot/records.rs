@@ -1,20 +1,16 @@
-//! The records in a snapshot file of version 2 or 3.
+//! Reads the records of a backup, or of a snapshot file of version 2 or 3.
 //!
 //! They are one run of protobuf fields, sorted by kind, partition and name. In version 3, a full block of them is one
 //! field that holds a zstd frame.
 
 use super::{
-    SnapshotFormat, VerifiedSnapshot,
+    VerifiedSnapshot,
     fields::{Field, FieldHead},
 };
 use crate::{codec::ProtoCodec, storage::compression};
 use bytes::Bytes;
-use marketplace::record::{Record, is_resident};
-use prost::encoding::{self, message};
-use std::{
-    fmt,
-    io::{self, Write},
-};
+use marketplace::record::Record;
+use std::{fmt, io};
 
 /// The field number of `records` in `log.v1.State`.
 pub(crate) const RECORDS_FIELD: u32 = 11;
@@ -22,53 +18,6 @@ pub(crate) const RECORDS_FIELD: u32 = 11;
 const COMPRESSED_FIELD: u32 = 13;
 /// A larger block is never compressed, which bounds what a corrupt frame can allocate.
 const MAX_COMPRESSIBLE_BYTES: usize = 1024 * 1024;
-/// A block ends with the record that takes it to this size.
-const BLOCK_BYTES: usize = 32 * 1024;
-
-/// Appends records to a snapshot body, in key order.
-pub(crate) struct RecordWriter<'a> {
-    out: &'a mut dyn Write,
-    format: SnapshotFormat,
-    block: Vec<u8>,
-}
-
-impl<'a> RecordWriter<'a> {
-    pub(crate) fn new(out: &'a mut dyn Write, format: SnapshotFormat) -> RecordWriter<'a> {
-        RecordWriter {
-            out,
-            format,
-            block: Vec::new(),
-        }
-    }
-
-    pub(crate) fn push(&mut self, record: &Record) -> io::Result<()> {
-        message::encode(RECORDS_FIELD, &record.to_proto(), &mut self.block);
-        // Release 0.4.0 cannot read a compressed block that has a resident record.
-        if self.format == SnapshotFormat::Plain || is_resident(&record.kind) {
-            return self.flush();
-        }
-        if self.block.len() < BLOCK_BYTES {
-            return Ok(());
-        }
-        if self.block.len() <= MAX_COMPRESSIBLE_BYTES
-            && let Some(frame) = compression::compress(&self.block)
-        {
-            self.block.clear();
-            encoding::bytes::encode(COMPRESSED_FIELD, &frame, &mut self.block);
-        }
-        self.flush()
-    }
-
-    pub(crate) fn finish(mut self) -> io::Result<()> {
-        self.flush()
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.out.write_all(&self.block)?;
-        self.block.clear();
-        Ok(())
-    }
-}
 
 /// Checks that the keys of a sequence of records ascend.
 #[derive(Default)]

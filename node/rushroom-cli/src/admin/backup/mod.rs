@@ -17,7 +17,6 @@ use super::args::BackupArgs;
 use super::client::{NodeClient, RequestError};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, anyhow};
-use marketplace::outbox::OUTBOX_VERSION;
 use placement::{ClusterMap, ShardId};
 use proto::cluster::v1::{self as pb, update_captures_request::Action};
 use rushroom_admin::{rejection::RejectionCode, responses};
@@ -60,7 +59,7 @@ pub(crate) async fn create(client: &NodeClient, args: &BackupArgs, as_json: bool
         check_backup_target(&map, store).await?;
     }
     let (shards, at_ms) = match (args.all, args.dry_run) {
-        (true, false) => (map.placement.keys().copied().collect(), begin(client, &map).await),
+        (true, false) => (map.placement.keys().copied().collect(), begin(client).await),
         (true, true) => (map.placement.keys().copied().collect(), None),
         (false, _) => (args.shard.iter().copied().map(ShardId).collect(), None),
     };
@@ -137,15 +136,11 @@ async fn check_backup_target(map: &ClusterMap, store: &BackupStore) -> Result<()
 }
 
 /// Has the nodes capture all shards as of one time. If they cannot, it warns: any backup is better than none.
-async fn begin(client: &NodeClient, map: &ClusterMap) -> Option<u64> {
-    let why = if map.cluster_version() < OUTBOX_VERSION {
-        format!("that needs cluster version {OUTBOX_VERSION}; run `admin cluster upgrade`")
-    } else {
-        match with_retries(|| client.begin_backup()).await {
-            Ok(at_ms) => return Some(at_ms),
-            Err(RequestError::Unreachable { why, .. } | RequestError::Denied(why)) => why,
-            Err(RequestError::Rejected(why)) => why.to_string(),
-        }
+async fn begin(client: &NodeClient) -> Option<u64> {
+    let why = match with_retries(|| client.begin_backup()).await {
+        Ok(at_ms) => return Some(at_ms),
+        Err(RequestError::Unreachable { why, .. } | RequestError::Denied(why)) => why,
+        Err(RequestError::Rejected(why)) => why.to_string(),
     };
     print_stderr(&format!(
         "warning: the shards cannot be backed up as of one moment ({why}). They are copied one after another, so sales during the backup may be restored in part."

@@ -16,7 +16,6 @@ use crate::admin::client::NodeClient;
 use crate::admin::timestamps::{ago, format_time};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Result, anyhow, ensure};
-use marketplace::outbox::{CUT_VERSION, OUTBOX_VERSION};
 use placement::ShardId;
 use rushroom_admin::rejection;
 use rushroom_storage::backup::shard_ranges;
@@ -50,12 +49,10 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
         client,
         request,
         args,
-        cut: (prepared.is_consistent_cut && map.cluster_version() >= CUT_VERSION).then(wall_ms),
+        cut: prepared.is_consistent_cut.then(wall_ms),
         prepared,
     };
-    // An older node would take a request to fence for an unsafe recovery.
-    let can_fence = map.cluster_version() >= OUTBOX_VERSION;
-    if can_fence && !request.dry_run {
+    if !request.dry_run {
         restore.fence_all(true).await?;
     }
     let changes_mode = mode::is_involved(request, &map);
@@ -67,7 +64,7 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     if changes_mode {
         mode::pause(client, request, &args.who).await?;
     }
-    if can_fence && !request.dry_run {
+    if !request.dry_run {
         restore.fence_all(false).await?;
     }
     if !request.dry_run && regions::is_wanted(request, &map) {

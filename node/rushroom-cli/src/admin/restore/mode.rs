@@ -7,7 +7,7 @@ use crate::admin::client::{NodeClient, RequestError};
 use crate::{print_stderr, print_stdout};
 use anyhow::{Context as _, Result, ensure};
 use futures_util::future::{join_all, try_join_all};
-use placement::{ClusterMap, ClusterMode, MapChange, ModeChange, RUN_STATE_VERSION, ShardId};
+use placement::{ClusterMap, ClusterMode, MapChange, ModeChange, ShardId};
 use proto::cluster::v1 as pb;
 use rushroom_admin::convert::encode_change;
 use rushroom_admin::rejection::{self, RejectionCode};
@@ -103,32 +103,19 @@ pub(super) async fn prepare_guarded(
 }
 
 fn check_request(request: &RestoreArgs, target: &ClusterMap) -> Result<()> {
-    let version = target.cluster_version();
-    ensure!(
-        !request.drill || version >= RUN_STATE_VERSION,
-        RejectionCode::NeedsVersion.because(format!(
-            "a drill needs cluster version {RUN_STATE_VERSION}, but this cluster is at {version}; start a new one"
-        ))
-    );
     // One wrong --node would otherwise replace production.
     ensure!(
         !(request.drill && request.force.is_some() && target.run_state.mode == ClusterMode::Live),
         RejectionCode::WrongMode
             .because("this cluster is live, and a drill never replaces a live site; start a new one")
     );
-    if request.pause && version < RUN_STATE_VERSION {
-        print_stderr(&format!(
-            "warning: below cluster version {RUN_STATE_VERSION}, --pause holds neither jobs nor scheduled starts"
-        ));
-    }
     Ok(())
 }
 
 /// Whether this restore changes the run state, or has something to record in the audit log.
 pub(super) fn is_involved(request: &RestoreArgs, target: &ClusterMap) -> bool {
     let has_options = request.drill || request.pause || request.allow_running_source.is_some();
-    let has_state = target.cluster_version() >= RUN_STATE_VERSION;
-    has_state && !request.dry_run && (has_options || target.run_state.mode != ClusterMode::Live)
+    !request.dry_run && (has_options || target.run_state.mode != ClusterMode::Live)
 }
 
 /// The first step that changes the cluster. It precedes the copying of media.

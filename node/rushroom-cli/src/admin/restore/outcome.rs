@@ -6,16 +6,18 @@ use crate::admin::client::NodeClient;
 use crate::admin::output::print_rejection_json;
 use crate::admin::{check, payments};
 use crate::{print_stderr, print_stdout};
-use anyhow::Result;
+use anyhow::{Result, bail};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
 use router::ports::admin_api::LostAuctions;
 use rushroom_admin::rejection;
+use rushroom_tasks::migration::NOTICE_CODE;
 use serde_json::{Value, json};
-use std::{fmt::Write as _, process::ExitCode};
+use std::{fmt::Write as _, process::ExitCode, time::Duration};
 
 /// Exit code of a restore that succeeded, but left something for the operator to check or repair.
 const EXIT_NEEDS_ATTENTION: u8 = 5;
+const MIGRATION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Checks and repairs the restored cluster, and looks for the payments made after `restored_to_ms`. The restore stands
 /// whatever happens here, so a failure only names the command to repeat.
@@ -31,7 +33,10 @@ pub(super) async fn follow_up(
         ));
         json!({"error": format!("{error:#}")})
     };
-    let checked = check::after_restore(client, &args.who, may_skip_history).await;
+    let checked = match wait_for_migration(client).await {
+        Ok(()) => check::after_restore(client, &args.who, may_skip_history).await,
+        Err(error) => Err(error),
+    };
     let (is_clean, check) = checked.unwrap_or_else(|error| (false, failed("admin check --repair", error)));
     let reconciled = payments::after_restore(client, restored_to_ms).await;
     let code = if is_clean && reconciled.is_ok() {
@@ -45,6 +50,26 @@ pub(super) async fn follow_up(
         code,
         json!({"check": check, "payments": payments, "run_state": run_state}),
     )
+}
+
+/// Waits while the cluster migrates the data of an old backup. That cannot finish while a shard is offline.
+async fn wait_for_migration(client: &NodeClient) -> Result<()> {
+    let mut printed = None;
+    loop {
+        let overview = client.overview().await?;
+        if !overview.map.run_state.is_migrating {
+            return Ok(());
+        }
+        if let Some(shard) = overview.map.rebalance.fenced.keys().next() {
+            bail!("the cluster takes no users until shard {} is restored too", shard.0);
+        }
+        let notice = overview.warnings.into_iter().find(|text| text.starts_with(NOTICE_CODE));
+        if let Some(text) = notice.as_ref().filter(|_| notice != printed) {
+            print_stderr(text);
+        }
+        printed = notice;
+        tokio::time::sleep(MIGRATION_POLL_INTERVAL).await;
+    }
 }
 
 /// Formats the lost auctions, one per line.

@@ -9,10 +9,10 @@ use crate::admin::args::RestoreArgs;
 use crate::print_stderr;
 use anyhow::Result;
 use placement::{ClusterMap, RegionLayout, ShardId};
+use raft_store::BackupFile;
 use raft_store::recovery::pause::pause_open_auctions;
 use raft_store::recovery::replay::ReplayedShard;
 use raft_store::recovery::revocations::Reapplied;
-use raft_store::{BackupFile, COMPRESSION_VERSION};
 use rushroom_storage::backup::{BackupError, BackupStore, Identities};
 
 /// One shard, ready to be installed.
@@ -88,7 +88,7 @@ impl PreparedRestore {
             if request.pause {
                 prepared.paused += pause_open_auctions(&mut replay.state);
             }
-            let (summary, body) = encode(replay, &name, target).await?;
+            let (summary, body) = encode(replay, &name).await?;
             prepared.shards.push(PreparedShard {
                 shard,
                 name,
@@ -106,19 +106,10 @@ impl PreparedRestore {
     }
 }
 
-/// Verifies a shard, and encodes it in a format that all nodes of the `target` cluster read.
-async fn encode(
-    replay: ReplayedShard,
-    name: &str,
-    target: &ClusterMap,
-) -> Result<(raft_store::VerifiedBackup, BackupFile)> {
+/// Verifies a shard, and encodes it.
+async fn encode(replay: ReplayedShard, name: &str) -> Result<(raft_store::VerifiedBackup, BackupFile)> {
     let finished = erased::spawn_blocking(|| replay.finish()).await?;
-    let (summary, mut body) =
-        finished.map_err(|error| BackupError::from_replay(format!("{name} failed verification"), error))?;
-    if target.cluster_version() < COMPRESSION_VERSION {
-        body = body.uncompressed().await?;
-    }
-    Ok((summary, body))
+    Ok(finished.map_err(|error| BackupError::from_replay(format!("{name} failed verification"), error))?)
 }
 
 fn print_reapplied(reapplied: Reapplied) {

@@ -8,9 +8,6 @@ use anyhow::Result;
 use placement::{ClusterMap, ClusterMode, MapChange, RegionLayout};
 use std::collections::BTreeSet;
 
-/// The first cluster version in which every node accepts `MapChange::RestoreRegions`.
-const RESTORE_REGIONS_VERSION: u32 = 7;
-
 /// Rewinding a live site leaves its placement alone.
 pub(super) fn is_wanted(request: &RestoreArgs, target: &ClusterMap) -> bool {
     request.force.is_none() || target.run_state.mode != ClusterMode::Live
@@ -38,8 +35,6 @@ pub(super) async fn restore(
     let policy = &layout.policy;
     let obstacle = if target.region_policy.as_ref().is_some_and(|own| own != policy) {
         "this cluster has another one".to_owned()
-    } else if target.cluster_version() < RESTORE_REGIONS_VERSION {
-        format!("that needs cluster version {RESTORE_REGIONS_VERSION}")
     } else {
         match mode::commit(client, &MapChange::RestoreRegions(layout.clone()), who, None).await {
             Ok(()) => return print_stderr(&format!("restored the region policy: {policy}")),

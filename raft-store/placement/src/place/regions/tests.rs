@@ -28,7 +28,6 @@ pub(crate) fn cluster(shards: u32, sizes: &[u64]) -> ClusterMap {
         shards,
         ..ClusterMap::default()
     };
-    map.rebalance.cluster_version = 6;
     let mut replicas = Vec::new();
     for (region, size) in REGIONS.into_iter().zip(sizes) {
         for index in 0..*size {
@@ -234,7 +233,7 @@ fn replicas_and_leaders_are_balanced_within_each_region() {
 
 #[test]
 fn a_refusal_says_what_is_missing_and_cannot_be_forced() {
-    let mut map = cluster(2, &[3, 2]);
+    let map = cluster(2, &[3, 2]);
     let check = |map: &ClusterMap, change: MapChange, text: &str| {
         let refusal = plan(map, &change, PlacementRules::default(), 0, Some("now")).unwrap_err();
         assert!(refusal.to_string().contains(text), "{refusal}");
@@ -248,8 +247,6 @@ fn a_refusal_says_what_is_missing_and_cannot_be_forced() {
     check(&map, set(&[]), "names no market");
     check(&map, set(&REGIONS[..3]), "3 markets needs a shard");
     check(&map, lead_from(&"x".repeat(201), Survival::Zone), "longer than 200");
-    map.rebalance.cluster_version = 5;
-    check(&map, lead_from("ap", Survival::Zone), "cluster upgrade --to 6");
 }
 
 #[test]

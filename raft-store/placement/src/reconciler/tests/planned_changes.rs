@@ -50,12 +50,7 @@ struct Model {
 
 impl Model {
     fn new(seed: u64, mutant: Option<Mutant>) -> Model {
-        let mut map = cluster(2, &[NODES]);
-        map.rebalance.cluster_version = if mutant == Some(Mutant::DecommissionedAtOnce) {
-            7
-        } else {
-            8
-        };
+        let map = cluster(2, &[NODES]);
         let written: Vec<FileId> = map.nodes.keys().map(|node| (*node, 0)).collect();
         Model {
             sim: SimCluster::with_map(seed, map),
@@ -67,6 +62,12 @@ impl Model {
     }
 
     fn planned(&self, change: &MapChange) -> Option<ClusterMap> {
+        let change = match change {
+            MapChange::Decommission(node) if self.mutant == Some(Mutant::DecommissionedAtOnce) => {
+                &MapChange::Abandon(*node)
+            }
+            other => other,
+        };
         let planned = plan(&self.sim.map, change, self.sim.limits.rules, self.sim.now_ms, None);
         planned.ok().map(|planned| planned.map)
     }

@@ -5,11 +5,10 @@ use super::*;
 use crate::Survival;
 use crate::place::regions::tests::{cluster, lead_from};
 
-fn three_regions(seed: u64, cluster_version: u32) -> SimCluster {
+fn three_regions(seed: u64) -> SimCluster {
     let mut sim = SimCluster::with_map(seed, cluster(3, &[2, 2, 2]));
     apply(&mut sim, &lead_from("ap", Survival::Region));
     sim.converge();
-    apply(&mut sim, &MapChange::Upgrade(cluster_version));
     sim.polls.clear();
     sim
 }
@@ -28,8 +27,7 @@ fn survives_each_region(sim: &SimCluster) -> bool {
 }
 
 /// Drains the leader of shard 1, with crashing reconcilers and half-finished membership changes.
-fn survives_a_drain(seed: u64, cluster_version: u32) -> bool {
-    let mut sim = three_regions(seed, cluster_version);
+fn survives_a_drain(mut sim: SimCluster) -> bool {
     assert!(survives_each_region(&sim));
     let leader = sim.groups[&ShardId(1)].observed.leader;
     apply(&mut sim, &MapChange::Drain(leader));
@@ -47,25 +45,27 @@ fn survives_a_drain(seed: u64, cluster_version: u32) -> bool {
             return true;
         }
     }
-    panic!("seed {seed}: the drain never ends");
+    panic!("the drain never ends");
 }
 
 #[test]
 fn a_move_keeps_region_survival_throughout() {
     for seed in 0..20 {
-        assert!(survives_a_drain(seed, 8), "seed {seed}");
+        assert!(survives_a_drain(three_regions(seed)), "seed {seed}");
     }
 }
 
 #[test]
 fn the_checker_catches_a_move_that_adds_its_voter_first() {
-    assert!(!survives_a_drain(0, 7));
+    // Without a policy, a move adds its new voter before it removes the old one.
+    let mut sim = three_regions(0);
+    sim.map.region_policy = None;
+    assert!(!survives_a_drain(sim));
 }
 
 #[test]
 fn a_swap_that_takes_effect_after_its_rollback_is_undone() {
     let mut sim = SimCluster::new(0);
-    apply(&mut sim, &MapChange::Upgrade(8));
     sim.join_4(None);
     sim.converge();
     let late = GroupOp::Swap {

@@ -11,10 +11,7 @@ use crate::{
         ReplicatedState, records,
         snapshot::{self, StateSnapshot},
     },
-    storage::{
-        blocks::BLOCK_TREE_VERSION,
-        snapshot::{SnapshotDir, SnapshotFile, VerifiedSnapshot},
-    },
+    storage::snapshot::{SnapshotDir, SnapshotFile, SnapshotFormat, VerifiedSnapshot},
     types::Payload,
 };
 use auction::{Id, RejectionLimits};
@@ -32,18 +29,16 @@ use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{io, ops::Range, path::Path, sync::Arc};
 
 const CANARY: &str = "14 Canary Wharf";
-const OLD_VERSION: u32 = BLOCK_TREE_VERSION - 1;
 const HEAD_PATH: &str = "/data/shard-0001.snap";
 
 struct TestReplica {
     disk: FaultyDisk,
     store: Arc<ReplicaStore>,
     state: RwLock<ReplicatedState>,
-    cluster_version: u32,
 }
 
 impl TestReplica {
-    fn open(disk: FaultyDisk, cluster_version: u32) -> io::Result<TestReplica> {
+    fn open(disk: FaultyDisk) -> io::Result<TestReplica> {
         let dir = SnapshotDir {
             disk: AnyDisk::Faulty(disk.clone()),
             dir: "/data".into(),
@@ -54,13 +49,12 @@ impl TestReplica {
             disk,
             store: Arc::new(store),
             state: RwLock::new(state),
-            cluster_version,
         })
     }
 
     /// A replica whose trees and file have this many users, and one more whose name and address are the canary.
-    fn with_users(users: u64, cluster_version: u32) -> TestReplica {
-        let replica = TestReplica::open(FaultyDisk::default(), cluster_version).unwrap();
+    fn with_users(users: u64) -> TestReplica {
+        let replica = TestReplica::open(FaultyDisk::default()).unwrap();
         replica.add_users(0..users);
         replica.add_user("kim", CANARY);
         replica.write(WriteReason::Merge).unwrap();
@@ -68,8 +62,21 @@ impl TestReplica {
         replica
     }
 
+    /// The replica after a restart from a file of this format.
+    fn stored_as(self, format: SnapshotFormat) -> TestReplica {
+        if format == SnapshotFormat::Full {
+            let copy = StateSnapshot::capture(&self.state.read());
+            let (meta, cold) = (self.store.position.lock().clone(), copy.cold());
+            self.store
+                .file
+                .write_full(&meta, &cold, &copy.encode().unwrap())
+                .unwrap();
+        }
+        self.restarted()
+    }
+
     fn restarted(&self) -> TestReplica {
-        TestReplica::open(self.disk.after_process_crash(), self.cluster_version).unwrap()
+        TestReplica::open(self.disk.after_process_crash()).unwrap()
     }
 
     fn write_record(&self, user: &str, kind: &str, change: Change) {
@@ -125,7 +132,7 @@ impl TestReplica {
     }
 
     fn write(&self, reason: WriteReason) -> io::Result<Written> {
-        self.writer().write(&self.state, self.cluster_version, reason, |_| ())
+        self.writer().write(&self.state, reason, |_| ())
     }
 
     /// The steps of a scrub round. Returns whether all replaced blocks are gone.
@@ -176,7 +183,7 @@ impl TestReplica {
 #[test]
 fn ten_times_the_history_adds_nothing_to_a_start_or_a_snapshot() {
     let [small, large] = [500, 5_000].map(|users| {
-        let replica = TestReplica::with_users(users, BLOCK_TREE_VERSION);
+        let replica = TestReplica::with_users(users);
         replica.add_users(10_000..10_004);
         let written_by = |reason| {
             let before = replica.disk.bytes_written();
@@ -198,7 +205,7 @@ fn ten_times_the_history_adds_nothing_to_a_start_or_a_snapshot() {
 
 #[test]
 fn a_snapshot_merges_only_a_large_overlay() {
-    let replica = TestReplica::with_users(0, BLOCK_TREE_VERSION);
+    let replica = TestReplica::with_users(0);
     for (users, is_merged) in [(0..10, false), (10..2_000, true)] {
         replica.add_users(users);
         replica.write(WriteReason::Snapshot).unwrap();
@@ -209,8 +216,8 @@ fn a_snapshot_merges_only_a_large_overlay() {
 
 #[test]
 fn a_scrub_removes_erased_values_from_the_packs_and_the_overlay() {
-    for cluster_version in [OLD_VERSION, BLOCK_TREE_VERSION] {
-        let replica = TestReplica::with_users(200, cluster_version);
+    for format in [SnapshotFormat::Full, SnapshotFormat::Head] {
+        let replica = TestReplica::with_users(200).stored_as(format);
         replica.erase_user("kim");
         replica.write(WriteReason::Snapshot).unwrap();
         assert!(replica.has_canary(), "it is in a block");
@@ -227,7 +234,7 @@ fn a_scrub_removes_erased_values_from_the_packs_and_the_overlay() {
 
 #[test]
 fn a_copy_of_the_state_defers_erasure_until_it_is_revoked() {
-    let replica = TestReplica::with_users(200, BLOCK_TREE_VERSION);
+    let replica = TestReplica::with_users(200);
     let copy = StateSnapshot::capture(&replica.state.read());
     replica.erase_user("kim");
     assert!(!replica.scrub().unwrap());
@@ -239,7 +246,7 @@ fn a_copy_of_the_state_defers_erasure_until_it_is_revoked() {
 
 #[test]
 fn a_snapshot_keeps_the_overlay_if_a_damaged_block_prevents_its_merge() {
-    let replica = TestReplica::with_users(0, BLOCK_TREE_VERSION);
+    let replica = TestReplica::with_users(0);
     replica.erase_user("kim");
     replica.write(WriteReason::Snapshot).unwrap();
     let expected = replica.digest();
@@ -254,47 +261,49 @@ fn a_snapshot_keeps_the_overlay_if_a_damaged_block_prevents_its_merge() {
 
 #[test]
 fn a_missing_pack_makes_a_head_corrupt_but_not_an_older_file() {
-    for (cluster_version, expected) in [
-        (OLD_VERSION, None),
-        (BLOCK_TREE_VERSION, Some(io::ErrorKind::InvalidData)),
+    for (format, expected) in [
+        (SnapshotFormat::Full, None),
+        (SnapshotFormat::Head, Some(io::ErrorKind::InvalidData)),
     ] {
-        let disk = TestReplica::with_users(9, cluster_version).disk.after_process_crash();
+        let disk = TestReplica::with_users(9).stored_as(format).disk.after_process_crash();
         disk.delete_file(&disk.files_with_extension("pack")[0].0);
-        let error = TestReplica::open(disk, cluster_version).err();
+        let error = TestReplica::open(disk).err();
         assert_eq!(error.map(|error| error.kind()), expected);
     }
 }
 
 #[test]
 fn an_older_file_opens_on_a_full_disk_and_is_converted_later() {
-    let stopped = TestReplica::with_users(200, OLD_VERSION);
+    let stopped = TestReplica::with_users(200).stored_as(SnapshotFormat::Full);
     let expected = stopped.digest();
-    stopped.store.close().unwrap();
-    assert_eq!(stopped.disk.file_count(), 1, "a stop deletes derived packs");
+    stopped.store.close();
+    for (pack, _) in stopped.disk.files_with_extension("pack") {
+        stopped.disk.delete_file(&pack);
+    }
     stopped.disk.set_faults(DiskFaults {
         capacity: Some(0),
         ..DiskFaults::default()
     });
-    let replica = TestReplica::open(stopped.disk.clone(), BLOCK_TREE_VERSION).unwrap();
+    let replica = TestReplica::open(stopped.disk.clone()).unwrap();
     assert!(replica.write(WriteReason::Merge).is_err());
     assert_eq!(replica.digest(), expected);
     replica.disk.set_faults(DiskFaults::default());
     replica.write(WriteReason::Merge).unwrap();
     assert!(!replica.store.has_full_file() && replica.state.read().overlay_bytes() == 0);
     // Closing again must not touch what is now another store's.
-    stopped.store.close().unwrap();
-    replica.store.close().unwrap();
+    stopped.store.close();
+    replica.store.close();
     assert_eq!(replica.restarted().digest(), expected);
 }
 
 #[test]
 fn an_install_refuses_trees_that_are_not_those_of_the_head() {
-    let sender = TestReplica::with_users(9, BLOCK_TREE_VERSION);
+    let sender = TestReplica::with_users(9);
     let earlier_head = sender.disk.read(Path::new(HEAD_PATH)).unwrap();
     sender.add_users(9..10);
     sender.write(WriteReason::Merge).unwrap();
     sender.disk.overwrite(Path::new(HEAD_PATH), earlier_head);
-    let replica = TestReplica::open(FaultyDisk::default(), BLOCK_TREE_VERSION).unwrap();
+    let replica = TestReplica::open(FaultyDisk::default()).unwrap();
     let before = replica.digest();
     let error = replica.install(&sender).unwrap_err();
     assert_eq!(error.to_string(), "the received trees are not those of the snapshot");
@@ -304,22 +313,22 @@ fn an_install_refuses_trees_that_are_not_those_of_the_head() {
 
 #[test]
 fn a_prepared_install_excludes_other_writers_and_leaves_nothing_if_it_is_dropped() {
-    let sender = TestReplica::with_users(50, BLOCK_TREE_VERSION);
-    let replica = TestReplica::open(FaultyDisk::default(), BLOCK_TREE_VERSION).unwrap();
+    let sender = TestReplica::with_users(50);
+    let replica = TestReplica::open(FaultyDisk::default()).unwrap();
     let prepared = replica.prepare_install(&sender).unwrap();
     assert!(replica.store.writer().now_or_never().is_none() && replica.has_canary());
     drop(prepared);
     assert!(!replica.has_canary());
 
     let prepared = replica.prepare_install(&sender).unwrap();
-    replica.store.close().unwrap();
+    replica.store.close();
     assert!(prepared.commit(|| (), drop).is_err());
     assert!(!replica.has_canary());
 }
 
 #[test]
 fn a_snapshot_gives_up_its_merge_if_the_disk_cannot_hold_both() {
-    let replica = TestReplica::with_users(0, BLOCK_TREE_VERSION);
+    let replica = TestReplica::with_users(0);
     let mut rng = StdRng::seed_from_u64(1);
     let mut put = |kind: &str, number: u32| {
         let mut value = [0_u8; 2_000];
@@ -346,7 +355,7 @@ fn a_snapshot_gives_up_its_merge_if_the_disk_cannot_hold_both() {
 
 #[test]
 fn an_idle_replica_evacuates_a_pack_that_it_could_not_zero() {
-    let replica = TestReplica::with_users(200, BLOCK_TREE_VERSION);
+    let replica = TestReplica::with_users(200);
     replica.erase_user("kim");
     replica.write(WriteReason::Merge).unwrap();
     let pack = replica.store.blocks.pack_paths().remove(0);
@@ -364,11 +373,12 @@ fn an_idle_replica_evacuates_a_pack_that_it_could_not_zero() {
 
 #[test]
 fn a_long_key_from_an_older_release_is_loaded_merged_and_installed() {
-    let old = TestReplica::with_users(9, OLD_VERSION);
+    let old = TestReplica::with_users(9);
     old.write_record("kim", &"x".repeat(70_000), Change::Put([1].into()));
-    old.write(WriteReason::Snapshot).unwrap();
-    let replica = TestReplica::open(old.disk.after_process_crash(), BLOCK_TREE_VERSION).unwrap();
-    assert_eq!(replica.digest(), old.digest());
+    let expected = old.digest();
+    let old = old.stored_as(SnapshotFormat::Full);
+    let replica = old.restarted();
+    assert_eq!(replica.digest(), expected);
     replica.write_record("kim", &"y".repeat(70_000), Change::Put([2].into()));
     assert!(replica.scrub().unwrap());
     old.install(&replica).unwrap();
@@ -377,7 +387,7 @@ fn a_long_key_from_an_older_release_is_loaded_merged_and_installed() {
 
 /// A replica with every part of a head: trees, a resident record, new entries and superseded ones.
 fn golden_replica() -> TestReplica {
-    let replica = TestReplica::with_users(2, BLOCK_TREE_VERSION);
+    let replica = TestReplica::with_users(2);
     replica.erase_user("kim");
     replica.add_user("lee", "Lee");
     replica.write_record("lee", marketplace::outbox::JOB_KIND, Change::Put([0; 8].into()));
@@ -397,7 +407,7 @@ fn the_golden_head_opens_and_equals_a_new_one() {
             .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
         disk.overwrite(Path::new(path), bytes.collect());
     }
-    let golden = TestReplica::open(disk, BLOCK_TREE_VERSION).unwrap();
+    let golden = TestReplica::open(disk).unwrap();
     assert_eq!(golden.digest(), expected.digest());
     let [stored, written] = [golden, expected].map(|replica| {
         let mut head = snapshot::read_head(&replica.store.file.read().unwrap().unwrap().1).unwrap();
