@@ -52,7 +52,7 @@ metric_table::declare! {
     CLUSTER_MODE: Gauge = "rushroom_cluster_mode",
         "1 for the cluster's mode, else 0: live, drill, or for a new cluster checking, waiting or restoring";
     CLUSTER_PAUSED: Gauge = "rushroom_cluster_paused",
-        "1 while jobs wait for `admin cluster resume`, or for the backup to rule out a disk rollback, else 0";
+        "1 while jobs wait for `admin cluster resume`, for a migration, or for the backup to rule out a disk rollback, else 0";
     BACKUP_ENABLED: Gauge = "rushroom_backup_enabled",
         "1 if this shard node runs continuous backup (backup.url), else 0";
     BACKUP_AGE: Gauge = "rushroom_backup_age_seconds",

@@ -113,7 +113,7 @@ pub async fn report(mut maps: watch::Receiver<Arc<ClusterMap>>) {
             return;
         };
         let modes = ClusterMode::ALL.map(|mode| (mode.as_str(), mode == state.mode));
-        rushroom_metrics::run_state(&modes, state.is_paused || state.is_unverified);
+        rushroom_metrics::run_state(&modes, state.is_paused || state.is_unverified || state.is_migrating);
         // Every new cluster is checking for a moment, and every starting node is unverified.
         if state.mode != ClusterMode::Checking && !state.is_unverified {
             for notice in notices(&state, &state.source_url) {
