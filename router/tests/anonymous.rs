@@ -4,6 +4,7 @@ use auction::{Id, Rights};
 use reqwest::Method;
 use router::{Options, auth::Tokens};
 use router_testkit::harness::{TestEdge, options, send_json};
+use router_testkit::wait::wait_until;
 use serde_json::json;
 use std::time::Duration;
 use testkit::timing;
@@ -134,9 +135,7 @@ async fn one_address_leaves_sockets_for_others() {
     assert_eq!(open(true).await.err(), Some((429, "2".to_owned())));
     let other = open(false).await.unwrap();
     drop(first);
-    while kit.edge.sockets() > 1 {
-        tokio::task::yield_now().await;
-    }
+    wait_until("the socket has closed", async || kit.edge.sockets() <= 1).await;
     assert!(open(true).await.is_ok(), "there is room again");
     drop(other);
 }

@@ -15,11 +15,12 @@ use router::{
     ports::{ChatCommand, ChatEvent, ChatMessage, Chats, PortError},
 };
 use router_core::records::{chat_message, own_chat_message};
+use router_testkit::wait::wait_up_to;
 use router_testkit::{
     fake::Fake,
     harness::{TestEdge, TestUser, Ws, options},
     service::Service,
-    staff::{audit_log, staff},
+    staff::audit_log,
 };
 use serde_json::{Value, json};
 use std::{sync::Arc, time::Duration};
@@ -141,7 +142,7 @@ impl Site {
             archive: archive.clone(),
         });
         let edge = start_edge(Fake::new(), &copies, &archive, RedisState::default()).await;
-        let seller = staff(&edge, &edge.member("sue").id, Rights::MEMBER.and(Rights::SELLER));
+        let seller = edge.staff(&edge.member("sue").id, Rights::MEMBER.and(Rights::SELLER));
         edge.live(&seller, "tea").await;
         edge.live(&seller, "jar").await;
         Site {
@@ -163,17 +164,8 @@ impl Site {
         .await
     }
 
-    async fn erase(&self, user: &TestUser) {
-        let erased = self
-            .edge
-            .call(Method::DELETE, "/api/v1/me", Some(user), Value::Null)
-            .await;
-        assert_eq!(erased.0, 204, "{}", erased.1);
-    }
-
     async fn post(&self, user: &TestUser, path: &str, body: Value) -> u16 {
-        let path = format!("/api/v1/{path}");
-        self.edge.call(Method::POST, &path, Some(user), body).await.0.as_u16()
+        self.edge.send(Method::POST, path, user, body).await.0
     }
 }
 
@@ -211,12 +203,8 @@ async fn has_address(archive: &Archive, list: &str) -> bool {
 }
 
 async fn wait_until_wiped(archive: &Archive, list: &str) {
-    let wiped = async {
-        while has_address(archive, list).await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(120), wiped).await.unwrap();
+    let is_wiped = async || !has_address(archive, list).await;
+    wait_up_to(Duration::from_secs(120), "the text is wiped", is_wiped).await;
 }
 
 fn deletion(cseq: u64) -> Value {
@@ -250,7 +238,7 @@ async fn a_users_messages_are_removed_from_one_chat_or_from_all() {
     assert_served(&site.edge, "jar", "text", &["address", "spam", "last"]).await;
 
     let (mut viewer, _) = join(&site.edge, "jar", "text").await;
-    let moderator = staff(&site.edge, "mo", Rights::MODERATOR);
+    let moderator = site.edge.staff("mo", Rights::MODERATOR);
     assert_eq!(site.post(&moderator, EVERYWHERE, json!({"who": "m-eve"})).await, 200);
     for cseq in [1, 2] {
         assert_eq!(viewer.until(&["gone"]).await["cseq"], cseq);
@@ -268,7 +256,7 @@ async fn a_pin_is_removed_with_its_message() {
     let mut viewer = site.edge.socket().await;
     viewer.join("tea").await;
     assert_eq!(viewer.until(&["house"]).await["house"]["pinned"], "address");
-    let moderator = staff(&site.edge, "mo", Rights::MODERATOR);
+    let moderator = site.edge.staff("mo", Rights::MODERATOR);
     assert_eq!(site.post(&moderator, EVERYWHERE, json!({"who": "m-eve"})).await, 200);
     while viewer.until(&["house"]).await["house"]["pinned"] == "address" {}
 
@@ -316,7 +304,7 @@ async fn erasure_removes_a_bidders_name_from_an_open_room() {
             .unwrap();
     }
     while viewer.until(&["names"]).await["names"]["m-eve"] != "eve" {}
-    site.erase(&eve).await;
+    site.edge.erase(&eve).await;
     while viewer.until(&["names"]).await["names"]["m-eve"] == "eve" {}
 }
 
@@ -331,7 +319,7 @@ async fn erasure_removes_the_name_from_a_claimed_guests_messages() {
     };
     archive_messages(&site.archive, "tea", &[posted]).await;
     assert_eq!(site.post(&eve, "me/guests", json!({"token": guest.token})).await, 204);
-    site.erase(&eve).await;
+    site.edge.erase(&eve).await;
     let (_, page) = site.edge.get("/api/v1/auctions/tea/chat/history").await;
     assert_eq!(page["items"][0]["text"], "hello");
     assert_eq!(page["items"][0]["name"], "");
@@ -381,24 +369,11 @@ async fn a_tombstone_outlasts_its_log_entry() {
 }
 
 #[tokio::test]
-async fn no_tombstone_is_stored_while_older_nodes_would_ignore_it() {
-    let site = Site::new().await;
-    site.edge.fake.set_version(7);
-    let moderator = staff(&site.edge, "mo", Rights::MODERATOR);
-    assert_eq!(site.post(&moderator, MODERATION, deletion(1)).await, 404);
-    assert_eq!(site.post(&moderator, EVERYWHERE, json!({"who": "m-eve"})).await, 503);
-    site.edge.fake.set_version(8);
-    assert_served(&site.edge, "tea", "text", &["address", "spam", "last"]).await;
-}
-
-#[tokio::test]
 async fn a_sellers_removal_covers_all_of_their_chats_and_no_others() {
     let site = Site::new().await;
-    let rival = staff(
-        &site.edge,
-        &site.edge.member("rex").id,
-        Rights::MEMBER.and(Rights::SELLER),
-    );
+    let rival = site
+        .edge
+        .staff(&site.edge.member("rex").id, Rights::MEMBER.and(Rights::SELLER));
     site.edge.live(&rival, "pot").await;
     let (mut viewer, _) = join(&site.edge, "jar", "text").await;
     assert_eq!(site.post(&site.seller, IN_CHAT, json!({"who": "m-eve"})).await, 200);
@@ -430,7 +405,7 @@ async fn an_old_message_is_found_by_its_time_and_takes_its_pin_along() {
     let mut viewer = site.edge.socket().await;
     viewer.join("tea").await;
     assert_eq!(viewer.until(&["house"]).await["house"]["pinned"], "old");
-    let moderator = staff(&site.edge, "mo", Rights::MODERATOR);
+    let moderator = site.edge.staff("mo", Rights::MODERATOR);
     assert_eq!(site.post(&moderator, EVERYWHERE, json!({"who": "m-bob"})).await, 200);
     while viewer.until(&["house"]).await["house"]["pinned"] == "old" {}
 }
@@ -446,7 +421,7 @@ async fn a_wipe_overwrites_every_archived_copy_even_on_a_node_that_was_down() {
         body: json!({"at_ms": 2, "by": "m-sue", "order": {"kind": "pin", "text": "address"}}).to_string(),
     };
     site.archive.put_records(vec![pin]).await.unwrap();
-    let moderator = staff(&site.edge, "mo", Rights::MODERATOR);
+    let moderator = site.edge.staff("mo", Rights::MODERATOR);
     let wipe = |cseq: u64| json!({"room": "tea", "chat_epoch": 1, "cseq": cseq});
     assert_eq!(site.post(&site.seller, MODERATION, deletion(1)).await, 200);
     assert_eq!(site.post(&site.seller, WIPES, wipe(1)).await, 403);
@@ -467,21 +442,16 @@ async fn a_wipe_overwrites_every_archived_copy_even_on_a_node_that_was_down() {
 
 /// Writes messages to Redis as a leader does, until it holds exactly these names and texts.
 async fn write_until_cached(redis: &RedisState, written: &[ChatMessage], expected: &[&str]) {
-    let cached = async {
-        loop {
-            redis.reserve().await.unwrap().send((id("tea"), written.to_vec()));
-            let found = redis.recent(&id("tea"), 9).await;
-            let found: Vec<String> = found
-                .iter()
-                .map(|line| format!("{}:{}", line.name, line.text))
-                .collect();
-            if found == expected {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+    let is_cached = async || {
+        redis.reserve().await.unwrap().send((id("tea"), written.to_vec()));
+        let found = redis.recent(&id("tea"), 9).await;
+        let found: Vec<String> = found
+            .iter()
+            .map(|line| format!("{}:{}", line.name, line.text))
+            .collect();
+        found == expected
     };
-    tokio::time::timeout(Duration::from_secs(120), cached).await.unwrap();
+    wait_up_to(Duration::from_secs(120), "Redis has the messages", is_cached).await;
 }
 
 #[tokio::test]
@@ -496,7 +466,7 @@ async fn redis_loses_wiped_texts_and_erased_names_although_the_leader_writes_the
     archive_messages(&site.archive, "tea", &written).await;
     write_until_cached(&redis, &written, &["eve:address", "eve:spam", "ann:last"]).await;
 
-    let moderator = staff(&site.edge, "mo", Rights::MODERATOR);
+    let moderator = site.edge.staff("mo", Rights::MODERATOR);
     let wipe = json!({"room": "tea", "chat_epoch": 1, "cseq": 1});
     assert_eq!(site.post(&moderator, WIPES, wipe).await, 200);
     write_until_cached(&redis, &written, &["eve:spam", "ann:last"]).await;

@@ -1,26 +1,10 @@
 //! Each route, field and tag value that has a deprecated name gives the same result under both names.
 
-use auction::{Id, Rights};
-use placement::{ClusterMap, NodeId};
+use auction::Rights;
 use reqwest::Method;
-use router::{Options, Ports, ports::ClusterMapSource};
+use router::Options;
 use router_testkit::harness::{TestEdge, TestUser, item, options};
 use serde_json::{Value, json};
-use std::sync::Arc;
-use tokio::sync::watch;
-
-/// A cluster map at version 4, which bidder approval needs.
-struct UpgradedMap(watch::Sender<Arc<ClusterMap>>);
-
-impl ClusterMapSource for UpgradedMap {
-    fn map(&self) -> watch::Receiver<Arc<ClusterMap>> {
-        self.0.subscribe()
-    }
-
-    fn me(&self) -> NodeId {
-        NodeId(1)
-    }
-}
 
 /// An edge with the admin API, a seller whose auction `tea` is live, and an operator.
 async fn setup() -> (TestEdge, TestUser, TestUser) {
@@ -28,19 +12,11 @@ async fn setup() -> (TestEdge, TestUser, TestUser) {
         admin: true,
         ..options()
     };
-    let kit = TestEdge::with_ports(options, |ports| {
-        let mut map = ClusterMap::clone(&ports.map.map().borrow());
-        map.rebalance.cluster_version = 4;
-        let map = Arc::new(UpgradedMap(watch::Sender::new(Arc::new(map))));
-        Ports { map, ..ports }
-    })
-    .await;
+    let kit = TestEdge::with(options).await;
     let seller = kit.guest("seller").await;
     kit.live(&seller, "tea").await;
-    let id = Id::parse("olga").unwrap();
-    let token = kit.edge.tokens().mint(&id, "Olga", Rights::OPERATOR).unwrap().0;
-    let id = "olga".into();
-    (kit, seller, TestUser { token, id })
+    let operator = kit.user_with("olga", "Olga", Rights::OPERATOR);
+    (kit, seller, operator)
 }
 
 /// Asserts that a response has this value under the standard and the old name.

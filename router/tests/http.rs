@@ -4,6 +4,7 @@ use auction::Rights;
 use reqwest::Method;
 use router::Options;
 use router_testkit::harness::{TestEdge, item, options, send_json};
+use router_testkit::wait::wait_until;
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
@@ -453,12 +454,7 @@ async fn a_viewer_selects_a_simulcast_layer() {
 async fn the_cluster_is_for_operators_outside_a_demo() {
     let kit = TestEdge::new().await;
     let guest = kit.guest("bidder").await;
-    let operator = kit
-        .edge
-        .tokens()
-        .mint(&auction::Id::parse("op").unwrap(), "Op", Rights::OPERATOR)
-        .unwrap()
-        .0;
+    let operator = kit.user_with("op", "Op", Rights::OPERATOR).token;
     let status = async |token: Option<&str>| {
         let mut request = kit.http.get(kit.url("/api/v1/cluster"));
         if let Some(token) = token {
@@ -678,8 +674,6 @@ async fn a_full_edge_rejects_sockets_until_one_closes() {
     let url = format!("ws://{}/ws", kit.addr);
     assert!(tokio_tungstenite::connect_async(&url).await.is_err(), "503");
     drop(one);
-    while kit.edge.sockets() > 0 {
-        tokio::task::yield_now().await;
-    }
+    wait_until("the socket has closed", async || kit.edge.sockets() == 0).await;
     kit.socket().await;
 }

@@ -12,6 +12,7 @@ use router::{
     payments::Direct,
     ports::{PortError, Records, Refusal},
 };
+use router_testkit::wait::wait_until;
 use router_testkit::{
     fake::Fake,
     harness::{TestEdge, TestUser, options},
@@ -167,7 +168,7 @@ impl Checkouts {
     }
 
     async fn behind(admission: Controller, is_overloaded: bool) -> Checkouts {
-        let shop = Shop::at_version(7).await;
+        let shop = Shop::new().await;
         let buyer = shop.edge.guest("bidder").await;
         shop.sell("tea", &buyer).await;
         let fake = shop.edge.fake.clone();
@@ -244,9 +245,7 @@ async fn checkouts_that_wait_for_their_seller_hold_no_slot_of_the_node() {
     let admission = Controller::new(17);
     let kit = Checkouts::behind(admission.clone(), false).await;
     let crowd = async {
-        while kit.order_operations() < 16 {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        wait_until("16 checkouts wait", async || kit.order_operations() >= 16).await;
         // This one needs the last slot, to look up the seller.
         assert_eq!(kit.check_out().await.1["code"], "busy");
         let mut waiting = std::pin::pin!(join_all((0..4).map(|_| kit.check_out())));

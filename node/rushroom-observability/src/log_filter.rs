@@ -7,7 +7,10 @@ use tracing_subscriber::filter::{EnvFilter, ParseError};
 /// A released path, and a path under which its code logs now.
 #[rustfmt::skip]
 const MOVED_MODULES: &[(&str, &str)] = &[
+    ("commerce_orders::migration::cut", "commerce_orders::restores::cut"),
     ("commerce_settlement", "commerce_orders"),
+    ("router_orders::orders::legacy::settlement", "commerce_orders::migration::payouts"),
+    ("router_orders::orders::legacy::webhooks", "commerce_orders::migration::webhooks"),
     ("router_services::account_store", "router_users::account_store"),
     ("router_services::audit", "router_audit"),
     ("router_services::chat", "router_ephemeral::chat"),
@@ -16,7 +19,7 @@ const MOVED_MODULES: &[(&str, &str)] = &[
     ("router_services::redis_state", "router_ephemeral::redis_state"),
     ("router_services::revocations", "router_users::revocations"),
     ("router_services::vetting", "router_users::vetting"),
-    ("router_services::webhooks", "router_orders::orders::legacy::webhooks"),
+    ("router_services::webhooks", "commerce_orders::migration::webhooks"),
     ("router_services::webhooks::sender", "router_outbound::webhook_sender"),
     ("router_socket::live_updates::alerts", "router_site::social::alerts"),
     ("router_socket::live_updates::room_topics", "router_orders::topics::terms"),

@@ -144,8 +144,8 @@ fn objects(schema: &mut Value) -> &mut [Value] {
     }
 }
 
-/// Describes a field under both names, if the object has it. The standard name is optional, because a node that still
-/// runs 0.1.0 during a rolling upgrade does not send it.
+/// Describes a field under both names, if the object has it. The standard name is optional, so that a generated
+/// client also accepts the responses of release 0.1.0.
 fn add_field(object: &mut Value, new: &str, old: &str) {
     let fields = &object["properties"];
     let Some(field) = fields.get(new).or(fields.get(old)).cloned() else {

@@ -31,9 +31,7 @@ fn set_rights(rights: Rights) -> AccountOp {
 }
 
 pub(super) async fn get(edge: &TestEdge, user: &TestUser, path: &str) -> (u16, Value) {
-    let path = format!("/api/v1/{path}");
-    let (status, body) = edge.call(Method::GET, &path, Some(user), json!({})).await;
-    (status.as_u16(), body)
+    edge.send(Method::GET, path, user, json!({})).await
 }
 
 async fn administer(edge: &TestEdge, by: &TestUser, user: &TestUser, body: Value) -> u16 {

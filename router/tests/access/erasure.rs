@@ -9,15 +9,9 @@ use marketplace::account::DEFAULT_RIGHTS;
 use reqwest::Method;
 use router_testkit::{
     fake::Fake,
-    harness::{TestEdge, TestUser, send_json, wait_for_records},
-    staff::call,
+    harness::{TestEdge, send_json, wait_for_records},
 };
 use serde_json::json;
-
-async fn erase(edge: &TestEdge, user: &TestUser) {
-    let (status, body) = call(edge, Method::DELETE, "me", user, json!({})).await;
-    assert_eq!(status, 204, "{body}");
-}
 
 #[tokio::test]
 async fn an_erasure_ends_tokens_sockets_and_stream_keys_on_other_edges() {
@@ -27,16 +21,16 @@ async fn an_erasure_ends_tokens_sockets_and_stream_keys_on_other_edges() {
     let [sue, ann] = ["sue", "ann"].map(|name| account(&here, name, DEFAULT_RIGHTS));
     here.live(&sue, "tea").await;
     here.draft(&ann, "pot").await;
-    let (_, issued) = call(&here, Method::POST, "auctions/pot/stream-key", &ann, json!({})).await;
+    let (_, issued) = here
+        .send(Method::POST, "auctions/pot/stream-key", &ann, json!({}))
+        .await;
     let key = issued["token"].as_str().unwrap();
     let mut socket = there.authed_socket(&ann).await;
     socket.join("tea").await;
 
-    erase(&here, &ann).await;
+    here.erase(&ann).await;
     assert_eq!(
-        call(&there, Method::POST, "shows", &ann, json!({"title": "Tea"}))
-            .await
-            .0,
+        there.send(Method::POST, "shows", &ann, json!({"title": "Tea"})).await.0,
         401
     );
     let offer = there.http.post(there.url("/whip/pot")).bearer_auth(key);
@@ -52,7 +46,7 @@ async fn an_api_token_does_not_return_with_its_erased_creator() {
     let [olga, otto] = ["olga", "otto"].map(|name| account(&edge, name, OPERATOR));
     let hers = create_token(&edge, &olga, "hers", &["cluster:read"]).await.unwrap();
     let his = create_token(&edge, &otto, "his", &["cluster:read"]).await.unwrap();
-    erase(&edge, &olga).await;
+    edge.erase(&olga).await;
     account(&edge, "olga", OPERATOR);
     assert_eq!(get(&edge, &hers, "admin/versions").await.0, 401);
     assert_eq!(get(&edge, &his, "admin/versions").await.0, 200);
@@ -64,7 +58,7 @@ async fn writes_that_were_in_flight_are_erased_unless_the_user_has_returned() {
     let edge = edge_of(&fake).await;
     let [sue, ann, bob] = ["sue", "ann", "bob"].map(|name| account(&edge, name, DEFAULT_RIGHTS));
     for user in [&ann, &bob] {
-        erase(&edge, user).await;
+        edge.erase(user).await;
     }
     fake.finish_jobs().await;
     let wallet = json!(commerce::wallet::Wallet::default());

@@ -114,12 +114,7 @@ impl Fixture {
     /// The user who has `role` towards an auction. Resets the stored account to that role.
     pub(super) fn user(&self, role: Role, auction: &str) -> Option<TestUser> {
         let member = |name: &str, rights| account(&self.edge, &format!("{name}-{auction}"), rights);
-        let guest = |name: &str, rights| {
-            let id = format!("guest-{name}-{auction}");
-            let minted = self.edge.edge.tokens().mint(&Id::parse(&id).unwrap(), name, rights);
-            let token = minted.unwrap().0;
-            TestUser { token, id }
-        };
+        let guest = |name: &str, rights| self.edge.user_with(&format!("guest-{name}-{auction}"), name, rights);
         Some(match role {
             Role::Anonymous => return None,
             Role::Guest => guest("ann", Rights::BIDDER),
@@ -166,10 +161,7 @@ impl Fixture {
     }
 
     async fn post(&self, user: &TestUser, path: &str, body: Value) -> Value {
-        let path = format!("/api/v1/{path}");
-        let (status, reply) = self.edge.call(Method::POST, &path, Some(user), body).await;
-        assert!(status.is_success(), "{path}: {reply}");
-        reply
+        self.edge.ok(Method::POST, path, user, body).await
     }
 
     async fn create_auction(&self, owner: &TestUser, id: &str, phase: &str) {

@@ -19,10 +19,7 @@ use router_testkit::{
 pub(crate) fn account(edge: &TestEdge, name: &str, rights: Rights) -> TestUser {
     let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
     let id = Id::parse(&format!("m-{}", hex::encode(&digest.as_ref()[..16]))).unwrap();
-    let user = TestUser {
-        token: edge.edge.tokens().mint(&id, name, rights).unwrap().0,
-        id: (&id).into(),
-    };
+    let user = edge.user_with(id.as_str(), name, rights);
     // The ban is lifted first, because it would refuse the sign-in. The account may not exist yet.
     let _ = edge.fake.accounts.apply(&id, AccountOp::Ban { reason: None });
     change(edge, &user, sign_in(name));

@@ -6,10 +6,10 @@ use marketplace::account::{AccountOp, DEFAULT_RIGHTS, RELATED_AUCTIONS_MAX, Rela
 use reqwest::Method;
 use router::Options;
 use router_core::util::time::wall_ms;
+use router_testkit::wait::wait_up_to;
 use router_testkit::{
     fake::{Fake, accounts::sign_in},
     harness::{TestEdge, TestUser, options, send_json},
-    staff::{call, staff},
 };
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -29,21 +29,18 @@ pub(super) async fn edge_of(fake: &Fake) -> TestEdge {
 }
 
 pub(super) async fn wait_until_revoked(edge: &TestEdge, user: &TestUser) {
-    let revoked = async {
-        while edge.edge.tokens().verify(&user.token).is_ok() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    let revoked = tokio::time::timeout(timing::limit(Duration::from_secs(10)), revoked).await;
-    assert!(revoked.is_ok(), "the edge still accepts the token");
+    let is_revoked = async || edge.edge.tokens().verify(&user.token).is_err();
+    wait_up_to(
+        timing::limit(Duration::from_secs(10)),
+        "the token is revoked",
+        is_revoked,
+    )
+    .await;
 }
 
 async fn administer(edge: &TestEdge, user: &TestUser, body: Value) -> u16 {
-    let (olga, path) = (
-        staff(edge, "olga", Rights::OPERATOR),
-        format!("admin/users/{}", user.id),
-    );
-    call(edge, Method::PUT, &path, &olga, body).await.0
+    let (olga, path) = (edge.staff("olga", Rights::OPERATOR), format!("admin/users/{}", user.id));
+    edge.send(Method::PUT, &path, &olga, body).await.0
 }
 
 /// Uses the refresh token of `session`, or else of the user's own session.
@@ -127,11 +124,11 @@ async fn a_stream_ends_with_the_right_to_publish() {
     assert_eq!(sign_out_everywhere(&edge, &una, Some(id("ended"))).await, 401);
     assert_eq!(administer(&edge, &una, json!({"roles": ["seller"]})).await, 200);
     let (mo, path) = (
-        staff(&edge, "mo", Rights::MODERATOR),
+        edge.staff("mo", Rights::MODERATOR),
         format!("admin/guests/{}/ban", guest.id),
     );
     assert_eq!(
-        call(&edge, Method::PUT, &path, &mo, json!({"reason": "spam"})).await.0,
+        edge.send(Method::PUT, &path, &mo, json!({"reason": "spam"})).await.0,
         200
     );
     edge.fake.skip_wall_time(20_000);
@@ -153,7 +150,9 @@ async fn signing_out_revokes_a_whip_key_for_good() {
     let edge = TestEdge::new().await;
     let sue = account(&edge, "sue", DEFAULT_RIGHTS);
     edge.live(&sue, "tea").await;
-    let (_, issued) = call(&edge, Method::POST, "auctions/tea/stream-key", &sue, json!({})).await;
+    let (_, issued) = edge
+        .send(Method::POST, "auctions/tea/stream-key", &sue, json!({}))
+        .await;
     let key = issued["token"].as_str().unwrap();
     let offer = async |token: &str| {
         let request = edge.http.post(edge.url("/whip/tea")).bearer_auth(token);
@@ -186,7 +185,7 @@ async fn a_ban_and_an_erasure_cancel_auctions_that_the_account_does_not_list() {
         }
     }
     assert_eq!(administer(&edge, &sue, json!({"blocked": "fraud"})).await, 200);
-    assert_eq!(call(&edge, Method::DELETE, "me", &tom, json!({})).await.0, 204);
+    assert_eq!(edge.send(Method::DELETE, "me", &tom, json!({})).await.0, 204);
     edge.fake.finish_jobs().await;
     let cancelled = Phase::Closed(Outcome::Cancelled);
     let phases = ["tea", "pot", "cup"].map(|auction| edge.fake.view(auction).unwrap().phase);
@@ -213,9 +212,9 @@ async fn a_stream_that_is_down_resumes_only_with_the_right_to_publish() {
     assert_eq!(sign_out_everywhere(&edge, &una, None).await, 204);
     let signed_in_again = edge.fake.accounts.apply_at(&id(&una.id), sign_in("una"), wall_ms());
     signed_in_again.unwrap();
-    let mo = staff(&edge, "mo", Rights::MODERATOR);
+    let mo = edge.staff("mo", Rights::MODERATOR);
     let path = format!("admin/guests/{}/ban", guest.id);
-    let banned = call(&edge, Method::PUT, &path, &mo, json!({"reason": "spam"})).await;
+    let banned = edge.send(Method::PUT, &path, &mo, json!({"reason": "spam"})).await;
     assert_eq!(banned.0, 200);
     for (_, auction) in sellers {
         assert_eq!(may_resume(&edge, auction).await, Some(false), "{auction}");

@@ -10,7 +10,6 @@ use router_testkit::{
     fake::{Fake, archives::seen},
     harness::{TestEdge, TestUser, item, options, send_json},
     shop::address,
-    staff::call,
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -127,9 +126,7 @@ impl AgedSite {
     }
 
     async fn send(&self, method: Method, user: &TestUser, path: &str, body: Value) -> Value {
-        let (status, reply) = Box::pin(call(&self.edge, method, path, user, body)).await;
-        assert!((200..300).contains(&status), "{path}: {reply}");
-        reply
+        Box::pin(self.edge.ok(method, path, user, body)).await
     }
 
     async fn post(&self, user: &TestUser, path: &str, body: Value) -> Value {

@@ -1,4 +1,4 @@
-//! Pre-bids: hidden maximums on lots that have not opened. They need cluster version 6.
+//! Pre-bids: hidden maximums on lots that have not opened.
 
 use super::{Api, ApiError, Call};
 use reqwest::Method;

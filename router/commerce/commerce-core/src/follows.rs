@@ -19,7 +19,7 @@ pub fn register(registry: &mut Registry) {
 }
 
 /// In the follower's partition, named after the seller.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Following {
     /// When the user began to follow.
     pub since_ms: u64,
@@ -34,7 +34,7 @@ impl RecordKind for Following {
 }
 
 /// In the seller's partition, named after the follower.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Follower {}
 
 impl RecordKind for Follower {

@@ -116,7 +116,7 @@ pub(crate) async fn list(
         .clamp(1, PAGE_MAX);
     let cx = &state.orders.commerce;
     let mut purchases = None;
-    if bought && cx.has_outbox() {
+    if bought {
         purchases = Some(PurchasedLots::open(cx, &user.id, limit).await?);
     }
     let mut items = Vec::new();

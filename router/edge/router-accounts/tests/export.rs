@@ -1,6 +1,6 @@
 //! An account export is either complete or aborted.
 
-use archive::{Archive, AuctionState, OrderRow, Phase, project};
+use archive::{Archive, AuctionState, Phase, Record, project};
 use auction::{Action, Id};
 use marketplace::account::{AccountOp, Relations};
 use reqwest::Method;
@@ -66,40 +66,32 @@ async fn an_export_is_complete() {
     assert!(answer.bytes().await.is_err());
 }
 
-/// A node's archive, with one of Ann's orders.
-async fn archive_with_order(home: &Path, node: u64) -> Archive {
-    let (auction, dir) = (format!("lot{node}"), home.join(node.to_string()));
-    // The third order has since been offered to another bidder.
-    let to = if node == 3 { "m-eve" } else { "m-ann" };
-    let sold = json!({"auction": auction, "title": "A teapot", "seller": "sue", "to": to, "amount": 1_000,
-        "currency": "KRW", "stage": "open", "offer": 1, "changed_ms": 0});
-    let state = AuctionState {
-        order: Some(OrderRow {
-            buyer: "m-ann".into(),
-            changed_ms: 0,
-            body: sold.to_string(),
-        }),
-        ..seen(&auction, Phase::Closed, "A teapot", 1_000, node)
+/// A node's archive, with one of Ann's chat messages.
+async fn archive_with_message(home: &Path, node: u64) -> Archive {
+    let archive = Archive::embedded(&home.join(node.to_string())).unwrap();
+    let message = Record {
+        list: "said/m-ann".into(),
+        at_ms: node,
+        id: node.to_string(),
+        order: 1,
+        body: json!({"auction": format!("lot{node}"), "at_ms": node, "text": "Hello"}).to_string(),
     };
-    std::fs::create_dir(&dir).unwrap();
-    let archive = Archive::embedded(&dir).unwrap();
-    archive.put(vec![project(None, state, 0).unwrap()]).await.unwrap();
+    archive.put_records(vec![message]).await.unwrap();
     archive
 }
 
 #[tokio::test]
 async fn an_export_covers_all_nodes_or_aborts() {
-    // unreachable node | exported orders
-    for (away, orders) in [(None, Some(json!(["lot2", "lot1"]))), (Some(2), None)] {
+    // unreachable node | exported messages
+    for (away, messages) in [(None, Some(json!(["lot3", "lot2", "lot1"]))), (Some(2), None)] {
         let home = tempfile::tempdir().unwrap();
         let archive = Some(Archive::embedded(home.path()).unwrap());
         let mut archives = BTreeMap::new();
         for node in (1..=3).filter(|node| Some(*node) != away) {
-            archives.insert(node, archive_with_order(home.path(), node).await);
+            archives.insert(node, archive_with_message(home.path(), node).await);
         }
         let chats = Arc::new(NodeArchives(archives));
-        // Only this cluster version lists orders from the archive.
-        let kit = TestEdge::over(router_testkit::fake::Fake::at_version_5(), options(), |ports| Ports {
+        let kit = TestEdge::with_ports(options(), |ports| Ports {
             archive,
             chats,
             ..ports
@@ -109,9 +101,9 @@ async fn an_export_covers_all_nodes_or_aborts() {
         let asked = kit.http.get(kit.url("/api/v1/me/export")).bearer_auth(&ann.token);
         let response: Option<Value> = asked.send().await.unwrap().json().await.ok();
         let listed = response.map(|all| {
-            let all = all["orders"].as_array().unwrap().iter();
+            let all = all["messages"].as_array().unwrap().iter();
             all.map(|one| one["auction"].clone()).collect::<Value>()
         });
-        assert_eq!(listed, orders, "{away:?}");
+        assert_eq!(listed, messages, "{away:?}");
     }
 }

@@ -1,7 +1,7 @@
 //! The list of a user's own auctions: when a new auction enters it, and pagination.
 
 use auction::Id;
-use marketplace::account::{AccountOp, DEFAULT_RIGHTS, Relations};
+use marketplace::account::{AccountOp, Relations};
 use reqwest::Method;
 use router::Options;
 use router_testkit::harness::{TestEdge, TestUser, item, options, send_json};
@@ -40,10 +40,7 @@ async fn a_creation_is_acknowledged_only_once_the_sellers_account_lists_it() {
         ..options()
     };
     let kit = TestEdge::with(short_deadline).await;
-    let member = kit.member("sue");
-    let id = Id::parse(&member.id).unwrap();
-    let (token, _) = kit.edge.tokens().mint(&id, "sue", DEFAULT_RIGHTS).unwrap();
-    let sue = TestUser { token, ..member };
+    let sue = kit.seller("sue");
     let create = async || {
         let request = kit.http.post(kit.url("/api/v1/auctions")).bearer_auth(&sue.token);
         send_json(request.header("idempotency-key", "k").json(&item("tea"))).await
@@ -63,7 +60,7 @@ async fn a_creation_is_acknowledged_only_once_the_sellers_account_lists_it() {
 
 #[tokio::test]
 async fn a_sale_whose_order_is_unreadable_is_reported_as_missing() {
-    let shop = Shop::at_version(7).await.with_registered_seller();
+    let shop = Shop::new().await.with_registered_seller();
     shop.sell("tea", &shop.edge.guest("bidder").await).await;
     let page = shop.get("me/auctions", &shop.seller).await;
     assert_eq!(page["items"][0]["order"]["auction"], "tea", "{page}");
@@ -76,7 +73,7 @@ async fn a_sale_whose_order_is_unreadable_is_reported_as_missing() {
 
 #[tokio::test]
 async fn the_list_of_purchases_reads_no_order_of_a_lost_auction() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = shop.edge.member("ann");
     let bob = shop.edge.member("bob");
     shop.sell_over("won", &ann, &bob).await;
@@ -102,7 +99,7 @@ async fn the_list_of_purchases_reads_no_order_of_a_lost_auction() {
 
 #[tokio::test]
 async fn a_page_of_purchases_reads_only_the_newest_part_of_the_index() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let fake = &shop.edge.fake;
     let ann = shop.edge.member("ann");
     for lot in ["cup", "pot"] {

@@ -265,8 +265,7 @@ async fn a_follower_who_saved_a_show_is_pushed_its_start_once() {
         .apply(&id(&ann.id), browser.subscription("/ann"))
         .unwrap();
     let send = async |method: Method, path: &str, who: &TestUser, body: Value| {
-        let (status, reply) = kit.call(method, &format!("/api/v1/{path}"), Some(who), body).await;
-        assert!(status.is_success(), "{path}: {reply}");
+        let reply = kit.ok(method, path, who, body).await;
         kit.fake.finish_jobs().await;
         reply
     };
@@ -296,8 +295,7 @@ async fn a_reminder_is_pushed_once() {
     let subscribe = browser.subscription("/ann");
     kit.fake.accounts.apply(&id(&ann.id), subscribe).unwrap();
     let send = async |method: Method, path: &str, who: &TestUser, body: Value| {
-        let (status, reply) = kit.call(method, &format!("/api/v1/{path}"), Some(who), body).await;
-        assert!(status.is_success(), "{path}: {reply}");
+        let reply = kit.ok(method, path, who, body).await;
         kit.fake.finish_jobs().await;
         reply
     };

@@ -3,15 +3,13 @@
 use crate::my_auctions::relate;
 use marketplace::account::Relations;
 use reqwest::Method;
+use router_testkit::wait::wait_until;
 use router_testkit::{
     harness::{TestEdge, TestUser, Ws},
     shop::Shop,
     shows::{go_live, store_follow},
 };
 use serde_json::{Value, json};
-use std::time::Duration;
-use testkit::timing;
-use tokio::time::{sleep, timeout};
 
 async fn watch(kit: &TestEdge, user: &TestUser) -> Ws {
     let mut socket = kit.authed_socket(user).await;
@@ -25,7 +23,7 @@ async fn next(socket: &mut Ws) -> Value {
 
 #[tokio::test]
 async fn a_summary_is_one_request_and_reads_no_closed_auction() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let kit = &shop.edge;
     let ann = kit.member("ann");
     for lot in ["cup", "jar", "pot"] {
@@ -52,7 +50,7 @@ async fn a_summary_is_one_request_and_reads_no_closed_auction() {
 
 #[tokio::test]
 async fn a_second_chance_offer_reaches_an_open_page() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = shop.edge.member("ann");
     let bob = shop.edge.member("bob");
     shop.sell_over("tea", &bob, &ann).await;
@@ -131,12 +129,10 @@ async fn pre_bidders_share_one_watch_of_a_draft_and_learn_of_its_start() {
         sockets.push(socket);
     }
     // Each user has two watches of their own.
-    let watched = async {
-        while kit.fake.traffic.watches() - watches < 5 {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(timing::limit(Duration::from_secs(20)), watched).await.unwrap();
+    wait_until("the watches are in place", async || {
+        kit.fake.traffic.watches() - watches >= 5
+    })
+    .await;
     kit.call(Method::POST, "/api/v1/auctions/tea/start", Some(&seller), json!({}))
         .await;
     for socket in &mut sockets {
@@ -148,7 +144,7 @@ async fn pre_bidders_share_one_watch_of_a_draft_and_learn_of_its_start() {
 #[tokio::test]
 async fn the_other_requests_of_a_page_are_served_from_the_edge() {
     const VIEWERS: usize = 20;
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let kit = &shop.edge;
     let seller = kit.member("sue");
     kit.fake.finish_jobs().await;

@@ -12,6 +12,7 @@ use axum::{
     extract::{Path, State},
     http::{HeaderMap, StatusCode},
 };
+use commerce::records::{Page, RecordStore};
 use router_audit::{AuditLog, AuditedAction};
 use router_auth::{
     Caller,
@@ -25,7 +26,6 @@ use router_core::{
         Json, Peer,
         problem::{Problem, Problems},
     },
-    record_store::{Page, RecordStore},
     sentence,
     util::time::wall_ms,
 };
@@ -50,6 +50,12 @@ impl From<Problem> for ApiTokenError {
     }
 }
 
+impl From<commerce::Error> for ApiTokenError {
+    fn from(error: commerce::Error) -> ApiTokenError {
+        ApiTokenError(error.into())
+    }
+}
+
 impl From<ApiTokenError> for Problem {
     fn from(error: ApiTokenError) -> Problem {
         error.0
@@ -58,7 +64,7 @@ impl From<ApiTokenError> for Problem {
 
 /// The cluster's API tokens. The caller must have authorized the operator.
 pub struct ApiTokens {
-    pub records: Arc<RecordStore>,
+    pub records: RecordStore,
     pub audit: AuditLog,
 }
 
@@ -81,7 +87,7 @@ impl ApiTokens {
         };
         let what = sentence!("Created API token {} with scopes {}", name, record.scopes.join(", "));
         let entry = self.begin(who, what).await?;
-        let result = self.records.update::<TokenRecord>(&partition, name, insert).await;
+        let result = self.records.try_update(&partition, name, insert).await;
         entry.finish(result).await?;
         Ok((token, describe(name.to_owned(), record)))
     }

@@ -8,7 +8,6 @@ use super::{
     store::COPY_SHARD,
 };
 use archive::Archive;
-use marketplace::outbox::OUTBOX_VERSION;
 use placement::{ClusterMap, ReplicaId};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::sleep};
@@ -16,7 +15,7 @@ use tokio::{sync::watch, time::sleep};
 /// The map keeps 128 entries, and a restore of all shards adds more than that before any shard can take them.
 const MAX_MAP_ENTRIES: usize = 4_096;
 const IMPORT_BATCH: usize = 100;
-/// Nodes that have not seen the upgrade yet, and their outboxes, can add to the archive after a scan. The scan is
+/// The archive's write queue can still hold entries of an earlier release, which it adds after a scan. The scan is
 /// therefore repeated, at intervals that double up to this one.
 const MAX_IMPORT_INTERVAL: Duration = Duration::from_secs(3_600);
 const IMPORT_RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -26,7 +25,6 @@ const IMPORT_RETRY_DELAY: Duration = Duration::from_secs(30);
 struct MapEntries {
     by_version: BTreeMap<u64, AuditEntry>,
     copied_version: u64,
-    is_replicated: bool,
     /// The replicas of [`COPY_SHARD`].
     replicas: Vec<ReplicaId>,
 }
@@ -43,22 +41,17 @@ impl MapEntries {
         // A restore discards the copies, and gives the shard new replicas. A move replaces one replica at a time.
         let replicas: Vec<ReplicaId> = map.replicas_of(COPY_SHARD).iter().map(|(_, id)| *id).collect();
         let is_restored = !replicas.iter().any(|id| self.replicas.contains(id));
-        let is_replicated = map.cluster_version() >= OUTBOX_VERSION;
-        if is_replicated && (is_restored || !self.is_replicated) {
+        if is_restored {
             self.copied_version = 0;
         }
-        (self.replicas, self.is_replicated) = (replicas, is_replicated);
+        self.replicas = replicas;
     }
 
     /// Cancel safe.
     async fn copy_new(&mut self, log: &AuditLog) {
         for (version, entry) in self.by_version.range(self.copied_version + 1..) {
-            if self.is_replicated {
-                while log.0.store.copy(entry).await.is_err() {
-                    sleep(RETRY_DELAY).await;
-                }
-            } else {
-                log.0.outbox.push(entry.to_archive());
+            while log.0.store.copy(entry).await.is_err() {
+                sleep(RETRY_DELAY).await;
             }
             self.copied_version = *version;
         }
@@ -68,14 +61,16 @@ impl MapEntries {
 impl AuditLog {
     /// Runs until the map's sender is dropped.
     #[erased::boxed]
-    pub async fn copy_entries(self, map: watch::Receiver<Arc<ClusterMap>>, archive: Option<Archive>) {
-        let mut upgrade = map.clone();
+    pub async fn copy_entries(self, mut map: watch::Receiver<Arc<ClusterMap>>, archive: Option<Archive>) {
+        // Until then, an earlier release may lead the shard, or be returned to.
+        let is_migrated = |map: &Arc<ClusterMap>| map.shards > 0 && !map.run_state.is_migrating;
+        if map.wait_for(is_migrated).await.is_err() {
+            return;
+        }
         let import = async {
-            let is_upgraded = |map: &Arc<ClusterMap>| map.cluster_version() >= OUTBOX_VERSION;
-            let has_upgraded = upgrade.wait_for(is_upgraded).await.is_ok();
             match archive {
-                Some(archive) if has_upgraded => self.import_forever(&archive).await,
-                _ => std::future::pending().await,
+                Some(archive) => self.import_forever(&archive).await,
+                None => std::future::pending().await,
             }
         };
         tokio::select! { () = self.follow_map(map) => {}, () = import => {} }
@@ -113,7 +108,7 @@ impl AuditLog {
         }
     }
 
-    /// Copies the entries that were written below cluster version 6.
+    /// Copies the entries that the archive took until cluster version 6.
     async fn import(&self, archive: &Archive) -> Result<(), String> {
         let mut after = None;
         loop {

@@ -1,10 +1,8 @@
 //! An audit entry, and the record that stores it.
 
 use archive::Cursor;
-use router_core::{
-    record_store::Stored,
-    records::{self, AuditRecord},
-};
+use commerce_core::records::Stored;
+use router_core::records::AuditRecord;
 use serde::Deserialize;
 use std::cmp::Reverse;
 use utoipa::ToSchema;
@@ -25,7 +23,7 @@ impl AuditKind {
     pub const ALL: [AuditKind; 2] = [AuditKind::Action, AuditKind::Read];
 
     /// The kind of an entry in the archive, which stores only the text.
-    pub fn of_text(what: &str) -> AuditKind {
+    fn of_text(what: &str) -> AuditKind {
         match what.rsplit_once(": ") {
             _ if what.starts_with("Read ") => AuditKind::Read,
             // The wording of releases up to 0.3.0.
@@ -80,14 +78,6 @@ impl AuditEntry {
             id: row.id.clone(),
             record,
         })
-    }
-
-    pub(super) fn to_archive(&self) -> archive::Record {
-        let AuditRecord { at_ms, who, what, why } = &self.record;
-        archive::Record {
-            id: self.id.clone(),
-            ..records::audit_entry(*at_ms, who, what, why.as_deref())
-        }
     }
 
     /// `None` if the record is of another kind.

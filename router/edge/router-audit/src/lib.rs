@@ -1,7 +1,7 @@
 //! The audit log: staff actions, changes of the cluster map, and reads of other users' personal data.
 //!
-//! From cluster version 6 its entries are records in the auction shards, so they are replicated and backed up. Below
-//! that they go to the archive. See `docs/operations/security.md`.
+//! Its entries are records in the auction shards, so they are replicated and backed up.
+//! See `docs/operations/security.md`.
 
 #![allow(missing_docs, reason = "items are public only for the other crates of the edge")]
 

@@ -7,10 +7,9 @@ use super::{
     entry::{AuditEntry, AuditKind, OUTCOME_UNKNOWN, REFUSED},
     store::AuditStore,
 };
-use archive::{Cursor, Outbox};
+use archive::Cursor;
 use auction::Id;
 use commerce_core::ports::Cluster;
-use marketplace::outbox::OUTBOX_VERSION;
 use quick_cache::sync::Cache;
 use router_auth::User;
 use router_core::{audit_text::Sentence, http::problem::Problem, records::AuditRecord, sentence};
@@ -91,8 +90,6 @@ pub struct AuditLog(pub Arc<Shared>);
 
 pub struct Shared {
     pub store: AuditStore,
-    /// Takes the entries below cluster version 6.
-    pub outbox: Outbox,
     /// When a user's read of an order's or a user's data was last recorded.
     recent_reads: Cache<(Id, PersonalData, String), u64>,
     retry_permits: Semaphore,
@@ -105,19 +102,13 @@ fn unavailable(detail: &str) -> Problem {
 }
 
 impl AuditLog {
-    pub fn new(cluster: Arc<dyn Cluster>, outbox: Outbox, deadline: Duration) -> AuditLog {
+    pub fn new(cluster: Arc<dyn Cluster>, deadline: Duration) -> AuditLog {
         AuditLog(Arc::new(Shared {
             store: AuditStore::new(cluster, deadline),
-            outbox,
             recent_reads: Cache::new(RECENT_READS_CAPACITY),
             retry_permits: Semaphore::new(MAX_RETRYING),
             next_id: AtomicU64::new(rand::random()),
         }))
-    }
-
-    /// Whether the entries are in the shards. Otherwise they are in the archive, where older releases read them.
-    pub fn is_replicated(&self) -> bool {
-        self.0.store.cluster.version() >= OUTBOX_VERSION
     }
 
     /// Records that an action is about to start. After an error, the caller must not take it.
@@ -130,18 +121,19 @@ impl AuditLog {
     #[erased::boxed]
     pub async fn begin_as(&self, who: &str, what: Sentence, why: Option<&str>) -> Result<AuditedAction, Problem> {
         let entry = self.entry(AuditKind::Action, who, &what, why);
-        // The archive cannot replace an entry, so it gets only the final version.
-        if self.is_replicated() {
-            let written = self.write(&entry.clone().with_suffix(OUTCOME_UNKNOWN)).await;
-            written.map_err(|_| unavailable(ACTION_REFUSED))?;
-        }
+        let written = self.0.store.append(&entry.clone().with_suffix(OUTCOME_UNKNOWN)).await;
+        written.map_err(|_| unavailable(ACTION_REFUSED))?;
         Ok(AuditedAction(Some(Box::new((self.clone(), entry)))))
     }
 
     /// Like [`AuditLog::begin_as`], for an action whose outcome is not recorded, such as a download.
     #[erased::boxed]
     pub async fn record_ahead(&self, who: &str, what: Sentence) -> Result<(), Problem> {
-        let written = self.write(&self.entry(AuditKind::Action, who, &what, None)).await;
+        let written = self
+            .0
+            .store
+            .append(&self.entry(AuditKind::Action, who, &what, None))
+            .await;
         written.map_err(|_| unavailable(ACTION_REFUSED))
     }
 
@@ -161,11 +153,11 @@ impl AuditLog {
     #[erased::boxed]
     pub async fn record_bulk_read(&self, who: &User, what: &Sentence) -> Result<(), Problem> {
         let entry = self.entry(AuditKind::Read, who.id.as_str(), what, None);
-        let written = Box::pin(self.write(&entry)).await;
+        let written = Box::pin(self.0.store.append(&entry)).await;
         written.map_err(|_| unavailable("personal data cannot be read while the audit log is unavailable"))
     }
 
-    /// Up to `limit` entries of the replicated log after a position, newest first.
+    /// Up to `limit` entries of the log after a position, newest first.
     #[erased::boxed]
     pub async fn list(
         &self,
@@ -206,20 +198,12 @@ impl AuditLog {
         }
     }
 
-    async fn write(&self, entry: &AuditEntry) -> commerce_types::error::Result<()> {
-        if self.is_replicated() {
-            return self.0.store.append(entry).await;
-        }
-        self.0.outbox.push(entry.to_archive());
-        Ok(())
-    }
-
     /// Writes the entry of something that has already happened, so it must outlive the request and an outage. The
     /// receiver resolves after the first attempt.
     fn spawn_write(&self, entry: AuditEntry) -> oneshot::Receiver<()> {
         let (log, (durable, pending)) = (self.clone(), oneshot::channel());
         erased::spawn(async move {
-            match log.write(&entry).await {
+            match log.0.store.append(&entry).await {
                 Ok(()) => _ = durable.send(()),
                 Err(error) => {
                     drop(durable);
@@ -237,7 +221,7 @@ impl AuditLog {
             return;
         };
         tracing::warn!(target: "rushroom::audit", at_ms, who, what, why, %error, "cannot store an audit entry; retrying");
-        while self.write(entry).await.is_err() {
+        while self.0.store.append(entry).await.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }

@@ -7,6 +7,7 @@
 use super::entry::{AuditEntry, AuditKind};
 use archive::Cursor;
 use auction::Id;
+use commerce_core::records::{Erasure, Export, Page, RecordKind, Retention};
 use commerce_core::{
     ports::Cluster,
     records::{RecordStore, kind::encode},
@@ -21,10 +22,7 @@ use marketplace::{
     record::{Change, RecordWrite},
 };
 use placement::ShardId;
-use router_core::{
-    record_store::{Erasure, Export, Page, RecordKind, Retention},
-    records::AuditRecord,
-};
+use router_core::records::AuditRecord;
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};

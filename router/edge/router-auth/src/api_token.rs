@@ -16,15 +16,15 @@ use api::admin::scopes::{
 };
 use auction::{Id, Reason, Rights};
 use axum::http::{Method, StatusCode};
+use commerce_core::records::{Erasure, Export, Page, RecordKind, RecordStore, Retention};
 use quick_cache::sync::Cache;
 use ring::digest::{SHA256, digest};
 use router_core::{
     http::problem::Problem,
-    record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention},
     util::{ids::is_account_id, time::wall_ms},
 };
 use serde::{Deserialize, Serialize};
-use std::{net::IpAddr, sync::Arc};
+use std::net::IpAddr;
 
 pub use api::admin::scopes::all as api_scopes;
 
@@ -82,7 +82,7 @@ pub async fn revoke_created_by(records: &RecordStore, account: &Id) -> Result<()
     {
         if token.value.created_by == account.as_str() {
             // A record changes only if its name is revoked and used again.
-            records.store.delete_unchanged(&token).await?;
+            records.delete_unchanged(&token).await?;
         }
     }
     Ok(())
@@ -140,14 +140,14 @@ type AttemptLimit = Box<dyn Fn(IpAddr) -> Result<(), Problem> + Send + Sync>;
 /// Verifies the tokens that clients present. A token is rate-limited by address unless it was valid the last time, so
 /// invalid ones cannot lock out a working script at the same address.
 pub struct ApiTokenVerifier {
-    records: Arc<RecordStore>,
+    records: RecordStore,
     limit: AttemptLimit,
     /// Hashes of the tokens that were valid at their last use.
     verified: Cache<String, ()>,
 }
 
 impl ApiTokenVerifier {
-    pub fn new(records: Arc<RecordStore>, limit: AttemptLimit) -> ApiTokenVerifier {
+    pub fn new(records: RecordStore, limit: AttemptLimit) -> ApiTokenVerifier {
         ApiTokenVerifier {
             records,
             limit,

@@ -11,7 +11,7 @@
 //! - A `stream_key` is a JWT with a different audience and is never accepted as an access token.
 //! - So is a `data_token`, with which a banned user exports or erases their account.
 //! - An `api_token` is not a JWT. It is looked up on each use, and is valid only in the admin API.
-//! - The `bidding` claim carries the holder's standing as a bidder. Releases without it ignore it. A
+//! - The `bidding` claim carries the holder's standing as a bidder. A
 //!   [`StandingOverride`] corrects it for an account whose standing has just become worse.
 //! - No token can carry the `SYSTEM` right.
 

@@ -1,7 +1,7 @@
 //! Stream keys: JWTs that allow an encoder to publish to one auction and nothing else.
 //!
 //! An encoder keeps its credential in its settings, where a seller's access token would expose all of the seller's
-//! rights. A stream key has its own audience, so access token verification rejects it, even on older nodes.
+//! rights. A stream key has its own audience, so access token verification rejects it.
 //!
 //! A JWT can exceed the 512 bytes of an SRT stream ID, and hardware encoders' fields are shorter still. RTMP and SRT
 //! encoders therefore get a gateway key with the same rights: `SELLER.EXPIRY.HMAC`, signed for one auction.

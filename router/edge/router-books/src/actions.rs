@@ -165,9 +165,6 @@ pub(crate) async fn act(
         request.change()?,
         text_line("reason", &request.reason, MAX_REASON_CHARS, true)?,
     );
-    if matches!(change, BalanceChange::PaidByHand(..)) && !commerce::orders::balances::has_batches(&state.commerce) {
-        return Err(commerce::Error::NeedsVersion(commerce_types::EARNINGS_VERSION).into());
-    }
     if request.amount.is_some() && key.is_none() {
         let cause = "is required, so that a retry cannot change the balance twice";
         return Err(invalid("Idempotency-Key", cause));

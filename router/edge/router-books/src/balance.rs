@@ -194,7 +194,7 @@ pub(crate) async fn read(state: &BooksState, reader: &User, seller: Id) -> Resul
     })
 }
 
-/// Get a seller's balance: what is pending, held, available and owed, and why payouts wait. It needs cluster version 7.
+/// Get a seller's balance: what is pending, held, available and owed, and why payouts wait.
 #[utoipa::path(get, path = "/api/v1/balance", tag = "balances", params(SellerQuery),
     responses((status = 200, body = SellerBalance), Problems<400, 401, 403, 404, 503>))]
 pub(crate) async fn get(

@@ -188,7 +188,7 @@ pub(crate) async fn set_limit(
     if !user.rights.has(Rights::OPERATOR) {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
     }
-    state.admit(&user)?;
+    state.limits.check_command(&user)?;
     let reason = text_line("reason", &request.reason, MAX_REASON_CHARS, true)?;
     let parsed = Currency::parse(&request.currency).filter(|_| is_iso_4217(&request.currency));
     let currency = parsed.ok_or_else(|| invalid("currency", "must be an ISO 4217 code, such as USD"))?;

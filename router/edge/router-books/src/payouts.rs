@@ -2,11 +2,7 @@
 
 use crate::state::BooksState;
 use axum::extract::{Query, State, rejection::QueryRejection};
-use commerce::orders::{
-    balances::{self, ListBatches},
-    model::batches::PayoutBatch,
-};
-use commerce_types::EARNINGS_VERSION;
+use commerce::orders::{balances::ListBatches, model::batches::PayoutBatch};
 use router_auth::AuthUser;
 use router_core::http::{
     problem::{EdgeCode, Problem, Problems},
@@ -77,7 +73,7 @@ pub(crate) struct BalancePayoutPage {
     next: Option<String>,
 }
 
-/// List the payouts of a seller's balance. It needs cluster version 8.
+/// List the payouts of a seller's balance.
 #[utoipa::path(get, path = "/api/v1/payouts", tag = "balances", params(PayoutQuery),
     responses((status = 200, body = BalancePayoutPage), Problems<400, 401, 403, 404, 503>))]
 pub(crate) async fn list(
@@ -87,9 +83,6 @@ pub(crate) async fn list(
 ) -> Result<axum::Json<BalancePayoutPage>, Problem> {
     let request = query(params)?;
     let seller = state.admit_reader(&user, request.seller.as_deref()).await?;
-    if !balances::has_batches(&state.commerce) {
-        return Err(commerce::Error::NeedsVersion(EARNINGS_VERSION).into());
-    }
     let bad_cursor = |_| Problem::edge(EdgeCode::BadRequest).with_detail("cursor: must be the next of a previous page");
     let cursor = request.cursor.as_deref().filter(|text| !text.is_empty());
     let before = cursor.map(str::parse::<u64>).transpose().map_err(bad_cursor)?;

@@ -1,11 +1,7 @@
 //! The state of the handlers, and their checks of the caller.
 
 use auction::{Id, Reason, Rights};
-use commerce::{
-    Context,
-    orders::{balances, model::ledger::Balances},
-};
-use commerce_types::BALANCES_VERSION;
+use commerce::{Context, orders::model::ledger::Balances};
 use router_audit::AuditLog;
 use router_auth::{User, rate_limits::RateLimits};
 use router_core::{
@@ -24,20 +20,11 @@ pub struct BooksState {
 }
 
 impl BooksState {
-    /// Applies the rate limit of commands, and refuses a cluster whose ledgers lack the accounts that balances need.
-    pub(crate) fn admit(&self, user: &User) -> Result<(), Problem> {
-        self.limits.check_command(user)?;
-        if !balances::is_enabled(&self.commerce) {
-            return Err(commerce::Error::NeedsVersion(BALANCES_VERSION).into());
-        }
-        Ok(())
-    }
-
     pub(crate) fn admit_operator(&self, user: &User) -> Result<(), Problem> {
         if !user.rights.has(Rights::OPERATOR) {
             return Err(Problem::reason(Reason::Auth).with_detail("requires the operator role"));
         }
-        self.admit(user)
+        self.limits.check_command(user)
     }
 
     /// Admits an operator or an auditor.
@@ -45,7 +32,7 @@ impl BooksState {
         if !user.can_audit() {
             return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
         }
-        self.admit(user)
+        self.limits.check_command(user)
     }
 
     /// Admits a read of the caller's own books, or of those of the seller whom staff name. Returns that seller.
@@ -55,7 +42,7 @@ impl BooksState {
                 self.admit_staff(user)?;
                 self.find_seller(seller).await
             }
-            None => self.admit(user).map(|()| user.id.clone()),
+            None => self.limits.check_command(user).map(|()| user.id.clone()),
         }
     }
 

@@ -1,14 +1,13 @@
 //! A seller's balance, and what operators do to it.
 
-use crate::site::{DAY_MS, Site};
-use auction::Rights;
+use crate::site::{Books, DAY_MS};
 use reqwest::Method;
-use router_testkit::{harness::send_json, shop::Shop, staff::audit_log};
+use router_testkit::{harness::send_json, staff::audit_log};
 use serde_json::{Value, json};
 
 #[tokio::test]
 async fn a_new_sellers_money_is_pending_then_held_by_staff_and_then_repays_a_debt() {
-    let (site, stripe) = Site::with_cards().await;
+    let (site, stripe) = Books::with_cards().await;
     site.sell("jar").await;
     site.deliver("jar").await;
     assert_eq!(site.balance().await, [3_900, 0, 0, 0, 0]);
@@ -49,7 +48,7 @@ async fn a_new_sellers_money_is_pending_then_held_by_staff_and_then_repays_a_deb
 
 #[tokio::test]
 async fn a_refund_that_the_seller_cannot_fund_is_listed_as_stuck() {
-    let (site, stripe) = Site::with_cards().await;
+    let (site, stripe) = Books::with_cards().await;
     site.decide("end_delay", None).await;
     site.sell("jar").await;
     site.deliver("jar").await;
@@ -67,8 +66,8 @@ async fn a_refund_that_the_seller_cannot_fund_is_listed_as_stuck() {
     assert_eq!(site.balance().await, [0; 5]);
 }
 
-async fn try_action(site: &Site, path: &str, key: Option<&str>, body: &Value) -> (u16, String) {
-    let mut request = site.request(Method::POST, path, &site.operator).json(body);
+async fn try_action(site: &Books, path: &str, key: Option<&str>, body: &Value) -> (u16, String) {
+    let mut request = site.edge.request(Method::POST, path, &site.operator).json(body);
     if let Some(key) = key {
         request = request.header("idempotency-key", key);
     }
@@ -78,7 +77,7 @@ async fn try_action(site: &Site, path: &str, key: Option<&str>, body: &Value) ->
 
 #[tokio::test]
 async fn paid_commission_is_recorded_once_and_bad_requests_name_their_field() {
-    let site = Site::direct().await;
+    let site = Books::direct().await;
     site.sell("jar").await;
     site.pay_directly("jar").await;
     assert_eq!(site.balance().await, [0, 0, 0, 0, 100]);
@@ -110,21 +109,4 @@ async fn paid_commission_is_recorded_once_and_bad_requests_name_their_field() {
     let mistyped = "admin/users/m-nobody/balance/actions";
     assert_eq!(try_action(&site, mistyped, Some("b"), &paid).await.0, 404);
     assert_eq!(site.balance().await, [0, 0, 0, 0, 60]);
-}
-
-#[tokio::test]
-async fn below_version_7_every_read_names_that_version() {
-    let shop = Shop::at_version(6).await;
-    let operator = &shop.staff(Rights::OPERATOR);
-    for path in [
-        "balance",
-        "statement",
-        "statement.xlsx",
-        "admin/statement",
-        "admin/statement.csv",
-    ] {
-        let (status, body) = shop.send(Method::GET, path, operator, json!({})).await;
-        let names_version = body["detail"].as_str().unwrap().contains("cluster version 7");
-        assert!(status == 503 && names_version, "{path}: {body}");
-    }
 }

@@ -1,6 +1,6 @@
 //! Statements that take many steps and pages.
 
-use crate::site::{DAY_MS, Site};
+use crate::site::{Books, DAY_MS};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ const JANUARY_MS: u64 = 1_579_046_400_000;
 const FEBRUARY_MS: u64 = JANUARY_MS + 31 * 86_400_000;
 
 /// Stores a ledger in each currency, with a charge of 1 at each of these times.
-fn store_ledger(site: &Site, seller: &str, currencies: &[&str], times_ms: &[u64]) {
+fn store_ledger(site: &Books, seller: &str, currencies: &[&str], times_ms: &[u64]) {
     let charges = |count: usize| json!({"adjustments": count, "debt": -count.cast_signed()});
     let mut sequences = (1_u64..).step_by(3);
     for currency in currencies {
@@ -27,7 +27,7 @@ fn balances(summary: &Value) -> [i64; 3] {
 
 #[tokio::test]
 async fn a_long_ledger_and_many_sellers_are_each_counted_once() {
-    let site = Site::before_upgrade().await;
+    let site = before_upgrade().await;
     let times_ms = [vec![1; 30], vec![JANUARY_MS; 250], vec![FEBRUARY_MS; 4_500]].concat();
     store_ledger(&site, &site.seller.id, &["KRW"], &times_ms);
     for number in 0..300 {
@@ -62,9 +62,8 @@ async fn a_long_ledger_and_many_sellers_are_each_counted_once() {
 
 #[tokio::test]
 async fn a_past_month_starts_at_a_checkpoint_but_not_at_one_from_a_clock_that_ran_ahead() {
-    let site = Site::direct().await;
+    let site = Books::direct().await;
     let fake = &site.edge.fake;
-    fake.set_version(8);
     let seller = &site.seller;
     let end_ms = site.get("statement", seller).await["period"]["to_ms"].as_u64().unwrap();
     site.skip(end_ms + DAY_MS - site.now_ms()).await;
@@ -84,17 +83,19 @@ async fn a_past_month_starts_at_a_checkpoint_but_not_at_one_from_a_clock_that_ra
     );
 }
 
-async fn upgrade(site: &Site) {
+/// A site whose ledgers have no index, as in release 0.4.0.
+async fn before_upgrade() -> Books {
+    let site = Books::direct().await;
     let fake = &site.edge.fake;
-    fake.set_version(8);
-    fake.run_jobs();
     fake.wait_until_migrations_started().await;
     fake.finish_jobs().await;
+    fake.remove_records(&["order_key_backfill"]);
+    site
 }
 
 #[tokio::test]
 async fn the_sites_statement_stays_the_same_with_the_index_and_skips_settled_ledgers() {
-    let site = Site::before_upgrade().await;
+    let site = before_upgrade().await;
     let fake = &site.edge.fake;
     let sale = json!({"sales": -5, "seller_cash": 5});
     let entry = json!({"order": 0, "lots": [], "currency": "USD", "at_ms": JANUARY_MS, "postings": sale});
@@ -114,7 +115,7 @@ async fn the_sites_statement_stays_the_same_with_the_index_and_skips_settled_led
     let scanned = read("2020-01").await;
     assert_eq!(scanned.len(), 251);
 
-    upgrade(&site).await;
+    site.edge.migrate().await;
     assert_eq!(read("2020-01").await, scanned);
     let mut rows = Vec::new();
     // The upgrade's other scans can overlap with a request.
@@ -129,8 +130,8 @@ async fn the_sites_statement_stays_the_same_with_the_index_and_skips_settled_led
 
 #[tokio::test]
 async fn a_ledger_that_is_settled_later_stays_in_the_months_in_which_it_had_a_balance() {
-    let site = Site::before_upgrade().await;
-    upgrade(&site).await;
+    let site = Books::direct().await;
+    site.edge.migrate().await;
     // From the second of a month, no step below comes near the end of one.
     let end_ms = site.get("statement", &site.seller).await["period"]["to_ms"].as_u64();
     site.skip(end_ms.unwrap() + DAY_MS - site.now_ms()).await;
@@ -149,7 +150,7 @@ async fn a_ledger_that_is_settled_later_stays_in_the_months_in_which_it_had_a_ba
 
 #[tokio::test]
 async fn the_tax_report_counts_each_entry_of_each_seller_once() {
-    let site = Site::before_upgrade().await;
+    let site = before_upgrade().await;
     let fake = &site.edge.fake;
     let owed = |tax: i64| json!({"outside_tax": tax, "tax_owed": -tax});
     let row = json!({"kind": "site_sale", "jurisdiction": "KR", "rate_ppm": 100_000, "taxable": 10, "tax": 1});
@@ -163,7 +164,7 @@ async fn the_tax_report_counts_each_entry_of_each_seller_once() {
         }
         fake.put_record("ledger_balance", &seller, "KRW", &owed(entries));
     }
-    upgrade(&site).await;
+    site.edge.migrate().await;
     let report = site.statement("admin/tax-report?period=2020", &site.auditor).await;
     let pages = report["items"].as_array().unwrap();
     assert!(pages.len() > 1);

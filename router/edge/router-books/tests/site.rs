@@ -1,6 +1,6 @@
 //! Sites with a commission of 10%, on which a lot costs 1,000 and its shipping 3,000.
 
-use auction::{Id, Rights};
+use auction::Rights;
 use fake_stripe::{Card, FakeStripe, SECRET_KEY, WEBHOOK_SECRET};
 use reqwest::Method;
 use router::{Ports, payments::Direct, ports::Records as _};
@@ -8,67 +8,51 @@ use router_testkit::{
     fake::Fake,
     harness::{TestEdge, TestUser, options, send_json},
     shop::address,
+    site::Site,
 };
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::{ops::Deref, sync::Arc};
 use stripe_client::{Secrets, Settings, Stripe};
 
 pub(crate) const DAY_MS: u64 = 86_400_000;
 
-pub(crate) struct Site {
-    pub(crate) edge: TestEdge,
-    pub(crate) seller: TestUser,
+/// A [`Site`] with a buyer and staff.
+pub(crate) struct Books {
+    site: Site,
     pub(crate) buyer: TestUser,
     pub(crate) operator: TestUser,
     pub(crate) auditor: TestUser,
 }
 
-fn with_rights(edge: &TestEdge, id: &str, rights: Rights) -> TestUser {
-    let (token, _) = edge.edge.tokens().mint(&Id::parse(id).unwrap(), id, rights).unwrap();
-    TestUser { token, id: id.into() }
+impl Deref for Books {
+    type Target = Site;
+
+    fn deref(&self) -> &Site {
+        &self.site
+    }
 }
 
-impl Site {
-    async fn with(fake: Fake, wire: impl FnOnce(Ports) -> Ports) -> Site {
-        Site::with_options(fake, options(), wire).await
-    }
-
-    pub(crate) async fn with_options(
-        fake: Fake,
-        mut options: router::Options,
-        wire: impl FnOnce(Ports) -> Ports,
-    ) -> Site {
+impl Books {
+    pub(crate) async fn with(mut options: router::Options, wire: impl FnOnce(Ports) -> Ports) -> Books {
         options.orders.commission_bps = 1_000;
+        let fake = Fake::new();
         fake.run_jobs();
         let edge = TestEdge::over(fake, options, wire).await;
-        let site = Site {
-            seller: with_rights(&edge, &edge.member("sue").id, marketplace::account::DEFAULT_RIGHTS),
+        Books {
             buyer: edge.member("ann"),
-            operator: with_rights(&edge, "olga", Rights::OPERATOR),
-            auditor: with_rights(&edge, "audrey", Rights::AUDITOR),
-            edge,
-        };
-        let rate = json!({"currency": "KRW", "fee": 3_000, "additional_fee": 500});
-        let settings = json!({"shipping": [rate], "payment_instructions": "Bank 123"});
-        site.ok(Method::PUT, "me/seller-settings", &site.seller, settings).await;
-        site
+            operator: edge.staff("olga", Rights::OPERATOR),
+            auditor: edge.staff("audrey", Rights::AUDITOR),
+            site: Site::open(edge).await,
+        }
     }
 
-    pub(crate) async fn direct() -> Site {
+    pub(crate) async fn direct() -> Books {
         let payments = Arc::new(Direct);
-        Site::with(Fake::new(), |ports| Ports { payments, ..ports }).await
-    }
-
-    /// At cluster version 7, where ledgers have no index.
-    pub(crate) async fn before_upgrade() -> Site {
-        let fake = Fake::new();
-        fake.set_version(7);
-        let payments = Arc::new(Direct);
-        Site::with(fake, |ports| Ports { payments, ..ports }).await
+        Books::with(options(), |ports| Ports { payments, ..ports }).await
     }
 
     /// The seller has a payout account, and the buyer a saved card.
-    pub(crate) async fn with_cards() -> (Site, FakeStripe) {
+    pub(crate) async fn with_cards() -> (Books, FakeStripe) {
         let stripe = FakeStripe::start(fake_stripe::Options::default()).await.unwrap();
         let client = Stripe::new(Settings {
             url: stripe.url().into(),
@@ -82,43 +66,21 @@ impl Site {
             payout_countries: Vec::new(),
         });
         let payments = Arc::new(client.unwrap());
-        let site = Site::with(Fake::new(), |ports| Ports { payments, ..ports }).await;
+        let site = Books::with(options(), |ports| Ports { payments, ..ports }).await;
         let request = json!({"country": "US", "email": "sue@example.com", "return_path": "/"});
         let page = site.post("me/payout-account/onboarding", &site.seller, request).await;
         stripe.complete_onboarding(page["url"].as_str().unwrap()).unwrap();
         assert_eq!(site.get("me/payout-account", &site.seller).await["status"], "ready");
         site.ok(Method::PUT, "me/wallet/address", &site.buyer, address()).await;
-        let request = json!({"return_path": "/"});
-        let page = site.post("me/wallet/card-setup", &site.buyer, request).await;
         stripe
-            .submit_page(page["url"].as_str().unwrap(), Card::Success)
+            .submit_page(&site.card_page(&site.buyer).await, Card::Success)
             .unwrap();
         assert!(site.get("me/wallet", &site.buyer).await["card"].is_object());
         (site, stripe)
     }
 
-    pub(crate) fn request(&self, method: Method, path: &str, who: &TestUser) -> reqwest::RequestBuilder {
-        let url = self.edge.url(&format!("/api/v1/{path}"));
-        self.edge.http.request(method, url).bearer_auth(&who.token)
-    }
-
-    pub(crate) async fn ok(&self, method: Method, path: &str, who: &TestUser, body: Value) -> Value {
-        let request = self.request(method, path, who).header("idempotency-key", fresh_key());
-        let (status, body) = send_json(request.json(&body)).await;
-        assert!(status.is_success(), "{path}: {status} {body}");
-        body
-    }
-
-    pub(crate) async fn get(&self, path: &str, who: &TestUser) -> Value {
-        self.ok(Method::GET, path, who, json!({})).await
-    }
-
     pub(crate) async fn status_of(&self, path: &str, who: &TestUser) -> u16 {
-        send_json(self.request(Method::GET, path, who)).await.0.as_u16()
-    }
-
-    async fn post(&self, path: &str, who: &TestUser, body: Value) -> Value {
-        self.ok(Method::POST, path, who, body).await
+        send_json(self.edge.request(Method::GET, path, who)).await.0.as_u16()
     }
 
     pub(crate) fn actions_path(&self) -> String {
@@ -137,17 +99,6 @@ impl Site {
         self.edge.fake.wall_ms()
     }
 
-    pub(crate) async fn skip(&self, ms: u64) {
-        self.edge.fake.skip_wall_time(ms);
-        self.edge.fake.finish_jobs().await;
-    }
-
-    /// Runs the due jobs, including those that leave a request a head start.
-    pub(crate) async fn settle(&self) {
-        self.edge.fake.finish_jobs().await;
-        self.skip(1_000).await;
-    }
-
     pub(crate) async fn deliver_webhooks(&self, stripe: &FakeStripe) {
         for webhook in stripe.take_webhooks() {
             let request = self.edge.http.post(self.edge.url("/api/v1/payments/stripe/webhook"));
@@ -159,10 +110,7 @@ impl Site {
 
     /// With cards, the win is also charged.
     pub(crate) async fn sell(&self, lot: &str) {
-        self.edge.live(&self.seller, lot).await;
-        assert_eq!(self.edge.bid(lot, &self.buyer, "k", 1_000).await.0, 200);
-        self.edge.fake.advance(60_000);
-        self.settle().await;
+        self.site.sell(lot, &self.buyer).await;
     }
 
     pub(crate) async fn pay_directly(&self, lot: &str) {
@@ -172,7 +120,7 @@ impl Site {
     }
 
     pub(crate) async fn act(&self, lot: &str, who: &TestUser, action: Value) {
-        self.post(&format!("orders/{lot}/actions"), who, action).await;
+        self.site.act(lot, who, action).await;
         self.settle().await;
     }
 
@@ -204,15 +152,9 @@ impl Site {
         all
     }
 
-    pub(crate) async fn download(&self, path: &str, who: &TestUser) -> Vec<u8> {
-        let response = self.request(Method::GET, path, who).send().await.unwrap();
-        assert_eq!(response.status(), 200, "{path}");
-        response.bytes().await.unwrap().to_vec()
-    }
-
     /// The rows of a CSV file without commas in its cells, as objects.
     pub(crate) async fn csv(&self, path: &str, who: &TestUser) -> Vec<Value> {
-        let text = String::from_utf8(self.download(path, who).await).unwrap();
+        let text = String::from_utf8(self.edge.download(path, who).await).unwrap();
         let text = text.replace(['\u{feff}', '"'], "");
         let mut lines = text.lines().map(|line| Vec::from_iter(line.split(',')));
         let header = lines.next().unwrap();
@@ -222,10 +164,6 @@ impl Site {
         };
         lines.map(object).collect()
     }
-}
-
-fn fresh_key() -> String {
-    rand::random::<u64>().to_string()
 }
 
 /// An object without its fields that are 0.

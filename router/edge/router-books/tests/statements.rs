@@ -1,13 +1,13 @@
 //! Statements of sellers and of the site, against the records of the stand-in for Stripe.
 
-use crate::site::{DAY_MS, Site, non_zero};
+use crate::site::{Books, DAY_MS, non_zero};
 use fake_stripe::{Action, DisputeStatus, FakeStripe, Faults};
 use router_testkit::staff::audit_log;
 use serde_json::{Value, json};
 use std::io::{self, Cursor};
 
 /// Selects the current month in a time zone in which it does not end during the test. The stand-in has the real time.
-async fn current_month(site: &Site) -> String {
+async fn current_month(site: &Books) -> String {
     let end_ms = site.get("statement", &site.seller).await["period"]["to_ms"].as_u64();
     let offset = if end_ms.unwrap() < site.now_ms() + 3_600_000 {
         -120
@@ -18,8 +18,8 @@ async fn current_month(site: &Site) -> String {
 }
 
 /// `jar` is paid out and partly refunded, `cup` is partly charged back, and the operator pays 1,500 to their bank.
-async fn busy_month() -> (Site, FakeStripe, String) {
-    let (site, stripe) = Site::with_cards().await;
+async fn busy_month() -> (Books, FakeStripe, String) {
+    let (site, stripe) = Books::with_cards().await;
     let month = current_month(&site).await;
     site.decide("end_delay", None).await;
     for lot in ["jar", "cup"] {
@@ -102,7 +102,10 @@ async fn a_sellers_statement_adds_up_has_stripes_ids_and_hides_the_operators_acc
     assert_eq!(closing.get("provider_fees"), None);
     assert!(rows.iter().any(|row| row["reason"] == "'=Ticket 7"), "{rows:?}");
 
-    let file = site.download(&format!("statement.xlsx?{month}"), &site.seller).await;
+    let file = site
+        .edge
+        .download(&format!("statement.xlsx?{month}"), &site.seller)
+        .await;
     let mut workbook = zip::ZipArchive::new(Cursor::new(file)).unwrap();
     let sheet = io::read_to_string(workbook.by_name("xl/worksheets/sheet1.xml").unwrap()).unwrap();
     assert!(
@@ -178,7 +181,7 @@ async fn the_sites_statement_closes_against_stripes_balance() {
 
 #[tokio::test]
 async fn each_month_opens_where_the_last_one_closed_in_the_callers_time_zone() {
-    let site = Site::direct().await;
+    let site = Books::direct().await;
     let end_ms = site.get("statement", &site.seller).await["period"]["to_ms"]
         .as_u64()
         .unwrap();

@@ -1,13 +1,13 @@
 //! Invoices and reports, with 10% of tax on prices and on the commission, and none on shipping.
 
-use crate::site::{DAY_MS, Site, non_zero};
+use crate::site::{Books, DAY_MS, non_zero};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use reqwest::Method;
 use router_testkit::staff::audit_log;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 
-pub(crate) async fn set_identity(site: &Site, operator: Option<&str>) {
+pub(crate) async fn set_identity(site: &Books, operator: Option<&str>) {
     let operator = operator.map(|name| json!({"legal_name": name, "country": "KR", "address": "Seoul"}));
     let sellers = json!({"require": {"when": "never"}, "disclose": {"when": "never"}, "grace_days": 0,
         "needs_verification": true, "trader_fields": [], "private_fields": [], "retention_days": 400});
@@ -15,7 +15,7 @@ pub(crate) async fn set_identity(site: &Site, operator: Option<&str>) {
     site.ok(Method::PUT, "admin/site/identity", &site.operator, body).await;
 }
 
-pub(crate) async fn name_seller(site: &Site, name: &str) {
+pub(crate) async fn name_seller(site: &Books, name: &str) {
     let details = json!({"legal_name": name, "country": "FR", "address": "Paris", "vat_number": "FR40303265045"});
     let body = json!({"kind": "trader", "details": details, "birth_date": "1990-01-01"});
     let status = site.ok(Method::PUT, "me/seller-identity", &site.seller, body).await;
@@ -24,7 +24,7 @@ pub(crate) async fn name_seller(site: &Site, name: &str) {
     site.ok(Method::PUT, &path, &site.operator, decision).await;
 }
 
-async fn set_tax(site: &Site, reverse_charge: &[&str], reportable_from: u64) {
+async fn set_tax(site: &Books, reverse_charge: &[&str], reportable_from: u64) {
     let revenue = json!([{"currency": "KRW", "amount": reportable_from}]);
     let body = json!({"enabled": true, "inclusive": false, "liability": "site", "source": "table",
         "rates": [{"country": "KR", "rate_ppm": 100_000, "taxes_shipping": false}],
@@ -35,9 +35,8 @@ async fn set_tax(site: &Site, reverse_charge: &[&str], reportable_from: u64) {
 }
 
 /// A site on the last day of next year's March, and that year.
-async fn end_of_march() -> (Site, i32) {
-    let site = Site::direct().await;
-    site.edge.fake.set_version(8);
+async fn end_of_march() -> (Books, i32) {
+    let site = Books::direct().await;
     let now = OffsetDateTime::from_unix_timestamp((site.now_ms() / 1_000).cast_signed());
     let year = now.unwrap().year() + 1;
     let march = site.get(&format!("statement?month={year}-03"), &site.seller).await;
@@ -49,12 +48,12 @@ async fn end_of_march() -> (Site, i32) {
     (site, year)
 }
 
-async fn sell(site: &Site, lot: &str) {
+async fn sell(site: &Books, lot: &str) {
     site.sell(lot).await;
     site.pay_directly(lot).await;
 }
 
-async fn invoices(site: &Site) -> Value {
+async fn invoices(site: &Books) -> Value {
     site.get("invoices", &site.seller).await["items"].take()
 }
 

@@ -18,7 +18,6 @@ pub mod playback;
 #[warn(missing_docs)]
 pub mod ports;
 pub mod presence;
-pub mod record_store;
 pub mod records;
 pub mod routing;
 pub mod seller_identity;

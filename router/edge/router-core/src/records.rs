@@ -7,17 +7,13 @@
 use crate::{
     dto::{AuctionBody, event_body},
     ports::{ChatCommand, ChatMessage},
-    record_store::{Erasure, Export, RecordKind, Retention},
     util::{ids::is_registered, renamed_fields::with_standard_names},
 };
 use api::ModerationAction;
 use archive::Record;
 use auction::{AuctionId, AuctionView, Event, Id};
-use marketplace::{
-    moderation::{self, ChatModeration},
-    order,
-    outbox::OUTBOX_VERSION,
-};
+use commerce_core::records::{Erasure, Export, RecordKind, Retention};
+use marketplace::{moderation, order};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -39,13 +35,6 @@ pub struct SaleRecord {
     pub offer: u32,
     /// Time of the last change in Unix milliseconds, or 0 if unchanged since the close.
     pub changed_ms: u64,
-}
-
-impl SaleRecord {
-    /// Whether the user is the seller or the current buyer.
-    pub fn belongs_to(&self, who: &Id) -> bool {
-        self.seller == who.as_str() || self.to == who.as_str()
-    }
 }
 
 /// An archived chat message.
@@ -254,45 +243,18 @@ pub fn own_chat_message(auction: &AuctionId, message: &ChatMessage) -> Option<Re
     })
 }
 
-/// The moderation log record. Below cluster version 6 also the audit entry, which the edge writes from then on.
+/// The moderation log record of a command, unless the log omits such commands.
 #[must_use]
-pub fn moderation(order: &ChatCommand, settings: &ChatModeration, at_ms: u64, cluster_version: u32) -> Vec<Record> {
-    let (auction, actor) = (order.auction(), order.actor());
-    let Some(action) = logged_action(order) else {
-        return Vec::new();
-    };
-    let request = json(&action);
-    let is_audited = cluster_version < OUTBOX_VERSION && !settings.is_seller_or_moderator(&actor.id);
-    let what = is_audited.then(|| crate::audit_text::moderation(&action, auction).to_string());
-    let mut notes = Vec::from_iter(what.map(|what| audit_entry(at_ms, actor.id.as_str(), &what, None)));
-    if let Ok(order) = RawValue::from_string(request) {
-        let by = (&actor.id).into();
-        notes.push(Record {
-            list: format!("kept/{auction}"),
-            at_ms,
-            id: random_id(),
-            order: 1,
-            body: json(&ModerationRecord { at_ms, by, order }),
-        });
-    }
-    notes
-}
-
-/// An audit entry as the archive stores it below cluster version 6.
-#[must_use]
-pub fn audit_entry(at_ms: u64, who: &str, what: &str, why: Option<&str>) -> Record {
-    Record {
-        list: "audit".into(),
+pub fn moderation(command: &ChatCommand, at_ms: u64) -> Option<Record> {
+    let order = RawValue::from_string(json(&logged_action(command)?)).ok()?;
+    let by = (&command.actor().id).into();
+    Some(Record {
+        list: format!("kept/{}", command.auction()),
         at_ms,
         id: random_id(),
         order: 1,
-        body: json(&AuditRecord {
-            at_ms,
-            who: who.into(),
-            what: what.into(),
-            why: why.map(Into::into),
-        }),
-    }
+        body: json(&ModerationRecord { at_ms, by, order }),
+    })
 }
 
 fn random_id() -> String {

@@ -1,7 +1,7 @@
 //! Endpoints that page through archived records: chat history, the moderation log and the audit log.
 //!
 //! A shared archive is queried directly. With one archive per node, a record is stored on the node that wrote it, so
-//! all nodes are queried and the results merged. From cluster version 6, the audit log is read from the shards.
+//! all nodes are queried and the results merged. The audit log is read from the shards.
 
 use super::{Coverage, HistoryState, archive_unavailable};
 use archive::{Cursor, Record};
@@ -245,11 +245,6 @@ pub async fn audit(
     let AuditQuery { kind, limit, cursor } = query(params)?;
     if !user.can_audit() {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
-    }
-    if !state.audit.is_replicated() {
-        let (mut items, next) = page::<AuditRecord>(&state, "audit", limit, cursor.as_deref(), false).await?;
-        items.retain(|entry| kind.is_none_or(|kind| kind == AuditKind::of_text(&entry.what)));
-        return Ok(axum::Json(AuditPage { items, next }));
     }
     let (after, limit) = (decode_cursor(cursor.as_deref())?, page_size(limit));
     let entries = state.audit.list(kind, after.as_ref(), limit).await?;

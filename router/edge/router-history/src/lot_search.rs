@@ -37,7 +37,7 @@ fn matching_lot(filter: &SearchFilter, row: &ListEntry) -> Option<(Id, Id)> {
     lot.filter(|_| filter.matches(&fields))
 }
 
-/// The closed lots whose titles match a text, by their end. Needs cluster version 8.
+/// The closed lots whose titles match a text, by their end.
 #[erased::boxed]
 pub async fn closed_lots(
     state: &HistoryState,

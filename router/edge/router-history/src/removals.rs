@@ -37,7 +37,7 @@ impl ChatRemovalRequest {
 /// The result of removing a user's messages.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ChatRemoval {
-    /// False until the cluster's upgrade is finished. Only the chat's last 200 messages were covered then.
+    /// Always `true`.
     complete: bool,
 }
 
@@ -72,10 +72,9 @@ pub(crate) async fn remove_in_chat(
     } else {
         AuditedAction::default()
     };
-    let complete = state.redactions.is_enabled();
     let result = chat.remove_user(&sender, request.at_ms).await;
     entry.finish(result).await?;
-    Ok(axum::Json(ChatRemoval { complete }))
+    Ok(axum::Json(ChatRemoval { complete: true }))
 }
 
 /// Remove a user's messages so far from every chat and its history. For moderators and operators. Recorded in the audit

@@ -165,9 +165,6 @@ pub(crate) async fn mark_read(
     for (field, number) in [("from", selection.from), ("up_to", selection.up_to)] {
         i64::try_from(number).map_err(|_| invalid(field, "must fit in a signed 64-bit integer"))?;
     }
-    if !inbox::is_enabled(&state.commerce) {
-        return Ok(axum::Json(Inbox::default().into()));
-    }
     let parse = |ids: Vec<String>| ids.iter().filter_map(|id| Id::parse(id)).collect();
     let operation = MarkRead {
         user: user.id,

@@ -1,11 +1,6 @@
 //! An account's e-mail address and preferences, and one-click unsubscribe (RFC 8058).
 
-use crate::{
-    feedback::EmailProblem,
-    links,
-    preferences::{TopicChannels, check_cell},
-    state::InboxState,
-};
+use crate::{feedback::EmailProblem, links, preferences::TopicChannels, state::InboxState};
 use auction::Id;
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
@@ -15,9 +10,8 @@ use axum::{
 use commerce::{
     Context,
     inbox::{
-        self, Channel, NoticeTopic,
+        Channel, NoticeTopic,
         contact::{self, Contact, Mailbox},
-        preferences::is_offered,
     },
     ports::mail::{Language, Locale},
 };
@@ -104,7 +98,7 @@ impl EmailSettings {
                 .map(EmailProblem::from),
             address: contact.mailbox.map(|mailbox| mailbox.address),
             topics,
-            channels: TopicChannels::rows(cx, &contact.preferences),
+            channels: TopicChannels::rows(&contact.preferences),
             language: locale.language,
             utc_offset_minutes: locale.utc_offset_minutes,
         }
@@ -146,9 +140,7 @@ pub async fn adopt_at_sign_in(cx: &Context, user: &Id, address: &str, headers: &
         contact.adopt(address);
         contact.locale = contact.locale.or(locale);
     };
-    if inbox::is_enabled(cx)
-        && let Err(problem) = update(cx, user, adopt).await
-    {
+    if let Err(problem) = update(cx, user, adopt).await {
         tracing::warn!(%user, code = problem.code, "cannot store an e-mail address; the next sign-in tries again");
     }
 }
@@ -189,7 +181,7 @@ pub(crate) async fn change(
     if request.utc_offset_minutes.unwrap_or(0).unsigned_abs() > MAX_UTC_OFFSET_MINUTES {
         return Err(invalid("utc_offset_minutes", "must be from -840 to 840"));
     }
-    request.channels.iter().try_for_each(|row| row.check(&state.commerce))?;
+    request.channels.iter().try_for_each(TopicChannels::check)?;
     let apply = move |contact: &mut Contact| {
         for (topic, field) in request.topics.fields() {
             if let Some(is_on) = *field {
@@ -287,9 +279,6 @@ pub(crate) async fn unsubscribe(
     state.limits.check_read(peer, None)?;
     let UnsubscribeQuery { token, topic } = query(params)?;
     let topics = topic.map_or_else(|| NoticeTopic::ALL.to_vec(), |topic| vec![topic]);
-    if let Some(topic) = topic.filter(|topic| is_offered(*topic, Channel::Email)) {
-        check_cell(&state.commerce, topic, Channel::Email)?;
-    }
     contact::unsubscribe(&state.commerce, &token, &topics).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -54,7 +54,7 @@ pub(crate) struct EmailFeedbackResult {
 }
 
 /// Report a bounce or a complaint. For operators, and API tokens with the scope `email:report`. It is safe to repeat.
-/// Recorded in the audit log. Needs cluster version 8.
+/// Recorded in the audit log.
 #[utoipa::path(post, path = "/api/v1/admin/email/feedback", tag = "inbox", request_body = EmailFeedback,
     responses((status = 200, body = EmailFeedbackResult), Problems<401, 403, 422>))]
 pub(crate) async fn report(

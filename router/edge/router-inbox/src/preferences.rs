@@ -1,11 +1,8 @@
 //! The table of topics by channels, as the API shows and changes it.
 
-use commerce::{
-    Context,
-    inbox::{
-        self, Channel, NoticeTopic,
-        preferences::{Preferences, is_offered, is_order_mail},
-    },
+use commerce::inbox::{
+    Channel, NoticeTopic,
+    preferences::{Preferences, is_offered},
 };
 use router_core::http::{problem::Problem, text::invalid};
 use serde::{Deserialize, Serialize};
@@ -35,12 +32,8 @@ fn topic_schema() -> ObjectBuilder {
 
 impl TopicChannels {
     /// The whole table.
-    pub(crate) fn rows(cx: &Context, preferences: &Preferences) -> Vec<TopicChannels> {
-        let cell = |topic, channel| {
-            check_cell(cx, topic, channel)
-                .is_ok()
-                .then(|| preferences.is_on(topic, channel))
-        };
+    pub(crate) fn rows(preferences: &Preferences) -> Vec<TopicChannels> {
+        let cell = |topic, channel| is_offered(topic, channel).then(|| preferences.is_on(topic, channel));
         let row = |topic| TopicChannels {
             topic,
             inbox: cell(topic, Channel::Inbox),
@@ -60,9 +53,11 @@ impl TopicChannels {
     }
 
     /// Refuses a change of a cell that cannot be chosen.
-    pub(crate) fn check(&self, cx: &Context) -> Result<(), Problem> {
-        self.changes()
-            .try_for_each(|(channel, _)| check_cell(cx, self.topic, channel))
+    pub(crate) fn check(&self) -> Result<(), Problem> {
+        if self.changes().any(|(channel, _)| !is_offered(self.topic, channel)) {
+            return Err(invalid("channels", "the topic bids is never sent by e-mail"));
+        }
+        Ok(())
     }
 
     pub(crate) fn apply(&self, preferences: &mut Preferences) {
@@ -70,14 +65,4 @@ impl TopicChannels {
             preferences.set(self.topic, channel, is_on);
         }
     }
-}
-
-pub(crate) fn check_cell(cx: &Context, topic: NoticeTopic, channel: Channel) -> Result<(), Problem> {
-    if !is_offered(topic, channel) {
-        return Err(invalid("channels", "the topic bids is never sent by e-mail"));
-    }
-    if !inbox::has_channels(cx) && !is_order_mail(topic, channel) {
-        return Err(commerce::Error::NeedsVersion(inbox::NOTICES_VERSION).into());
-    }
-    Ok(())
 }

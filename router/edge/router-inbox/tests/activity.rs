@@ -24,7 +24,7 @@ async fn news(shop: &Shop, who: &TestUser) -> String {
 
 #[tokio::test]
 async fn each_step_of_a_sale_reaches_the_other_party() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (ann, sue) = (&shop.edge.member("ann"), &shop.seller);
     let both = async || [news(&shop, ann).await, news(&shop, sue).await];
     shop.sell("jar", ann).await;
@@ -56,7 +56,7 @@ async fn each_step_of_a_sale_reaches_the_other_party() {
 
 #[tokio::test]
 async fn a_socket_learns_of_a_new_activity_and_of_its_reading() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let guest = shop.edge.guest("bidder").await;
     let mut socket = shop.edge.authed_socket(&guest).await;
     socket.send(json!({"t": "watch", "what": "inbox"})).await;
@@ -75,7 +75,7 @@ async fn a_socket_learns_of_a_new_activity_and_of_its_reading() {
 
 #[tokio::test]
 async fn staff_learn_of_an_application_and_the_applicant_of_the_decision() {
-    let shop = Shop::at_version(7).await.with_registered_seller();
+    let shop = Shop::new().await.with_registered_seller();
     let olga = shop.staff(Rights::OPERATOR);
     let settings = json!({"name": "Kiln", "currencies": [], "categories": [], "selling": "approval"});
     shop.ok(Method::PUT, "admin/site", &olga, settings).await;
@@ -106,7 +106,7 @@ async fn staff_learn_of_an_application_and_the_applicant_of_the_decision() {
 
 #[tokio::test]
 async fn an_account_gets_the_earlier_and_the_later_news_of_its_guest() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (guest, ann) = (shop.edge.guest("bidder").await, shop.edge.member("ann"));
     shop.sell("jar", &guest).await;
     shop.ok(Method::POST, "me/guests", &ann, json!({"token": guest.token}))
@@ -123,18 +123,8 @@ async fn an_account_gets_the_earlier_and_the_later_news_of_its_guest() {
 }
 
 #[tokio::test]
-async fn a_cluster_with_older_nodes_stores_no_inbox() {
-    let shop = Shop::at_version(6).await;
-    let ann = shop.edge.member("ann");
-    shop.sell("jar", &ann).await;
-    assert_eq!(news(&shop, &ann).await, "");
-    assert!(shop.edge.fake.led_records("inbox_entry").is_empty());
-    assert_eq!(shop.get("site", &ann).await["has_inbox"], false);
-}
-
-#[tokio::test]
 async fn a_dispute_reaches_the_operators_once_and_no_former_one() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let owner = shop.staff(Rights::OPERATOR);
     let [ann, kim, lee] = ["ann", "kim", "lee"].map(|name| shop.edge.member(name));
     for (who, role) in [(&kim, "operator"), (&lee, "operator"), (&lee, "bidder")] {
@@ -158,21 +148,16 @@ async fn a_dispute_reaches_the_operators_once_and_no_former_one() {
 }
 
 #[tokio::test]
-async fn a_channel_is_chosen_only_where_the_cluster_and_the_topic_have_it() {
-    for (version, topic, is_accepted) in [
-        (7, "sales", true),
-        (7, "following", false),
-        (8, "following", true),
-        (8, "bids", false),
-    ] {
-        let shop = Shop::at_version(version).await;
+async fn a_channel_is_chosen_only_where_the_topic_has_it() {
+    for (topic, is_accepted) in [("sales", true), ("following", true), ("bids", false)] {
+        let shop = Shop::new().await;
         let ann = shop.edge.member("ann");
         let change = json!({"channels": [{"topic": topic, "email": true}]});
         let (status, body) = shop
             .edge
             .call(Method::POST, "/api/v1/me/email/preferences", Some(&ann), change)
             .await;
-        assert_eq!(status.is_success(), is_accepted, "{version} {topic}: {body}");
+        assert_eq!(status.is_success(), is_accepted, "{topic}: {body}");
         let settings = shop.get("me/email", &ann).await;
         let rows = settings["channels"].as_array().unwrap();
         let row = rows.iter().find(|row| row["topic"] == topic).unwrap();

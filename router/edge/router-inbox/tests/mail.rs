@@ -4,7 +4,7 @@ use crate::smtp_server::{DELAY_MS, SmtpServer, login};
 use auction::Rights;
 use placement::ClusterMode;
 use reqwest::Method;
-use router::{MailError, MailOptions, Options, ServiceSecrets, WebhookConfig, ports::Records as _};
+use router::{MailError, MailOptions, Options, ServiceSecrets, ports::Records as _};
 use router_testkit::{
     harness::{TestUser, options},
     shop::Shop,
@@ -16,15 +16,11 @@ const HOUR_MS: u64 = 3_600_000;
 
 async fn shop_with(mail: Option<MailOptions>) -> Shop {
     let public_url = SITE.into();
-    Shop::with(
-        7,
-        Options {
-            mail,
-            public_url,
-            ..options()
-        },
-        WebhookConfig::default(),
-    )
+    Shop::with(Options {
+        mail,
+        public_url,
+        ..options()
+    })
     .await
 }
 
@@ -316,7 +312,7 @@ async fn a_reported_hard_bounce_or_complaint_stops_e_mail_until_the_address_is_v
         mail: Some(server.options.clone()),
         ..options()
     };
-    let shop = Shop::with(8, options, WebhookConfig::default()).await;
+    let shop = Shop::with(options).await;
     let ann = shop.edge.member("ann");
     let operator = shop.staff(Rights::OPERATOR);
     let report = async |address: &str, kind: &str| {

@@ -2,7 +2,8 @@
 
 use crate::smtp_server::DELAY_MS;
 use parking_lot::Mutex;
-use router::{MailOptions, Options, SmtpLogin, SmtpTls, WebhookConfig};
+use router::{MailOptions, Options, SmtpLogin, SmtpTls};
+use router_testkit::wait::wait_up_to;
 use router_testkit::{
     harness::{TestUser, options},
     service::Service,
@@ -13,7 +14,6 @@ use std::{fs, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
     net::{TcpListener, TcpStream},
-    time::Instant,
 };
 
 /// In Postfix's reply to a message that it has accepted.
@@ -82,7 +82,7 @@ impl PostfixSite {
             ..options()
         };
         PostfixSite {
-            shop: Shop::with(8, options, WebhookConfig::default()).await,
+            shop: Shop::with(options).await,
             proxy,
             postfix,
             _dir: dir,
@@ -126,18 +126,20 @@ impl PostfixSite {
 
     /// Every message that Postfix has accepted, once it is in the Maildir.
     pub(crate) async fn delivered(&self) -> Vec<String> {
-        // A test that the runner kills would leave Postfix running.
-        let deadline = Instant::now() + Duration::from_secs(180);
-        loop {
+        let read_maildir = || -> Vec<String> {
             let files = fs::read_dir(format!("{}/new", self.postfix.variable("POSTFIX_MAILDIR"))).unwrap();
-            let messages: Vec<String> = files
+            files
                 .map(|file| fs::read_to_string(file.unwrap().path()).unwrap())
-                .collect();
-            if messages.len() >= self.count_replies(ACCEPTED) {
-                return messages;
-            }
-            assert!(Instant::now() < deadline, "Postfix has not delivered what it accepted");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+                .collect()
+        };
+        let is_delivered = async || read_maildir().len() >= self.count_replies(ACCEPTED);
+        // A test that the runner kills would leave Postfix running.
+        wait_up_to(
+            Duration::from_secs(180),
+            "Postfix has delivered what it accepted",
+            is_delivered,
+        )
+        .await;
+        read_maildir()
     }
 }

@@ -3,7 +3,7 @@
 use crate::smtp_server::{DELAY_MS, SmtpServer};
 use auction::Rights;
 use reqwest::Method;
-use router::{Options, WebhookConfig};
+use router::Options;
 use router_testkit::{
     harness::{TestUser, item, options},
     shop::{Shop, address},
@@ -57,9 +57,7 @@ async fn set_up() -> (SmtpServer, Shop, TestUser) {
         public_url: "https://shop.example".into(),
         ..options()
     };
-    let shop = Shop::with(8, options, WebhookConfig::default())
-        .await
-        .with_registered_seller();
+    let shop = Shop::with(options).await.with_registered_seller();
     let rate = json!({"currency": "KRW", "fee": 3_000, "additional_fee": 500});
     let settings = json!({"shipping": [rate], "payment_instructions": "Bank 123"});
     shop.ok(Method::PUT, "me/seller-settings", &shop.seller, settings).await;
@@ -196,7 +194,7 @@ async fn a_parcel_that_is_split_before_its_mail_gets_a_receipt_for_each_part() {
 
 #[tokio::test]
 async fn the_inbox_follows_a_checkout_and_a_cancellation_without_becoming_unread() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let guest = shop.edge.guest("bidder").await;
     let ann = shop.edge.member("ann");
     shop.sell_in_show(&[("jar", &guest), ("cup", &guest)]).await;
@@ -216,12 +214,11 @@ async fn the_inbox_follows_a_checkout_and_a_cancellation_without_becoming_unread
 
 #[tokio::test]
 async fn a_report_disputes_all_of_its_lots_or_none() {
-    for (version, lots, status, state) in [
-        (8, json!(["cup", "jar", "cup"]), 200, "disputed"),
-        (8, json!(["cup", "pot"]), 422, "paid"),
-        (7, json!(["cup"]), 503, "paid"),
+    for (lots, status, state) in [
+        (json!(["cup", "jar", "cup"]), 200, "disputed"),
+        (json!(["cup", "pot"]), 422, "paid"),
     ] {
-        let shop = Shop::at_version(version).await;
+        let shop = Shop::new().await;
         let ann = shop.edge.member("ann");
         win_jar_and_cup(&shop, &ann).await;
         confirm_payment(&shop).await;
@@ -235,7 +232,7 @@ async fn a_report_disputes_all_of_its_lots_or_none() {
 
 #[tokio::test]
 async fn the_inbox_does_not_ask_for_a_reported_transfer() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = shop.edge.member("ann");
     let due = async || {
         shop.skip(0).await;

@@ -4,8 +4,8 @@ use crate::room::Rooms;
 use auction::Id;
 use futures_util::{StreamExt, stream};
 use router_auth::{Tokens, rate_limits::RateLimits};
-use router_core::{routing::ShardRouter, util::rate_limit::RateLimiter};
-use router_ephemeral::redis_state::{RedisState, ViewerCounts, revocations::RevocationSync};
+use router_core::util::rate_limit::RateLimiter;
+use router_ephemeral::redis_state::{RedisState, revocations::RevocationSync};
 use std::{
     hash::Hash,
     net::IpAddr,
@@ -23,7 +23,6 @@ const MAX_CONCURRENT_REQUESTS: usize = 64;
 /// The local state that the task shares with other edges.
 pub struct RedisSync {
     pub redis: RedisState,
-    pub routes: Arc<ShardRouter>,
     pub limits: Arc<RateLimits>,
     pub tokens: Arc<Tokens>,
     pub rooms: Arc<Rooms>,
@@ -100,18 +99,12 @@ async fn sync_limiter<K: Hash + Eq + Clone>(
     }
 }
 
-/// Shares the unique viewers, so that their count outlives the rooms. The leader sums the current viewers. This edge's
-/// own count is still written, because edges of release 0.1.0 read it.
+/// Shares the unique viewers, so that their count outlives the rooms. The leader sums the current viewers.
 async fn sync_viewers(state: &Arc<RedisSync>) {
-    let me = state.routes.me();
     let rooms = state.rooms.watched().into_iter().map(|room| async move {
-        let (here, new_viewers, nodes) = (room.people(), room.take_new_viewers(), [me]);
-        match state
-            .redis
-            .sync_viewers(&room.id, (me, here), &nodes, &new_viewers)
-            .await
-        {
-            Some(ViewerCounts { unique_viewers, .. }) => room.raise_unique_viewers(unique_viewers),
+        let new_viewers = room.take_new_viewers();
+        match state.redis.sync_viewers(&room.id, &new_viewers).await {
+            Some(unique_viewers) => room.raise_unique_viewers(unique_viewers),
             // Report them in the next round.
             None => new_viewers.iter().for_each(|who| room.add_viewer(*who)),
         }

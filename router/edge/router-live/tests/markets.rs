@@ -105,17 +105,13 @@ async fn sign_in(edge: &TestEdge, subject: &str) -> TestUser {
     }
 }
 
-async fn ok(edge: &TestEdge, method: Method, path: &str, user: &TestUser, body: Value) -> Value {
-    let (status, body) = edge.call(method, &format!("/api/v1/{path}"), Some(user), body).await;
-    assert!(status.is_success(), "{path}: {body}");
-    body
-}
-
 /// Links an identity, and returns the account's linked identities.
 async fn link(edge: &TestEdge, user: &TestUser, subject: &str) -> Value {
-    let ticket = ok(edge, Method::POST, "me/identities/ticket", user, json!({})).await;
+    let ticket = edge.ok(Method::POST, "me/identities/ticket", user, json!({})).await;
     let proof = authenticate(edge, subject, &format!("&link={}", text(&ticket["ticket"]))).await;
-    ok(edge, Method::POST, "me/identities", user, json!({"proof": proof})).await["identities"].take()
+    edge.ok(Method::POST, "me/identities", user, json!({"proof": proof}))
+        .await["identities"]
+        .take()
 }
 
 /// Creates an auction or a show, which ignores the fields that it does not have. Returns its id or the problem's code.
@@ -142,11 +138,11 @@ async fn a_new_sellers_shows_and_lots_are_on_a_shard_of_the_market_where_the_sel
             let show = create(&abroad, &seller, "shows", "k").await;
             let lot = create(&abroad, &seller, "auctions", "k").await;
             let (lots, next) = (format!("shows/{show}/lots"), format!("shows/{show}/next"));
-            ok(&abroad, Method::POST, &lots, &seller, json!({"auction": lot})).await;
-            ok(&abroad, Method::POST, &next, &seller, json!({})).await;
+            abroad.ok(Method::POST, &lots, &seller, json!({"auction": lot})).await;
+            abroad.ok(Method::POST, &next, &seller, json!({})).await;
             site.fake.advance(60_000);
             let relist = format!("{lots}/{lot}/relist");
-            let relisted = ok(&abroad, Method::POST, &relist, &seller, json!({})).await;
+            let relisted = abroad.ok(Method::POST, &relist, &seller, json!({})).await;
             let copy = text(&relisted["lots"][1]["auction"]);
             for id in [show, lot, copy] {
                 assert!(site.fake.view(&id).is_some(), "{id}");
@@ -197,7 +193,7 @@ async fn a_client_can_choose_the_shard_or_the_id() {
         }
     }
     assert_eq!(
-        ok(&edge, Method::POST, "auctions", &seller, item("tea")).await["id"],
+        edge.ok(Method::POST, "auctions", &seller, item("tea")).await["id"],
         "tea"
     );
     let both = edge.call(Method::POST, "/api/v1/auctions?shard=1", Some(&seller), item("cup"));
@@ -253,7 +249,7 @@ async fn accounts_with_a_home_can_be_linked_unlinked_and_erased() {
         assert_eq!(sign_in(&us, subject).await.id, ann.id);
     }
     let unlink = format!("me/identities/{}", text(&linked[0]["id"]));
-    ok(&us, Method::DELETE, &unlink, &ann, json!({})).await;
+    us.ok(Method::DELETE, &unlink, &ann, json!({})).await;
     assert_eq!(sign_in(&us, "other").await.id, other.id);
 
     // Neither erasure nor another region sheds a ban.
@@ -270,7 +266,7 @@ async fn an_account_from_before_the_markets_keeps_its_id_after_an_erasure() {
     let edge = site.edge("us").await;
     let ann = sign_in(&edge, "ann").await;
     site.fake.set_markets(&MARKETS);
-    ok(&edge, Method::DELETE, "me", &ann, json!({})).await;
+    edge.ok(Method::DELETE, "me", &ann, json!({})).await;
     assert_eq!(
         sign_in(&edge, "ann").await.id,
         ann.id,

@@ -15,7 +15,7 @@ use router::{
 };
 use router_testkit::{
     harness::{TestEdge, options},
-    staff::{audit_log, staff},
+    staff::audit_log,
 };
 use serde_json::{Value, json};
 use std::sync::{Arc, OnceLock};
@@ -105,7 +105,7 @@ async fn moderators_see_and_unmute_muted_users() {
     let response = viewer.until(&["house"]).await;
     assert_eq!(response["house"].get("quiet"), None, "{response}");
 
-    let (moderator, slow) = (staff(&kit, "mo", Rights::MODERATOR), json!({"kind": "slow", "s": 5}));
+    let (moderator, slow) = (kit.staff("mo", Rights::MODERATOR), json!({"kind": "slow", "s": 5}));
     assert_eq!(kit.call(Method::POST, path, Some(&moderator), slow).await.0, 200);
     assert_eq!(
         audit_log(&kit, "").await,

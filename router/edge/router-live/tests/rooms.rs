@@ -6,6 +6,7 @@ use auction::Action;
 use futures_util::{SinkExt, StreamExt};
 use router::Options;
 use router_testkit::harness::{TestEdge, TestUser, Ws, options};
+use router_testkit::wait::wait_until;
 use serde_json::{Value, json};
 use std::time::Duration;
 use testkit::timing;
@@ -293,9 +294,7 @@ async fn a_slow_viewer_falls_to_the_newest_state_and_slows_nobody() {
         .unwrap();
     let mut fast = kit.socket().await;
     fast.join("tea").await;
-    while kit.edge.rooms()[0].viewers < 2 {
-        tokio::task::yield_now().await;
-    }
+    wait_until("both have joined", async || kit.edge.rooms()[0].viewers >= 2).await;
     let (mut at, rounds) = (1, 300);
     for _ in 0..rounds {
         bids(&kit, 100);

@@ -216,20 +216,6 @@ async fn first_sent_is_the_same_in_every_retry() {
 }
 
 #[tokio::test]
-async fn first_sent_is_not_backdated_beside_older_edges() {
-    let kit = TestEdge::over(
-        router_testkit::fake::Fake::at_version_5(),
-        router_testkit::harness::options(),
-        |ports| ports,
-    )
-    .await;
-    let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
-    kit.live(&seller, "tea").await;
-    let attempts = first_sent_values(&kit, &bidder, true, "k", Some(500)).await;
-    assert!(attempts.iter().all(|sent| *sent == Some(500)), "{attempts:?}");
-}
-
-#[tokio::test]
 async fn a_bid_that_was_first_sent_ten_minutes_ago_is_too_old() {
     let kit = TestEdge::new().await;
     let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);

@@ -71,11 +71,12 @@ impl Shop {
 
     /// Returns the response, or the problem's code.
     async fn call(&self, method: Method, path: &str, who: &TestUser, body: Value) -> Value {
-        let (status, mut body) = self
-            .edge
-            .call(method, &format!("/api/v1/{path}"), Some(who), body)
-            .await;
-        if status.is_success() { body } else { body["code"].take() }
+        let (status, mut body) = self.edge.send(method, path, who, body).await;
+        if (200..300).contains(&status) {
+            body
+        } else {
+            body["code"].take()
+        }
     }
 
     async fn post(&self, path: &str, body: Value) -> Value {
@@ -229,13 +230,6 @@ async fn only_the_seller_changes_users_and_their_moderators_change_words() {
     let expected = json!({"barred": ["m-eve"], "words": ["spam"], "moderators": ["m-mina"]});
     assert_eq!(shop.call(Method::GET, &path, &mina, Value::Null).await, expected);
     assert_eq!(shop.call(Method::GET, &path, &eve, Value::Null).await, "auth");
-
-    shop.edge.fake.set_version(7);
-    let change = json!({"list": "words", "value": "scam", "listed": true});
-    assert_eq!(
-        shop.call(Method::POST, &path, &shop.seller, change).await,
-        "unavailable"
-    );
 }
 
 #[tokio::test]

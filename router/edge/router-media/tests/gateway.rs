@@ -3,7 +3,7 @@
 use super::hls::publish;
 use auction::{Action, Id};
 use futures_util::future::join_all;
-use marketplace::account::{AccountOp, DEFAULT_RIGHTS};
+use marketplace::account::AccountOp;
 use reqwest::Method;
 use router::{ExternalUrls, Options};
 use router_testkit::{
@@ -29,9 +29,7 @@ async fn with_gateway_and(base: Options) -> (TestEdge, TestUser) {
         ..base
     })
     .await;
-    let mut seller = kit.member("sue");
-    let id = Id::parse(&seller.id).unwrap();
-    seller.token = kit.edge.tokens().mint(&id, "sue", DEFAULT_RIGHTS).unwrap().0;
+    let seller = kit.seller("sue");
     kit.live(&seller, "tea").await;
     kit.live(&seller, "cup").await;
     (kit, seller)
@@ -314,9 +312,7 @@ async fn sellers_and_strangers_behind_one_gateway_share_no_rate_limit() {
         ..options()
     })
     .await;
-    let mut bob = kit.member("bob");
-    let id = Id::parse(&bob.id).unwrap();
-    bob.token = kit.edge.tokens().mint(&id, "bob", DEFAULT_RIGHTS).unwrap().0;
+    let bob = kit.seller("bob");
     kit.live(&bob, "jar").await;
     let tea = stream_key(&kit, &sue, "tea").await;
     let jar = stream_key(&kit, &bob, "jar").await;

@@ -59,12 +59,6 @@ async fn with(store: MediaStore) -> TestEdge {
     .await
 }
 
-fn staff_user(kit: &TestEdge, name: &str, rights: Rights) -> TestUser {
-    let id = Id::parse(name).unwrap();
-    let token = kit.edge.tokens().mint(&id, name, rights).unwrap().0;
-    TestUser { token, id: name.into() }
-}
-
 async fn work(kit: &TestEdge, who: &TestUser, query: &str) -> Value {
     let path = format!("/api/v1/admin/work{query}");
     let (status, page) = kit.call(Method::GET, &path, Some(who), json!({})).await;
@@ -91,7 +85,7 @@ async fn a_failed_job_can_be_retried() {
     // With a shared store, the shard's leader runs the job.
     kit.fake.lead(1);
     kit.fake.media.add_claimed("tea", "photo", ATTEMPTS_MAX + 1);
-    let olga = staff_user(&kit, "olga", Rights::OPERATOR);
+    let olga = kit.staff("olga", Rights::OPERATOR);
     let job = json!({
         "id": "photo", "auction": "tea", "seller": "sue", "kind": "picture", "work": "given_up", "tries": ATTEMPTS_MAX, "why": "silent", "at_ms": NOW_MS,
     });
@@ -137,12 +131,12 @@ async fn the_job_list_is_paged_and_restricted() {
         (Rights::SELLER, 403, 403),
     ] {
         // Owning the auction grants no access here.
-        let sue = staff_user(&kit, "sue", rights);
+        let sue = kit.staff("sue", rights);
         let (status, _) = kit.call(Method::GET, "/api/v1/admin/work", Some(&sue), json!({})).await;
         assert_eq!(status.as_u16(), sees, "{rights:?}");
         assert_eq!(retry(&kit, &sue, "tea/a").await.0, retries, "{rights:?}");
     }
-    let abe = staff_user(&kit, "abe", Rights::AUDITOR);
+    let abe = kit.staff("abe", Rights::AUDITOR);
     let (mut seen, mut query) = (Vec::new(), String::from("?limit=3"));
     loop {
         let page = work(&kit, &abe, &query).await;

@@ -107,11 +107,9 @@ async fn the_default_quota_is_one_tebibyte() {
 }
 
 #[tokio::test]
-async fn there_is_no_quota_if_it_is_zero_or_below_cluster_version_6() {
-    for (fake, bytes) in [(Fake::new(), 0), (Fake::at_version_5(), 1_000)] {
-        let (edge, seller) = start(fake, quota_of(bytes)).await;
-        create(&edge, &seller, "tea", 2_000).await.unwrap();
-    }
+async fn there_is_no_quota_if_it_is_zero() {
+    let (edge, seller) = start(Fake::new(), quota_of(0)).await;
+    create(&edge, &seller, "tea", 2_000).await.unwrap();
 }
 
 #[tokio::test]

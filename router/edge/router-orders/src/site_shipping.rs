@@ -33,7 +33,7 @@ pub(crate) async fn get(
 }
 
 /// Replace the site's settings for shipping by destination. Lots that have opened keep their rates. For operators.
-/// Recorded in the audit log. Needs cluster version 8.
+/// Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site/shipping", tag = "site", request_body = SiteShipping,
     responses((status = 200, body = SiteShipping), Problems<401, 403, 409, 422>))]
 pub(crate) async fn put(

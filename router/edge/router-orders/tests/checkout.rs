@@ -2,16 +2,16 @@
 
 use auction::Rights;
 use reqwest::Method;
-use router::{Options, WebhookConfig, ports::Records as _};
 use router_testkit::{
-    harness::{TestUser, options, wait_for_records},
+    harness::TestUser,
     shop::{STREET, Shop, address},
 };
 use serde_json::{Value, json};
 use std::io::{self, Cursor};
 
-async fn a_direct_payment_is_paid_only_once_the_seller_confirms_it(version: u32) {
-    let shop = Shop::at_version(version).await;
+#[tokio::test]
+async fn a_direct_payment_is_paid_only_once_the_seller_confirms_it() {
+    let shop = Shop::new().await;
     let (seller, ann) = (&shop.seller, &shop.edge.guest("bidder").await);
     shop.sell("jar", ann).await;
     shop.act("jar", ann, "report_payment", "wrong_phase").await;
@@ -53,8 +53,9 @@ async fn a_direct_payment_is_paid_only_once_the_seller_confirms_it(version: u32)
     shop.act("pot", seller, "confirm_payment", "paid").await;
 }
 
-async fn lots_of_one_show_ship_together(version: u32) {
-    let shop = Shop::at_version(version).await;
+#[tokio::test]
+async fn lots_of_one_show_ship_together() {
+    let shop = Shop::new().await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_in_show(&[("a", ann), ("b", bob), ("c", ann), ("d", ann)])
         .await;
@@ -94,8 +95,9 @@ async fn lots_of_one_show_ship_together(version: u32) {
     assert_eq!(shop.get("orders/d", ann).await["status"], "shipped");
 }
 
-async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it(version: u32) {
-    let shop = Shop::at_version(version).await;
+#[tokio::test]
+async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it() {
+    let shop = Shop::new().await;
     let (guest, ann, bob) = (
         &shop.edge.guest("bidder").await,
         &shop.edge.member("ann"),
@@ -140,51 +142,20 @@ async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it(versi
     assert_eq!(audited["items"][0]["address"], Value::Null);
     assert_eq!(shop.get("me/export", ann).await["checkouts"][0]["address"], address());
     shop.ok(Method::DELETE, "me", ann, json!({})).await;
-    if version >= 6 {
-        shop.act("jar", &shop.seller, "confirm_payment", "paid").await;
-        assert_eq!(
-            shop.get("orders/jar", &shop.seller).await["address"],
-            address(),
-            "it has yet to ship"
-        );
-        shop.act("jar", &shop.seller, "ship", "shipped").await;
-    }
+    shop.act("jar", &shop.seller, "confirm_payment", "paid").await;
+    assert_eq!(
+        shop.get("orders/jar", &shop.seller).await["address"],
+        address(),
+        "it has yet to ship"
+    );
+    shop.act("jar", &shop.seller, "ship", "shipped").await;
     let order = shop.get("orders/jar", &shop.seller).await;
     assert_eq!((&order["address"], &order["total"]), (&Value::Null, &json!(4_000)));
 }
 
 #[tokio::test]
-async fn a_version_5_address_is_erased_after_the_retention_period() {
-    let often = Options {
-        intervals: router::TaskIntervals {
-            address_sweep_ms: 10,
-            ..Default::default()
-        },
-        ..options()
-    };
-    let shop = Shop::with(5, often, WebhookConfig::default()).await;
-    let (fake, guest) = (&shop.edge.fake, &shop.edge.guest("bidder").await);
-    for id in ["new", "old"] {
-        shop.sell(id, guest).await;
-        shop.check_out(id, guest).await;
-    }
-    shop.act("old", &shop.seller, "confirm_payment", "paid").await;
-    shop.act("old", &shop.seller, "ship", "shipped").await;
-    for (kind, partition) in [("fulfillment", &shop.seller.id), ("address_pointer", &guest.id)] {
-        let stored = fake.led_records(kind).into_iter().find(|record| record.name == "old.1");
-        let mut value: Value = serde_json::from_slice(&stored.unwrap().value).unwrap();
-        value["checkout_ms"] = json!(value["checkout_ms"].as_u64().unwrap() - 181 * 86_400_000);
-        fake.put_record(kind, partition, "old.1", &value);
-    }
-    wait_for_records(&shop.edge, "address_pointer", 1).await;
-    let old = shop.get("orders/old", &shop.seller).await;
-    let kept = json!([old["address"], old["tracking_number"], old["status"], old["total"]]);
-    assert_eq!(kept, json!([null, null, "shipped", 4_000]));
-    assert_eq!(shop.get("orders/new", &shop.seller).await["address"], address());
-}
-
-async fn sales_are_paged_and_exported_as_csv(version: u32) {
-    let shop = Shop::at_version(version).await;
+async fn sales_are_paged_and_exported_as_csv() {
+    let shop = Shop::new().await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     for (minute, (id, title)) in (1..).zip([("jar", "달항아리"), ("pot", "=1+1")]) {
         shop.sell_and_archive(id, title, ann, minute).await;
@@ -209,13 +180,13 @@ async fn sales_are_paged_and_exported_as_csv(version: u32) {
     );
     assert!(lines.iter().all(|line| line.split(',').count() == 32), "{csv}");
     assert!(lines[1].contains(",\"'=1+1\","), "{csv}");
-    assert!(version >= 6 || lines[2].contains(",1970-01-01T00:01:01Z,"), "{csv}");
     let row = "Z,\"awaiting_payment\",\"달항아리\",\"ann\",\"KRW\",1000,3000,4000,\"김민지\",";
     assert!(lines[2].contains(row), "{csv}");
 }
 
-async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount(version: u32) {
-    let shop = Shop::at_version(version).await;
+#[tokio::test]
+async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount() {
+    let shop = Shop::new().await;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     shop.sell("jar", ann).await;
     shop.check_out("jar", ann).await;
@@ -244,7 +215,7 @@ async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount(vers
 /// 51 sales are one more than a page of the export.
 #[tokio::test]
 async fn exports_keep_text_that_looks_like_a_date_or_a_number() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     for minute in 1..=51 {
         let id = format!("lot{minute}");
@@ -268,7 +239,7 @@ async fn exports_keep_text_that_looks_like_a_date_or_a_number() {
 
 #[tokio::test]
 async fn checkout_accepts_pasted_phone_numbers_and_postal_codes() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     shop.sell("jar", ann).await;
     let pasted: Value = serde_json::from_str(include_str!("fixtures/pasted-addresses.json")).unwrap();
@@ -287,33 +258,3 @@ async fn checkout_accepts_pasted_phone_numbers_and_postal_codes() {
         }
     }
 }
-
-/// Runs each of these functions as a test at cluster versions 5, 6 and 7.
-macro_rules! at_each_version {
-    ($($name:ident),* $(,)?) => {
-        $(mod $name {
-            #[tokio::test]
-            async fn version_5() {
-                super::$name(5).await;
-            }
-
-            #[tokio::test]
-            async fn version_6() {
-                super::$name(6).await;
-            }
-
-            #[tokio::test]
-            async fn version_7() {
-                super::$name(7).await;
-            }
-        })*
-    };
-}
-
-at_each_version!(
-    a_direct_payment_is_paid_only_once_the_seller_confirms_it,
-    lots_of_one_show_ship_together,
-    a_guests_order_follows_them_into_an_account_and_is_erased_with_it,
-    sales_are_paged_and_exported_as_csv,
-    only_an_operator_marks_an_order_paid_and_only_for_the_right_amount,
-);

@@ -4,7 +4,8 @@
 
 mod aftersale;
 mod checkout;
-mod legacy_payments;
+mod migration;
+mod old_orders;
 mod order_rules;
 mod order_table;
 mod payments;

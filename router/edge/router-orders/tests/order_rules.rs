@@ -2,12 +2,12 @@
 
 use auction::Rights;
 use reqwest::Method;
-use router::{Options, WebhookConfig};
+use router::Options;
 use router_testkit::{
     harness::{item, options, send_json},
     shop::{STREET, Shop, address},
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -20,7 +20,7 @@ async fn shipping_and_commission_are_frozen_when_a_lot_starts() {
         },
         ..options()
     };
-    let shop = Shop::with(7, options, WebhookConfig::default()).await;
+    let shop = Shop::with(options).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.edge.live(seller, "jar").await;
     shop.skip(1).await;
@@ -40,7 +40,7 @@ async fn shipping_and_commission_are_frozen_when_a_lot_starts() {
 
 #[tokio::test]
 async fn a_confirmation_fails_if_the_buyer_has_added_a_lot() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
     shop.check_out("a", ann).await;
@@ -58,7 +58,7 @@ async fn a_confirmation_fails_if_the_buyer_has_added_a_lot() {
 
 #[tokio::test]
 async fn settling_one_lot_confirms_no_other() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
     let both = json!({"address": address(), "lots": ["b"]});
@@ -76,7 +76,7 @@ async fn settling_one_lot_confirms_no_other() {
 
 #[tokio::test]
 async fn a_delayed_repeat_does_not_reach_the_next_offer() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_over("jar", ann, bob).await;
     let cancel = async || {
@@ -93,7 +93,7 @@ async fn a_delayed_repeat_does_not_reach_the_next_offer() {
 
 #[tokio::test]
 async fn of_two_conflicting_actions_one_fails() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     for round in 0..10 {
         let lot = format!("lot{round}");
@@ -108,7 +108,7 @@ async fn of_two_conflicting_actions_one_fails() {
 
 #[tokio::test]
 async fn a_second_chance_offer_keeps_the_paid_order() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_over("jar", ann, bob).await;
     shop.check_out("jar", ann).await;
@@ -160,7 +160,7 @@ async fn a_second_chance_offer_keeps_the_paid_order() {
 
 #[tokio::test]
 async fn an_unpaid_order_expires_and_an_old_address_is_erased() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, guest) = (&shop.seller, &shop.edge.guest("bidder").await);
     for lot in ["unpaid", "paid"] {
         shop.sell(lot, guest).await;
@@ -183,7 +183,7 @@ async fn an_unpaid_order_expires_and_an_old_address_is_erased() {
 
 #[tokio::test]
 async fn a_seller_cannot_erase_an_account_with_open_sales() {
-    let shop = Shop::at_version(7).await.with_registered_seller();
+    let shop = Shop::new().await.with_registered_seller();
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     let erase = async || shop.send(Method::DELETE, "me", seller, json!({})).await.0;
     shop.edge.live(seller, "jar").await;
@@ -202,7 +202,7 @@ async fn a_seller_cannot_erase_an_account_with_open_sales() {
 
 #[tokio::test]
 async fn a_banned_seller_stops_selling() {
-    let shop = Shop::at_version(7).await.with_registered_seller();
+    let shop = Shop::new().await.with_registered_seller();
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     let settings = json!({"shipping": [], "payment_instructions": "Bank 123-456"});
     shop.ok(Method::PUT, "me/seller-settings", seller, settings).await;
@@ -231,7 +231,7 @@ async fn a_banned_seller_stops_selling() {
 
 #[tokio::test]
 async fn the_first_api_refuses_a_claimed_guest() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (guest, ann) = (&shop.edge.guest("bidder").await, &shop.edge.member("ann"));
     shop.sell("jar", guest).await;
     shop.ok(Method::POST, "me/guests", ann, json!({"token": guest.token}))
@@ -239,92 +239,4 @@ async fn the_first_api_refuses_a_claimed_guest() {
     let decline = |who| shop.post("auctions/jar/order", who, json!({"step": "decline"}));
     assert_eq!(decline(guest).await["code"], "not_sold");
     assert_eq!(decline(ann).await["stage"], "free");
-}
-
-#[tokio::test]
-async fn an_edge_that_has_not_seen_the_upgrade_asks_for_a_retry() {
-    let shop = Shop::at_version(5).await;
-    let (fake, ann) = (&shop.edge.fake, &shop.edge.member("ann"));
-    for lot in ["untouched", "checked-out", "migrated"] {
-        shop.sell(lot, ann).await;
-    }
-    shop.check_out("checked-out", ann).await;
-    shop.check_out("migrated", ann).await;
-    shop.archive_sale("migrated", "Moon jar", ann, 1).await;
-    fake.upgrade();
-    shop.get("orders/migrated", ann).await;
-    let checkout = json!({"address": address()});
-    let report = json!({"action": "report_payment"});
-    let requests = [
-        (Method::PUT, "orders/untouched/checkout", checkout),
-        (Method::POST, "orders/checked-out/actions", report.clone()),
-        (Method::POST, "orders/migrated/actions", report),
-        (Method::GET, "me/purchases", json!({})),
-    ];
-
-    // The shards have their markers, but the edge's cluster map is older.
-    fake.set_version(5);
-    for (method, path, body) in requests.clone() {
-        let (status, problem) = shop.send(method, path, ann, body).await;
-        assert_eq!(status, 503, "{path}: {problem}");
-    }
-
-    fake.set_version(8);
-    for (method, path, body) in requests {
-        shop.ok(method, path, ann, body).await;
-    }
-}
-
-#[tokio::test]
-async fn orders_keep_their_state_across_the_upgrade() {
-    let shop = Shop::at_version(5).await;
-    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
-    shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
-    shop.sell("untouched", ann).await;
-    let both = json!({"address": address(), "lots": ["b"]});
-    shop.ok(Method::PUT, "orders/a/checkout", ann, both).await;
-    shop.act("a", ann, "report_payment", "payment_reported").await;
-    let refused = shop
-        .post("orders/a/actions", ann, json!({"action": "open_dispute"}))
-        .await;
-    assert!(
-        refused["detail"].as_str().unwrap().contains("cluster version 6"),
-        "{refused}"
-    );
-    let mut before = shop.get("orders/b", seller).await;
-
-    shop.edge.fake.upgrade();
-    let mut after = shop.get("orders/b", seller).await;
-    (before["available_actions"], after["available_actions"]) = (Value::Null, Value::Null);
-    // The upgrade numbers the lots.
-    before["lot_number"] = json!(2);
-    before["lots"][0]["lot_number"] = json!(2);
-    before["lots"][1]["lot_number"] = json!(1);
-    // It also adds the parcel's amounts.
-    assert_eq!(after["parcel"]["due"], before["amount_due"]);
-    for field in ["parcel", "parcel_lots"] {
-        before[field] = after[field].clone();
-    }
-    assert_eq!(after, before);
-    shop.act("b", seller, "confirm_payment", "paid").await;
-    assert_eq!(shop.get("orders/a", ann).await["status"], "paid");
-
-    // The scan finds the sale that no request has named, and gives it no deadline.
-    shop.edge.fake.finish_jobs().await;
-    shop.skip(30 * DAY_MS).await;
-    assert_eq!(
-        shop.get("me/purchases", ann).await["items"].as_array().unwrap().len(),
-        3
-    );
-    let expected = json!({"receivable": 1_000, "seller_cash": 5_500, "sales": -3_000, "shipping": -3_500});
-    assert_eq!(shop.balances().await, expected);
-    assert_eq!(
-        shop.get("me/export", ann).await["checkouts"].as_array().unwrap().len(),
-        2
-    );
-
-    shop.act("a", seller, "ship", "shipped").await;
-    shop.ok(Method::DELETE, "me", ann, json!({})).await;
-    shop.edge.fake.finish_jobs().await;
-    assert!(!shop.stores(STREET));
 }

@@ -126,7 +126,7 @@ impl Parties {
 
 #[tokio::test]
 async fn both_order_apis_follow_one_table() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let mut parties = Parties {
         buyer: shop.edge.member("ann"),
         stranger: shop.edge.member("bob"),

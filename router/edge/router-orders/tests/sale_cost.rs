@@ -1,7 +1,9 @@
 //! The commits of a sale, and the placement of its lot.
 
+use auction::Id;
 use reqwest::Method;
 use router::ports::Records as _;
+use router_live::auctions::new_id::{IdKind, new_id};
 use router_testkit::{
     harness::{TestEdge, TestUser, item, send_json},
     shop::address,
@@ -78,19 +80,21 @@ async fn a_sale_takes_ten_record_commits() {
 }
 
 #[tokio::test]
-async fn lots_share_a_shard_and_a_retry_at_another_cluster_version_creates_no_second_one() {
+async fn lots_share_a_shard_and_a_retry_creates_no_second_one_even_after_the_upgrade() {
     let edge = TestEdge::new().await;
     let seller = edge.guest("seller").await;
     let mut shards = Vec::new();
     for number in 0..12 {
-        for (first_version, retry_version) in [(7, 8), (8, 7)] {
-            let key = format!("k{number}-{first_version}");
-            edge.fake.set_version(first_version);
-            let first = create(&edge, &seller, &key).await;
-            edge.fake.set_version(retry_version);
-            assert_eq!(create(&edge, &seller, &key).await["id"], first["id"]);
-            shards.extend((first_version == 8).then(|| first["shard"].as_u64().unwrap()));
-        }
+        let key = format!("k{number}");
+        let first = create(&edge, &seller, &key).await;
+        assert_eq!(create(&edge, &seller, &key).await["id"], first["id"]);
+        shards.push(first["shard"].as_u64().unwrap());
+
+        // Release 0.4.0 took the key's first id, on any shard.
+        let [owner, key] = [&seller.id, &format!("old{number}")].map(|id| Id::parse(id).unwrap());
+        let old = new_id(&edge.fake.cluster_map(), IdKind::Auction, &owner, Some(&key), None).unwrap();
+        edge.draft(&seller, old.as_str()).await;
+        assert_eq!(create(&edge, &seller, key.as_str()).await["id"], old.as_str());
     }
     shards.dedup();
     assert_eq!(shards.len(), 1, "{shards:?}");

@@ -21,10 +21,10 @@ use std::{
 use testkit::timing;
 use tokio::{net::TcpListener, sync::mpsc, time::timeout};
 
-const KEY: [u8; 32] = [7; 32];
+pub(crate) const KEY: [u8; 32] = [7; 32];
 
 /// Starts a receiver that redirects each message's first attempt and accepts the next. It reports every request.
-async fn start_receiver() -> (String, mpsc::UnboundedReceiver<(Uri, HeaderMap, String)>) {
+pub(crate) async fn start_receiver() -> (String, mpsc::UnboundedReceiver<(Uri, HeaderMap, String)>) {
     let (sender, requests) = mpsc::unbounded_channel();
     let attempted = Arc::new(Mutex::new(BTreeSet::new()));
     let handler = move |uri: Uri, headers: HeaderMap, body: String| {
@@ -59,15 +59,9 @@ fn check_description(api: &Value, headers: &HeaderMap, event: &Value) {
 
 #[tokio::test]
 async fn every_event_is_signed_and_retried_under_the_same_id() {
-    check_deliveries(5).await;
-    check_deliveries(6).await;
-    check_deliveries(7).await;
-}
-
-async fn check_deliveries(version: u32) {
     let (url, mut requests) = start_receiver().await;
-    let shop = Shop::with(
-        version,
+    let shop = Shop::over(
+        router_testkit::fake::Fake::new(),
         router_testkit::harness::options(),
         WebhookConfig {
             endpoints: WebhookEndpoint::parse_list(&format!("{url} whsec_{}", BASE64.encode(KEY))).unwrap(),
@@ -103,7 +97,7 @@ async fn check_deliveries(version: u32) {
         check_description(&api, &headers, &event);
         let kind = event["type"].as_str().unwrap().to_owned();
         let is_paid = ["order.paid", "order.shipped", "order.delivered"].contains(&kind.as_str());
-        let holder = (is_paid && version >= 6).then_some("seller");
+        let holder = is_paid.then_some("seller");
         assert_eq!(event["data"]["held_by"].as_str(), holder, "{kind}");
         attempts.entry(kind).or_default().push(header("webhook-id"));
     }

@@ -30,6 +30,13 @@ impl HttpWebhookSender {
         HttpWebhookSender { endpoints, http }
     }
 
+    /// Takes the secrets of the endpoints with the same URLs.
+    pub fn replace_secrets(&self, replacements: &[WebhookEndpoint]) {
+        for endpoint in &self.endpoints {
+            endpoint.replace_secrets(replacements);
+        }
+    }
+
     /// A warning for `/readyz` if an `https://` endpoint is configured that this node cannot verify.
     pub fn warning(&self) -> Option<String> {
         let needs_them = self.endpoints.iter().any(|endpoint| endpoint.url.scheme() == "https");

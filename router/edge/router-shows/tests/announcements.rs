@@ -163,17 +163,12 @@ async fn a_show_during_the_cooldown_is_listed_without_an_alert() {
 }
 
 #[tokio::test]
-async fn a_notice_of_cluster_version_5_is_listed_until_the_next_announcement() {
-    let (kit, mut requests) = counted_edge(Fake::at_version_5()).await;
+async fn a_notice_of_release_0_2_0_is_listed_until_the_next_announcement() {
+    let (kit, mut requests) = counted_edge(Fake::new()).await;
     let (seller, ann) = (kit.guest("seller").await, kit.member("ann"));
     store_follow(&kit, &ann.id, &seller);
-    go_live(&kit, &seller, "tea").await;
-    requests
-        .wait_for(|requests| requests.commits_of("live-notice") == 1)
-        .await
-        .unwrap();
-    assert_eq!(requests.borrow().commits_of("announcement"), 0);
-    kit.fake.upgrade();
+    let notice = json!({"show": "show-tea", "title": "tea", "at_ms": kit.fake.wall_ms() - 1_000});
+    kit.fake.put_record("live-notice", &ann.id, &seller.id, &notice);
     assert_eq!(notified_titles(&kit, &ann).await, ["tea"]);
     go_live(&kit, &seller, "coffee").await;
     requests

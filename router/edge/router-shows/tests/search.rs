@@ -8,16 +8,14 @@ use router::{
     Options, Ports,
     ports::{ChatMessage, Chats, PortError},
 };
+use router_testkit::wait::wait_up_to;
 use router_testkit::{
     fake::archives::seen,
     harness::{TestEdge, options, send_json},
     service::Service,
 };
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::sync::watch;
 
 /// An edge with these auctions archived, and the archive's directory.
 async fn archived(all: impl IntoIterator<Item = AuctionState>) -> (TestEdge, tempfile::TempDir) {
@@ -165,12 +163,8 @@ async fn the_live_list_is_read_from_the_database_once() {
     let cassandra = Service::start("cassandra", home.path(), &[("CASSANDRA_DURABLE", "0")]);
     let database = Archive::cql(&format!("cql://{}/rushroom?replicas=1", cassandra.variable("CQL"))).unwrap();
     // The first client creates the schema, which may outlast one request's timeout.
-    let made = async {
-        while database.checkpoint(0).await.is_err() {
-            sleep(Duration::from_millis(100)).await;
-        }
-    };
-    timeout(Duration::from_secs(120), made).await.unwrap();
+    let has_schema = async || database.checkpoint(0).await.is_ok();
+    wait_up_to(Duration::from_secs(120), "the schema exists", has_schema).await;
     let database = database.with_local_index(Archive::embedded(&home.path().join("index")).unwrap());
     let (archive, uncached) = (
         Some(database.clone()),
@@ -200,12 +194,12 @@ async fn the_live_list_is_read_from_the_database_once() {
     let start_wall_ms = 4_000_000_000_000;
     kit.fake.act("pot", "op", Action::Schedule { start_wall_ms });
     check(&kit, "currency=KRW&min=1", "pot jar cup").await;
-    check_backend(&kit, &database).await;
+    check_backend(&kit, &database, true).await;
 
     let index = database.local_index().unwrap();
     index.enable_index().await.unwrap();
     index.set_caught_up(true);
-    check_backend(&kit, index).await;
+    check_backend(&kit, index, true).await;
     let before = database.rows_read();
     check(&kit, "q=운동하&fuzzy=true", "shoes").await;
     assert_eq!(database.rows_read() - before, 2, "the oldest lot's row and its body");
@@ -332,7 +326,7 @@ async fn korean_and_japanese_are_found_as_shoppers_type_them() {
 }
 
 /// The searches that must have the same results on every backend, read in pages of one.
-async fn check_backend(kit: &TestEdge, archive: &Archive) {
+async fn check_backend(kit: &TestEdge, archive: &Archive, updates_index: bool) {
     let lots = [
         ("shoes", "나이키 에어 운동화"),
         ("card", "ポケモンカード"),
@@ -349,7 +343,9 @@ async fn check_backend(kit: &TestEdge, archive: &Archive) {
         project(None, lot, 0)
     });
     archive.put(writes.collect()).await.unwrap();
-    archive.update_index().await.unwrap();
+    if updates_index {
+        archive.update_index().await.unwrap();
+    }
     for (params, wanted) in [
         ("q=porc", "bowl knife"),
         ("q=porcelain+knives", "knife"),
@@ -381,23 +377,18 @@ async fn check_backend(kit: &TestEdge, archive: &Archive) {
 }
 
 #[tokio::test]
-async fn results_are_the_same_with_and_without_the_index() {
-    for (cluster_version, has_index) in [(7, false), (7, true), (8, false), (8, true)] {
-        let home = tempfile::tempdir().unwrap();
-        let embedded = Archive::embedded(home.path()).unwrap();
-        if has_index {
-            embedded.enable_index().await.unwrap();
-        }
-        let archive = Some(embedded.clone());
-        let kit = TestEdge::with_ports(options(), |ports| Ports { archive, ..ports }).await;
-        kit.fake.set_version(cluster_version);
-        check_backend(&kit, &embedded).await;
-    }
+async fn an_embedded_archive_has_the_results_of_every_backend() {
+    let home = tempfile::tempdir().unwrap();
+    let embedded = Archive::embedded(home.path()).unwrap();
+    let archive = Some(embedded.clone());
+    let kit = TestEdge::with_ports(options(), |ports| Ports { archive, ..ports }).await;
+    check_backend(&kit, &embedded, false).await;
+    check_backend(&kit, &embedded, true).await;
 }
 
 #[tokio::test]
 async fn searches_keep_their_released_order() {
-    for cluster_version in [7, 8] {
+    for has_index in [false, true] {
         let home = tempfile::tempdir().unwrap();
         let archive = Archive::embedded(home.path()).unwrap();
         // It starts first and ends last.
@@ -408,13 +399,11 @@ async fn searches_keep_their_released_order() {
         let short = seen("short", Phase::Closed, "Porcelain 항아리", 100, 2);
         let writes = [long, short].map(|lot| project(None, lot, 0).unwrap());
         archive.put(writes.into()).await.unwrap();
-        if cluster_version == 8 {
-            archive.enable_index().await.unwrap();
+        if has_index {
             archive.update_index().await.unwrap();
         }
         let archive = Some(archive);
         let kit = TestEdge::with_ports(options(), |ports| Ports { archive, ..ports }).await;
-        kit.fake.set_version(cluster_version);
         for filter in ["state=closed", "currency=KRW"] {
             check(&kit, &format!("q=porcelain&{filter}"), "short long").await;
             for text in ["q=", "q=p", "q=ㅎㅇㄹ", "q=porcelian&fuzzy=true"] {

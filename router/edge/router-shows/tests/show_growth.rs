@@ -79,30 +79,28 @@ async fn scheduled_shows_cause_no_requests_while_they_wait() {
 #[tokio::test]
 async fn timers_unlist_an_overdue_show_and_end_an_abandoned_one() {
     let hour_ms = 3_600_000;
-    for fake in [Fake::at_version_5(), Fake::new()] {
-        fake.run_jobs();
-        schedule_show(&fake, 1, wall_ms());
-        let kit = TestEdge::over(fake.clone(), options(), |ports| ports).await;
-        fake.finish_jobs().await;
-        wait_for_records(&kit, "show_listing", 1).await;
-        fake.skip_wall_time(hour_ms);
-        wait_for_records(&kit, "show_listing", 0).await;
-        wait_for_records(&kit, "active_show", 1).await;
-        fake.skip_wall_time(90 * 24 * hour_ms);
-        wait_for_records(&kit, "active_show", 0).await;
-    }
+    let fake = Fake::new();
+    fake.run_jobs();
+    schedule_show(&fake, 1, wall_ms());
+    let kit = TestEdge::over(fake.clone(), options(), |ports| ports).await;
+    fake.finish_jobs().await;
+    wait_for_records(&kit, "show_listing", 1).await;
+    fake.skip_wall_time(hour_ms);
+    wait_for_records(&kit, "show_listing", 0).await;
+    wait_for_records(&kit, "active_show", 1).await;
+    fake.skip_wall_time(90 * 24 * hour_ms);
+    wait_for_records(&kit, "active_show", 0).await;
 }
 
 #[tokio::test]
 async fn a_new_leader_carries_on_with_a_show() {
-    for fake in [Fake::at_version_5(), Fake::new()] {
-        fake.lead_records(false);
-        let show = long_show(fake.clone(), 0).await;
-        let mut socket = show.join(&show.seller, "events").await;
-        show.stream("cam", true);
-        fake.lead_records(true);
-        frame(&mut socket, |f| f["show"]["stream"]["id"] == "cam").await;
-    }
+    let fake = Fake::new();
+    fake.lead_records(false);
+    let show = long_show(fake.clone(), 0).await;
+    let mut socket = show.join(&show.seller, "events").await;
+    show.stream("cam", true);
+    fake.lead_records(true);
+    frame(&mut socket, |f| f["show"]["stream"]["id"] == "cam").await;
 }
 
 #[tokio::test]
@@ -158,9 +156,8 @@ async fn a_viewer_of_deltas_receives_the_same_lots_however_long_the_queue_is() {
 
 /// The bytes of records that are read and written while a lot is added, started and closed. Its jobs are included, and
 /// so are the reads of a second edge, whose cache the requests do not fill.
-async fn bytes_per_lot(version: u32, lots: usize) -> [usize; 2] {
+async fn bytes_per_lot(lots: usize) -> [usize; 2] {
     let fake = Fake::new();
-    fake.set_version(version);
     let show = long_show(fake.clone(), lots - 2).await;
     show.next(None).await;
     show.close_lot();
@@ -190,19 +187,16 @@ async fn bytes_per_lot(version: u32, lots: usize) -> [usize; 2] {
 #[tokio::test]
 #[expect(clippy::print_stdout, reason = "reports the counts")]
 async fn a_lot_costs_the_same_bytes_among_1000_lots_as_among_10() {
-    // Version 6 stores a show as one record, which proves that the count can detect growth.
-    for (version, lots, grows) in [(7, 1_000, false), (6, 100, true)] {
-        let (short, long) = (bytes_per_lot(version, 10).await, bytes_per_lot(version, lots).await);
-        println!("version {version}, bytes read and written per lot: {short:?} among 10, {long:?} among {lots}");
-        for (short, long) in short.into_iter().zip(long) {
-            assert_eq!(long * 10 > short * 12, grows, "version {version}: {short} and {long}");
-        }
+    let (short, long) = (bytes_per_lot(10).await, bytes_per_lot(1_000).await);
+    println!("bytes read and written per lot: {short:?} among 10, {long:?} among 1,000");
+    for (short, long) in short.into_iter().zip(long) {
+        assert!(short > 0 && long * 10 <= short * 12, "{short} and {long}");
     }
 }
 
 #[tokio::test]
-async fn a_show_holds_1000_lots_from_cluster_version_6() {
-    let show = long_show(Fake::at_version_5(), 0).await;
+async fn a_show_holds_1000_lots() {
+    let show = long_show(Fake::new(), 0).await;
     let (fake, add) = (&show.kit.fake, json!({"auction": "a"}));
     let lot = |n: usize| {
         json!({"auction": format!("l{n}"), "status": "queued",
@@ -210,8 +204,6 @@ async fn a_show_holds_1000_lots_from_cluster_version_6() {
     };
     let lots: Vec<Value> = (0..100).map(lot).collect();
     put_show(fake, &show.id, &show.seller.id, NEXT_CENTURY_MS, &lots);
-    assert_eq!(show.post("/lots", add.clone()).await, "show_full");
-    fake.upgrade();
     assert_eq!(show.post("/lots", add).await["lots"][100]["auction"], "a");
 
     let full = long_show(Fake::new(), 999).await;

@@ -14,8 +14,8 @@ use placement::{NodeId, ShardId};
 use reqwest::Method;
 use router::{Options, ports::Accounts as _};
 use router_testkit::harness::{TestEdge, TestUser, Ws, item, options, send_json, wait_for_records};
+use router_testkit::wait::wait_until;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 
 /// A show and its seller.
 pub(super) struct TestShow {
@@ -137,15 +137,13 @@ pub(super) async fn frame(socket: &mut Ws, wanted: impl Fn(&Value) -> bool) -> V
 }
 
 async fn home_until(kit: &TestEdge, wanted: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        let (_, page) = kit.get("/api/v1/home").await;
-        if wanted(&page) {
-            return page;
-        }
-        assert!(Instant::now() < deadline, "{page}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let mut page = Value::Null;
+    let is_wanted = async || {
+        page = kit.get("/api/v1/home").await.1;
+        wanted(&page)
+    };
+    wait_until("the home page has changed", is_wanted).await;
+    page
 }
 
 #[tokio::test]

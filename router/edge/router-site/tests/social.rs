@@ -1,6 +1,6 @@
 //! Profiles, follows, reports, the user directory, link previews and a bidder's own standing.
 
-use auction::{Id, Rights};
+use auction::Rights;
 use reqwest::Method;
 use router::{Options, ports::Records as _};
 use router_testkit::harness::{TestEdge, TestUser, item, options};
@@ -19,17 +19,6 @@ async fn read(kit: &TestEdge, path: &str, who: &TestUser) -> Value {
         .await;
     assert_eq!(status, 200, "{path}: {body}");
     body
-}
-
-fn staff(kit: &TestEdge, rights: Rights) -> TestUser {
-    let token = kit
-        .edge
-        .tokens()
-        .mint(&Id::parse("olga").unwrap(), "Olga", rights)
-        .unwrap()
-        .0;
-    let id = "olga".into();
-    TestUser { id, token }
 }
 
 #[tokio::test]
@@ -118,7 +107,10 @@ async fn reports_of_one_item_form_one_case_that_only_staff_see() {
     }
     assert_eq!(send(&kit, Method::POST, "/reports", &ann, report("none")).await, 404);
     assert_eq!(send(&kit, Method::GET, "/admin/reports", &ann, json!({})).await, 403);
-    let (auditor, moderator) = (staff(&kit, Rights::AUDITOR), staff(&kit, Rights::MODERATOR));
+    let (auditor, moderator) = (
+        kit.user_with("olga", "Olga", Rights::AUDITOR),
+        kit.user_with("olga", "Olga", Rights::MODERATOR),
+    );
     let open = read(&kit, "/admin/reports", &auditor).await["items"].clone();
     assert_eq!((open.as_array().unwrap().len(), &open[0]["count"]), (1, &json!(2)));
     let (path, decision) = ("/admin/reports/auction-tea/resolve", json!({"outcome": "dismissed"}));
@@ -163,7 +155,7 @@ async fn report_user(kit: &TestEdge, who: &TestUser, subject: &str, note: &str) 
 async fn dismiss(kit: &TestEdge, subject: &str) {
     let (path, moderator) = (
         format!("/admin/reports/user-{subject}/resolve"),
-        staff(kit, Rights::MODERATOR),
+        kit.user_with("olga", "Olga", Rights::MODERATOR),
     );
     assert_eq!(
         send(kit, Method::POST, &path, &moderator, json!({"outcome": "dismissed"})).await,
@@ -176,7 +168,7 @@ async fn notes(kit: &TestEdge, status: &str) -> Vec<String> {
     let page = read(
         kit,
         &format!("/admin/reports?status={status}"),
-        &staff(kit, Rights::AUDITOR),
+        &kit.user_with("olga", "Olga", Rights::AUDITOR),
     )
     .await;
     let cases = page["items"].as_array().unwrap().iter();
@@ -261,7 +253,7 @@ async fn erasing_an_account_erases_its_report_notes() {
 async fn a_whole_address_or_handle_is_found_without_a_scan_until_the_account_is_deleted() {
     let kit = TestEdge::new().await;
     let ann = kit.member("ann");
-    let auditor = staff(&kit, Rights::AUDITOR);
+    let auditor = kit.user_with("olga", "Olga", Rights::AUDITOR);
     let find = async |text: &str| {
         let found = read(&kit, &format!("/admin/users?q={text}"), &auditor).await;
         let items = found["items"].as_array().unwrap().iter();
@@ -318,7 +310,7 @@ async fn a_whole_address_or_handle_is_found_without_a_scan_until_the_account_is_
 #[tokio::test]
 async fn staff_find_an_account_by_name_until_it_is_deleted() {
     let kit = TestEdge::new().await;
-    let (ann, auditor) = (kit.member("ann"), staff(&kit, Rights::AUDITOR));
+    let (ann, auditor) = (kit.member("ann"), kit.user_with("olga", "Olga", Rights::AUDITOR));
     send(&kit, Method::PUT, "/me", &ann, json!({"name": "Ann O'Brien"})).await;
     assert_eq!(
         read(&kit, "/admin/users?q=o'bri", &auditor).await["items"][0]["id"],

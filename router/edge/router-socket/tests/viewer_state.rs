@@ -12,20 +12,14 @@ async fn edge() -> (TestEdge, TestUser) {
     let seller = kit.guest("seller").await;
     let settings =
         json!({"shipping": [{"currency": "KRW", "fee": 3_000, "additional_fee": 500}], "payment_instructions": ""});
-    ok(&kit, Method::PUT, "me/seller-settings", &seller, settings).await;
+    kit.ok(Method::PUT, "me/seller-settings", &seller, settings).await;
     (kit, seller)
-}
-
-async fn ok(kit: &TestEdge, method: Method, path: &str, who: &TestUser, body: Value) -> Value {
-    let (status, body) = kit.call(method, &format!("/api/v1/{path}"), Some(who), body).await;
-    assert!(status.is_success(), "{path}: {body}");
-    body
 }
 
 async fn schedule(kit: &TestEdge, seller: &TestUser) {
     kit.draft(seller, "lot").await;
     let start = json!({"start_at_ms": router_core::util::time::wall_ms() + 3_600_000});
-    ok(kit, Method::POST, "auctions/lot/schedule", seller, start).await;
+    kit.ok(Method::POST, "auctions/lot/schedule", seller, start).await;
 }
 
 async fn max_bid(kit: &TestEdge, who: &TestUser, amount: u64) {
@@ -72,7 +66,7 @@ async fn quorum_reads_of_a_lot(viewers: usize) -> usize {
         assert_eq!(socket.until(&["terms"]).await["terms"]["frozen"], false);
     }
     let before = kit.fake.traffic.quorum_reads();
-    ok(&kit, Method::POST, "auctions/lot/start", &seller, json!({})).await;
+    kit.ok(Method::POST, "auctions/lot/start", &seller, json!({})).await;
     let expect_state = async |sockets: &mut [Ws]| {
         for socket in sockets {
             let (terms, standing) = terms_and_standing(socket).await;
@@ -120,7 +114,7 @@ async fn a_crowd_of_older_pages_causes_one_operation_and_no_quorum_read_per_view
     let requests = join_all(
         users
             .iter()
-            .map(|user| ok(&kit, Method::GET, "auctions/lot/sale-terms", user, json!({}))),
+            .map(|user| kit.ok(Method::GET, "auctions/lot/sale-terms", user, json!({}))),
     );
     let release = async {
         kit.fake.wait_for_reads(arrived).await;
@@ -130,7 +124,7 @@ async fn a_crowd_of_older_pages_causes_one_operation_and_no_quorum_read_per_view
     assert!(terms.iter().all(|terms| terms["frozen"] == true));
     for user in &users {
         assert_eq!(
-            ok(&kit, Method::GET, "auctions/lot/standing", user, json!({})).await["status"],
+            kit.ok(Method::GET, "auctions/lot/standing", user, json!({})).await["status"],
             "none"
         );
     }
@@ -151,10 +145,9 @@ async fn a_crowd_of_older_pages_causes_one_operation_and_no_quorum_read_per_view
 async fn each_viewer_of_a_show_gets_their_own_standing_when_pre_bids_take_effect() {
     let (kit, seller) = edge().await;
     kit.draft(&seller, "lot").await;
-    let show = ok(&kit, Method::POST, "shows", &seller, json!({"title": "Tea"})).await;
+    let show = kit.ok(Method::POST, "shows", &seller, json!({"title": "Tea"})).await;
     let path = format!("shows/{}", show["id"].as_str().unwrap());
-    ok(
-        &kit,
+    kit.ok(
         Method::POST,
         &format!("{path}/lots"),
         &seller,
@@ -172,23 +165,17 @@ async fn each_viewer_of_a_show_gets_their_own_standing_when_pre_bids_take_effect
     for (n, (pre_bid, _)) in cases.iter().enumerate() {
         let user = kit.member(&format!("user{n}"));
         if let Some(amount) = pre_bid {
-            ok(
-                &kit,
-                Method::PUT,
-                "auctions/lot/pre-bid",
-                &user,
-                json!({"amount": amount}),
-            )
-            .await;
+            kit.ok(Method::PUT, "auctions/lot/pre-bid", &user, json!({"amount": amount}))
+                .await;
         }
         sockets.push(viewer(&kit, &user, json!({"show": show["id"]})).await);
     }
-    ok(&kit, Method::POST, &format!("{path}/next"), &seller, json!({})).await;
+    kit.ok(Method::POST, &format!("{path}/next"), &seller, json!({})).await;
     for (socket, (_, expected)) in sockets.iter_mut().zip(&cases) {
         assert_eq!(&status(&terms_and_standing(socket).await.1), expected);
     }
     kit.fake.advance(60_000);
-    ok(&kit, Method::POST, &format!("{path}/end"), &seller, json!({})).await;
+    kit.ok(Method::POST, &format!("{path}/end"), &seller, json!({})).await;
     assert_eq!(sockets[0].until(&["ended"]).await["a"], show["id"]);
 }
 
@@ -219,7 +206,7 @@ async fn the_route_knows_of_a_bid_that_has_not_reached_the_room() {
     max_bid(&kit, &bob, 3_000).await;
     let mut socket = kit.socket().await;
     socket.join("lot").await;
-    let standing = async |who| status(&ok(&kit, Method::GET, "auctions/lot/standing", who, json!({})).await);
+    let standing = async |who| status(&kit.ok(Method::GET, "auctions/lot/standing", who, json!({})).await);
     assert_eq!(standing(&ann).await, json!(["outbid", null]));
     (1..=3).for_each(|node| kit.fake.mute(node));
     let cyd = kit.member("cyd");
@@ -241,8 +228,7 @@ async fn the_end_carries_the_reason_for_a_cancellation_even_if_the_recordings_ar
     let (kit, seller) = edge().await;
     kit.live(&seller, "broken").await;
     let mut socket = viewer(&kit, &kit.member("ann"), json!({"a": "broken"})).await;
-    ok(
-        &kit,
+    kit.ok(
         Method::POST,
         "auctions/broken/cancel",
         &seller,
@@ -256,24 +242,19 @@ async fn the_end_carries_the_reason_for_a_cancellation_even_if_the_recordings_ar
 #[tokio::test]
 async fn a_copy_comes_with_the_media_of_its_original() {
     let (kit, seller) = edge().await;
-    let show = ok(&kit, Method::POST, "shows", &seller, json!({"title": "Tea"})).await;
+    let show = kit.ok(Method::POST, "shows", &seller, json!({"title": "Tea"})).await;
     let path = format!("shows/{}", show["id"].as_str().unwrap());
     for lot in ["lot", "copy"] {
         kit.draft(&seller, lot).await;
     }
     let lots = json!({"lots": [{"auction": "lot"}, {"auction": "copy", "media_of": "lot"}]});
-    ok(&kit, Method::POST, &format!("{path}/lot-batches"), &seller, lots).await;
+    kit.ok(Method::POST, &format!("{path}/lot-batches"), &seller, lots)
+        .await;
     kit.fake.media.add_ready("lot", &seller.id, "front");
     for after in [Value::Null, json!("lot")] {
         kit.fake.advance(60_000);
-        ok(
-            &kit,
-            Method::POST,
-            &format!("{path}/next"),
-            &seller,
-            json!({"after": after}),
-        )
-        .await;
+        kit.ok(Method::POST, &format!("{path}/next"), &seller, json!({"after": after}))
+            .await;
     }
     let mut socket = kit.socket().await;
     socket.send(json!({"t": "watch", "what": "media", "a": "copy"})).await;

@@ -3,17 +3,14 @@
 use crate::{
     fake::recordings::FakeRecordings,
     fake::{Fake, accounts::sign_in},
+    wait::wait_until,
 };
 use auction::{Id, Rights};
 use futures_util::{SinkExt, StreamExt};
 use reqwest::{Method, StatusCode};
-use router::{Edge, Options, Ports, Secret, ports::Records as _};
+use router::{Edge, Options, Ports, Secret, payments::Payments, ports::Records as _};
 use serde_json::{Value, json};
-use std::{
-    net::SocketAddr,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 use testkit::timing;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, tungstenite::Message};
@@ -60,6 +57,11 @@ impl TestEdge {
     /// Uses custom ports.
     pub async fn with_ports(options: Options, wire: impl FnOnce(Ports) -> Ports) -> TestEdge {
         TestEdge::over(Fake::new(), options, wire).await
+    }
+
+    /// An edge of an existing cluster, with this payment provider.
+    pub async fn with_payments(fake: Fake, options: Options, payments: Arc<dyn Payments>) -> TestEdge {
+        Box::pin(TestEdge::over(fake, options, |ports| Ports { payments, ..ports })).await
     }
 
     /// An edge of an existing cluster. It shares nothing else with the cluster's other edges.
@@ -125,19 +127,81 @@ impl TestEdge {
         }
     }
 
-    /// Registers a user and issues a token.
+    /// Issues a token without registering its user.
+    pub fn user_with(&self, id: &str, name: &str, rights: Rights) -> TestUser {
+        let (token, _) = self.edge.tokens().mint(&Id::parse(id).unwrap(), name, rights).unwrap();
+        TestUser { token, id: id.into() }
+    }
+
+    /// A user whose id is also their name.
+    pub fn staff(&self, id: &str, rights: Rights) -> TestUser {
+        self.user_with(id, id, rights)
+    }
+
+    /// Registers a user who may bid.
     pub fn member(&self, name: &str) -> TestUser {
-        let id = Id::parse(&format!("m-{name}")).unwrap();
-        self.fake.accounts.apply(&id, sign_in(name)).unwrap();
-        let (token, _) = self
-            .edge
-            .tokens()
-            .mint(&id, name, Rights::MEMBER.and(Rights::BIDDER))
+        self.register(name, Rights::MEMBER.and(Rights::BIDDER))
+    }
+
+    /// Registers a user who may also sell.
+    pub fn seller(&self, name: &str) -> TestUser {
+        self.register(name, marketplace::account::DEFAULT_RIGHTS)
+    }
+
+    fn register(&self, name: &str, rights: Rights) -> TestUser {
+        let id = format!("m-{name}");
+        self.fake
+            .accounts
+            .apply(&Id::parse(&id).unwrap(), sign_in(name))
             .unwrap();
-        TestUser {
-            token,
-            id: (&id).into(),
+        self.user_with(&id, name, rights)
+    }
+
+    /// A user's request for a path below `/api/v1/`.
+    pub fn request(&self, method: Method, path: &str, who: &TestUser) -> reqwest::RequestBuilder {
+        let url = self.url(&format!("/api/v1/{path}"));
+        self.http.request(method, url).bearer_auth(&who.token)
+    }
+
+    /// Sends such a request, and returns the status and the body.
+    pub async fn send(&self, method: Method, path: &str, who: &TestUser, body: Value) -> (u16, Value) {
+        let (status, body) = send_json(self.request(method, path, who).json(&body)).await;
+        (status.as_u16(), body)
+    }
+
+    /// Sends such a request, which must succeed.
+    pub async fn ok(&self, method: Method, path: &str, who: &TestUser, body: Value) -> Value {
+        let (status, body) = self.send(method, path, who, body).await;
+        assert!((200..300).contains(&status), "{path}: {status} {body}");
+        body
+    }
+
+    pub async fn download(&self, path: &str, who: &TestUser) -> Vec<u8> {
+        let response = self.request(Method::GET, path, who).send().await.unwrap();
+        assert_eq!(response.status(), 200, "{path}");
+        response.bytes().await.unwrap().to_vec()
+    }
+
+    /// Erases a user's account, without waiting for its jobs.
+    pub async fn erase(&self, user: &TestUser) {
+        let (status, body) = self.send(Method::DELETE, "me", user, json!({})).await;
+        assert_eq!(status, 204, "{body}");
+    }
+
+    /// Migrates the stored data as that of an earlier release, which has left no marker of any migration.
+    pub async fn migrate(&self) {
+        self.fake.finish_jobs().await;
+        self.fake
+            .remove_records(&["ledger_migration", "exposure_migration", "order_key_backfill"]);
+        while !self.edge.advance_migration().await.unwrap().is_complete() {
+            self.fake.finish_jobs().await;
         }
+    }
+
+    /// Moves the wall clock, and runs the jobs that become due.
+    pub async fn skip(&self, ms: u64) {
+        self.fake.skip_wall_time(ms);
+        self.fake.finish_jobs().await;
     }
 
     /// Sends a JSON request and parses the response.
@@ -291,9 +355,6 @@ impl Ws {
 
 /// Waits until there are `count` records of a kind.
 pub async fn wait_for_records(kit: &TestEdge, kind: &str, count: usize) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while kit.fake.led_records(kind).len() != count {
-        assert!(Instant::now() < deadline, "{:?}", kit.fake.led_records(kind));
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    let has_count = async || kit.fake.led_records(kind).len() == count;
+    wait_until(&format!("there are {count} {kind} records"), has_count).await;
 }

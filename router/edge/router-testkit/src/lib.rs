@@ -11,10 +11,13 @@
 
 pub mod fake;
 pub mod harness;
+pub mod killable;
 pub mod schemas;
 #[path = "../../../../.ci/services/service.rs"]
 pub mod service;
 pub mod shop;
 pub mod shows;
+pub mod site;
 pub mod staff;
+pub mod wait;
 mod web_app;

@@ -8,7 +8,7 @@ use crate::{
     harness::{TestEdge, TestUser, item, options},
 };
 use archive::{Archive, AuctionState, OrderRow, Phase, project};
-use auction::{Id, Rights};
+use auction::Rights;
 use reqwest::Method;
 use router::{Options, Ports, WebhookConfig, payments::Direct, ports::Records as _};
 use serde_json::{Value, json};
@@ -43,11 +43,15 @@ pub struct Shop {
 }
 
 impl Shop {
-    pub async fn at_version(version: u32) -> Shop {
-        Shop::with(version, options(), WebhookConfig::default()).await
+    pub async fn new() -> Shop {
+        Shop::with(options()).await
     }
 
-    pub async fn with(version: u32, options: Options, webhooks: WebhookConfig) -> Shop {
+    pub async fn with(options: Options) -> Shop {
+        Shop::over(Fake::new(), options, WebhookConfig::default()).await
+    }
+
+    pub async fn over(fake: Fake, options: Options, webhooks: WebhookConfig) -> Shop {
         let dir = tempfile::tempdir().unwrap();
         let archive = Archive::embedded(dir.path()).unwrap();
         let wire = |ports| Ports {
@@ -57,12 +61,6 @@ impl Shop {
             webhooks,
             ..ports
         };
-        let fake = if version == 5 {
-            Fake::at_version_5()
-        } else {
-            Fake::new()
-        };
-        fake.set_version(version);
         fake.run_jobs();
         let edge = TestEdge::over(fake, options, wire).await;
         let seller = edge.guest("seller").await;
@@ -84,17 +82,11 @@ impl Shop {
     }
 
     pub async fn send(&self, method: Method, path: &str, who: &TestUser, body: Value) -> (u16, Value) {
-        let (status, body) = self
-            .edge
-            .call(method, &format!("/api/v1/{path}"), Some(who), body)
-            .await;
-        (status.as_u16(), body)
+        self.edge.send(method, path, who, body).await
     }
 
     pub async fn ok(&self, method: Method, path: &str, who: &TestUser, body: Value) -> Value {
-        let (status, body) = self.send(method, path, who, body).await;
-        assert!((200..300).contains(&status), "{path}: {status} {body}");
-        body
+        self.edge.ok(method, path, who, body).await
     }
 
     pub async fn get(&self, path: &str, who: &TestUser) -> Value {
@@ -103,13 +95,7 @@ impl Shop {
 
     /// Downloads the seller's sales as `csv` or `xlsx`.
     pub async fn export(&self, extension: &str) -> Vec<u8> {
-        let request = self
-            .edge
-            .http
-            .get(self.edge.url(&format!("/api/v1/me/sales.{extension}")));
-        let response = request.bearer_auth(&self.seller.token).send().await.unwrap();
-        assert_eq!(response.status(), 200, "{extension}");
-        response.bytes().await.unwrap().to_vec()
+        self.edge.download(&format!("me/sales.{extension}"), &self.seller).await
     }
 
     /// Closes a live auction with a winning bid of 1,000.
@@ -202,15 +188,7 @@ impl Shop {
     }
 
     pub fn staff(&self, rights: Rights) -> TestUser {
-        let minted = self
-            .edge
-            .edge
-            .tokens()
-            .mint(&Id::parse("olga").unwrap(), "olga", rights);
-        TestUser {
-            token: minted.unwrap().0,
-            id: "olga".into(),
-        }
+        self.edge.staff("olga", rights)
     }
 
     pub async fn post(&self, path: &str, who: &TestUser, body: Value) -> Value {
@@ -232,15 +210,7 @@ impl Shop {
 
     /// Makes a registered user the seller.
     pub fn with_registered_seller(mut self) -> Shop {
-        let member = self.edge.member("sue");
-        let rights = marketplace::account::DEFAULT_RIGHTS;
-        let minted = self
-            .edge
-            .edge
-            .tokens()
-            .mint(&auction::Id::parse(&member.id).unwrap(), "sue", rights);
-        let token = minted.unwrap().0;
-        self.seller = TestUser { token, ..member };
+        self.seller = self.edge.seller("sue");
         self
     }
 
@@ -255,7 +225,22 @@ impl Shop {
     }
 
     pub async fn skip(&self, ms: u64) {
-        self.edge.fake.skip_wall_time(ms);
+        self.edge.skip(ms).await;
+    }
+
+    pub async fn skip_days(&self, days: u64) {
+        self.skip(days * 86_400_000).await;
+    }
+
+    /// Checks a lot out, and has the seller confirm its payment.
+    pub async fn pay(&self, lot: &str, buyer: &TestUser) {
+        self.check_out(lot, buyer).await;
+        self.act(lot, &self.seller, "confirm_payment", "paid").await;
+    }
+
+    /// Erases a user's account, and runs the jobs that follow.
+    pub async fn erase(&self, user: &TestUser) {
+        self.edge.erase(user).await;
         self.edge.fake.finish_jobs().await;
     }
 

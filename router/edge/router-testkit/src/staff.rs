@@ -1,26 +1,13 @@
-//! Staff accounts, and the audit log as an auditor reads it.
+//! The audit log as an auditor reads it.
 
-use crate::harness::{TestEdge, TestUser};
-use auction::{Id, Rights};
+use crate::harness::TestEdge;
+use auction::Rights;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-pub fn staff(edge: &TestEdge, name: &str, rights: Rights) -> TestUser {
-    let minted = edge.edge.tokens().mint(&Id::parse(name).unwrap(), name, rights);
-    TestUser {
-        token: minted.unwrap().0,
-        id: name.into(),
-    }
-}
-
-pub async fn call(edge: &TestEdge, method: Method, path: &str, who: &TestUser, body: Value) -> (u16, Value) {
-    let (status, body) = edge.call(method, &format!("/api/v1/{path}"), Some(who), body).await;
-    (status.as_u16(), body)
-}
-
 pub async fn list(edge: &TestEdge, query: &str) -> (u16, Value) {
-    let (auditor, path) = (staff(edge, "abe", Rights::AUDITOR), format!("admin/audit?{query}"));
-    call(edge, Method::GET, &path, &auditor, json!({})).await
+    let (auditor, path) = (edge.staff("abe", Rights::AUDITOR), format!("admin/audit?{query}"));
+    edge.send(Method::GET, &path, &auditor, json!({})).await
 }
 
 /// All pages of the log, newest first, as `who: what`.

@@ -50,7 +50,7 @@ pub enum OrderAction {
         hours: u32,
     },
     /// The seller offers the item to the next bidder, at the price that this bidder would have paid without the earlier
-    /// buyers. Below cluster version 6, the price is that bidder's highest bid.
+    /// buyers.
     #[serde(deserialize_with = "no_fields")]
     Offer,
     /// The seller ends an offer that was not paid in time.

@@ -92,7 +92,7 @@ pub struct Show {
 pub struct Lot {
     /// Auction id.
     pub auction: String,
-    /// The lot's number in its show, which reordering does not change. Absent below cluster version 7.
+    /// The lot's number in its show, which reordering does not change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub number: Option<u32>,
     /// The seller's own lot number, such as `1a`. Display it instead of `number`.

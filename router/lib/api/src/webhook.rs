@@ -77,7 +77,7 @@ pub struct OrderEventData {
     pub offer: u32,
     /// The order's progress, in the values of release 0.2.0.
     pub status: String,
-    /// The order's state. Absent below cluster version 6.
+    /// The order's state. Absent from events that release 0.2.0 queued.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
     /// The seller's id.
@@ -92,16 +92,15 @@ pub struct OrderEventData {
     pub shipping_fee: u64,
     /// The price and the shipping fee.
     pub total: u64,
-    /// The refunded part of the total. Absent below cluster version 6.
+    /// The refunded part of the total. Absent from events that release 0.2.0 queued.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refunded: Option<u64>,
-    /// The amount to pay, including the lots that are paid together with this one. Absent below cluster version 6, and
-    /// until their tax is known.
+    /// The amount to pay, including the lots that are paid together with this one. Absent until their tax is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub amount_due: Option<u64>,
     /// The auctions that share the lot's parcel, sorted. Empty before checkout.
     pub combined: Vec<String>,
-    /// Orders the events of one `auction` and `offer`. It needs up to 53 bits. Absent below cluster version 6.
+    /// Orders the events of one `auction` and `offer`. It needs up to 53 bits. Absent from events that release 0.2.0 queued.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence: Option<u64>,
     /// Who received the payment, and so owes its payout or refund: `seller` (paid directly), `provider` (Rushroom pays

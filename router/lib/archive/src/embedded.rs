@@ -303,20 +303,17 @@ impl Inner {
     }
 
     fn put(&self, puts: &[QueuedPut]) -> Result<(), redb::Error> {
-        let is_indexed = self.generation()?.is_some();
+        self.enable_index()?;
         let mut synced = self.synced.lock();
         let due = synced.elapsed() >= SYNC_INTERVAL;
         let durability = if due { Durability::Immediate } else { Durability::None };
         self.write(durability, |txn| {
-            puts.iter().try_for_each(|put| rows::put(txn, &put.writes, is_indexed))
+            puts.iter().try_for_each(|put| rows::put(txn, &put.writes))
         })?;
         if due {
             *synced = Instant::now();
         }
-        if is_indexed {
-            self.notify_indexer()?;
-        }
-        Ok(())
+        self.notify_indexer()
     }
 
     /// Commits a write and fsyncs it.

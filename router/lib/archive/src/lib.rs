@@ -289,7 +289,8 @@ impl Archive {
         }
     }
 
-    /// Replaces an embedded archive's word lists with the search index, for good. Release 0.4.0 cannot read the result.
+    /// Replaces an embedded archive's word lists with the search index, for good. The first [`Archive::put`] does so too.
+    /// Releases up to 0.4.0 cannot read the result, so call neither until the cluster's upgrade has begun.
     ///
     /// # Errors
     /// Fails if the archive is unavailable. The call can be repeated.
@@ -435,7 +436,8 @@ impl Archive {
     /// Reads up to `limit` rows of a list after a cursor, newest first.
     ///
     /// The lists are `all`, `scheduled`, `live`, `closed`, `seller/ID` and `word/TERM`, and for closed auctions
-    /// `bidder/ID` and `price/CURRENCY/ZEROS` (see [`price_lists`]). Caching can delay another node's writes by 250 ms. A
+    /// `bidder/ID` and `price/CURRENCY/ZEROS` (see [`price_lists`]). An embedded archive has the lists of searches
+    /// ([`Search::list_name`]) instead of word and price lists. Caching can delay another node's writes by 250 ms. A
     /// row can show an auction as open for a minute after its close, but its body exists by then.
     ///
     /// `name/QUERY` lists sellers instead (see [`NAME_LIST_PREFIX`]), and has only a first page. Each search has a

@@ -58,25 +58,6 @@ impl Search {
             .transpose()
     }
 
-    /// The search that takes the place of a word or price list.
-    pub(crate) fn replacing(list: &str) -> Option<Search> {
-        if let Some(word) = list.strip_prefix(WORD_LIST_PREFIX) {
-            return Some(Search {
-                text: word.to_owned(),
-                ..Search::default()
-            });
-        }
-        let (currency, zeros) = list.strip_prefix(PRICE_LIST_PREFIX)?.split_once('/')?;
-        let magnitude = 10_u64.checked_pow(zeros.parse().ok()?)?;
-        Some(Search {
-            currency: Some(currency.to_owned()),
-            min_price: (magnitude > 1).then_some(magnitude),
-            max_price: magnitude.checked_mul(10).map(|next| next - 1),
-            by_end: true,
-            ..Search::default()
-        })
-    }
-
     /// The stored list that has all matches, in the same order.
     pub(crate) fn source_list(&self) -> &'static str {
         if self.by_end { BY_END } else { BY_START }

@@ -48,6 +48,33 @@ async fn names(archive: &Archive, list: &str, after: Option<Cursor>, limit: usiz
     found.into_iter().map(|entry| entry.cursor().1).collect()
 }
 
+/// The backend's list of the auctions whose titles have a word.
+fn word_list(archive: &Archive, word: &str) -> String {
+    if archive.is_shared() {
+        return format!("word/{word}");
+    }
+    let search = Search {
+        text: word.into(),
+        ..Search::default()
+    };
+    search.list_name()
+}
+
+/// The backend's list of the auctions that closed at 100 to 999 KRW.
+fn hundreds_list(archive: &Archive) -> String {
+    if archive.is_shared() {
+        return "price/KRW/2".into();
+    }
+    let search = Search {
+        currency: Some("KRW".into()),
+        min_price: Some(100),
+        max_price: Some(999),
+        by_end: true,
+        ..Search::default()
+    };
+    search.list_name()
+}
+
 /// Archives 120 auctions from start to close, with some writes repeated and out of order, and checks every query.
 async fn check(archive: &Archive) {
     const DAY_MS: u64 = 86_400_000;
@@ -71,9 +98,10 @@ async fn check(archive: &Archive) {
     assert_eq!(names(archive, "live", None, 9).await, ["a007"]);
     assert_eq!(names(archive, "closed", None, 3).await, ["a119", "a118", "a117"]);
     assert_eq!(names(archive, "bidder/bob1", None, 2).await, ["a118", "a115"]);
-    assert_eq!(names(archive, "price/KRW/2", None, 2).await, ["a119", "a118"]);
-    assert_eq!(names(archive, "word/a04", None, 99).await.len(), 10);
-    assert_eq!(names(archive, "word/none", None, 9).await.len(), 0);
+    archive.update_index().await.unwrap();
+    assert_eq!(names(archive, &hundreds_list(archive), None, 2).await, ["a119", "a118"]);
+    assert_eq!(names(archive, &word_list(archive, "a04"), None, 99).await.len(), 10);
+    assert_eq!(names(archive, &word_list(archive, "none"), None, 9).await.len(), 0);
     // Pagination across months returns each auction once.
     let (mut all, mut after) = (Vec::new(), None);
     loop {

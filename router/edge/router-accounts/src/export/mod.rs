@@ -155,8 +155,8 @@ impl ExportWriter {
         let email_settings = EmailSettings::of(&social.commerce, who).await?;
         let activity = activity::of_user(&social.commerce, who).await?;
         let following = follows::followed_sellers(social, who).await?;
-        let images = images::export(&social.records, who).await?;
-        let reminders = reminders::of_user(&social.records, who).await?;
+        let images = images::export(&social.commerce.records, who).await?;
+        let reminders = reminders::of_user(&social.commerce.records, who).await?;
         let saved_shows = saved_shows::of_user(&social.commerce, who).await?;
         let consents = AcceptedDocument::all(&Consents::of(&social.commerce, who).await?);
         let application = applications::of(&social.commerce, who).await?;
@@ -240,7 +240,7 @@ impl ExportWriter {
         self.begin("orders");
         loop {
             let (rows, more) = orders
-                .sale_records(Some(&who), next.as_deref(), Some(PAGE_SIZE), true)
+                .sale_records(Some(&who), next.as_deref(), Some(PAGE_SIZE))
                 .await?;
             rows.iter().for_each(|row| self.row(row));
             self.send().await;
@@ -380,12 +380,7 @@ impl ExportWriter {
         let state = self.state.clone();
         let cx = &state.social.commerce;
         self.begin("pre_bids");
-        let bidders = if cx.has_outbox() {
-            party_ids(cx, who).await?
-        } else {
-            Vec::new()
-        };
-        for bidder in bidders {
+        for bidder in party_ids(cx, who).await? {
             for view in commerce::accounts::pre_bid_auctions(cx, &bidder).await? {
                 if let Some(amount) = state.routes.standing(&view.id, &bidder).await?.pre_bid {
                     let auction = String::from(&view.id);

@@ -70,10 +70,7 @@ impl Site {
     }
 
     async fn ok(&self, method: Method, path: &str, user: &TestUser) -> Value {
-        let path = format!("/api/v1/{path}");
-        let (status, body) = self.kit.call(method, &path, Some(user), json!({})).await;
-        assert!(status.is_success(), "{path}: {body}");
-        body
+        self.kit.ok(method, path, user, json!({})).await
     }
 
     /// Returns the request body that completes the link.

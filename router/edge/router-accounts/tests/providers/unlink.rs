@@ -121,12 +121,10 @@ async fn a_grant_that_cannot_be_stored_fails_no_sign_in() {
 }
 
 #[tokio::test]
-async fn a_kakao_user_from_before_the_upgrade_is_unlinked() {
+async fn a_kakao_user_without_a_stored_grant_is_unlinked() {
     let site = Site::start().await;
-    site.kit.fake.set_version(7);
     let ann = site.sign_in("kakao", "1").await;
-    assert!(grants(&site).is_empty());
-    site.kit.fake.set_version(8);
+    site.kit.fake.remove_records(&["provider_grant", "job"]);
     site.ok(Method::DELETE, "me", &ann).await;
     site.run_jobs_after(0).await;
     assert!(site.connected().is_empty());

@@ -7,7 +7,7 @@ use router::ports::Records as _;
 use router_testkit::{
     harness::TestUser,
     shop::{STREET, Shop},
-    staff::{audit_log, call, staff},
+    staff::audit_log,
 };
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ const WINDOW_MS: u64 = 15 * 60_000;
 
 /// A shop in which `ann` has checked out `jar` and `pot`, but not `cup`.
 async fn shop_with_orders() -> (Shop, TestUser) {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = shop.edge.member("ann");
     for (minute, lot) in [(1, "jar"), (2, "pot"), (3, "cup")] {
         shop.sell_and_archive(lot, lot, &ann, minute).await;
@@ -124,8 +124,8 @@ async fn a_read_that_cannot_be_recorded_is_refused_but_trade_continues() {
     let message = json!({"text": "hello"});
     shop.ok(Method::POST, "orders/jar/messages", &ann, message).await;
     let (edge, outage) = Outage::edge(&shop.edge.fake, &[1, 2], false).await;
-    let (seller, operator) = (&shop.seller, &staff(&edge, "olga", Rights::OPERATOR));
-    let get = async |who: &TestUser, path: &str| call(&edge, Method::GET, path, who, json!({})).await;
+    let (seller, operator) = (&shop.seller, &edge.staff("olga", Rights::OPERATOR));
+    let get = async |who: &TestUser, path: &str| edge.send(Method::GET, path, who, json!({})).await;
     let refused = [
         (operator, "orders/jar"),
         (operator, "orders/jar/messages"),
@@ -141,7 +141,7 @@ async fn a_read_that_cannot_be_recorded_is_refused_but_trade_continues() {
     edge.live(seller, "tea").await;
     assert_eq!(edge.bid("tea", &ann, "k", 1_000).await.0, 200);
     let confirm = json!({"action": "confirm_payment"});
-    let (status, order) = call(&edge, Method::POST, "orders/pot/actions", seller, confirm).await;
+    let (status, order) = edge.send(Method::POST, "orders/pot/actions", seller, confirm).await;
     assert!(status == 200 && order["status"] == "paid", "{order}");
     assert!(!has_address(&order), "{order}");
 
@@ -161,13 +161,13 @@ async fn a_read_that_cannot_be_recorded_is_refused_but_trade_continues() {
 #[tokio::test]
 async fn staff_reads_of_accounts_and_email_addresses_are_recorded_or_refused() {
     let (edge, outage) = Outage::edge(&router_testkit::fake::Fake::new(), &[1, 2], false).await;
-    let (ann, olga) = (edge.member("ann"), staff(&edge, "olga", Rights::OPERATOR));
+    let (ann, olga) = (edge.member("ann"), edge.staff("olga", Rights::OPERATOR));
     let listed = json!({"name": "Ann", "email": "ann@example.com"});
     edge.fake.put_record("user", "user-directory", &ann.id, &listed);
     for expected in [503, 200] {
         for path in ["admin/users?q=ann@example.com", "admin/users/m-ann"] {
             assert_eq!(
-                call(&edge, Method::GET, path, &olga, json!({})).await.0,
+                edge.send(Method::GET, path, &olga, json!({})).await.0,
                 expected,
                 "{path}"
             );

@@ -12,30 +12,22 @@ use router::{
     payments::Direct,
     ports::{PortError, Records},
 };
+use router_testkit::wait::wait_until;
 use router_testkit::{
     fake::Fake,
     harness::{TestEdge, options},
     staff::audit_log,
 };
-use std::{sync::Arc, time::Duration};
-use testkit::timing;
+use std::sync::Arc;
 use tokio::sync::watch;
 
 const KIND: &str = "audit_entry";
 
 /// Waits until the log has at least `count` entries.
 async fn wait_for_entries(edge: &TestEdge, count: usize) -> Vec<String> {
-    let filled = async {
-        loop {
-            let entries = audit_log(edge, "").await;
-            if entries.len() >= count {
-                return entries;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    let entries = tokio::time::timeout(timing::limit(Duration::from_secs(20)), filled).await;
-    entries.unwrap_or_else(|_| panic!("the audit log has fewer than {count} entries"))
+    let is_filled = async || audit_log(edge, "").await.len() >= count;
+    wait_until(&format!("the audit log has {count} entries"), is_filled).await;
+    audit_log(edge, "").await
 }
 
 /// The fake's records, except that some shards do not respond to requests for audit entries.

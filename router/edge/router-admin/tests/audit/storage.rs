@@ -1,16 +1,16 @@
 //! Durability, paging, and the copies of the cluster map's and the archive's entries.
 
 use super::{KIND, Outage, wait_for_entries};
-use archive::{Archive, Outbox, Record};
+use archive::{Archive, Record};
 use auction::{Id, Rights};
 use marketplace::record::{Change, RecordCommit, RecordRequest, RecordWrite};
 use placement::{AuditEntry, ClusterMap, NodeId, ReplicaId, ShardId};
 use reqwest::Method;
-use router::{Ports, ports::Records as _, records::audit_entry};
+use router::{Ports, ports::Records as _};
 use router_testkit::{
-    fake::{Fake, archives::NodeArchives, map::three_nodes},
+    fake::{Fake, map::three_nodes},
     harness::{TestEdge, options},
-    staff::{audit_log, call, list, staff},
+    staff::{audit_log, list},
 };
 use serde_json::json;
 use std::{collections::BTreeSet, sync::Arc};
@@ -19,10 +19,10 @@ use tokio::sync::watch;
 /// An audited action. Returns its status.
 async fn clear_strikes(edge: &TestEdge, bidder: &str) -> u16 {
     let (operator, path) = (
-        staff(edge, "olga", Rights::OPERATOR),
+        edge.staff("olga", Rights::OPERATOR),
         format!("admin/bidders/{bidder}/strikes"),
     );
-    call(edge, Method::DELETE, &path, &operator, json!({})).await.0
+    edge.send(Method::DELETE, &path, &operator, json!({})).await.0
 }
 
 /// Takes `count` audited actions, and returns their entries, newest first.
@@ -93,11 +93,11 @@ async fn another_stripe_takes_the_entry_and_the_list_fails_rather_than_omit_a_st
 #[tokio::test]
 async fn an_action_whose_entry_cannot_be_stored_is_not_taken() {
     let (edge, outage) = Outage::edge(&Fake::new(), &[1, 2], false).await;
-    let (ann, olga) = (edge.member("ann"), staff(&edge, "olga", Rights::OPERATOR));
+    let (ann, olga) = (edge.member("ann"), edge.staff("olga", Rights::OPERATOR));
     let ban = json!({"blocked": "fraud"});
-    assert_eq!(call(&edge, Method::PUT, "admin/users/m-ann", &olga, ban).await.0, 503);
+    assert_eq!(edge.send(Method::PUT, "admin/users/m-ann", &olga, ban).await.0, 503);
     outage.end();
-    let (status, account) = call(&edge, Method::GET, "me", &ann, json!({})).await;
+    let (status, account) = edge.send(Method::GET, "me", &ann, json!({})).await;
     assert_eq!((status, account.get("blocked")), (200, None));
     assert!(audit_log(&edge, "").await.is_empty());
 }
@@ -106,8 +106,8 @@ async fn an_action_whose_entry_cannot_be_stored_is_not_taken() {
 async fn the_entry_is_stored_while_its_action_is_in_flight() {
     let edge = TestEdge::new().await;
     edge.live(&edge.guest("seller").await, "tea").await;
-    let (olga, stall) = (staff(&edge, "olga", Rights::OPERATOR), edge.fake.stall().await);
-    let pause = call(&edge, Method::POST, "auctions/tea/pause", &olga, json!({}));
+    let (olga, stall) = (edge.staff("olga", Rights::OPERATOR), edge.fake.stall().await);
+    let pause = edge.send(Method::POST, "auctions/tea/pause", &olga, json!({}));
     let observe = async {
         assert_eq!(
             wait_for_entries(&edge, 1).await,
@@ -167,52 +167,44 @@ async fn map_entries_are_copied_once_and_again_after_a_restore() {
     assert_eq!(edge.fake.led_records(KIND).len(), 3);
 }
 
+/// An audit entry as release 0.2.0 archived it.
+fn archived_entry(id: &str, at_ms: u64, who: &str, what: &str) -> Record {
+    Record {
+        list: "audit".into(),
+        at_ms,
+        id: id.into(),
+        order: 1,
+        body: json!({"at_ms": at_ms, "who": who, "what": what}).to_string(),
+    }
+}
+
 #[tokio::test]
 async fn the_upgrade_copies_the_archives_entries_without_duplicates() {
     let home = tempfile::tempdir().unwrap();
-    let archive = Archive::embedded(&home.path().join("archive")).unwrap();
-    let journal = Outbox::start(archive.clone(), &home.path().join("notes"), 1_000).unwrap();
-    let wire = |ports| Ports {
-        archive: Some(archive.clone()),
-        chats: Arc::new(NodeArchives((1..=3).map(|node| (node, archive.clone())).collect())),
-        journal: journal.clone(),
-        ..ports
-    };
-    let edge = TestEdge::over(Fake::at_version_5(), options(), wire).await;
-    for at_ms in 1..=250 {
+    let archive = Archive::embedded(home.path()).unwrap();
+    // The cluster map has this entry too.
+    let mut records = vec![archived_entry("map-1", 500, "root", "pause")];
+    let mut expected = vec!["root: resume".to_owned(), "root: pause".to_owned()];
+    for at_ms in (1..=250).rev() {
         let verb = if at_ms % 50 == 0 { "read the address" } else { "Ship" };
-        journal.push(audit_entry(at_ms, "olga", &format!("order lot-{at_ms}: {verb}"), None));
+        let what = format!("order lot-{at_ms}: {verb}");
+        records.push(archived_entry(&format!("{at_ms:016x}"), at_ms, "olga", &what));
+        expected.push(format!("olga: {what}"));
     }
-    // Release 0.2.0 archived this map entry, and this build archives it again.
-    journal.push(Record {
-        id: "map-1".into(),
-        ..audit_entry(500, "root", "pause", None)
-    });
-    let mut old_map = map_with(vec![map_entry(1, 500, "pause"), map_entry(2, 600, "resume")]);
-    Arc::make_mut(&mut old_map).rebalance.cluster_version = 5;
+    archive.put_records(records).await.unwrap();
+    let archive = Some(archive);
+    let edge = TestEdge::with_ports(options(), |ports| Ports { archive, ..ports }).await;
+    let upgraded = map_with(vec![map_entry(1, 500, "pause"), map_entry(2, 600, "resume")]);
+    let mut old_map = upgraded.clone();
+    Arc::make_mut(&mut old_map).run_state.is_migrating = true;
     let (map, _) = watch::channel(old_map);
     for _node in 0..2 {
         tokio::spawn(edge.edge.copy_audit_entries(map.subscribe()));
     }
-    let token = json!({"name": "ci", "scopes": ["audit:read"]});
-    let operator = staff(&edge, "olga", Rights::OPERATOR);
-    let created = edge.edge.api_tokens();
-    created
-        .create(&operator.id, serde_json::from_value(token).unwrap())
-        .await
-        .unwrap();
+    assert_eq!(audit_log(&edge, "").await, [""; 0], "release 0.2.0 may still run");
 
-    let before = wait_for_entries(&edge, 253).await;
-    let reads = audit_log(&edge, "kind=read").await;
-    assert_eq!((before.len(), reads.len()), (253, 5));
-    let cursor = format!("cursor={}", list(&edge, "limit=3").await.1["next"].as_str().unwrap());
-    let second_page = list(&edge, &cursor).await;
-    assert!(edge.fake.led_records(KIND).is_empty());
-
-    edge.fake.upgrade();
-    map.send_modify(|map| Arc::make_mut(map).rebalance.cluster_version = 6);
-    assert_eq!(wait_for_entries(&edge, 253).await, before);
-    assert_eq!(audit_log(&edge, "kind=read").await, reads);
-    assert_eq!(list(&edge, &cursor).await, second_page);
-    assert_eq!(edge.fake.led_records(KIND).len(), 253);
+    map.send_replace(upgraded);
+    assert_eq!(wait_for_entries(&edge, 252).await, expected);
+    assert_eq!(audit_log(&edge, "kind=read").await.len(), 5);
+    assert_eq!(edge.fake.led_records(KIND).len(), 252);
 }

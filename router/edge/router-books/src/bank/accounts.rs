@@ -79,7 +79,7 @@ async fn admit_payee(state: &BooksState, user: &User) -> Result<(), Problem> {
     if !is_registered(&user.id) {
         return Err(Problem::reason(Reason::Auth).with_detail("sign in to enter a bank account"));
     }
-    state.admit(user)?;
+    state.limits.check_command(user)?;
     if !state.commerce.pays_by_bank_file() {
         return Err(Problem::reason(Reason::WrongPhase).with_detail("this site does not pay by bank file"));
     }

@@ -9,11 +9,9 @@ use auction::{Id, Reason, Rights};
 use commerce::{
     Context,
     identity::Trigger,
-    orders::balances,
     site,
     statements::{SellerCursor, TaxFigures, TaxProgress, TaxSums},
 };
-use commerce_types::EARNINGS_VERSION;
 use router_auth::User;
 use router_core::http::problem::{EdgeCode, Problem};
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
@@ -47,9 +45,6 @@ pub(super) struct ReportReader {
 impl ReportReader {
     /// The caller must have been admitted.
     pub(super) async fn open(state: &BooksState, period: &str) -> Result<ReportReader, Problem> {
-        if !balances::has_batches(&state.commerce) {
-            return Err(commerce::Error::NeedsVersion(EARNINGS_VERSION).into());
-        }
         let site = site::current(&state.commerce).await?;
         Ok(ReportReader {
             cx: state.commerce.clone(),

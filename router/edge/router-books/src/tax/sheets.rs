@@ -38,12 +38,12 @@ async fn export<W: SheetWriter>(
     document: Document,
     period: Result<String, Problem>,
 ) -> Result<Response, Problem> {
-    let admit_operator = || require_operator(user).and_then(|()| state.admit(user));
+    let admit_operator = || require_operator(user).and_then(|()| state.limits.check_command(user));
     let title = match document {
         Document::TaxReport => state.admit_staff(user).map(|()| "tax-report"),
         Document::Invoices => admit_operator().map(|()| "invoices"),
         Document::SellerReport => admit_operator().map(|()| "seller-report"),
-        Document::OwnReport => state.admit(user).map(|()| "seller-report"),
+        Document::OwnReport => state.limits.check_command(user).map(|()| "seller-report"),
     }?;
     let reader = ReportReader::open(state, &period?).await?;
     let name = format!("{title}-{}", reader.period.name);

@@ -225,7 +225,7 @@ pub(crate) async fn list(
     cursor: Result<Query<CursorQuery>, QueryRejection>,
 ) -> Result<axum::Json<SellerYearPage>, Problem> {
     require_operator(&user)?;
-    state.admit(&user)?;
+    state.limits.check_command(&user)?;
     let mut reader = ReportReader::open(&state, &query(year)?.name()?).await?;
     reader.resume(&query(cursor)?)?;
     let what = sentence!("Read a page of the seller report for {}", reader.period.name);
@@ -244,7 +244,7 @@ pub(crate) async fn own(
     year: Result<Query<YearQuery>, QueryRejection>,
     cursor: Result<Query<CursorQuery>, QueryRejection>,
 ) -> Result<axum::Json<SellerYear>, Problem> {
-    state.admit(&user)?;
+    state.limits.check_command(&user)?;
     let mut reader = ReportReader::open(&state, &query(year)?.name()?).await?;
     reader.resume(&query(cursor)?)?;
     reader.restrict_to(&user.id);

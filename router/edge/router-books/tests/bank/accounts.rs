@@ -4,7 +4,7 @@ use super::{
     NUMBER, account, api_token, assert_refused, bank_site, bank_site_with, client_of, export, site_with_earnings,
 };
 use crate::{
-    site::{DAY_MS, Site},
+    site::{Books, DAY_MS},
     tax::{name_seller, set_identity},
 };
 use archive::Archive;
@@ -80,7 +80,7 @@ async fn refused_accounts_count_against_the_rate_limit() {
     let site = bank_site().await;
     let mut statuses = Vec::new();
     for _ in 0..10 {
-        let request = site.request(Method::PUT, "me/bank-account", &site.seller);
+        let request = site.edge.request(Method::PUT, "me/bank-account", &site.seller);
         let (status, _) = send_json(request.json(&account("12", "Sue"))).await;
         statuses.push(status.as_u16());
     }
@@ -92,7 +92,7 @@ async fn refused_accounts_count_against_the_rate_limit() {
 
 #[tokio::test]
 async fn a_site_without_bank_files_says_so() {
-    let site = Site::direct().await;
+    let site = Books::direct().await;
     let seller = client_of(&site, &site.seller);
     assert!(!seller.bank_account().await.unwrap().enabled);
     assert_refused(seller.set_bank_account(&account(NUMBER, "Sue")).await, 409, "bank file");

@@ -18,7 +18,7 @@ async fn a_download_keeps_names_as_text_and_numbers_whole() {
         assert_eq!(site.status_of(&path, user).await, 403, "{}", user.id);
     }
     let writer = api_token(&site, "payouts:write").await;
-    let response = site.request(Method::GET, &path, &writer).send().await.unwrap();
+    let response = site.edge.request(Method::GET, &path, &writer).send().await.unwrap();
     assert_eq!(response.headers()["cache-control"], "no-store");
     let text = response.text().await.unwrap();
     let row = format!(

@@ -4,7 +4,7 @@ mod accounts;
 mod exports;
 mod results;
 
-use crate::site::Site;
+use crate::site::Books;
 use auction::Rights;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use client::api::{
@@ -15,21 +15,19 @@ use commerce::{balance_policy::BalancePolicy, options::BankFileOptions};
 use reqwest::Method;
 use router::{Ports, payments::Direct};
 use router_testkit::{
-    fake::Fake,
     harness::{TestUser, options},
     shop::address,
-    staff::staff,
 };
 use serde_json::json;
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
 const NUMBER: &str = "01012345678";
 
-async fn bank_site() -> Site {
+async fn bank_site() -> Books {
     bank_site_with(|ports| ports).await
 }
 
-async fn bank_site_with(wire: impl FnOnce(Ports) -> Ports) -> Site {
+async fn bank_site_with(wire: impl FnOnce(Ports) -> Ports) -> Books {
     let mut options = options();
     options.admin = true;
     options.orders.bank_files = Some(BankFileOptions::default());
@@ -40,11 +38,11 @@ async fn bank_site_with(wire: impl FnOnce(Ports) -> Ports) -> Site {
         ..BalancePolicy::default()
     });
     let payments = Arc::new(Direct);
-    Site::with_options(Fake::new(), options, |ports| wire(Ports { payments, ..ports })).await
+    Books::with(options, |ports| wire(Ports { payments, ..ports })).await
 }
 
 /// The seller has an account in this name, and one sale waits for an export.
-async fn site_with_earnings(holder: &str) -> Site {
+async fn site_with_earnings(holder: &str) -> Books {
     let site = Box::pin(bank_site()).await;
     client_of(&site, &site.seller)
         .set_bank_account(&account(NUMBER, holder))
@@ -61,7 +59,7 @@ async fn site_with_earnings(holder: &str) -> Site {
     site
 }
 
-fn client_of(site: &Site, user: &TestUser) -> Api {
+fn client_of(site: &Books, user: &TestUser) -> Api {
     let options = ApiOptions {
         nodes: vec![site.edge.url("")],
         attempt: Duration::from_secs(60),
@@ -79,26 +77,26 @@ fn account(number: &str, holder: &str) -> NewBankAccount {
     }
 }
 
-async fn export(site: &Site, key: &str) -> BankFile {
+async fn export(site: &Books, key: &str) -> BankFile {
     client_of(site, &site.operator)
         .export_bank_file("KRW", key)
         .await
         .unwrap()
 }
 
-async fn api_token(site: &Site, scope: &str) -> TestUser {
+async fn api_token(site: &Books, scope: &str) -> TestUser {
     api_token_of(site, &site.operator, scope).await
 }
 
 /// Makes the seller an operator.
-async fn promote_seller(site: &Site) -> TestUser {
+async fn promote_seller(site: &Books) -> TestUser {
     let path = format!("admin/users/{}", site.seller.id);
     let roles = json!({"roles": ["bidder", "seller", "operator"]});
     site.ok(Method::PUT, &path, &site.operator, roles).await;
-    staff(&site.edge, &site.seller.id, Rights::OPERATOR)
+    site.edge.staff(&site.seller.id, Rights::OPERATOR)
 }
 
-async fn api_token_of(site: &Site, creator: &TestUser, scope: &str) -> TestUser {
+async fn api_token_of(site: &Books, creator: &TestUser, scope: &str) -> TestUser {
     let id = scope.replace(':', "-");
     let request = json!({"name": id, "scopes": [scope]});
     let created = site.ok(Method::POST, "admin/tokens", creator, request).await;

@@ -163,7 +163,7 @@ async fn neither_an_operator_nor_their_token_marks_their_own_sale_as_paid() {
     let promoted = promote_seller(&site).await;
     let script = api_token_of(&site, &promoted, api::admin::scopes::ORDERS_MARK_PAID).await;
     for (caller, expected) in [(&promoted, 403), (&script, 403), (&site.operator, 200)] {
-        let request = site.request(Method::POST, "admin/orders/jar/mark-paid", caller);
+        let request = site.edge.request(Method::POST, "admin/orders/jar/mark-paid", caller);
         let (status, body) = send_json(request.json(&json!({"reference": "wire-1", "amount": 4_000}))).await;
         assert_eq!(status.as_u16(), expected, "{body}");
     }

@@ -177,14 +177,10 @@ pub trait Auctions: Send + Sync + 'static {
 
     /// Watches a topic on `node`'s replica. The stream yields at once and after each change, and ends when the node
     /// fails.
-    async fn watch(&self, _node: NodeId, _shard: ShardId, _topic: &Topic) -> Subscribed<()> {
-        Ok(None)
-    }
+    async fn watch(&self, node: NodeId, shard: ShardId, topic: &Topic) -> Subscribed<()>;
 
     /// Streams an auction's head on `node`'s replica: at once, and then after changes, at most once a second.
-    async fn follow_head(&self, _node: NodeId, _shard: ShardId, _auction: &AuctionId) -> Subscribed<AuctionHead> {
-        Ok(None)
-    }
+    async fn follow_head(&self, node: NodeId, shard: ShardId, auction: &AuctionId) -> Subscribed<AuctionHead>;
 
     /// Reads up to `limit` of an auction's events after `after` from `node`'s replica.
     async fn events(
@@ -250,7 +246,7 @@ pub trait Records: Send + Sync + 'static {
     fn wall_ms(&self) -> u64;
 }
 
-/// The orders of cluster versions below 6.
+/// The orders that releases 0.1.0 and 0.2.0 stored beside their auctions. Only the migration uses them.
 #[erased::boxed]
 pub trait Orders: Send + Sync + 'static {
     /// Applies the command, if any, at the shard's leader and returns the auction's order.

@@ -94,7 +94,7 @@ pub enum HlsError {
     /// The stream's video codec cannot be packaged.
     #[error("{0}")]
     UnsupportedCodec(String),
-    /// The origin is unreachable or runs a release without HLS, or the timeline is moving to another node.
+    /// The origin is unreachable, or the timeline is moving to another node.
     #[error("the stream's origin is unreachable or does not support HLS")]
     Unavailable,
 }

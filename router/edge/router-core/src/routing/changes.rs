@@ -14,9 +14,6 @@ use placement::{NodeId, ShardId};
 use std::{sync::Arc, time::Duration};
 use tokio::time;
 
-/// Interval of notifications while the node's release has no watches. The caller then polls.
-const POLL_INTERVAL: Duration = Duration::from_secs(20);
-
 /// The delay before a subscription is reopened. It is jittered, because all subscriptions to a node end together.
 pub fn retry_delay() -> Duration {
     Duration::from_millis(rand::random_range(100..300))
@@ -47,11 +44,7 @@ impl ShardRouter {
                 let open = |node| routes.auctions.watch(node, shard, &topic);
                 match routes.subscribe_at_leader(shard, open).await {
                     Some(LeaderSubscription::Open(node, changes)) => changes.map(move |()| node).boxed(),
-                    Some(LeaderSubscription::Unsupported(node)) => {
-                        let once = stream::iter([node]).chain(stream::pending());
-                        once.take_until(time::sleep(POLL_INTERVAL)).boxed()
-                    }
-                    None => stream::empty().boxed(),
+                    _ => stream::empty().boxed(),
                 }
             }
         });

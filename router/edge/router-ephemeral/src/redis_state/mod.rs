@@ -20,12 +20,10 @@ use connection::RedisConnection;
 use egress::{Effect, Egress, Withheld};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use placement::NodeId;
 use redis::{Cmd, Pipeline, RedisResult, Script};
 use router_core::{
     metrics,
     ports::{CacheFilter, ChatEvent, ChatMessage},
-    presence::PRESENCE_TTL_MS,
     util::time::wall_ms,
 };
 use serde::{Deserialize, Serialize};
@@ -100,15 +98,6 @@ struct Inner {
 /// A handle to the state shared in Redis. Cheap to clone. The default has no Redis and does nothing.
 #[derive(Clone, Default)]
 pub struct RedisState(Option<Arc<Inner>>);
-
-/// An auction's audience across all edges.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ViewerCounts {
-    /// Open subscriptions.
-    pub viewers: u64,
-    /// Estimated unique viewers so far.
-    pub unique_viewers: u64,
-}
 
 impl RedisState {
     /// Connects lazily to `redis://[[USER]:PASSWORD@]HOST:PORT[/DB]` (`rediss://` for TLS), or to a Redis Cluster given
@@ -272,37 +261,19 @@ impl RedisState {
         Some((found.iter().filter_map(user_id).collect(), published_ms))
     }
 
-    /// Publishes this node's viewer count and new viewers, and returns the totals over `nodes`.
+    /// Publishes this node's new viewers, and returns the estimated number of unique viewers at all edges.
     #[erased::boxed]
-    pub async fn sync_viewers(
-        &self,
-        auction: &AuctionId,
-        (me, here): (NodeId, usize),
-        nodes: &[NodeId],
-        unique_viewers: &[u64],
-    ) -> Option<ViewerCounts> {
+    pub async fn sync_viewers(&self, auction: &AuctionId, new_viewers: &[u64]) -> Option<u64> {
         // The hash tag keeps an auction's keys in one cluster slot.
-        let key = |what: &str| format!("rushroom:{{{auction}}}:{what}");
+        let key = format!("rushroom:{{{auction}}}:came");
         let mut request = redis::pipe();
-        let (own_key, all) = (key(&format!("watching:{}", me.0)), key("came"));
-        request
-            .cmd("SET")
-            .arg(own_key)
-            .arg(here)
-            .arg("PX")
-            .arg(PRESENCE_TTL_MS)
-            .ignore();
-        if !unique_viewers.is_empty() {
-            request.cmd("PFADD").arg(&all).arg(unique_viewers).ignore();
-            request.cmd("EXPIRE").arg(&all).arg(UNIQUE_VIEWERS_TTL_S).ignore();
+        if !new_viewers.is_empty() {
+            request.cmd("PFADD").arg(&key).arg(new_viewers).ignore();
+            request.cmd("EXPIRE").arg(&key).arg(UNIQUE_VIEWERS_TTL_S).ignore();
         }
-        let numbers: Vec<String> = nodes.iter().map(|node| key(&format!("watching:{}", node.0))).collect();
-        request.cmd("MGET").arg(numbers).cmd("PFCOUNT").arg(&all);
-        let (each, unique_viewers): (Vec<Option<u64>>, u64) = self.0.as_ref()?.pipe("viewers", &request).await?;
-        Some(ViewerCounts {
-            viewers: each.into_iter().flatten().sum(),
-            unique_viewers,
-        })
+        request.cmd("PFCOUNT").arg(&key);
+        let (unique_viewers,): (u64,) = self.0.as_ref()?.pipe("viewers", &request).await?;
+        Some(unique_viewers)
     }
 }
 

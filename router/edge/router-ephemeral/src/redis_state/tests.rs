@@ -93,28 +93,9 @@ async fn check(urls: &str) {
     let known = two.fetch_revocations(published_ms).await;
     assert_eq!(known, Some((Vec::new(), published_ms)), "{urls}: known already");
 
-    let nodes = [NodeId(1), NodeId(2), NodeId(3)];
-    let seen = |viewers, came| {
-        Some(ViewerCounts {
-            viewers,
-            unique_viewers: came,
-        })
-    };
-    assert_eq!(
-        one.sync_viewers(&tea, (nodes[0], 5), &nodes, &[1, 2, 3]).await,
-        seen(5, 3),
-        "{urls}"
-    );
-    assert_eq!(
-        two.sync_viewers(&tea, (nodes[1], 2), &nodes, &[3, 4]).await,
-        seen(7, 4),
-        "{urls}"
-    );
-    assert_eq!(
-        one.sync_viewers(&tea, (nodes[0], 0), &nodes, &[]).await,
-        seen(2, 4),
-        "{urls}"
-    );
+    assert_eq!(one.sync_viewers(&tea, &[1, 2, 3]).await, Some(3), "{urls}");
+    assert_eq!(two.sync_viewers(&tea, &[3, 4]).await, Some(4), "{urls}");
+    assert_eq!(one.sync_viewers(&tea, &[]).await, Some(4), "{urls}");
     assert_eq!([one.warning(), two.warning()], [None, None], "{urls}");
 }
 
@@ -342,10 +323,7 @@ async fn a_room_stays_within_its_documented_memory() {
     let inner = redis_state.0.as_ref().unwrap();
     for (room, count) in [("small", 100), ("large", 5_000)] {
         let viewers: Vec<u64> = (0..count).collect();
-        redis_state
-            .sync_viewers(&id(room), (NodeId(1), 1), &[NodeId(1)], &viewers)
-            .await
-            .unwrap();
+        redis_state.sync_viewers(&id(room), &viewers).await.unwrap();
     }
     let message = |cseq| ChatMessage {
         text: "x".repeat(100),

@@ -114,7 +114,7 @@ impl<R: VerdictReceiver> BidDispatcher<R> {
         let shard = submitter.routes.shard_of(&command.auction);
         let is_allowed = submitter.destinations.allows(&command.auction, destination);
         let screening = Screening::apply(is_allowed, &mut command.actor);
-        let prepared = submitter.prepare(shard, &mut command);
+        submitter.prepare(shard, &mut command);
         let bid = Bid {
             command,
             receiver,
@@ -122,10 +122,10 @@ impl<R: VerdictReceiver> BidDispatcher<R> {
             started,
             screening,
         };
-        match prepared {
-            Ok(()) if submitter.is_by_new_bidder(&bid.command) => self.reserve_and_admit(shard, bid),
-            Ok(()) => self.admit(shard, bid),
-            Err(problem) => bid.finish(submitter, Err(problem)),
+        if submitter.is_by_new_bidder(&bid.command) {
+            self.reserve_and_admit(shard, bid);
+        } else {
+            self.admit(shard, bid);
         }
     }
 

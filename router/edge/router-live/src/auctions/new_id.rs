@@ -1,14 +1,13 @@
 //! Generates the ids of auctions and shows, on the seller's home shard if there is one.
 //!
 //! With an idempotency key, an id is a function of the request and the shard count alone. Changing that function would
-//! let a retry during a rolling upgrade create a second auction. A lot of a seller without a home shard has two such
-//! ids, of which the cluster version selects one, so [`new_lot_id`] first looks for a lot under the other.
+//! let a retry during a rolling upgrade create a second auction. Releases up to 0.4.0 derived another id for a lot of a
+//! seller without a home shard, so [`new_lot_id`] first looks for a lot under that one.
 
 use auction::{Id, Reason};
 use commerce_core::{context::Context, ports::Consistency};
 use commerce_shows::rehearsals;
 use commerce_types::ids::ShowId;
-use marketplace::record::CROSS_PARTITION_VERSION;
 use placement::{ClusterMap, ShardId};
 use router_core::{
     http::problem::{EdgeCode, Problem},
@@ -86,7 +85,7 @@ pub fn new_id(
 }
 
 /// Generates a lot's id on its seller's shard, where its sale needs no other shard. A retry with the same key gets the
-/// id of the lot that it has created, also at an edge that knows another cluster version.
+/// id of the lot that it has created.
 #[erased::boxed]
 pub async fn new_lot_id(
     cx: &Context,
@@ -97,16 +96,12 @@ pub async fn new_lot_id(
 ) -> Result<Id, Problem> {
     let anywhere = new_id(map, kind, seller, key, None)?;
     let with_seller = new_id(map, kind, seller, key, Some(map.shard_of(seller.as_str()).0))?;
-    let [chosen, other] = match cx.ports.cluster.version() {
-        CROSS_PARTITION_VERSION.. => [with_seller, anywhere],
-        _ => [anywhere, with_seller],
-    };
-    if key.is_none() || chosen == other {
-        return Ok(chosen);
+    if key.is_none() || with_seller == anywhere {
+        return Ok(with_seller);
     }
-    let earlier = cx.ports.cluster.auction(&other, Consistency::Linearizable).await?;
+    let earlier = cx.ports.cluster.auction(&anywhere, Consistency::Linearizable).await?;
     let is_retry = earlier.is_some_and(|lot| lot.definition.seller == *seller);
-    Ok(if is_retry { other } else { chosen })
+    Ok(if is_retry { anywhere } else { with_seller })
 }
 
 /// Generates the id of a draft for a seller's rehearsal. A retry with the same key gets the same id.

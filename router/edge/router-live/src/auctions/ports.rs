@@ -1,9 +1,8 @@
-//! What live auctions need from orders. `router-orders` implements these traits, so that a change to orders does not
+//! What live auctions need from orders. `router-orders` implements this trait, so that a change to orders does not
 //! recompile this crate and its dependents.
 
-use auction::{AuctionId, AuctionView, Money};
+use auction::{AuctionView, Money};
 use commerce_types::shipping::RateTable;
-use router_core::http::problem::Problem;
 
 /// A lot's shipping fees.
 pub struct LotShipping {
@@ -29,11 +28,4 @@ pub trait ShippingFees: Send + Sync {
 
     /// Keeps the fees from rising above their present amounts.
     async fn cap(&self, lot: &AuctionView) -> commerce_types::error::Result<()>;
-}
-
-/// Webhooks below cluster version 6, which poll the auctions that they were told to watch.
-#[erased::boxed]
-pub trait WebhookWatch: Send + Sync {
-    /// Guarantees that the events of the command about to be sent are delivered.
-    async fn before_command(&self, auction: &AuctionId) -> Result<(), Problem>;
 }

@@ -78,7 +78,6 @@ pub(crate) async fn place(
         return Err(Problem::reason(Reason::TooBig));
     };
     state.limits.check_command(&user)?;
-    require_support(&state)?;
     let view = state.routes.read(&auction, Freshness::Linearizable).await?;
     let show = Box::pin(check_show(&state, &view, &user.id)).await?;
     Box::pin(check_card(&state, &view, &user.id)).await?;
@@ -142,16 +141,9 @@ pub(crate) async fn withdraw(
     IdempotencyKey(key): IdempotencyKey,
 ) -> Result<StatusCode, Problem> {
     state.limits.check_command(&user)?;
-    require_support(&state)?;
     Box::pin(withdraw_as_guest(&state, &auction, &user.id)).await?;
     Box::pin(withdraw_as(&state, &auction, user.actor(), key)).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// A replica of an earlier release would stop at the command.
-fn require_support(state: &AuctionsState) -> Result<(), Problem> {
-    let unsupported = || Problem::edge(EdgeCode::Unavailable).with_detail("pre-bids need cluster version 6");
-    state.commerce.has_outbox().then_some(()).ok_or_else(unsupported)
 }
 
 /// Refuses a draft that is in no show, or whose show has banned the bidder. Any other phase is left to the shard, so
@@ -185,9 +177,6 @@ async fn check_card(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> R
 /// The pre-bids of the guests that `user` has claimed, as (guest, maximum).
 async fn placed_as_guest(state: &AuctionsState, auction: &AuctionId, user: &Id) -> Result<Vec<(Id, Money)>, Problem> {
     let mut placed = Vec::new();
-    if !state.commerce.has_outbox() {
-        return Ok(placed);
-    }
     for guest in party_ids(&state.commerce, user).await? {
         if guest != *user {
             let maximum = state.routes.standing(auction, &guest).await?.pre_bid;

@@ -10,7 +10,7 @@ use router_core::http::problem::{EdgeCode, Problem};
 /// A numbered, duplicated or relisted lot that would lose its media with this auction.
 #[erased::boxed]
 pub async fn dependent_copy(state: &AuctionsState, original: &AuctionId) -> Result<Option<AuctionId>, Problem> {
-    if !state.commerce.has_outbox() || !has_media(state, original).await? {
+    if !has_media(state, original).await? {
         return Ok(None);
     }
     for copy in shows::media_copies(&state.commerce, original).await? {

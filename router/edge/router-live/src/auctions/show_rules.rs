@@ -56,7 +56,7 @@ pub(super) async fn claim_for_start(
     auction: &AuctionId,
     action: &Action,
 ) -> Result<(), Problem> {
-    if !matches!(action, Action::Start { .. } | Action::Schedule { .. }) || !state.commerce.records.is_available() {
+    if !matches!(action, Action::Start { .. } | Action::Schedule { .. }) {
         return Ok(());
     }
     let draft = match shows::read_draft(&state.commerce, auction).await {

@@ -13,13 +13,9 @@ pub use destinations::DestinationGate;
 pub(super) use destinations::Screening;
 pub use new_bidders::NewBidderGate;
 
-use super::ports::WebhookWatch;
 use crate::room::Rooms;
 use admission::Busy;
-use auction::{
-    Action, AuctionId, Command, FIRST_SENT_BACKDATE_MS, Id, Money, ShardTime, Verdict,
-    rules::{RULES_V3, removal::REMOVAL_VERSION},
-};
+use auction::{Action, AuctionId, Command, FIRST_SENT_BACKDATE_MS, Id, Money, ShardTime, Verdict};
 use commerce_core::context::Context;
 use commerce_types::shipping::Destination;
 use placement::ShardId;
@@ -38,11 +34,6 @@ use std::{sync::Arc, time::Instant};
 use tracing::{Instrument, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-/// The first cluster version in which every node supports buy-now and bidder approval.
-const BIDDERS_SINCE: u32 = 4;
-/// The first cluster version in which every edge backdates `first_sent`. Edges that disagreed could reject a retry as
-/// expired and then accept the next one.
-const BACKDATING_SINCE: u32 = 6;
 /// How much older than a bid the state may be that rejects it as `low`. It is less than the backdating, because the edge
 /// that gets a retry may have a later clock, and so cap `sent` less.
 const STATE_AGE_MAX_MS: u64 = FIRST_SENT_BACKDATE_MS - 1_000;
@@ -79,7 +70,6 @@ pub struct CommandSubmitter {
     pub routes: Arc<ShardRouter>,
     pub accounts: Arc<AccountStore>,
     pub rooms: Arc<Rooms>,
-    pub webhooks: Arc<dyn WebhookWatch>,
     pub admission: AdmissionControl,
     pub commerce: Arc<Context>,
     pub new_bidders: NewBidderGate,
@@ -181,25 +171,17 @@ impl CommandSubmitter {
             .clock_bounds
             .latest(shard, self.running_clock(shard), Instant::now());
         let sent = sent.map_or(latest, |sent| sent.min(latest));
-        if self.may_miss_removal(&verdict, Some(ShardTime(sent.0.saturating_sub(STATE_AGE_MAX_MS)))) {
+        if !verdict.is_final_for(Some(ShardTime(sent.0.saturating_sub(STATE_AGE_MAX_MS)))) {
             return None;
         }
         metrics::local_verdict();
         Some(verdict)
     }
 
-    fn may_miss_removal(&self, verdict: &Verdict, first_sent: Option<ShardTime>) -> bool {
-        !verdict.is_final_for(first_sent) && self.routes.map().cluster_version() >= REMOVAL_VERSION
-    }
-
     /// Submits a command and retries until it has a verdict.
     pub async fn submit(&self, mut command: Command) -> Result<Verdict, Problem> {
         let shard = self.routes.shard_of(&command.auction);
-        self.prepare(shard, &mut command)?;
-        if matches!(command.action, Action::Start { .. } | Action::Schedule { .. }) {
-            // Boxed, so that it does not enlarge a bid's future.
-            self.webhooks.before_command(&command.auction).await?;
-        }
+        self.prepare(shard, &mut command);
         if self.needs_reservation(&command) {
             Box::pin(self.reserve(&mut command, self.reservation_deadline())).await?;
         }
@@ -220,36 +202,17 @@ impl CommandSubmitter {
         self.receive_verdict(&command, verdict)
     }
 
-    /// Checks that the cluster supports a command, and completes it for sending.
-    pub(super) fn prepare(&self, shard: ShardId, command: &mut Command) -> Result<(), Problem> {
-        let version = self.routes.map().cluster_version();
-        // Older nodes would ignore the new fields or halt on the entry.
-        if command.action.min_rules_version() >= RULES_V3 && version < BIDDERS_SINCE {
-            let problem = Problem::edge(EdgeCode::Unavailable);
-            return Err(problem.with_detail(match self.routes.map().epoch {
-                0 => "this node has not loaded the cluster map yet",
-                _ => "this feature needs cluster version 4",
-            }));
-        }
-        if matches!(command.action, Action::RemoveBids { .. }) && version < REMOVAL_VERSION {
-            return Err(commerce_types::error::Error::NeedsVersion(REMOVAL_VERSION).into());
-        }
-        // Set once for all retries, so that a delayed duplicate cannot pass as a new command.
-        let backdate_ms = if version >= BACKDATING_SINCE {
-            FIRST_SENT_BACKDATE_MS
-        } else {
-            0
-        };
+    /// Sets a command's `first_sent`, once for all retries, so that a delayed duplicate cannot pass as a new command.
+    pub(super) fn prepare(&self, shard: ShardId, command: &mut Command) {
         command.first_sent = self
             .first_sent(shard, command)
-            .map(|sent| ShardTime(sent.0.saturating_sub(backdate_ms)));
-        Ok(())
+            .map(|sent| ShardTime(sent.0.saturating_sub(FIRST_SENT_BACKDATE_MS)));
     }
 
     /// Passes the leader's verdict on to the auction's room and to admission control. Fails with a retryable error
     /// on a `low` from a state that is older than the bid, as a deposed leader's can be.
     pub(super) fn receive_verdict(&self, command: &Command, verdict: Verdict) -> Result<Verdict, Problem> {
-        if self.may_miss_removal(&verdict, command.first_sent) {
+        if !verdict.is_final_for(command.first_sent) {
             return Err(
                 Problem::edge(EdgeCode::Unavailable).with_detail("the shard's clock is behind the bid's `sent`")
             );

@@ -142,7 +142,6 @@ async fn execute(
     if let ChatCommand::Settings(change) = command
         && let ModerationAction::Pin { text } = &change.action
         && !text.is_empty()
-        && redactions.is_enabled()
     {
         let mut chat = ModeratedChat::open(redactions, auction, user).await?;
         chat.link_pin(text, at_ms).await?;
@@ -160,10 +159,10 @@ async fn execute(
     result.map_err(Problem::reason)
 }
 
-/// Records a staff member's action in another seller's chat. Below cluster version 6, the chat's leader does.
+/// Records a staff member's action in another seller's chat.
 async fn begin_audit(state: &ChatService, user: &User, command: &ChatCommand) -> Result<AuditedAction, Problem> {
     let is_staff = user.rights.has(Rights::MODERATOR) || user.rights.has(Rights::OPERATOR);
-    if !is_staff || !state.audit.is_replicated() {
+    if !is_staff {
         return Ok(AuditedAction::default());
     }
     let view = Box::pin(state.routes.find(command.auction(), Freshness::AtLeast(0))).await;

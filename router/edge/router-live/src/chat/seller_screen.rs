@@ -54,9 +54,6 @@ pub(super) async fn record_appointment(
     by: &User,
     moderator: &Id,
 ) -> Result<(), Problem> {
-    if !seller_moderation::is_enabled(&rooms.commerce) {
-        return Ok(());
-    }
     let seller = rooms
         .routes
         .find(auction, Freshness::AtLeast(0))

@@ -1,11 +1,9 @@
 //! An account's bids while a guest that it has claimed is leading.
 
-use super::{assert_refused, bid, lot, shop, start, strict_options};
+use super::{assert_refused, bid, lot, shop, start};
 use commerce::orders::guests::OWNER_RECORD;
-use router::WebhookConfig;
 use router_testkit::{harness::TestUser, shop::Shop};
 use serde_json::json;
-use std::time::{Duration, Instant};
 
 /// Starts `jar`, and returns the guest who leads it with a maximum of 10,000.
 async fn led_by_guest(shop: &Shop) -> TestUser {
@@ -83,9 +81,9 @@ async fn a_claim_does_not_wait_for_a_stalled_auction_and_reaches_it_later() {
 }
 
 #[tokio::test]
-async fn a_claim_sends_commands_only_to_the_guests_auctions_and_only_if_every_node_knows_them() {
-    for (version, is_outbid, expected) in [(7, false, true), (7, true, false), (6, false, false)] {
-        let shop = Shop::with(version, strict_options(), WebhookConfig::default()).await;
+async fn a_claim_sends_commands_only_to_the_guests_auctions() {
+    for is_outbid in [false, true] {
+        let shop = shop().await;
         let (edge, ann) = (&shop.edge, &shop.edge.member("ann"));
         let guest = led_by_guest(&shop).await;
         if is_outbid {
@@ -94,7 +92,7 @@ async fn a_claim_sends_commands_only_to_the_guests_auctions_and_only_if_every_no
         let before = edge.fake.command_count();
         shop.post("me/guests", ann, json!({"token": guest.token})).await;
         edge.fake.finish_jobs().await;
-        assert_eq!(edge.fake.command_count() > before, expected, "{version} {is_outbid}");
+        assert_eq!(edge.fake.command_count() > before, !is_outbid);
     }
 }
 
@@ -134,17 +132,13 @@ async fn a_restored_shard_regains_a_claim_that_the_guests_shard_has_kept() {
 
 #[tokio::test]
 async fn the_upgrade_records_an_earlier_claim() {
-    let shop = Shop::with(6, strict_options(), WebhookConfig::default()).await;
+    let shop = shop().await;
     let (edge, ann) = (&shop.edge, &shop.edge.member("ann"));
     let guest = led_by_guest(&shop).await;
-    shop.post("me/guests", ann, json!({"token": guest.token})).await;
-    edge.fake.finish_jobs().await;
-    let (before, deadline) = (edge.fake.command_count(), Instant::now() + Duration::from_secs(30));
-    edge.fake.set_version(7);
-    while edge.fake.command_count() == before {
-        assert!(Instant::now() < deadline, "the upgrade sent no command");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    edge.fake
+        .put_record("guest_owner", &guest.id, "owner", &json!({"account": ann.id}));
+    edge.fake.put_record("claimed_guest", &ann.id, &guest.id, &json!({}));
+    edge.migrate().await;
     edge.fake.finish_jobs().await;
     assert_refused(edge, "jar", ann, 2_000, "leading").await;
 }

@@ -3,6 +3,7 @@
 use super::{Member, bid, start};
 use auction::Rights;
 use reqwest::Method;
+use router_testkit::wait::wait_up_to;
 use router_testkit::{
     harness::item,
     shop::{Shop, address, jeju_address, korean_shipping, tokyo_address},
@@ -32,7 +33,7 @@ fn japan(fee: u64) -> Value {
 }
 
 async fn korean_shop() -> Shop {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     assert_eq!(set_site(&shop, korean_shipping()).await.0, 200);
     shop
 }
@@ -113,12 +114,8 @@ async fn the_first_bid_on_an_unviewed_lot_does_not_wait_for_its_table() {
     let ann = resident(&shop, "ann", tokyo_address()).await;
     start(&shop, item("jar")).await;
     assert_eq!(bid(&shop.edge, "jar", &ann.user, json!({"amount": 1_000})).await, "ok");
-    let loaded = async {
-        while bid(&shop.edge, "jar", &ann.user, json!({"amount": 2_000})).await != "no_shipping" {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(120), loaded).await.unwrap();
+    let is_refused = async || bid(&shop.edge, "jar", &ann.user, json!({"amount": 2_000})).await == "no_shipping";
+    wait_up_to(Duration::from_secs(120), "the table is loaded", is_refused).await;
 }
 
 #[tokio::test]
@@ -187,11 +184,8 @@ async fn the_site_excludes_a_country_from_open_and_later_lots() {
 }
 
 #[tokio::test]
-async fn zones_need_version_8_and_the_operators_consent() {
-    let old = Shop::at_version(7).await;
-    assert_eq!(set_site(&old, korean_shipping()).await.0, 503);
-    assert_eq!(set_zones(&old, japan(9_000)).await.0, 503);
-    let shop = Shop::at_version(8).await;
+async fn zones_need_the_operators_consent() {
+    let shop = Shop::new().await;
     assert_eq!(set_zones(&shop, japan(9_000)).await.0, 200);
     start(&shop, item("jar")).await;
     assert_eq!(areas(&shop, "jar").await, Value::Null);

@@ -3,13 +3,8 @@
 use auction::{Action, Id, Rights};
 use marketplace::account::AccountOp;
 use reqwest::Method;
-use router_testkit::{harness::TestUser, shop::Shop, staff::staff};
+use router_testkit::{harness::TestUser, shop::Shop};
 use serde_json::json;
-
-async fn erase(shop: &Shop, user: &TestUser) {
-    shop.ok(Method::DELETE, "me", user, json!({})).await;
-    shop.edge.fake.finish_jobs().await;
-}
 
 /// Places a maximum directly at the shard, like a request that was authorized before the erasure.
 fn place_maximum(shop: &Shop, user: &TestUser) {
@@ -28,7 +23,7 @@ async fn assert_canceled(shop: &Shop) {
 #[tokio::test]
 async fn erasure_is_refused_while_the_account_or_its_guest_leads() {
     for is_guest in [false, true] {
-        let shop = Shop::at_version(8).await;
+        let shop = Shop::new().await;
         let ann = &shop.edge.member("ann");
         let guest = &shop.edge.guest("bidder").await;
         shop.edge.live(&shop.seller, "jar").await;
@@ -38,31 +33,31 @@ async fn erasure_is_refused_while_the_account_or_its_guest_leads() {
         assert_eq!(status, 409);
         assert!(refusal["detail"].as_str().unwrap().contains("leads auction jar"));
         shop.edge.fake.act("jar", "m-bob", Action::Bid { amount: 9_500 });
-        erase(&shop, ann).await;
+        shop.erase(ann).await;
     }
 }
 
 #[tokio::test]
 async fn a_paused_lot_does_not_delay_an_erasure_and_loses_the_bid() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     shop.edge.live(&shop.seller, "jar").await;
     place_maximum(&shop, ann);
     shop.post("auctions/jar/pause", &shop.seller, json!({})).await;
-    erase(&shop, ann).await;
+    shop.erase(ann).await;
     shop.skip(60_000).await;
     assert_eq!(shop.edge.fake.view("jar").unwrap().leader, None);
 }
 
 #[tokio::test]
 async fn a_maximum_and_a_pre_bid_that_commit_after_the_erasure_are_removed() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let fake = &shop.edge.fake;
     let ann = &shop.edge.member("ann");
     shop.edge.live(&shop.seller, "jar").await;
     shop.edge.draft(&shop.seller, "cup").await;
     fake.act("jar", "m-bob", Action::Bid { amount: 6_000 });
-    erase(&shop, ann).await;
+    shop.erase(ann).await;
     place_maximum(&shop, ann);
     let pre_bid = Action::PreBid {
         maximum: 9_000,
@@ -81,13 +76,13 @@ async fn a_maximum_and_a_pre_bid_that_commit_after_the_erasure_are_removed() {
 
 #[tokio::test]
 async fn erasure_cancels_an_unpaid_order_and_a_later_second_chance_offer() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     let bob = &shop.edge.member("bob");
     shop.sell_over("jar", ann, bob).await;
-    erase(&shop, ann).await;
+    shop.erase(ann).await;
     assert_canceled(&shop).await;
-    erase(&shop, bob).await;
+    shop.erase(bob).await;
     shop.skip(600_000).await;
     shop.post("orders/jar/offers", &shop.seller, json!({"offer": 2})).await;
     assert_canceled(&shop).await;
@@ -95,9 +90,9 @@ async fn erasure_cancels_an_unpaid_order_and_a_later_second_chance_offer() {
 
 #[tokio::test]
 async fn a_win_long_after_the_erasure_is_canceled_at_once() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
-    erase(&shop, ann).await;
+    shop.erase(ann).await;
     shop.skip(600_000).await;
     shop.edge.live(&shop.seller, "jar").await;
     place_maximum(&shop, ann);
@@ -108,16 +103,14 @@ async fn a_win_long_after_the_erasure_is_canceled_at_once() {
 #[tokio::test]
 async fn a_sale_that_races_its_sellers_erasure_is_canceled() {
     for is_before_last_step in [false, true] {
-        let shop = Shop::at_version(8).await;
+        let shop = Shop::new().await;
         let fake = &shop.edge.fake;
-        let sue = &staff(
-            &shop.edge,
-            &shop.edge.member("sue").id,
-            Rights::MEMBER.and(Rights::SELLER),
-        );
+        let sue = &shop
+            .edge
+            .staff(&shop.edge.member("sue").id, Rights::MEMBER.and(Rights::SELLER));
         let ann = &shop.edge.member("ann");
         shop.edge.draft(sue, "jar").await;
-        erase(&shop, sue).await;
+        shop.erase(sue).await;
         shop.skip(1_000).await;
         if is_before_last_step {
             // The records are erased, and the account still exists.
@@ -142,7 +135,7 @@ async fn a_sale_that_races_its_sellers_erasure_is_canceled() {
 #[tokio::test]
 async fn a_paid_or_disputed_order_completes_without_its_buyer() {
     for is_disputed in [false, true] {
-        let shop = Shop::at_version(8).await;
+        let shop = Shop::new().await;
         let ann = &shop.edge.member("ann");
         shop.sell("jar", ann).await;
         shop.check_out("jar", ann).await;
@@ -150,7 +143,7 @@ async fn a_paid_or_disputed_order_completes_without_its_buyer() {
         if is_disputed {
             shop.act("jar", ann, "open_dispute", "paid").await;
         }
-        erase(&shop, ann).await;
+        shop.erase(ann).await;
         shop.skip(600_000).await;
         if is_disputed {
             let resolve = json!({"action": "resolve_dispute", "refund": false});

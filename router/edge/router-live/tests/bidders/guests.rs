@@ -1,14 +1,14 @@
 //! Bans of guests, and users who pose as the seller or as staff.
 
 use super::{bid, shop};
-use auction::{Id, Rights};
+use auction::Rights;
 use reqwest::Method;
+use router_testkit::wait::wait_until;
 use router_testkit::{
     harness::{TestEdge, TestUser, options},
     shop::Shop,
 };
 use serde_json::json;
-use std::time::Duration;
 
 async fn guest_named(edge: &TestEdge, name: &str, role: &str) -> TestUser {
     let request = json!({"name": name, "role": role});
@@ -40,14 +40,7 @@ async fn chat(edge: &TestEdge, room: &str, who: &TestUser) -> String {
 #[tokio::test]
 async fn a_guest_cannot_post_under_the_sellers_name() {
     let edge = TestEdge::new().await;
-    let mut sue = edge.member("Sue");
-    let rights = marketplace::account::DEFAULT_RIGHTS;
-    sue.token = edge
-        .edge
-        .tokens()
-        .mint(&Id::parse(&sue.id).unwrap(), "Sue", rights)
-        .unwrap()
-        .0;
+    let sue = edge.seller("Sue");
     let minji = guest_named(&edge, "민지 Shop", "seller").await;
     edge.live(&sue, "jar").await;
     edge.live(&minji, "cup").await;
@@ -69,15 +62,7 @@ async fn a_guest_cannot_post_under_the_sellers_name() {
 #[tokio::test]
 async fn no_account_can_post_as_the_seller_or_as_staff() {
     let edge = TestEdge::new().await;
-    let named = |id: String, name: &str, rights: Rights| {
-        let token = edge
-            .edge
-            .tokens()
-            .mint(&Id::parse(&id).unwrap(), name, rights)
-            .unwrap()
-            .0;
-        TestUser { token, id }
-    };
+    let named = |id: String, name: &str, rights: Rights| edge.user_with(&id, name, rights);
     // Her token still has the name from before she changed it to Sue.
     let sue = named(edge.member("Sue").id, "Kiln Club", marketplace::account::DEFAULT_RIGHTS);
     edge.live(&sue, "jar").await;
@@ -112,23 +97,8 @@ async fn no_account_can_post_as_the_seller_or_as_staff() {
 
 /// Waits until an edge's poll makes it answer a guest's renewal with `status`.
 async fn wait_for_renewal(edge: &TestEdge, guest: &TestUser, status: u16) {
-    let poll = async {
-        while edge
-            .call(Method::GET, "/api/v1/me/bidding", Some(guest), json!({}))
-            .await
-            .0
-            != status
-        {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(testkit::timing::limit(Duration::from_secs(20)), poll)
-        .await
-        .unwrap();
-    let renewal = edge
-        .call(Method::POST, "/api/v1/auth/guest", Some(guest), json!({}))
-        .await;
-    assert_eq!(renewal.0, status);
+    let has_status = async || edge.send(Method::GET, "me/bidding", guest, json!({})).await.0 == status;
+    wait_until(&format!("the status is {status}"), has_status).await;
 }
 
 #[tokio::test]
@@ -179,7 +149,7 @@ async fn an_order_names_its_guests_before_checkout() {
 
 #[tokio::test]
 async fn erasing_an_account_revokes_its_claimed_guests_on_every_edge() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = shop.edge.member("ann");
     let guest = shop.edge.guest("bidder").await;
     let stranger = shop.edge.guest("bidder").await;

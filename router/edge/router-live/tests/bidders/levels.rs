@@ -3,7 +3,7 @@
 use super::{LIMIT, Member, assert_refused, bid, lot, shop, start, strict_options};
 use auction::{Action, Currency, Definition, Id, Terms, Vetting};
 use reqwest::Method;
-use router::{BidderLevel, WebhookConfig};
+use router::BidderLevel;
 use router_testkit::{
     harness::item,
     shop::{Shop, address},
@@ -115,7 +115,7 @@ async fn the_operators_minimum_binds_every_new_lot_and_show() {
     );
     let mut options = strict_options();
     options.bidders.min_level = BidderLevel::Address;
-    let shop = Shop::with(7, options, WebhookConfig::default()).await;
+    let shop = Shop::with(options).await;
     assert_eq!(
         shop.edge.get("/api/v1/bidding").await.1["bidder_levels"],
         json!(["address"])
@@ -162,20 +162,4 @@ async fn a_show_takes_no_lot_below_its_level_and_raises_a_relisted_one() {
         .await;
     let copy = format!("auctions/{}", relisted["lots"][1]["auction"].as_str().unwrap());
     assert_eq!(shop.get(&copy, seller).await["bidder_level"], "address");
-}
-
-#[tokio::test]
-async fn a_cluster_below_version_6_stores_only_what_older_nodes_enforce() {
-    let shop = Shop::with(5, strict_options(), WebhookConfig::default()).await;
-    let (status, body) = shop
-        .send(Method::POST, "auctions", &shop.seller, lot("jar", "address"))
-        .await;
-    assert!(
-        status == 503 && body["detail"].as_str().unwrap().contains("cluster version 6"),
-        "{body}"
-    );
-    assert_eq!(start(&shop, lot("cup", "anyone")).await["guests"], true);
-    assert_eq!(shop.edge.fake.view("cup").unwrap().definition.terms.vetting, None);
-    let mut ann = Member::sign_in(&shop.edge, "ann").await;
-    assert_eq!(ann.refresh(&shop.edge).await, json!(null));
 }

@@ -14,7 +14,7 @@ mod total_limit;
 use auction::{Currency, Id};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use reqwest::Method;
-use router::{BidderPolicy, Options, WebhookConfig};
+use router::{BidderPolicy, Options};
 use router_testkit::{
     harness::{TestEdge, TestUser, item, options, send_json},
     shop::Shop,
@@ -37,7 +37,7 @@ fn strict_options() -> Options {
 }
 
 async fn shop() -> Shop {
-    Shop::with(7, strict_options(), WebhookConfig::default()).await
+    Shop::with(strict_options()).await
 }
 
 /// A user with an account, whose tokens come from the refresh endpoint.

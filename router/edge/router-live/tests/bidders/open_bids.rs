@@ -3,7 +3,7 @@
 use super::{LIMIT, Member, assert_refused, bid, lot, start, strict_options};
 use auction::Action;
 use futures_util::future::join_all;
-use router::{Options, WebhookConfig, ports::Records as _};
+use router::{Options, ports::Records as _};
 use router_testkit::{
     harness::{TestEdge, item},
     shop::Shop,
@@ -12,8 +12,8 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::time::timeout;
 
-async fn running(version: u32, lots: &[&str]) -> Shop {
-    let shop = Shop::with(version, strict_options(), WebhookConfig::default()).await;
+async fn running(lots: &[&str]) -> Shop {
+    let shop = Shop::with(strict_options()).await;
     for id in lots {
         start(&shop, lot(id, "anyone")).await;
     }
@@ -23,7 +23,7 @@ async fn running(version: u32, lots: &[&str]) -> Shop {
 #[tokio::test]
 async fn concurrent_bids_on_two_edges_share_one_limit() {
     let lots = ["a", "b", "c", "d", "e", "f"];
-    let shop = running(8, &lots).await;
+    let shop = running(&lots).await;
     let other = TestEdge::over(shop.edge.fake.clone(), strict_options(), |ports| ports).await;
     let guest = shop.edge.guest("bidder").await;
     let edges = [&shop.edge, &other].into_iter().cycle();
@@ -37,7 +37,7 @@ async fn concurrent_bids_on_two_edges_share_one_limit() {
 
 #[tokio::test]
 async fn a_maximum_counts_until_it_is_outbid_and_a_win_until_it_ends() {
-    let shop = running(8, &["a", "b"]).await;
+    let shop = running(&["a", "b"]).await;
     let edge = &shop.edge;
     let ann = &edge.member("ann");
     let most = LIMIT - 1_000;
@@ -60,7 +60,7 @@ async fn a_maximum_counts_until_it_is_outbid_and_a_win_until_it_ends() {
 
 #[tokio::test]
 async fn a_bid_that_never_took_effect_stops_counting() {
-    let shop = running(8, &["a"]).await;
+    let shop = running(&["a"]).await;
     let ann = &shop.edge.member("ann");
     let mut private = lot("private", "anyone");
     private["approval"] = json!(true);
@@ -76,28 +76,24 @@ async fn a_bid_that_never_took_effect_stops_counting() {
 }
 
 #[tokio::test]
-async fn nothing_is_reserved_for_an_established_bidder_or_below_cluster_version_8() {
-    for version in [7, 8] {
-        let shop = running(version, &[]).await;
-        let mut ann = Member::sign_in(&shop.edge, "ann").await;
-        if version == 8 {
-            shop.sell("cup", &ann.user).await;
-            shop.check_out("cup", &ann.user).await;
-            shop.act("cup", &shop.seller, "confirm_payment", "paid").await;
-            shop.edge.fake.finish_jobs().await;
-            ann.refresh(&shop.edge).await;
-        }
-        for id in ["a", "b"] {
-            start(&shop, lot(id, "anyone")).await;
-            assert_eq!(bid(&shop.edge, id, &ann.user, json!({"amount": LIMIT})).await, "ok");
-        }
-        assert!(shop.edge.fake.led_records("bid_reservations").is_empty());
+async fn nothing_is_reserved_for_an_established_bidder() {
+    let shop = running(&[]).await;
+    let mut ann = Member::sign_in(&shop.edge, "ann").await;
+    shop.sell("cup", &ann.user).await;
+    shop.check_out("cup", &ann.user).await;
+    shop.act("cup", &shop.seller, "confirm_payment", "paid").await;
+    shop.edge.fake.finish_jobs().await;
+    ann.refresh(&shop.edge).await;
+    for id in ["a", "b"] {
+        start(&shop, lot(id, "anyone")).await;
+        assert_eq!(bid(&shop.edge, id, &ann.user, json!({"amount": LIMIT})).await, "ok");
     }
+    assert!(shop.edge.fake.led_records("bid_reservations").is_empty());
 }
 
 #[tokio::test]
 async fn a_bid_in_a_rehearsal_uses_none_of_the_limit() {
-    let shop = running(8, &["a"]).await;
+    let shop = running(&["a"]).await;
     let seller = &shop.seller;
     let id_of = |body: serde_json::Value| body["id"].as_str().unwrap().to_owned();
     let real = id_of(shop.post("shows", seller, json!({"title": "Tea"})).await);
@@ -117,7 +113,7 @@ async fn a_bid_in_a_rehearsal_uses_none_of_the_limit() {
 
 #[tokio::test]
 async fn the_first_bid_on_a_watched_lot_does_not_wait_for_a_read_of_its_terms() {
-    let shop = running(8, &["joined-late"]).await;
+    let shop = running(&["joined-late"]).await;
     let edge = &shop.edge;
     let mut socket = edge.authed_socket(&edge.member("ann")).await;
     socket.join("joined-late").await;
@@ -143,7 +139,7 @@ async fn the_first_bid_on_a_watched_lot_does_not_wait_for_a_read_of_its_terms() 
 
 #[tokio::test]
 async fn a_lot_that_gets_a_limit_after_a_restore_counts_towards_it() {
-    let shop = running(8, &["other"]).await;
+    let shop = running(&["other"]).await;
     let edge = &shop.edge;
     let ann = &edge.member("ann");
     let backup = edge.fake.back_up();
@@ -159,7 +155,7 @@ async fn a_lot_that_gets_a_limit_after_a_restore_counts_towards_it() {
 
 #[tokio::test]
 async fn terms_from_a_room_that_has_not_seen_a_restore_are_forgotten() {
-    let shop = running(8, &["other"]).await;
+    let shop = running(&["other"]).await;
     let edge = &shop.edge;
     let ann = &edge.member("ann");
     let without_jar = edge.fake.back_up();
@@ -181,7 +177,7 @@ async fn terms_from_a_room_that_has_not_seen_a_restore_are_forgotten() {
 
 #[tokio::test]
 async fn a_replica_that_has_not_seen_a_restore_cannot_hide_a_limit() {
-    let shop = running(8, &["other"]).await;
+    let shop = running(&["other"]).await;
     let edge = &shop.edge;
     let ann = &edge.member("ann");
     let backup = edge.fake.back_up();
@@ -204,7 +200,7 @@ async fn one_bidders_waiting_reservations_do_not_delay_anothers() {
         deadline_ms: 120_000,
         ..strict_options()
     };
-    let shop = Shop::with(8, options, WebhookConfig::default()).await;
+    let shop = Shop::with(options).await;
     let edge = &shop.edge;
     let ann = &edge.member("ann");
     let lots: Vec<_> = (0..72).map(|number| format!("lot{number}")).collect();
@@ -234,7 +230,7 @@ async fn one_bidders_waiting_reservations_do_not_delay_anothers() {
 
 #[tokio::test]
 async fn a_bid_on_a_lot_without_a_limit_does_not_wait_for_another_lots_reservation() {
-    let shop = running(8, &["limited"]).await;
+    let shop = running(&["limited"]).await;
     let edge = &shop.edge;
     start(&shop, item("unlimited")).await;
     let mut socket = edge.authed_socket(&edge.member("ann")).await;

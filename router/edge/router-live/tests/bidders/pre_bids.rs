@@ -3,12 +3,9 @@
 use super::{Member, lot, strict_options};
 use reqwest::Method;
 use router::ports::Records as _;
-use router_testkit::{
-    fake::Fake,
-    harness::{TestEdge, TestUser, item, options, send_json},
-};
+use router_testkit::harness::{TestEdge, TestUser, item, send_json};
+use router_testkit::wait::wait_until;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 
 /// A show whose queue holds the lot `pot`.
 struct Queue {
@@ -31,10 +28,7 @@ impl Queue {
     }
 
     async fn as_seller(&self, method: Method, path: &str, body: Value) -> Value {
-        let path = format!("/api/v1/{path}");
-        let (status, body) = self.edge.call(method, &path, Some(&self.seller), body).await;
-        assert!(status.is_success(), "{path}: {body}");
-        body
+        self.edge.ok(method, path, &self.seller, body).await
     }
 
     async fn add_to_new_show(&self) -> String {
@@ -237,36 +231,20 @@ async fn erasing_an_account_withdraws_its_pre_bids() {
     let (edge, ann) = (&queue.edge, queue.edge.member("ann"));
     assert_eq!(queue.place(&ann, 5_000).await, 5_000);
     // The account's index of auctions is updated in the background.
-    let (account, deadline) = (
-        auction::Id::parse(&ann.id).unwrap(),
-        Instant::now() + Duration::from_secs(60),
-    );
+    let account = auction::Id::parse(&ann.id).unwrap();
     let read = || {
         edge.fake
             .accounts
             .apply(&account, marketplace::account::AccountOp::Read)
             .unwrap()
     };
-    while read().auctions.is_empty() {
-        assert!(Instant::now() < deadline, "the pre-bid was not indexed");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    wait_until("the pre-bid is indexed", async || !read().auctions.is_empty()).await;
     let listed = edge.call(Method::GET, "/api/v1/me/auctions", Some(&ann), json!({}));
     assert_eq!(listed.await.1["items"], json!([]), "the draft stays private");
     let erased = edge.http.delete(edge.url("/api/v1/me")).bearer_auth(&ann.token).send();
     assert_eq!(erased.await.unwrap().status(), 204);
     queue.start_next(&queue.show).await;
     assert_eq!(edge.fake.view("pot").unwrap().seq, 1);
-}
-
-#[tokio::test]
-async fn no_pre_bid_reaches_a_shard_below_cluster_version_6() {
-    let edge = TestEdge::over(Fake::at_version_5(), options(), |ports| ports).await;
-    let queue = Queue::on(edge, item("pot")).await;
-    let (ann, commands) = (queue.edge.member("ann"), queue.edge.fake.command_count());
-    assert_eq!(queue.place(&ann, 5_000).await, "unavailable");
-    assert_eq!(queue.withdraw(&ann).await, 503);
-    assert_eq!(queue.edge.fake.command_count(), commands);
 }
 
 #[tokio::test]

@@ -8,8 +8,8 @@ use serde_json::json;
 const REMOVE: &str = "auctions/jar/bidders/m-eve/bids";
 
 /// Ann bids 1,000 on `jar`, and Eve 9,000.
-async fn led_by_eve(version: u32) -> Shop {
-    let shop = Shop::at_version(version).await;
+async fn led_by_eve() -> Shop {
+    let shop = Shop::new().await;
     shop.edge.live(&shop.seller, "jar").await;
     for (name, amount) in [("ann", 1_000), ("eve", 9_000)] {
         assert_eq!(shop.edge.bid("jar", &shop.edge.member(name), "k", amount).await.0, 200);
@@ -25,7 +25,7 @@ async fn bar_eve(shop: &Shop) {
 
 #[tokio::test]
 async fn a_removal_needs_a_bar_and_a_retry_removes_nothing_more() {
-    let shop = led_by_eve(8).await;
+    let shop = led_by_eve().await;
     let refusal = async || shop.send(Method::DELETE, REMOVE, &shop.seller, json!({})).await.1;
     assert_eq!(refusal().await["code"], "wrong_phase");
     bar_eve(&shop).await;
@@ -44,18 +44,9 @@ async fn a_removal_needs_a_bar_and_a_retry_removes_nothing_more() {
 }
 
 #[tokio::test]
-async fn a_removal_waits_for_cluster_version_8() {
-    let shop = led_by_eve(7).await;
-    bar_eve(&shop).await;
-    let (_, refusal) = shop.send(Method::DELETE, REMOVE, &shop.seller, json!({})).await;
-    assert!(refusal["detail"].as_str().unwrap().contains("cluster version 8"));
-    assert_eq!(shop.edge.fake.view("jar").unwrap().price, 9_000);
-}
-
-#[tokio::test]
 async fn bidding_goes_on_at_the_lower_price_and_the_removed_bidder_gets_no_offer() {
     for has_replica in [false, true] {
-        let shop = led_by_eve(8).await;
+        let shop = led_by_eve().await;
         if has_replica {
             shop.edge.fake.replica_here();
         }
@@ -75,22 +66,20 @@ async fn bidding_goes_on_at_the_lower_price_and_the_removed_bidder_gets_no_offer
 }
 
 #[tokio::test]
-async fn a_deposed_leaders_low_is_no_verdict_once_bids_can_be_removed() {
-    for (version, code) in [(7, "low"), (8, "unavailable")] {
-        let shop = led_by_eve(version).await;
-        let fake = &shop.edge.fake;
-        let bob = &shop.edge.member("bob");
-        fake.finish_jobs().await;
-        let stale = fake.act("jar", "m-bob", Action::Bid { amount: 1_100 });
-        fake.advance(4_000);
-        fake.script(Reply::Verdict(stale), false);
-        assert_eq!(shop.edge.bid("jar", bob, "k", 1_100).await.1["code"], code);
-    }
+async fn a_deposed_leaders_low_is_no_verdict() {
+    let shop = led_by_eve().await;
+    let fake = &shop.edge.fake;
+    let bob = &shop.edge.member("bob");
+    fake.finish_jobs().await;
+    let stale = fake.act("jar", "m-bob", Action::Bid { amount: 1_100 });
+    fake.advance(4_000);
+    fake.script(Reply::Verdict(stale), false);
+    assert_eq!(shop.edge.bid("jar", bob, "k", 1_100).await.1["code"], "unavailable");
 }
 
 #[tokio::test]
 async fn a_sent_in_the_future_does_not_get_a_low_bid_past_the_edge() {
-    let shop = led_by_eve(8).await;
+    let shop = led_by_eve().await;
     let fake = &shop.edge.fake;
     fake.replica_here();
     let mut socket = shop.edge.authed_socket(&shop.edge.member("bob")).await;
@@ -105,7 +94,7 @@ async fn a_sent_in_the_future_does_not_get_a_low_bid_past_the_edge() {
 
 #[tokio::test]
 async fn a_page_gets_a_snapshot_and_can_bid_once_its_clock_is_past_the_removal() {
-    let shop = led_by_eve(8).await;
+    let shop = led_by_eve().await;
     let fake = &shop.edge.fake;
     let mut socket = shop.edge.authed_socket(&shop.edge.member("bob")).await;
     socket.send(json!({"t": "join", "a": "jar", "mode": "state"})).await;

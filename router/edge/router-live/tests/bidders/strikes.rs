@@ -7,11 +7,6 @@ use router::ports::Records as _;
 use router_testkit::{harness::TestUser, shop::Shop};
 use serde_json::json;
 
-async fn skip_days(shop: &Shop, days: u64) {
-    shop.edge.fake.skip_wall_time(days * 86_400_000);
-    shop.edge.fake.finish_jobs().await;
-}
-
 async fn win_and_cancel(shop: &Shop, lot: &str, buyer: &TestUser, canceller: &TestUser) {
     shop.sell(lot, buyer).await;
     shop.ok(
@@ -83,25 +78,25 @@ async fn unpaid_wins_suspend_a_bidder_until_they_expire() {
     let (edge, mut ann) = (&shop.edge, Member::sign_in(&shop.edge, "ann").await);
     shop.sell_in_show(&[("a", &ann.user), ("b", &ann.user)]).await;
     // The closes have put shard time ahead of the wall clock, and both wins must precede the strike.
-    skip_days(&shop, 1).await;
+    shop.skip_days(1).await;
     shop.act("a", &ann.user, "cancel", "canceled").await;
-    skip_days(&shop, 3).await;
+    shop.skip_days(3).await;
     assert_eq!(strike_count(&shop, &ann.user).await, 1, "one order earns one strike");
     shop.sell("c", &ann.user).await;
-    skip_days(&shop, 3).await;
+    shop.skip_days(3).await;
     let record = shop.get("me/bidding", &ann.user).await;
     assert_eq!(record["strikes"][1]["auction"], "c");
     assert_eq!(record["suspended_until_ms"], record["strikes"][0]["expires_ms"]);
     assert_eq!(ann.refresh(edge).await, json!(["suspended"]));
     start(&shop, lot("jar", "anyone")).await;
     assert_refused(edge, "jar", &ann.user, 1_000, "suspended").await;
-    skip_days(&shop, 85).await;
+    shop.skip_days(85).await;
     let record = shop.get("me/bidding", &ann.user).await;
     assert!(
         record["strikes"][0]["auction"] == "c" && record.get("suspended_until_ms").is_none(),
         "{record}"
     );
-    skip_days(&shop, 10).await;
+    shop.skip_days(10).await;
     assert_eq!(edge.fake.led_records("bidder_strikes").len(), 0);
 }
 
@@ -113,7 +108,7 @@ async fn a_sellers_cancellation_and_a_declined_offer_are_no_strikes() {
     shop.act("jar", &shop.seller, "cancel", "canceled").await;
     shop.ok(Method::POST, "orders/jar/offers", &shop.seller, json!({"offer": 2}))
         .await;
-    skip_days(&shop, 3).await;
+    shop.skip_days(3).await;
     assert_eq!(shop.get("orders/jar", bob).await["status"], "canceled");
     assert_eq!([strike_count(&shop, ann).await, strike_count(&shop, bob).await], [0, 0]);
 }

@@ -2,18 +2,18 @@
 
 use super::{LIMIT, Member, assert_refused, bid, lot, start, strict_options};
 use reqwest::Method;
-use router::{WebhookConfig, ports::Records as _};
+use router::ports::Records as _;
+use router_testkit::wait::wait_until;
 use router_testkit::{
     harness::{TestUser, item},
     shop::Shop,
 };
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 
-async fn polling_shop(version: u32) -> Shop {
+async fn polling_shop() -> Shop {
     let mut options = strict_options();
     options.intervals.restrictions_poll_ms = 10;
-    Shop::with(version, options, WebhookConfig::default()).await
+    Shop::with(options).await
 }
 
 async fn win(shop: &Shop, id: &str, buyer: &TestUser, amount: u64) {
@@ -25,12 +25,10 @@ async fn win(shop: &Shop, id: &str, buyer: &TestUser, amount: u64) {
 /// Waits until the edge has polled whether a bidder is at the limit.
 async fn await_limit(shop: &Shop, who: &TestUser, expected: bool) {
     shop.edge.fake.finish_jobs().await;
-    let (tokens, deadline) = (shop.edge.edge.tokens(), Instant::now() + Duration::from_secs(30));
+    let tokens = shop.edge.edge.tokens();
     let token = tokens.verify(&who.token).unwrap();
-    while (tokens.bidder(&token).rights.0 & auction::standing::AT_LIMIT != 0) != expected {
-        assert!(Instant::now() < deadline, "being at the limit is not {expected}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    let is_polled = async || (tokens.bidder(&token).rights.0 & auction::standing::AT_LIMIT != 0) == expected;
+    wait_until(&format!("being at the limit is {expected}"), is_polled).await;
 }
 
 /// Schedules an auction for the year 2100, and places a pre-bid of 2,000 on it.
@@ -57,7 +55,7 @@ async fn admit(shop: &Shop, id: &str, who: &TestUser) {
 #[tokio::test]
 async fn unpaid_wins_that_add_up_to_the_limit_stop_a_bidder_until_one_is_paid_or_cancelled() {
     for (action, state) in [("confirm_payment", "paid"), ("cancel", "canceled")] {
-        let shop = polling_shop(7).await;
+        let shop = polling_shop().await;
         let (edge, guest) = (&shop.edge, &shop.edge.guest("bidder").await);
         win(&shop, "a", guest, LIMIT / 2).await;
         assert!(edge.fake.led_records("bidder_restrictions").is_empty());
@@ -81,7 +79,7 @@ async fn unpaid_wins_that_add_up_to_the_limit_stop_a_bidder_until_one_is_paid_or
 
 #[tokio::test]
 async fn a_listed_win_without_an_unpaid_order_stops_nobody() {
-    let shop = polling_shop(7).await;
+    let shop = polling_shop().await;
     let (fake, ann) = (&shop.edge.fake, &shop.edge.member("ann"));
     let lost = json!({"order": {"seller": "sue", "order": 1}, "auction": "lost", "amount": LIMIT, "currency": "KRW"});
     fake.put_record(
@@ -98,24 +96,20 @@ async fn a_listed_win_without_an_unpaid_order_stops_nobody() {
 }
 
 #[tokio::test]
-async fn wins_are_not_counted_for_an_established_bidder_or_below_cluster_version_7() {
-    for version in [6, 7] {
-        let shop = polling_shop(version).await;
-        let ann = &shop.edge.member("ann");
-        if version == 7 {
-            shop.sell("cup", ann).await;
-            shop.check_out("cup", ann).await;
-            shop.act("cup", &shop.seller, "confirm_payment", "paid").await;
-            shop.edge.fake.finish_jobs().await;
-        }
-        win(&shop, "a", ann, LIMIT).await;
-        assert!(shop.edge.fake.led_records("bidder_unpaid_wins").is_empty());
-    }
+async fn wins_are_not_counted_for_an_established_bidder() {
+    let shop = polling_shop().await;
+    let ann = &shop.edge.member("ann");
+    shop.sell("cup", ann).await;
+    shop.check_out("cup", ann).await;
+    shop.act("cup", &shop.seller, "confirm_payment", "paid").await;
+    shop.edge.fake.finish_jobs().await;
+    win(&shop, "a", ann, LIMIT).await;
+    assert!(shop.edge.fake.led_records("bidder_unpaid_wins").is_empty());
 }
 
 #[tokio::test]
 async fn a_bidder_who_stays_at_the_limit_loses_the_pre_bids_that_it_covers() {
-    let shop = polling_shop(7).await;
+    let shop = polling_shop().await;
     let guest = &shop.edge.guest("bidder").await;
     for id in ["jar", "admitted"] {
         pre_bid(&shop, lot(id, "anyone"), guest).await;
@@ -130,7 +124,7 @@ async fn a_bidder_who_stays_at_the_limit_loses_the_pre_bids_that_it_covers() {
 
 #[tokio::test]
 async fn a_suspension_drops_the_pre_bids_on_lots_with_a_level() {
-    let shop = polling_shop(7).await;
+    let shop = polling_shop().await;
     let ann = &Member::sign_in(&shop.edge, "ann").await.user;
     pre_bid(&shop, lot("jar", "account"), ann).await;
     pre_bid(&shop, item("plain"), ann).await;
@@ -146,7 +140,7 @@ async fn a_suspension_drops_the_pre_bids_on_lots_with_a_level() {
 
 #[tokio::test]
 async fn an_account_exports_and_erases_the_pre_bids_of_its_guest() {
-    let shop = polling_shop(7).await;
+    let shop = polling_shop().await;
     let (ann, guest) = (&shop.edge.member("ann"), &shop.edge.guest("bidder").await);
     pre_bid(&shop, item("jar"), guest).await;
     shop.post("me/guests", ann, json!({"token": guest.token})).await;
@@ -159,7 +153,7 @@ async fn an_account_exports_and_erases_the_pre_bids_of_its_guest() {
 
 #[tokio::test]
 async fn claiming_a_guest_whose_strike_suspends_the_account_drops_the_pre_bids_of_both() {
-    let shop = polling_shop(7).await;
+    let shop = polling_shop().await;
     let (ann, guest) = (&shop.edge.member("ann"), &shop.edge.guest("bidder").await);
     for (won, waiting, who) in [("a", "jar", ann), ("b", "cup", guest)] {
         pre_bid(&shop, lot(waiting, "anyone"), who).await;

@@ -4,7 +4,7 @@
 //! The store keeps a cursor for each shard, so old tombstones are read again only after an import or a restore.
 
 use super::{
-    ItemMediaState,
+    ItemMediaState, is_migrated,
     tombstones::{self, IMPORT_GRACE_MS, MediaTombstone},
     unlisted, worker,
 };
@@ -113,10 +113,11 @@ pub async fn run(state: Weak<ItemMediaState>, store: MediaStore) {
     loop {
         tokio::time::sleep(PASS_INTERVAL).await;
         let Some(state) = state.upgrade() else { return };
-        if !tombstones::is_enabled(&state.commerce) {
+        let map = state.routes.map();
+        if !is_migrated(&map) {
             continue;
         }
-        let shards = state.routes.map().shards;
+        let shards = map.shards;
         let mut failure = None;
         for shard in 1..=shards {
             let is_ours = !store.is_shared() || state.routes.clocks.leader(ShardId(shard)) == Some(state.routes.me());

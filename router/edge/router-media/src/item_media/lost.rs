@@ -6,9 +6,9 @@
 //!
 //! The store grows with every sale, so it is listed only by the first scans after a start or a change of replicas.
 
-use super::{ItemMediaState, has_left, unlisted, worker};
+use super::{ItemMediaState, has_left, is_migrated, unlisted, worker};
 use auction::{AuctionId, Id};
-use marketplace::item_media::{ItemMedia, JobStatus, LOST_MEDIA_VERSION, MediaAction};
+use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
 use media_store::MediaStore;
 use parking_lot::Mutex;
 use placement::{NodeId, ReplicaId, ShardId};
@@ -77,7 +77,7 @@ async fn check(state: &ItemMediaState, store: &MediaStore, auction: &AuctionId, 
     };
     let is_concerned =
         media.status == JobStatus::Lost || media.status == JobStatus::Ready && holder != Holder::OtherNode;
-    if !is_concerned || map.cluster_version() < LOST_MEDIA_VERSION || !store.is_shared() && has_left(&map, me) {
+    if !is_concerned || !is_migrated(&map) || !store.is_shared() && has_left(&map, me) {
         return;
     }
     let Ok(info) = serde_json::from_str(&media.detail) else {
@@ -249,7 +249,7 @@ pub async fn run(state: Weak<ItemMediaState>, store: MediaStore) {
             time::sleep((10 * started.elapsed()).clamp(RECHECK_INTERVAL, PAUSE_MAX)).await;
             started = Instant::now();
             let Some(state) = state.upgrade() else { return };
-            if state.routes.map().cluster_version() < LOST_MEDIA_VERSION || store.ping().await.is_err() {
+            if !is_migrated(&state.routes.map()) || store.ping().await.is_err() {
                 continue;
             }
             let lists_store = window.is_open(current_placement(&state), Instant::now());

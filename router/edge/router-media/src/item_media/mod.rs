@@ -62,3 +62,8 @@ impl ItemMediaState {
 fn has_left(map: &ClusterMap, node: NodeId) -> bool {
     !map.nodes.contains_key(&node) || map.node_state(node) == NodeState::Decommissioned
 }
+
+/// Whether this node has a map, and no earlier release can lead a shard. Background work waits for that.
+fn is_migrated(map: &ClusterMap) -> bool {
+    map.shards > 0 && !map.run_state.is_migrating
+}

@@ -16,7 +16,7 @@ const BATCH_SIZE: usize = 32;
 #[erased::boxed]
 pub(super) async fn discard(state: &ItemMediaState, auction: &AuctionId, user: &Id) -> Result<(), Problem> {
     let cx = &state.commerce;
-    if !cx.has_outbox() || cx.ports.cluster.seller_of(auction).await?.as_ref() != Some(user) {
+    if cx.ports.cluster.seller_of(auction).await?.as_ref() != Some(user) {
         return Ok(());
     }
     pre_bids::discard(cx, auction).await?;

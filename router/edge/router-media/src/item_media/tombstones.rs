@@ -13,7 +13,6 @@ use commerce_types::error::{Error, Result};
 use marketplace::outbox::shard_partition;
 use serde::{Deserialize, Serialize};
 
-const TOMBSTONES_VERSION: u32 = 8;
 /// A restore copies files before it replaces the shards, whose tombstones may name files that are about to be live.
 pub(super) const IMPORT_GRACE_MS: u64 = 24 * 3_600_000;
 /// Bounds an auction's record. Older deletions remain in the log.
@@ -54,19 +53,12 @@ impl RecordKind for DeletedMedia {
     const RETENTION: Retention = Retention::Permanent;
 }
 
-pub(super) fn is_enabled(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= TOMBSTONES_VERSION
-}
-
 pub(super) fn partition(shard: u32) -> Result<Id> {
     shard_partition(shard).ok_or_else(|| Error::Unavailable(format!("shard {shard} has no partition")))
 }
 
 /// Idempotent.
 pub(super) async fn record(cx: &Context, auction: &AuctionId, media: &Id) -> Result<()> {
-    if !is_enabled(cx) {
-        return Ok(());
-    }
     let log = partition(cx.ports.cluster.shard_number(auction))?;
     let tombstone = MediaTombstone {
         auction: auction.clone(),
@@ -77,9 +69,6 @@ pub(super) async fn record(cx: &Context, auction: &AuctionId, media: &Id) -> Res
 
 /// The auction's deleted media.
 pub(super) async fn of_auction(cx: &Context, auction: &AuctionId) -> Result<Vec<Id>> {
-    if !is_enabled(cx) {
-        return Ok(Vec::new());
-    }
     let log = partition(cx.ports.cluster.shard_number(auction))?;
     let records = cx.records.with_consistency(Consistency::Leader);
     let stored = records.get::<DeletedMedia>(&log, auction.as_str()).await?;

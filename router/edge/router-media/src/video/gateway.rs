@@ -25,8 +25,6 @@ use utoipa::ToSchema;
 
 /// The first segment of a stream's path at the gateway, which RTMP calls the application.
 pub(super) const APPLICATION: &str = "live";
-/// The cluster version from which every edge accepts an extended key.
-const EXTENDED_KEYS_VERSION: u32 = 7;
 
 /// A client's attempt to use the gateway. Other fields are ignored.
 // Not `Debug`, because it contains a key.
@@ -90,7 +88,7 @@ pub(crate) struct GatewayGrant {
     extended_key: Option<String>,
 }
 
-/// Gives every final refusal the status 403. The gateway retries after other statuses, such as an older node's 404.
+/// Gives every final refusal the status 403. The gateway retries after other statuses.
 fn refusal(mut problem: Problem) -> Problem {
     if problem.status < 500 && problem.status != StatusCode::TOO_MANY_REQUESTS.as_u16() {
         problem.status = StatusCode::FORBIDDEN.as_u16();
@@ -154,7 +152,7 @@ pub(crate) async fn authorize_client(
         report_expired_key(&state, &auction, &request).await;
     }
     let live = view?.stream.is_some();
-    let extended_key = extended_key.filter(|_| live && state.routes.map().cluster_version() >= EXTENDED_KEYS_VERSION);
+    let extended_key = extended_key.filter(|_| live);
     if let Some(GatewayReport { problem, warnings }) = request.report {
         let store_problem = IngestReport::Gateway(problem).store(&*state.streams, &auction);
         join(store_problem, store_warnings(&state, &auction, &warnings)).await;

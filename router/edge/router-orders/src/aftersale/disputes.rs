@@ -46,7 +46,6 @@ pub(crate) async fn list(
         return Err(Problem::reason(Reason::Auth).with_detail("requires the operator or auditor role"));
     }
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let PageQuery { limit, cursor } = query(params)?;
     let limit = limit.unwrap_or(DEFAULT_PAGE_SIZE).clamp(1, MAX_PAGE_SIZE);
     let page = disputes::list(&state.commerce, cursor.as_deref(), limit as usize).await?;

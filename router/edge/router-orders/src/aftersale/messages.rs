@@ -119,7 +119,7 @@ impl AfterSaleState {
 pub(crate) struct NewOrderMessage {
     #[schema(min_length = 1, max_length = 2000)]
     text: String,
-    /// JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. They need cluster version 7.
+    /// JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB.
     #[serde(default)]
     #[schema(max_items = 4)]
     photos: Vec<String>,
@@ -154,14 +154,14 @@ pub(crate) async fn send(
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewOrderProblem {
     reason: OrderProblemReason,
-    /// Further lots of the same parcel that have the problem. Each gets a dispute. They need cluster version 8.
+    /// Further lots of the same parcel that have the problem. Each gets a dispute.
     #[serde(default)]
     #[schema(max_items = 100)]
     lots: Vec<String>,
     /// What happened. It is added to the order's messages, so the other party reads it too.
     #[schema(min_length = 1, max_length = 2000)]
     description: String,
-    /// JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. They need cluster version 7.
+    /// JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB.
     #[serde(default)]
     #[schema(max_items = 4)]
     photos: Vec<String>,
@@ -237,7 +237,6 @@ pub(crate) async fn list_unread(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<UnreadOrders>, Problem> {
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let threads = unread::list(&state.commerce, &user.id).await?.into_iter();
     let items = threads.map(|thread| UnreadOrder {
         lot: thread.lot.into(),

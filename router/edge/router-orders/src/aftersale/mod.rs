@@ -21,7 +21,6 @@ use commerce::{
     Context,
     orders::{Caller, OrderRef},
 };
-use marketplace::outbox::OUTBOX_VERSION;
 use router_audit::AuditLog;
 use router_auth::{User, rate_limits::RateLimits};
 use router_core::http::{problem::Problem, query};
@@ -50,17 +49,9 @@ pub(crate) struct OfferQuery {
 type OfferParams = Result<Query<OfferQuery>, QueryRejection>;
 
 impl AfterSaleState {
-    fn check_upgraded(&self) -> Result<(), Problem> {
-        if !self.commerce.has_outbox() {
-            return Err(commerce::Error::NeedsVersion(OUTBOX_VERSION).into());
-        }
-        Ok(())
-    }
-
     /// The checks that every request about an order shares. Returns the order and the caller.
     fn admit(&self, auction: AuctionId, params: OfferParams, user: &User) -> Result<(OrderRef, Caller), Problem> {
         self.limits.check_command(user)?;
-        self.check_upgraded()?;
         let offer = query(params)?.offer;
         let caller = Caller {
             id: user.id.clone(),

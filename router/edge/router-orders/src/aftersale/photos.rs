@@ -11,7 +11,6 @@ use axum::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use commerce::orders::{
     aftersale::photos::{self, Photo},
-    balances,
     model::Role,
 };
 use router_audit::PersonalData;
@@ -67,9 +66,8 @@ pub(crate) async fn get(
 ) -> Result<Response, Problem> {
     let not_found = || Problem::reason(Reason::NotFound);
     let (target, caller) = state.admit(Id::parse(&auction).ok_or_else(not_found)?, params, &user)?;
-    // Below cluster version 7 there are no photos, and the leader may not know the operation.
-    let number = number.parse().ok().filter(|_| balances::is_enabled(&state.commerce));
-    let (role, photo) = photos::read(&state.commerce, &target, &caller, number.ok_or_else(not_found)?).await?;
+    let number = number.parse().map_err(|_| not_found())?;
+    let (role, photo) = photos::read(&state.commerce, &target, &caller, number).await?;
     let webp = STANDARD.decode(photo.ok_or_else(not_found)?.webp);
     let webp = webp.map_err(|_| commerce::Error::Corrupt("order_photo".into()))?;
     if role == Role::Operator {

@@ -86,7 +86,6 @@ impl AfterSaleState {
     }
 
     async fn reputation(&self, seller: &str, peer: IpAddr) -> Result<Arc<EncodedReputation>, Problem> {
-        self.check_upgraded()?;
         let not_found = || Problem::edge(EdgeCode::NoAccount);
         let seller = Id::parse(seller).ok_or_else(not_found)?;
         // Only a miss counts against the limit, so an audience behind one address is served and a scan of ids is not.

@@ -9,7 +9,6 @@ use crate::address::ShippingAddress;
 use crate::order_audit;
 use auction::{Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
-use commerce::EARNINGS_VERSION;
 use commerce::orders::{
     OrderRef, OrderView, actions,
     aftersale::external_refunds,
@@ -286,21 +285,13 @@ pub(crate) async fn act(
 ) -> Result<axum::Json<OrderPage>, Problem> {
     state.limits.check_command(&user)?;
     let (target, action) = (query(params)?.target(&auction), action.validated().await?);
-    // A leader of an earlier release could not decode the action.
-    if matches!(action, Action::Return { .. }) && state.commerce.ports.cluster.version() < EARNINGS_VERSION {
-        return Err(commerce::Error::NeedsVersion(EARNINGS_VERSION).into());
-    }
     if matches!(action, Action::RefundPart { .. }) && key.0.is_none() {
         return Err(invalid(
             "Idempotency-Key",
             "is required, so that a retry cannot refund twice",
         ));
     }
-    let page = if state.is_legacy() {
-        Box::pin(state.legacy_act(&target, &user, &action)).await?
-    } else {
-        state.page(&state.apply(&target, &user, action, &key).await?).await
-    };
+    let page = state.page(&state.apply(&target, &user, action, &key).await?).await;
     Ok(state.action_response(&user, page).await)
 }
 
@@ -340,20 +331,14 @@ pub(crate) async fn mark_paid(
         OrderRef { auction, offer },
         text_line("reference", &reference, 200, false)?,
     );
-    let pay = async {
-        if state.is_legacy() {
-            return Box::pin(state.legacy_mark_paid(&target, &user, &reference, amount)).await;
-        }
-        let action = Action::MarkPaid { reference, amount };
-        let mut view = state.apply(&target, &user, action, &IdempotencyKey(None)).await?;
-        view.order.guest_name.clear();
-        Ok::<_, Problem>(state.page(&view).await)
-    };
-    let mut page = match Box::pin(pay).await {
-        Ok(page) => page,
+    let action = Action::MarkPaid { reference, amount };
+    let mut view = match Box::pin(state.apply(&target, &user, action, &IdempotencyKey(None))).await {
+        Ok(view) => view,
         Err(problem) => return Err(distinguish_unknown_auction(&state, &target.auction, problem).await),
     };
     // An API token with this scope must not read the buyer's personal data.
+    view.order.guest_name.clear();
+    let mut page = Box::pin(state.page(&view)).await;
     page.details.remove_personal_data();
     Ok(axum::Json(page))
 }

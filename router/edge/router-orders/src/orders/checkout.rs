@@ -53,11 +53,6 @@ pub(crate) async fn quote(
     let postal_code = params.postal_code.unwrap_or_default();
     let requested = params.country.map(|country| destination(&country, &postal_code));
     let requested = requested.transpose().map_err(|cause| invalid("country", &cause))?;
-    if state.is_legacy() {
-        return Box::pin(state.legacy_quote(&auction, &user, combine))
-            .await
-            .map(axum::Json);
-    }
     let view = actions::read(&state.commerce, &OrderRef { auction, offer: None }, &caller(&user)).await?;
     if view.actor.role != Role::Buyer {
         return Err(Problem::reason(Reason::Auth).with_detail("only the buyer can check out"));
@@ -118,10 +113,6 @@ pub(crate) async fn check_out(
 ) -> Result<axum::Json<OrderPage>, Problem> {
     state.limits.check_command(&user)?;
     let (address, lots) = (validated_address(request.address).await?, parse_lots(&request.lots)?);
-    if state.is_legacy() {
-        let checkout = state.legacy_check_out(&auction, &user, address, request.lots, request.total);
-        return Box::pin(checkout).await.map(axum::Json);
-    }
     let action = Action::Checkout {
         address,
         lots,

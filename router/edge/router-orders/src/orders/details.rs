@@ -31,12 +31,8 @@ pub(crate) async fn get_order(
 ) -> Result<axum::Json<OrderPage>, Problem> {
     state.limits.check_command(&user)?;
     let target = query(params)?.target(&auction);
-    let page = if state.is_legacy() {
-        Box::pin(state.legacy_page_for(&auction, &user)).await?
-    } else {
-        let view = Box::pin(actions::read_refreshed(&state.commerce, &target, &caller(&user))).await?;
-        state.page(&view).await
-    };
+    let view = Box::pin(actions::read_refreshed(&state.commerce, &target, &caller(&user))).await?;
+    let page = state.page(&view).await;
     state
         .audit_addresses(&user, std::slice::from_ref(&page.details))
         .await?;
@@ -78,7 +74,6 @@ pub(crate) async fn history(
     params: Result<Query<OfferQuery>, QueryRejection>,
 ) -> Result<axum::Json<OrderHistory>, Problem> {
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let view = actions::read(&state.commerce, &query(params)?.target(&auction), &caller(&user)).await?;
     let mut events = lists::history(&state.commerce, &view.order).await?;
     events.retain(|event| event.lines.is_empty() || event.lines.contains(&view.line));

@@ -456,7 +456,7 @@ pub struct OrderDetails {
     pub due_ms: Option<u64>,
     /// The auctions that were checked out together, including this one.
     pub(super) combined: Vec<String>,
-    /// The amounts to show to people. Absent below cluster version 6.
+    /// The amounts to show to people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) parcel: Option<ParcelBill>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -105,7 +105,7 @@ impl ExportSource for SalesReader {
 
     async fn page(&mut self, cursor: Option<&str>) -> Result<Rows<OrderDetails>, Problem> {
         let scope = ListScope::Sales(self.seller.id.clone());
-        let (orders, next) = self.state.rows(&scope, cursor, PAGE_MAX, true).await?;
+        let (orders, next) = self.state.rows(&scope, cursor, PAGE_MAX).await?;
         let has_address = !foreign_addresses(&self.seller, &orders).is_empty();
         if let Some(what) = self.unrecorded.take_if(|_| has_address) {
             self.state.audit.record_bulk_read(&self.seller, &what).await?;

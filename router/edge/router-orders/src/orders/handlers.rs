@@ -24,9 +24,6 @@ impl OrdersState {
     /// An order, as `user` sees it.
     #[erased::boxed]
     pub async fn first_api_order(&self, auction: &AuctionId, user: &User) -> Result<api::Order, Problem> {
-        if self.is_legacy() {
-            return self.legacy.read_for(auction, user).await;
-        }
         let view = Box::pin(actions::read(&self.commerce, &latest(auction), &caller(user))).await?;
         Ok(first_api_order(&view))
     }
@@ -54,11 +51,6 @@ pub(crate) async fn advance(
     Json(request): Json<api::OrderAction>,
 ) -> Result<axum::Json<api::Order>, Problem> {
     state.limits.check_command(&user)?;
-    if state.is_legacy() {
-        return Box::pin(state.legacy.advance(&auction, &user, request))
-            .await
-            .map(axum::Json);
-    }
     let action = match request {
         api::OrderAction::Offer => {
             let view = state.offer_to_next(&auction, &user, OfferConsent::default()).await?;

@@ -110,7 +110,6 @@ pub(crate) async fn get(
     params: Result<Query<LedgerQuery>, QueryRejection>,
 ) -> Result<axum::Json<LedgerPage>, Problem> {
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let LedgerQuery { seller, limit, cursor } = query(params)?;
     let seller = seller.map_or_else(|| Some(user.id.clone()), |seller| Id::parse(&seller));
     let seller = seller.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_detail("seller: must be a user id"))?;

@@ -6,7 +6,6 @@
 use super::{
     OrdersState,
     dto::{OrderDetails, OrderRole},
-    legacy::lists::OrderFilter,
     render::sale_record,
 };
 use auction::{Id, Reason};
@@ -48,7 +47,7 @@ pub enum ListScope {
 /// A page of rows, and the cursor of the next.
 pub(crate) type Rows<T> = (Vec<T>, Option<String>);
 
-/// The position in an index of `commerce`. A cursor from before the upgrade names a time and an auction.
+/// The position in an index of `commerce`. A cursor of the archive's lists names a time and an auction.
 fn index_position(cursor: Option<&str>) -> Result<Option<String>, Problem> {
     let Some(text) = cursor.filter(|cursor| !cursor.is_empty()) else {
         return Ok(None);
@@ -139,24 +138,18 @@ impl OrdersState {
         Ok(try_join_all(reads).await?.into_iter().flatten().collect())
     }
 
-    /// With `require_all`, a cluster below version 6 fails if a node's archive is unreachable.
     #[erased::boxed]
     pub async fn rows(
         &self,
         scope: &ListScope,
         cursor: Option<&str>,
         limit: usize,
-        require_all: bool,
     ) -> Result<Rows<OrderDetails>, Problem> {
-        let (role, user) = match scope {
-            ListScope::Purchases(user) | ListScope::Both(user) => (OrderRole::Buyer, Some(user)),
-            ListScope::Sales(user) => (OrderRole::Seller, Some(user)),
-            ListScope::All => (OrderRole::Operator, None),
+        let role = match scope {
+            ListScope::Purchases(_) | ListScope::Both(_) => OrderRole::Buyer,
+            ListScope::Sales(_) => OrderRole::Seller,
+            ListScope::All => OrderRole::Operator,
         };
-        if self.is_legacy() {
-            let filter = OrderFilter::new(&self.commerce, role, user, require_all).await?;
-            return Box::pin(self.legacy_rows(&filter, cursor, limit)).await;
-        }
         let (lines, next) = Box::pin(self.lines(scope, cursor, limit)).await?;
         let rows: Vec<_> = lines
             .iter()
@@ -172,15 +165,7 @@ impl OrdersState {
         user: Option<&Id>,
         cursor: Option<&str>,
         limit: Option<u32>,
-        require_all: bool,
     ) -> Result<Rows<SaleRecord>, Problem> {
-        if self.is_legacy() {
-            let list = user.map_or_else(|| "orders".into(), |user| format!("orders/{user}"));
-            let (mut rows, next) =
-                router_history::handlers::page::<SaleRecord>(&self.history, &list, limit, cursor, require_all).await?;
-            rows.retain(|sale| user.is_none_or(|user| sale.belongs_to(user)));
-            return Ok((rows, next));
-        }
         let scope = user.cloned().map_or(ListScope::All, ListScope::Both);
         let limit = limit.map_or(50, |limit| limit as usize).clamp(1, FIRST_API_PAGE_MAX);
         let (lines, next) = Box::pin(self.lines(&scope, cursor, limit)).await?;
@@ -192,7 +177,7 @@ impl OrdersState {
     async fn list(&self, user: &User, scope: ListScope, params: PageQuery) -> Result<axum::Json<OrderList>, Problem> {
         self.limits.check_command(user)?;
         let limit = params.limit.map_or(20, |limit| limit as usize).clamp(1, PAGE_MAX);
-        let (items, next) = self.rows(&scope, params.cursor.as_deref(), limit, false).await?;
+        let (items, next) = self.rows(&scope, params.cursor.as_deref(), limit).await?;
         Ok(axum::Json(OrderList { items, next }))
     }
 }
@@ -277,8 +262,6 @@ pub(crate) async fn first_api_list(
         );
     }
     let who = Some(&who).filter(|who| who.as_str() != "all");
-    let (items, next) = state
-        .sale_records(who, params.cursor.as_deref(), params.limit, false)
-        .await?;
+    let (items, next) = state.sale_records(who, params.cursor.as_deref(), params.limit).await?;
     Ok(axum::Json(SalePage { items, next }))
 }

@@ -1,5 +1,5 @@
 //! The HTTP API of orders. The rules are in the `commerce` crate: a handler validates a request, makes one call and
-//! renders the result. Below cluster version 6 it calls [`legacy`] instead.
+//! renders the result.
 //!
 //! ```text
 //!   details, checkout, actions, offers   /orders/{id}          lists, export, ledger   a user's purchases and sales
@@ -18,7 +18,6 @@ pub(crate) mod export;
 pub(crate) mod guests;
 pub(crate) mod handlers;
 pub(crate) mod ledger;
-pub mod legacy;
 pub(crate) mod lists;
 pub(crate) mod offers;
 pub(crate) mod parcels;
@@ -37,13 +36,9 @@ use commerce::{
     Context,
     orders::{Caller, model::SaleTerms},
 };
-use legacy::service::OrderService;
-use marketplace::outbox::OUTBOX_VERSION;
 use router_audit::AuditLog;
 use router_auth::{Tokens, User, rate_limits::RateLimits};
-use router_core::{
-    http::problem::Problem, record_store::RecordStore, routing::ShardRouter, util::shared_cache::SharedCache,
-};
+use router_core::{http::problem::Problem, routing::ShardRouter, util::shared_cache::SharedCache};
 use router_history::HistoryState;
 use router_live::auctions::submit::DestinationGate;
 use router_users::account_store::AccountStore;
@@ -56,10 +51,8 @@ pub struct OrdersState {
     pub tokens: Arc<Tokens>,
     pub audit: AuditLog,
     pub accounts: Arc<AccountStore>,
-    pub records: Arc<RecordStore>,
     pub history: Arc<HistoryState>,
     pub commerce: Arc<Context>,
-    pub legacy: Arc<OrderService>,
     pub identities: IdentityCache,
     pub destinations: Arc<DestinationGate>,
     pub sale_terms: SharedCache<TermsKey, CachedTerms, Problem>,
@@ -77,25 +70,6 @@ pub struct TermsKey {
 pub struct CachedTerms {
     pub(crate) terms: SaleTerms,
     pub(crate) frozen: bool,
-}
-
-impl OrdersState {
-    /// Whether the cluster still keeps its orders as release 0.2.0 did.
-    fn is_legacy(&self) -> bool {
-        !self.commerce.has_outbox()
-    }
-
-    /// Refuses a request that `legacy` does not support.
-    fn check_upgraded(&self) -> Result<(), Problem> {
-        if self.is_legacy() {
-            return Err(needs_upgrade());
-        }
-        Ok(())
-    }
-}
-
-fn needs_upgrade() -> Problem {
-    commerce::Error::NeedsVersion(OUTBOX_VERSION).into()
 }
 
 fn caller(user: &User) -> Caller {

@@ -65,7 +65,6 @@ pub(crate) async fn next(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<NextOffer>, Problem> {
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let view = actions::read(&state.commerce, &OrderRef { auction, offer: None }, &caller(&user)).await?;
     let next = offers::next_offer(&state.commerce, &view).await?;
     Ok(axum::Json(NextOffer {
@@ -98,7 +97,6 @@ pub(crate) async fn create(
     Json(request): Json<NewOffer>,
 ) -> Result<axum::Json<OrderPage>, Problem> {
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let consent = OfferConsent {
         number: Some(request.offer),
         below_reserve: request.below_reserve,

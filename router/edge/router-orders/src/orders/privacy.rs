@@ -8,11 +8,7 @@ use super::{
 use crate::address::ShippingAddress;
 use crate::returns::{self, OrderWithdrawal};
 use auction::Id;
-use commerce::orders::{
-    guests::party_ids,
-    lists::ListedLine,
-    migration::{Fulfillment, privacy::checkouts_of},
-};
+use commerce::orders::{guests::party_ids, lists::ListedLine, old_data::checkouts_of};
 use router_core::http::problem::Problem;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -50,14 +46,14 @@ impl OrdersState {
         for (position, buyer) in buyers.iter().enumerate() {
             for stored in checkouts_of(&self.commerce, buyer).await? {
                 let row = CheckoutExport {
-                    auction: stored.name.split('.').next().unwrap_or_default().to_owned(),
-                    address: stored.value.address.map(Into::into),
-                    payment_note: stored.value.payment_note,
-                    carrier: stored.value.carrier,
-                    tracking_number: stored.value.tracking_number,
+                    auction: stored.offer_name.split('.').next().unwrap_or_default().to_owned(),
+                    address: stored.address.map(Into::into),
+                    payment_note: stored.payment_note,
+                    carrier: stored.carrier,
+                    tracking_number: stored.tracking_number,
                     withdrawal: None,
                 };
-                rows.insert((Some(position), stored.name), row);
+                rows.insert((Some(position), stored.offer_name), row);
             }
         }
         let (scope, mut cursor) = (ListScope::Purchases(account.clone()), None::<String>);
@@ -66,7 +62,7 @@ impl OrdersState {
             for listed in &lines {
                 let line = &listed.order.lines[listed.line];
                 let position = buyers.iter().position(|buyer| *buyer == line.buyer);
-                let key = (position, Fulfillment::name(&line.auction, line.offer));
+                let key = (position, format!("{}.{}", line.auction, line.offer));
                 rows.extend(checkout(listed).map(|row| (key, row)));
             }
             cursor = next;

@@ -5,10 +5,10 @@ use crate::shipping_zones::{ShippingZone, SiteShipping, validate_zones};
 use auction::{Currency, Id, Money, Reason, Rights};
 use axum::extract::{Path, State};
 use commerce::{
-    BALANCES_VERSION, Context,
+    Context,
     chargeable::check_shipping_rate,
     orders::terms::{self, ReplaceSettings},
-    shipping::{DESTINATIONS_VERSION, Zone},
+    shipping::Zone,
     site::{self, FeeRules, fee_rules},
 };
 use router_auth::{AuthUser, Caller};
@@ -53,7 +53,7 @@ pub struct SellerSettings {
     /// How to pay the seller directly, such as a bank account. Buyers see it after checkout.
     #[schema(max_length = 1000)]
     pub(crate) payment_instructions: String,
-    /// The sender on packing slips. A request without it keeps it, and an empty one removes it. Needs cluster version 7.
+    /// The sender on packing slips. A request without it keeps it, and an empty one removes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 300)]
     pub(crate) return_address: Option<String>,
@@ -61,7 +61,7 @@ pub struct SellerSettings {
     /// a request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) capped_shipping: Option<Vec<ShippingRate>>,
-    /// The rates that differ by destination. A request without it keeps them. Needs cluster version 8.
+    /// The rates that differ by destination. A request without it keeps them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) shipping_zones: Option<Vec<ShippingZone>>,
     /// The site's defaults. Absent unless it ships by destination, and ignored in a request.
@@ -110,14 +110,10 @@ impl SellerSettings {
         if !self.site_shipping.as_ref().is_none_or(SiteShipping::is_well_formed) {
             return Err(invalid("site_shipping", "must be omitted, or be sent back unchanged"));
         }
-        let Some(zones) = &self.shipping_zones else {
-            return Ok(None);
-        };
-        let zones = validate_zones(cx, "shipping_zones", zones)?;
-        if !zones.is_empty() && cx.ports.cluster.version() < DESTINATIONS_VERSION {
-            return Err(commerce::Error::NeedsVersion(DESTINATIONS_VERSION).into());
-        }
-        Ok(Some(zones))
+        let zones = self.shipping_zones.as_ref();
+        zones
+            .map(|zones| validate_zones(cx, "shipping_zones", zones))
+            .transpose()
     }
 
     fn with_caps(self, rules: &FeeRules) -> SellerSettings {
@@ -141,15 +137,11 @@ impl SellerSettings {
         Ok(())
     }
 
-    fn checked_return_address(&self, cx: &Context) -> Result<Option<String>, Problem> {
-        let Some(address) = &self.return_address else {
-            return Ok(None);
-        };
-        let address = text_block("return_address", address, MAX_ADDRESS_CHARS)?;
-        if !address.is_empty() && cx.ports.cluster.version() < BALANCES_VERSION {
-            return Err(commerce::Error::NeedsVersion(BALANCES_VERSION).into());
-        }
-        Ok(Some(address))
+    fn checked_return_address(&self) -> Result<Option<String>, Problem> {
+        let address = self.return_address.as_ref();
+        address
+            .map(|address| text_block("return_address", address, MAX_ADDRESS_CHARS))
+            .transpose()
     }
 
     fn validate(&self) -> Result<(), Problem> {
@@ -220,7 +212,7 @@ pub(crate) async fn put_settings(
         seller: user.id.clone(),
         shipping: settings.shipping.iter().filter_map(rate).collect(),
         payment_instructions: settings.payment_instructions.clone(),
-        return_address: settings.checked_return_address(&state.commerce)?,
+        return_address: settings.checked_return_address()?,
         zones: settings.checked_zones(&state.commerce)?,
     };
     for rate in &replace.shipping {

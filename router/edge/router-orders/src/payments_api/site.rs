@@ -76,7 +76,7 @@ pub(crate) async fn get(State(state): State<Arc<PaymentsState>>) -> Result<axum:
     let limits = payments.charges().map(Charges::limits).unwrap_or_default();
     let currencies = limits.currencies.iter().map(|currency| currency.as_str().to_owned());
     let unless_empty = |list: Vec<String>| Some(list).filter(|list| !list.is_empty());
-    let saves_cards = payments.saved_methods().is_some() && cx.has_outbox();
+    let saves_cards = payments.saved_methods().is_some();
     let payouts = if cx.pays_by_bank_file() {
         Some(PayoutMethod::BankFile)
     } else {
@@ -84,7 +84,7 @@ pub(crate) async fn get(State(state): State<Arc<PaymentsState>>) -> Result<axum:
     };
     Ok(axum::Json(PaymentSettings {
         provider,
-        takes_cards: payments.charges().is_some() && cx.has_outbox(),
+        takes_cards: payments.charges().is_some(),
         saves_cards: payments.charges().map(|_| saves_cards),
         payouts,
         simulated,

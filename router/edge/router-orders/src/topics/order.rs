@@ -1,6 +1,6 @@
 //! The `order` topic of the socket: tells the parties to a sale that its order has changed.
 
-use crate::orders::{OrdersState, legacy::service::OrderError};
+use crate::orders::OrdersState;
 use auction::{AuctionId, Id};
 use commerce::orders::{guests::same_person, lists::offers_of};
 use futures_util::{StreamExt as _, stream};
@@ -28,7 +28,7 @@ impl ShardTopic for OrderTopic {
         let OrderTopic { state, auction } = self;
         let seller = state.commerce.ports.cluster.seller_of(auction).await?;
         let mut topics = vec![Topic::Order(auction.clone())];
-        topics.extend(seller.filter(|_| state.records.is_available()).map(Topic::Records));
+        topics.extend(seller.map(Topic::Records));
         let changes = topics.into_iter().map(|topic| state.routes.changes(topic));
         Ok(stream::select_all(changes).boxed())
     }
@@ -50,9 +50,6 @@ impl ShardTopic for OrderTopic {
 async fn order_parties(state: &OrdersState, auction: &AuctionId) -> Result<HashMap<Id, u64>, Problem> {
     let cx = &state.commerce;
     let mut parties = HashMap::new();
-    if !cx.has_outbox() {
-        return legacy_order_parties(state, auction).await;
-    }
     let Some(seller) = cx.ports.cluster.seller_of(auction).await? else {
         return Ok(parties);
     };
@@ -68,18 +65,4 @@ async fn order_parties(state: &OrdersState, auction: &AuctionId) -> Result<HashM
         }
     }
     Ok(parties)
-}
-
-/// The seller and the current buyer, below cluster version 6.
-async fn legacy_order_parties(state: &OrdersState, auction: &AuctionId) -> Result<HashMap<Id, u64>, Problem> {
-    let order = match state.legacy.execute(auction, None).await {
-        Ok(order) => order,
-        Err(OrderError::NotSold) => return Ok(HashMap::new()),
-        Err(error) => return Err(error.into()),
-    };
-    let visible = fingerprint((order.offer, order.status.as_str(), order.due_ms));
-    Ok(HashMap::from([
-        (order.seller.clone(), visible),
-        (order.buyer.clone(), visible),
-    ]))
 }

@@ -1,6 +1,6 @@
 //! The consistency check over HTTP. `commerce`'s simulation tests the invariants.
 
-use super::{column, pay};
+use super::column;
 use auction::Rights;
 use reqwest::Method;
 use router_testkit::{harness::TestUser, shop::Shop, staff::audit_log};
@@ -22,10 +22,10 @@ async fn violations(shop: &Shop, method: Method, route: &str, who: &TestUser) ->
 
 #[tokio::test]
 async fn an_auditor_finds_a_violation_and_an_operator_repairs_it() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (ann, auditor) = (&shop.edge.member("ann"), &shop.staff(Rights::AUDITOR));
     shop.sell("jar", ann).await;
-    pay(&shop, "jar", ann).await;
+    shop.pay("jar", ann).await;
     shop.edge.fake.finish_jobs().await;
     let check = async || violations(&shop, Method::GET, "consistency", auditor).await;
     assert_eq!(check().await["items"], json!([]));
@@ -49,15 +49,12 @@ async fn an_auditor_finds_a_violation_and_an_operator_repairs_it() {
 }
 
 #[tokio::test]
-async fn a_check_refuses_a_bad_cursor_and_an_old_cluster() {
-    for (version, cursor, status, detail) in [(6, "x", 400, "cursor: "), (5, "", 503, "cluster version 6")] {
-        let shop = Shop::at_version(version).await;
-        let (path, operator) = (
-            format!("admin/consistency?cursor={cursor}"),
-            shop.staff(Rights::OPERATOR),
-        );
-        let (actual, problem) = shop.send(Method::GET, &path, &operator, Value::Null).await;
-        assert_eq!(actual, status, "{problem}");
-        assert!(problem["detail"].as_str().unwrap().contains(detail), "{problem}");
-    }
+async fn a_check_refuses_a_bad_cursor() {
+    let shop = Shop::new().await;
+    let operator = shop.staff(Rights::OPERATOR);
+    let (status, problem) = shop
+        .send(Method::GET, "admin/consistency?cursor=x", &operator, Value::Null)
+        .await;
+    assert_eq!(status, 400, "{problem}");
+    assert!(problem["detail"].as_str().unwrap().contains("cursor: "), "{problem}");
 }

@@ -1,6 +1,6 @@
 //! Problem reports, and the staff's queue.
 
-use super::{column, deliver, pay, post_with_key, record_count, resolve, skip_days};
+use super::{column, deliver, post_with_key, record_count, resolve};
 use auction::Rights;
 use router::ports::Records as _;
 use router_testkit::{harness::TestUser, shop::Shop};
@@ -19,13 +19,13 @@ async fn queue(shop: &Shop, query: &str) -> Value {
 
 #[tokio::test]
 async fn a_report_and_its_dispute_commit_together_and_once() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.sell("jar", ann).await;
     assert_eq!(report(&shop, ann, "k", "damaged").await["code"], "wrong_phase");
     assert_eq!(record_count(&shop, "order_message"), 0);
 
-    pay(&shop, "jar", ann).await;
+    shop.pay("jar", ann).await;
     let first = report(&shop, ann, "k", "damaged").await;
     assert_eq!(shop.get("orders/jar", seller).await["state"], "disputed");
     // The seller's account of it is added, and does not replace the buyer's reason.
@@ -54,7 +54,7 @@ async fn a_report_and_its_dispute_commit_together_and_once() {
 
 #[tokio::test]
 async fn the_queue_ends_up_with_exactly_the_open_disputes_however_late_its_jobs_run() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann, operator) = (&shop.seller, &shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     for lot in ["jar", "cup", "pot"] {
         deliver(&shop, lot, ann).await;
@@ -79,7 +79,7 @@ async fn the_queue_ends_up_with_exactly_the_open_disputes_however_late_its_jobs_
 
 #[tokio::test]
 async fn the_queue_recovers_from_a_restore_of_its_shard() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     deliver(&shop, "jar", ann).await;
     report(&shop, ann, "k", "damaged").await;
@@ -93,7 +93,7 @@ async fn the_queue_recovers_from_a_restore_of_its_shard() {
     let mut value: Value = serde_json::from_slice(&entry.value).unwrap();
     value["dispute"]["reason"] = Value::Null;
     restore(&value);
-    skip_days(&shop, 1).await;
+    shop.skip_days(1).await;
     assert_eq!(column(&queue(&shop, "").await, "reason"), json!(["damaged"]));
 
     resolve(&shop, "jar", ann, false).await;

@@ -1,6 +1,5 @@
 //! Refunds that the operator's own payment system reports.
 
-use super::pay;
 use auction::Rights;
 use reqwest::Method;
 use router_testkit::{
@@ -32,7 +31,7 @@ async fn refund(shop: &Shop, lot: &str, reference: &str, amount: u64) -> Value {
 
 #[tokio::test]
 async fn each_refund_is_recorded_once_and_the_last_one_ends_the_order() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     sell_and_mark_paid(&shop, "jar", &shop.edge.member("ann")).await;
     for (reference, amount, expected) in [
         ("r1", 500, json!(["paid", 500])),
@@ -54,7 +53,7 @@ async fn each_refund_is_recorded_once_and_the_last_one_ends_the_order() {
 
 #[tokio::test]
 async fn a_full_refund_ends_a_cancelled_or_disputed_order_but_no_direct_payment() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     for (lot, who, action) in [("a", &shop.seller, "cancel"), ("b", ann, "open_dispute")] {
         sell_and_mark_paid(&shop, lot, ann).await;
@@ -67,9 +66,7 @@ async fn a_full_refund_ends_a_cancelled_or_disputed_order_but_no_direct_payment(
     }
     shop.sell("direct", ann).await;
     assert_eq!(refund(&shop, "direct", "r", 1_000).await, "wrong_phase");
-    pay(&shop, "direct", ann).await;
+    shop.pay("direct", ann).await;
     assert_eq!(refund(&shop, "direct", "r", 4_000).await, "wrong_phase");
     assert_eq!(refund(&shop, "none", "r", 1).await, "not_found");
-    shop.edge.fake.set_version(6);
-    assert_eq!(refund(&shop, "a", "r", 4_000).await, "unavailable");
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 #[tokio::test]
 async fn the_lots_of_an_order_share_a_thread_that_pages_without_reaching_another() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_in_show(&[("c", bob), ("a", ann), ("b", ann)]).await;
     for (lot, who, text) in [
@@ -38,7 +38,7 @@ async fn the_lots_of_an_order_share_a_thread_that_pages_without_reaching_another
 
 #[tokio::test]
 async fn a_second_chance_buyer_gets_nothing_of_the_first_buyers_thread() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_over("jar", ann, bob).await;
     let send = |path| post_with_key(&shop, path, seller, "k", json!({"text": "Is Ann's door code 1234?"}));
@@ -65,7 +65,7 @@ async fn a_second_chance_buyer_gets_nothing_of_the_first_buyers_thread() {
 
 #[tokio::test]
 async fn sending_is_idempotent_validated_and_rate_limited() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.sell("jar", ann).await;
     let send = |who, key, text: &str| post_with_key(&shop, "orders/jar/messages", who, key, json!({"text": text}));
@@ -91,7 +91,7 @@ async fn sending_is_idempotent_validated_and_rate_limited() {
 
 #[tokio::test]
 async fn unread_messages_follow_a_guest_into_an_account() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, guest, ann) = (&shop.seller, &shop.edge.guest("bidder").await, &shop.edge.member("ann"));
     shop.sell("jar", guest).await;
     write(&shop, "jar", seller, "one").await;
@@ -122,7 +122,7 @@ async fn unread_messages_follow_a_guest_into_an_account() {
 
 #[tokio::test]
 async fn what_staff_read_and_write_is_audited_without_its_text() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let edge = &shop.edge;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     shop.sell("jar", ann).await;

@@ -1,6 +1,6 @@
 //! A seller's parcels, their shipping list, and the recap of a show.
 
-use super::{column, pay, skip_days};
+use super::column;
 use reqwest::Method;
 use router::ports::Records as _;
 use router_testkit::{
@@ -44,7 +44,7 @@ fn is_audited(shop: &Shop, what: &str) -> bool {
 
 #[tokio::test]
 async fn lots_that_ship_together_are_one_row_with_paid_and_unpaid_totals() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_in_show(&[("a", ann), ("b", ann), ("c", ann), ("d", bob)])
         .await;
@@ -76,10 +76,10 @@ async fn lots_that_ship_together_are_one_row_with_paid_and_unpaid_totals() {
 
 #[tokio::test]
 async fn a_reference_changes_with_the_contents_or_the_address_but_not_by_shipping() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
-    pay(&shop, "a", ann).await;
+    shop.pay("a", ann).await;
     let alone = newest_reference(&shop).await;
     let order = shop.get("orders/a", seller).await;
     assert!(alone.as_str().unwrap().starts_with(order["number"].as_str().unwrap()));
@@ -102,10 +102,10 @@ async fn a_reference_changes_with_the_contents_or_the_address_but_not_by_shippin
 
 #[tokio::test]
 async fn a_recap_marks_a_disputed_lot() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     shop.sell_in_show(&[("a", ann)]).await;
-    pay(&shop, "a", ann).await;
+    shop.pay("a", ann).await;
     shop.act("a", &shop.seller, "ship", "shipped").await;
     shop.act("a", ann, "open_dispute", "shipped").await;
     let show = only_show(&shop).await;
@@ -116,7 +116,7 @@ async fn a_recap_marks_a_disputed_lot() {
 
 #[tokio::test]
 async fn a_recap_follows_a_second_chance_offer() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.ok(Method::POST, "shows", seller, json!({"title": "Pottery"}))
         .await;
@@ -153,21 +153,21 @@ async fn a_recap_follows_a_second_chance_offer() {
 
 #[tokio::test]
 async fn a_parcel_that_nobody_confirms_stops_being_current() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     shop.sell("jar", ann).await;
-    pay(&shop, "jar", ann).await;
+    shop.pay("jar", ann).await;
     shop.act("jar", &shop.seller, "ship", "shipped").await;
     let shipped = json!([[["jar"], 4_000, 0]]);
     assert_eq!(rows(&shop, "").await, shipped);
-    skip_days(&shop, 15).await;
+    shop.skip_days(15).await;
     assert_eq!(rows(&shop, "").await, json!([]));
     assert_eq!(rows(&shop, "?all=true").await, shipped);
 }
 
 #[tokio::test]
 async fn pages_list_each_parcel_once() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     for number in 0..51 {
         shop.sell(&format!("lot{number}"), ann).await;
@@ -182,7 +182,7 @@ async fn pages_list_each_parcel_once() {
 
 #[tokio::test]
 async fn nobody_else_reaches_a_sellers_parcels() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     shop.sell_in_show(&[("a", ann)]).await;
     let show = only_show(&shop).await;
@@ -205,12 +205,12 @@ async fn nobody_else_reaches_a_sellers_parcels() {
 
 #[tokio::test]
 async fn the_shipping_list_has_only_paid_parcels_and_is_audited() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     shop.sell("unpaid", ann).await;
     shop.check_out("unpaid", ann).await;
     shop.sell("jar", ann).await;
-    pay(&shop, "jar", ann).await;
+    shop.pay("jar", ann).await;
     let reference = newest_reference(&shop).await;
 
     let request = shop.edge.http.get(shop.edge.url("/api/v1/me/parcels.xlsx"));
@@ -226,40 +226,39 @@ async fn the_shipping_list_has_only_paid_parcels_and_is_audited() {
 
 #[tokio::test]
 async fn a_parcel_has_its_lot_numbers_and_each_reported_transfer_once() {
-    for (version, numbers) in [(6, json!([null, null, null])), (7, json!([2, 3, 4]))] {
-        let shop = Shop::at_version(version).await;
-        let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
-        shop.sell_in_show(&[("d", bob), ("a", ann), ("b", ann), ("c", ann)])
-            .await;
-        for lot in ["a", "c"] {
-            check_out_with(&shop, lot, &["a", "b"], ann).await;
-            shop.act(lot, ann, "report_payment", "payment_reported").await;
-        }
-        let parcel = &shop.get("me/parcels", seller).await["items"][0];
-        assert_eq!(parcel["show"], only_show(&shop).await);
-        assert_eq!(column(&json!({"items": parcel["lots"]}), "lot_number"), numbers);
-        assert_eq!(shop.get("orders/b", ann).await["lot_number"], numbers[1]);
-
-        let transfers = &parcel["reported_payments"];
-        assert_eq!(column(&json!({"items": transfers}), "amount"), json!([5_500, 1_500]));
-        for transfer in transfers.as_array().unwrap() {
-            let path = format!("orders/{}/actions", transfer["auction"].as_str().unwrap());
-            let confirm = json!({"action": "confirm_payment", "amount": transfer["amount"]});
-            shop.ok(Method::POST, &path, seller, confirm).await;
-        }
-        assert_eq!(rows(&shop, "").await[0], json!([["a", "b", "c"], 7_000, 0]));
+    let shop = Shop::new().await;
+    let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
+    shop.sell_in_show(&[("d", bob), ("a", ann), ("b", ann), ("c", ann)])
+        .await;
+    for lot in ["a", "c"] {
+        check_out_with(&shop, lot, &["a", "b"], ann).await;
+        shop.act(lot, ann, "report_payment", "payment_reported").await;
     }
+    let parcel = &shop.get("me/parcels", seller).await["items"][0];
+    assert_eq!(parcel["show"], only_show(&shop).await);
+    assert_eq!(
+        column(&json!({"items": parcel["lots"]}), "lot_number"),
+        json!([2, 3, 4])
+    );
+    assert_eq!(shop.get("orders/b", ann).await["lot_number"], 3);
+
+    let transfers = &parcel["reported_payments"];
+    assert_eq!(column(&json!({"items": transfers}), "amount"), json!([5_500, 1_500]));
+    for transfer in transfers.as_array().unwrap() {
+        let path = format!("orders/{}/actions", transfer["auction"].as_str().unwrap());
+        let confirm = json!({"action": "confirm_payment", "amount": transfer["amount"]});
+        shop.ok(Method::POST, &path, seller, confirm).await;
+    }
+    assert_eq!(rows(&shop, "").await[0], json!([["a", "b", "c"], 7_000, 0]));
 }
 
 #[tokio::test]
-async fn a_return_address_needs_version_7_and_outlasts_a_request_without_it() {
-    for (version, status, stored) in [(6, 503, json!(null)), (7, 200, json!(STREET))] {
-        let (shop, path) = (Shop::at_version(version).await, "me/seller-settings");
-        let without = shop.get(path, &shop.seller).await;
-        let mut with = without.clone();
-        with["return_address"] = json!(STREET);
-        assert_eq!(shop.send(Method::PUT, path, &shop.seller, with).await.0, status);
-        shop.ok(Method::PUT, path, &shop.seller, without).await;
-        assert_eq!(shop.get(path, &shop.seller).await["return_address"], stored);
-    }
+async fn a_return_address_outlasts_a_request_without_it() {
+    let (shop, path) = (Shop::new().await, "me/seller-settings");
+    let without = shop.get(path, &shop.seller).await;
+    let mut with = without.clone();
+    with["return_address"] = json!(STREET);
+    shop.ok(Method::PUT, path, &shop.seller, with).await;
+    shop.ok(Method::PUT, path, &shop.seller, without).await;
+    assert_eq!(shop.get(path, &shop.seller).await["return_address"], STREET);
 }

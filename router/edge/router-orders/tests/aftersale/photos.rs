@@ -1,6 +1,6 @@
 //! The photos of problem reports and messages: who can read them, their limits, and their erasure.
 
-use super::{deliver, post_with_key, record_count, resolve, skip_days};
+use super::{deliver, post_with_key, record_count, resolve};
 use auction::Rights;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::Method;
@@ -24,7 +24,7 @@ async fn download(shop: &Shop, lot: &str, who: &TestUser) -> reqwest::Response {
 
 #[tokio::test]
 async fn a_reports_photos_are_private_stored_once_and_erased_after_the_dispute() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (ann, bob, operator) = (
         &shop.edge.member("ann"),
         &shop.edge.member("bob"),
@@ -62,7 +62,7 @@ async fn a_reports_photos_are_private_stored_once_and_erased_after_the_dispute()
 
 #[tokio::test]
 async fn a_report_with_a_refused_photo_changes_nothing() {
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     deliver(&shop, "jar", ann).await;
     let svg = STANDARD.encode("<svg onload='alert(1)'/>");
@@ -71,7 +71,6 @@ async fn a_report_with_a_refused_photo_changes_nothing() {
         (vec![&PNG[..60]], "photos[0]: must be a complete"),
         (vec!["?"], "Base64"),
         (vec![PNG; 5], "at most 4"),
-        (vec![PNG], "cluster version 7"),
     ] {
         let refusal = shop.post("orders/jar/problems", ann, report(&photos)).await;
         assert!(refusal["detail"].as_str().unwrap().contains(cause), "{refusal}");
@@ -83,7 +82,7 @@ async fn a_report_with_a_refused_photo_changes_nothing() {
 
 #[tokio::test]
 async fn each_party_has_its_own_limit_and_photos_expire_with_the_thread() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     deliver(&shop, "jar", ann).await;
     for (who, count, stored) in [
@@ -97,6 +96,6 @@ async fn each_party_has_its_own_limit_and_photos_expire_with_the_thread() {
         let response = shop.post("orders/jar/messages", who, message).await;
         assert_eq!(record_count(&shop, "order_photo"), stored, "{response}");
     }
-    skip_days(&shop, 181).await;
+    shop.skip_days(181).await;
     assert_eq!(record_count(&shop, "order_photo"), 0);
 }

@@ -1,10 +1,10 @@
 //! The export, erasure and retention of messages and comments.
 
-use super::{column, deliver, record_count, registered_seller, resolve, skip_days, write};
+use super::{column, deliver, record_count, resolve, write};
 use auction::Rights;
 use reqwest::Method;
 use router::ports::Records as _;
-use router_testkit::{harness::TestUser, shop::Shop};
+use router_testkit::shop::Shop;
 use serde_json::json;
 
 const SECRET: &str = "door code 4711";
@@ -23,15 +23,10 @@ fn is_stored(shop: &Shop) -> bool {
     records.any(|record| String::from_utf8_lossy(&record.value).contains(SECRET))
 }
 
-async fn erase(shop: &Shop, who: &TestUser) {
-    shop.ok(Method::DELETE, "me", who, json!({})).await;
-    shop.edge.fake.finish_jobs().await;
-}
-
 #[tokio::test]
 async fn both_parties_export_the_thread_and_the_buyers_erasure_removes_it() {
-    let mut shop = Shop::at_version(7).await;
-    shop.seller = registered_seller(&shop);
+    let mut shop = Shop::new().await;
+    shop.seller = shop.edge.seller("sue");
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     deliver(&shop, "jar", ann).await;
     shop.sell("cup", bob).await;
@@ -51,7 +46,7 @@ async fn both_parties_export_the_thread_and_the_buyers_erasure_removes_it() {
         assert_eq!(lengths, [messages, ratings], "{}", who.id);
     }
 
-    erase(&shop, ann).await;
+    shop.erase(ann).await;
     assert!(!is_stored(&shop));
     assert_eq!(
         column(&shop.get("orders/cup/messages", bob).await, "text"),
@@ -66,19 +61,19 @@ async fn both_parties_export_the_thread_and_the_buyers_erasure_removes_it() {
 
 #[tokio::test]
 async fn a_sellers_erasure_removes_the_threads_but_does_not_clear_the_ratings() {
-    let mut shop = Shop::at_version(7).await;
-    shop.seller = registered_seller(&shop);
+    let mut shop = Shop::new().await;
+    shop.seller = shop.edge.seller("sue");
     let ann = &shop.edge.member("ann");
     deliver(&shop, "jar", ann).await;
     write(&shop, "jar", &shop.seller, SECRET).await;
     shop.ok(Method::PUT, "orders/jar/rating", ann, json!({"stars": 1}))
         .await;
     shop.edge.fake.finish_jobs().await;
-    erase(&shop, &shop.seller).await;
+    shop.erase(&shop.seller).await;
     assert!(!is_stored(&shop));
     assert_eq!(shop.get("me/unread-orders", ann).await["items"], json!([]));
     assert_eq!(shop.edge.get("/api/v1/sellers/m-sue/ratings").await.0, 404);
-    registered_seller(&shop);
+    shop.edge.seller("sue");
     shop.ok(Method::PUT, "orders/jar/rating", ann, json!({"stars": 1}))
         .await;
     assert_eq!(shop.get("sellers/m-sue/reputation", ann).await["rating_count"], 1);
@@ -86,12 +81,12 @@ async fn a_sellers_erasure_removes_the_threads_but_does_not_clear_the_ratings() 
 
 #[tokio::test]
 async fn a_buyer_cannot_erase_the_evidence_of_an_open_dispute() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     deliver(&shop, "jar", ann).await;
     let problem = json!({"reason": "not_received", "description": SECRET});
     shop.ok(Method::POST, "orders/jar/problems", ann, problem).await;
-    erase(&shop, ann).await;
+    shop.erase(ann).await;
     assert!(is_stored(&shop));
     resolve(&shop, "jar", &shop.staff(Rights::OPERATOR), false).await;
     assert!(!is_stored(&shop));
@@ -99,22 +94,22 @@ async fn a_buyer_cannot_erase_the_evidence_of_an_open_dispute() {
 
 #[tokio::test]
 async fn a_thread_expires_after_its_last_message_unless_it_is_disputed() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     for lot in ["quiet", "active", "disputed"] {
         deliver(&shop, lot, ann).await;
         write(&shop, lot, ann, SECRET).await;
     }
     shop.act("disputed", ann, "open_dispute", "delivered").await;
-    skip_days(&shop, 100).await;
+    shop.skip_days(100).await;
     write(&shop, "active", &shop.seller, "Thanks").await;
-    skip_days(&shop, 81).await;
+    shop.skip_days(81).await;
     for (lot, count) in [("quiet", 0), ("active", 2), ("disputed", 1)] {
         let summary = shop.get(&format!("orders/{lot}/after-sale"), ann).await;
         assert_eq!(summary["message_count"], count, "{lot}");
     }
     resolve(&shop, "disputed", ann, false).await;
-    skip_days(&shop, 100).await;
+    shop.skip_days(100).await;
     for kind in ["order_message", "order_thread", "retained_thread", "unread_thread"] {
         assert_eq!(record_count(&shop, kind), 0, "{kind}");
     }

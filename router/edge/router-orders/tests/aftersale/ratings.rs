@@ -1,7 +1,7 @@
 //! Who can rate, the seller's totals, and what their public read costs.
 
-use super::{column, deliver, pay, post_with_key, record_count, registered_seller, resolve, skip_days};
-use auction::{Id, Rights};
+use super::{column, deliver, post_with_key, resolve};
+use auction::Rights;
 use futures_util::future::join_all;
 use reqwest::Method;
 use router::ports::Records as _;
@@ -28,10 +28,10 @@ async fn totals(shop: &Shop) -> Value {
 
 #[tokio::test]
 async fn only_the_buyer_rates_a_delivered_order_once_and_can_change_it_for_a_time() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
     shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
-    pay(&shop, "a", ann).await;
+    shop.pay("a", ann).await;
     shop.act("a", seller, "ship", "shipped").await;
     assert_eq!(rate(&shop, "a", ann, 1).await, 409);
     shop.act("a", seller, "confirm_delivery", "delivered").await;
@@ -51,9 +51,9 @@ async fn only_the_buyer_rates_a_delivered_order_once_and_can_change_it_for_a_tim
     for lot in ["a", "a", "b"] {
         assert_eq!(rate(&shop, lot, ann, 1).await, 200);
     }
-    skip_days(&shop, 29).await;
+    shop.skip_days(29).await;
     assert_eq!(rate(&shop, "a", ann, 2).await, 200);
-    skip_days(&shop, 1).await;
+    shop.skip_days(1).await;
     assert_eq!(rate(&shop, "a", ann, 1).await, 409);
     assert_eq!(shop.get("orders/a/after-sale", ann).await["can_rate"], false);
     let expected = json!({"sold_count": 0, "rating_count": 1, "average_rating": 2.0});
@@ -72,7 +72,7 @@ async fn refund(shop: &Shop, lot: &str, action: Value) {
 
 #[tokio::test]
 async fn a_buyer_counts_once_and_their_praise_only_while_they_have_paid() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (ann, guest) = (&shop.edge.member("ann"), &shop.edge.guest("bidder").await);
     deliver(&shop, "a", guest).await;
     shop.ok(Method::POST, "me/guests", ann, json!({"token": guest.token}))
@@ -94,18 +94,18 @@ async fn a_buyer_counts_once_and_their_praise_only_while_they_have_paid() {
 
 #[tokio::test]
 async fn a_buyer_who_paid_and_got_nothing_can_rate() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let [ann, bob, cat] = &["ann", "bob", "cat"].map(|name| shop.edge.member(name));
     for (lot, buyer) in [("disputed", ann), ("waiting", bob)] {
         shop.sell(lot, buyer).await;
-        pay(&shop, lot, buyer).await;
+        shop.pay(lot, buyer).await;
         assert_eq!(rate(&shop, lot, buyer, 1).await, 409);
     }
     shop.sell("unpaid", cat).await;
     shop.act("disputed", ann, "open_dispute", "paid").await;
     resolve(&shop, "disputed", &shop.staff(Rights::OPERATOR), true).await;
     assert_eq!(rate(&shop, "disputed", ann, 1).await, 200);
-    skip_days(&shop, 14).await;
+    shop.skip_days(14).await;
     assert_eq!(shop.get("orders/waiting/after-sale", bob).await["can_rate"], true);
     assert_eq!(rate(&shop, "waiting", bob, 2).await, 200);
     assert_eq!(rate(&shop, "unpaid", cat, 1).await, 409);
@@ -113,20 +113,28 @@ async fn a_buyer_who_paid_and_got_nothing_can_rate() {
 }
 
 #[tokio::test]
-async fn the_ratings_of_version_6_are_recounted_in_steps() {
+async fn the_ratings_of_release_0_3_0_are_recounted_in_steps() {
     const REPEATS: u64 = 52;
-    let shop = Shop::at_version(6).await;
+    let shop = Shop::new().await;
     let [ann, bob, cat] = &["ann", "bob", "cat"].map(|name| shop.edge.member(name));
     for (lot, buyer, stars) in [("a", ann, 5), ("b", bob, 5), ("c", cat, 2)] {
         deliver(&shop, lot, buyer).await;
         rate(&shop, lot, buyer, stars).await;
     }
     refund(&shop, "b", json!({"action": "refund"})).await;
-    assert_eq!(score(&shop).await, json!([3, 4.0]));
-    assert_eq!(
-        record_count(&shop, "seller_score") + record_count(&shop, "buyer_ratings"),
-        0
-    );
+    shop.edge.fake.finish_jobs().await;
+    // That release kept only the plain totals, and stored no rater.
+    shop.edge.fake.remove_records(&["seller_score", "buyer_ratings"]);
+    for record in shop.edge.fake.led_records("order_rating") {
+        let mut rating: Value = serde_json::from_slice(&record.value).unwrap();
+        rating
+            .as_object_mut()
+            .unwrap()
+            .retain(|field, _| field != "_format" && field != "rater");
+        shop.edge
+            .fake
+            .put_record("order_rating", &shop.seller.id, &record.name, &rating);
+    }
     let first = |kind| serde_json::from_slice::<Value>(&shop.edge.fake.led_records(kind)[0].value).unwrap();
     let (mut order, mut rating) = (first("order"), first("order_rating"));
     assert_eq!(
@@ -142,7 +150,6 @@ async fn the_ratings_of_version_6_are_recounted_in_steps() {
                 .put_record(kind, &shop.seller.id, &format!("{id:016}"), value);
         }
     }
-    shop.edge.fake.set_version(7);
     assert_eq!(rate(&shop, "c", cat, 1).await, 200);
     totals(&shop).await;
     shop.edge.fake.finish_jobs().await;
@@ -151,8 +158,8 @@ async fn the_ratings_of_version_6_are_recounted_in_steps() {
 
 #[tokio::test]
 async fn a_seller_cannot_rate_a_sale_to_their_own_guest() {
-    let mut shop = Shop::at_version(7).await;
-    shop.seller = registered_seller(&shop);
+    let mut shop = Shop::new().await;
+    shop.seller = shop.edge.seller("sue");
     let guest = &shop.edge.guest("bidder").await;
     deliver(&shop, "jar", guest).await;
     shop.ok(Method::POST, "me/guests", &shop.seller, json!({"token": guest.token}))
@@ -162,7 +169,7 @@ async fn a_seller_cannot_rate_a_sale_to_their_own_guest() {
 
 #[tokio::test]
 async fn staff_remove_a_rating_for_good_but_not_on_their_own_sale() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     let (bob, cat) = (&shop.edge.member("bob"), &shop.edge.member("cat"));
     for (lot, buyer, stars) in [("a", bob, 5), ("b", ann, 1), ("c", cat, 2)] {
@@ -173,14 +180,8 @@ async fn staff_remove_a_rating_for_good_but_not_on_their_own_sale() {
     let path = format!("sellers/{}/ratings", shop.seller.id);
     assert_eq!(column(&shop.get(&path, ann).await, "stars"), json!([2, 1, 5]));
 
-    let id = shop.seller.id.clone();
-    let minted = shop
-        .edge
-        .edge
-        .tokens()
-        .mint(&Id::parse(&id).unwrap(), "sue", Rights::OPERATOR);
-    let token = minted.unwrap().0;
-    for (who, status) in [(&TestUser { token, id }, 403), (operator, 204), (operator, 204)] {
+    let own = &shop.edge.user_with(&shop.seller.id, "sue", Rights::OPERATOR);
+    for (who, status) in [(own, 403), (operator, 204), (operator, 204)] {
         assert_eq!(
             shop.send(Method::DELETE, "admin/orders/b/rating", who, json!({}))
                 .await
@@ -194,28 +195,6 @@ async fn staff_remove_a_rating_for_good_but_not_on_their_own_sale() {
     assert!(!ratings.to_string().contains(&ann.id));
     let expected = json!({"sold_count": 3, "rating_count": 2, "average_rating": 3.5});
     assert_eq!(totals(&shop).await, expected);
-}
-
-#[tokio::test]
-async fn the_sold_count_includes_migrated_lots_and_loses_refunded_ones() {
-    let shop = Shop::at_version(5).await;
-    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
-    for lot in ["old", "unpaid"] {
-        shop.sell(lot, ann).await;
-    }
-    pay(&shop, "old", ann).await;
-    shop.edge.fake.upgrade();
-    shop.edge.fake.finish_jobs().await;
-    skip_days(&shop, 1).await;
-    assert_eq!(totals(&shop).await, json!({"sold_count": 1, "rating_count": 0}));
-    shop.sell("new", ann).await;
-    pay(&shop, "new", ann).await;
-    shop.act("new", ann, "open_dispute", "paid").await;
-    assert_eq!(totals(&shop).await["sold_count"], 2);
-    for _ in 0..2 {
-        shop.act("old", seller, "cancel", "canceled").await;
-    }
-    assert_eq!(totals(&shop).await["sold_count"], 1);
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Withdrawals and returns of lots that were paid directly. A lot costs 1,000, and its shipping 3,000.
 
-use super::{column, deliver, pay, skip_days};
+use super::{column, deliver};
 use auction::Rights;
 use reqwest::Method;
 use router_testkit::{harness::TestUser, shop::Shop};
@@ -18,9 +18,8 @@ async fn act(shop: &Shop, lot: &str, who: &TestUser, request: Value) -> Value {
 }
 
 #[tokio::test]
-async fn the_right_needs_the_upgrade_and_is_frozen_with_each_lot() {
-    assert_eq!(set_period(&Shop::at_version(7).await, 7, false).await, 503);
-    let shop = Shop::at_version(8).await.with_registered_seller();
+async fn the_right_is_frozen_with_each_lot() {
+    let shop = Shop::new().await.with_registered_seller();
     shop.save_seller_settings().await;
     let ann = &shop.edge.member("ann");
     assert_eq!(set_period(&shop, 91, false).await, 422);
@@ -31,7 +30,7 @@ async fn the_right_needs_the_upgrade_and_is_frozen_with_each_lot() {
     for (lot, days, traders_only) in [("on", 7, false), ("private", 7, true), ("off", 0, false)] {
         assert_eq!(set_period(&shop, days, traders_only).await, 200);
         shop.sell(lot, ann).await;
-        pay(&shop, lot, ann).await;
+        shop.pay(lot, ann).await;
     }
     for lot in ["private", "off"] {
         assert!(
@@ -57,7 +56,7 @@ async fn the_right_needs_the_upgrade_and_is_frozen_with_each_lot() {
 
 #[tokio::test]
 async fn a_silent_sellers_refund_becomes_due_and_then_goes_to_the_staff() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     set_period(&shop, 7, false).await;
     deliver(&shop, "jar", ann).await;
@@ -71,7 +70,7 @@ async fn a_silent_sellers_refund_becomes_due_and_then_goes_to_the_staff() {
         "shipped"
     );
     for (days, state) in [(4, "delivered"), (3, "refund_due"), (3, "disputed")] {
-        skip_days(&shop, days).await;
+        shop.skip_days(days).await;
         assert_eq!(shop.get("orders/jar", ann).await["state"], state);
     }
     let kinds = column(&shop.get("me/activity", ann).await, "kind");
@@ -87,7 +86,7 @@ async fn a_silent_sellers_refund_becomes_due_and_then_goes_to_the_staff() {
 
 #[tokio::test]
 async fn a_queued_lot_shows_the_period_to_pre_bidders() {
-    let shop = Shop::at_version(8).await.with_registered_seller();
+    let shop = Shop::new().await.with_registered_seller();
     set_period(&shop, 7, false).await;
     shop.edge.draft(&shop.seller, "jar").await;
     let show = shop.post("shows", &shop.seller, json!({"title": "Tea"})).await;
@@ -100,7 +99,7 @@ async fn a_queued_lot_shows_the_period_to_pre_bidders() {
 
 #[tokio::test]
 async fn a_lot_withdrawn_before_shipping_can_be_rated_only_if_the_seller_was_late() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     let rate = async |lot: &str| {
         let path = format!("orders/{lot}/rating");
@@ -110,7 +109,7 @@ async fn a_lot_withdrawn_before_shipping_can_be_rated_only_if_the_seller_was_lat
     set_period(&shop, 7, false).await;
     for lot in ["refunded", "unrefunded", "late"] {
         shop.sell(lot, ann).await;
-        pay(&shop, lot, ann).await;
+        shop.pay(lot, ann).await;
     }
     for lot in ["refunded", "unrefunded"] {
         let order = act(&shop, lot, ann, json!({"action": "withdraw"})).await;
@@ -119,7 +118,7 @@ async fn a_lot_withdrawn_before_shipping_can_be_rated_only_if_the_seller_was_lat
     }
     let order = act(&shop, "refunded", &shop.seller, json!({"action": "confirm_refund"})).await;
     assert_eq!(order["state"], "refunded");
-    skip_days(&shop, 15).await;
+    shop.skip_days(15).await;
     let order = act(&shop, "late", ann, json!({"action": "withdraw"})).await;
     assert_eq!(order["state"], "refund_due");
     for (lot, status) in [("refunded", 409), ("unrefunded", 200), ("late", 200)] {

@@ -1,17 +1,17 @@
 //! Bidders who try to get around the limits: declining cards, chargebacks, removed cards and shared ones.
 
-use super::site::{CardSite, DAY_MS, with_rights};
+use super::site::{CardSite, DAY_MS};
 use auction::{Currency, Id, Rights};
 use fake_stripe::{Card, DisputeStatus};
 use marketplace::account::AccountOp;
 use reqwest::Method;
+use router_testkit::wait::wait_until;
 use router_testkit::{
     fake::{Fake, accounts::sign_in},
     harness::{TestUser, item, options},
     shop::address,
 };
 use serde_json::{Value, json};
-use std::time::Duration;
 
 /// An order earns credit from 1,000, and shipping is usual up to 5,000.
 const LIMIT: u64 = 50_000;
@@ -69,13 +69,8 @@ impl CardSite {
 
     /// Waits for the edge's poll.
     async fn await_refusal(&self, lot: &str, who: &TestUser, code: &str) {
-        let polls = async {
-            while self.refusal(lot, who).await != code {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        let waited = tokio::time::timeout(Duration::from_secs(20), polls).await;
-        assert!(waited.is_ok(), "{} is not {code}", self.refusal(lot, who).await);
+        let is_refused = async || self.refusal(lot, who).await == code;
+        wait_until(&format!("the refusal is {code}"), is_refused).await;
     }
 
     async fn standing(&self, who: &TestUser) -> Value {
@@ -244,7 +239,7 @@ async fn a_card_carries_strikes_and_bans_to_a_new_account_and_is_forgotten_after
     let [old, new, staff] = &[
         site.edge.member("old"),
         site.edge.member("new"),
-        with_rights(&site.edge, "olga", Rights::OPERATOR),
+        site.edge.staff("olga", Rights::OPERATOR),
     ];
     site.save_card(old, 7).await;
     site.ok(Method::DELETE, "me/wallet/card", old, json!({})).await;
@@ -288,7 +283,7 @@ async fn sharing_a_card_with_a_banned_account_drops_the_pre_bids() {
     site.ok(Method::DELETE, "me/wallet/card", cheat, json!({})).await;
     assert!(has_pre_bid(early).await);
 
-    let staff = &with_rights(&site.edge, "olga", Rights::OPERATOR);
+    let staff = &site.edge.staff("olga", Rights::OPERATOR);
     site.ok(Method::PUT, "admin/users/m-cheat", staff, json!({"blocked": "fraud"}))
         .await;
     site.edge.fake.finish_jobs().await;
@@ -302,7 +297,7 @@ async fn fee_rules_reach_the_terms_and_the_payout() {
     let site = site_with_limit(LIMIT).await;
     let (ann, staff) = (
         &site.buyer("ann", Card::Success).await,
-        &with_rights(&site.edge, "olga", Rights::OPERATOR),
+        &site.edge.staff("olga", Rights::OPERATOR),
     );
     let mut settings = site.get("admin/site", staff).await;
     let won = json!({"currency": "KRW", "min_commission": 250, "processing_fixed": 40, "max_shipping": 2_000});
@@ -322,7 +317,7 @@ async fn fee_rules_reach_the_terms_and_the_payout() {
 async fn mark_refunded_cannot_refund_a_card_payment() {
     let site = site_with_limit(LIMIT).await;
     site.sell("jar", &site.buyer("ann", Card::Success).await).await;
-    let staff = &with_rights(&site.edge, "olga", Rights::OPERATOR);
+    let staff = &site.edge.staff("olga", Rights::OPERATOR);
     for amount in [100, 4_000] {
         let refund = json!({"reference": "r", "amount": amount});
         let refused = site.send(Method::POST, "admin/orders/jar/mark-refunded", staff, refund);

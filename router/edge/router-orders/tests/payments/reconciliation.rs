@@ -1,6 +1,6 @@
 //! The comparison of the orders with the processor.
 
-use super::site::{CardSite, MINUTE_MS, clean_report, with_rights};
+use super::site::{CardSite, MINUTE_MS, clean_report};
 use auction::Rights;
 use fake_stripe::{Card, DisputeStatus};
 use reqwest::Method;
@@ -85,7 +85,7 @@ async fn an_unfinished_payout_is_in_flight_and_no_difference() {
     site.edge.fake.lead_records(false);
     site.ship_and_confirm("jar", &ann).await;
     let (auditor, path) = (
-        with_rights(&site.edge, "olga", Rights::AUDITOR),
+        site.edge.staff("olga", Rights::AUDITOR),
         "admin/payments/reconciliation",
     );
     assert_eq!(site.send(Method::GET, path, &auditor, json!({})).await.0, 503);
@@ -115,11 +115,9 @@ async fn every_charge_and_seller_is_compared_once_across_pages() {
     for lot in 0..22 {
         site.sell(&format!("lot{lot}"), &ann).await;
     }
-    site.seller = with_rights(
-        &site.edge,
-        &site.edge.member("sam").id,
-        marketplace::account::DEFAULT_RIGHTS,
-    );
+    site.seller = site
+        .edge
+        .staff(&site.edge.member("sam").id, marketplace::account::DEFAULT_RIGHTS);
     site.onboard_seller().await;
     // More unsold auctions than one step reads, all before the second seller's sale.
     for lot in 0..140 {

@@ -1,6 +1,6 @@
 //! Payout accounts.
 
-use super::site::{CardSite, DAY_MS, MINUTE_MS, SITE_URL, with_rights};
+use super::site::{CardSite, DAY_MS, MINUTE_MS, SITE_URL};
 use auction::Rights;
 use fake_stripe::{AccountSettings, AccountsApi, Action, Card};
 use reqwest::Method;
@@ -164,7 +164,7 @@ async fn after_a_reset_a_refused_payout_goes_to_the_new_account_which_a_retry_do
             .contains_key("insufficient_capabilities_for_transfer")
     );
 
-    let operator = with_rights(&site.edge, "olga", Rights::OPERATOR);
+    let operator = site.edge.staff("olga", Rights::OPERATOR);
     let path = format!("admin/users/{}/payout-account", site.seller.id);
     assert_eq!(
         site.get(&path, &operator).await,

@@ -3,11 +3,7 @@
 use super::site::{CardSite, MINUTE_MS, SITE_URL};
 use fake_stripe::Card;
 use reqwest::Method;
-use router_testkit::{
-    fake::Fake,
-    harness::options,
-    shop::{STREET, Shop, address},
-};
+use router_testkit::shop::{STREET, Shop, address};
 use serde_json::{Value, json};
 
 impl CardSite {
@@ -133,7 +129,7 @@ async fn erasure_deletes_the_wallet_and_the_customer() {
 
 #[tokio::test]
 async fn an_address_needs_no_processor_and_the_export_shows_the_wallet() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = shop.edge.member("ann");
     let settings = json!({"provider": "direct", "takes_cards": false, "simulated": false, "commission_bps": 0});
     assert_eq!(shop.edge.get("/api/v1/payments").await.1, settings);
@@ -203,22 +199,4 @@ async fn a_wallet_can_be_read_while_the_processor_is_down() {
     assert_eq!(site.get("me/wallet", &ann).await["card"]["last4"], "4242");
     let setup = site.send(Method::POST, "me/wallet/card-setup", &ann, json!({"return_path": "/"}));
     assert_eq!(setup.await.0, 503);
-}
-
-#[tokio::test]
-async fn a_wallet_needs_cluster_version_6() {
-    let site = CardSite::over(Fake::at_version_5(), options()).await;
-    let ann = site.edge.member("ann");
-    assert_eq!(site.edge.get("/api/v1/payments").await.1["takes_cards"], false);
-    assert_eq!(site.get("me/wallet", &ann).await, json!({}));
-    for (method, path, body) in [
-        (Method::PUT, "me/wallet/address", address()),
-        (Method::POST, "me/wallet/card-setup", json!({"return_path": "/"})),
-    ] {
-        let (status, problem) = site.send(method, path, &ann, body).await;
-        assert!(
-            status == 503 && problem["detail"].as_str().unwrap().contains("version 6"),
-            "{problem}"
-        );
-    }
 }

@@ -1,6 +1,6 @@
 //! The staff's search by order number and tracking number. A sale that is not archived is found only by its keys.
 
-use super::orders::{pay, search};
+use super::orders::search;
 use auction::Rights;
 use reqwest::Method;
 use router::ports::Records as _;
@@ -16,7 +16,7 @@ async fn ship(shop: &Shop, lot: &str, number: &str) {
 
 async fn sell_and_ship(shop: &Shop, lot: &str, buyer: &TestUser, number: &str) {
     shop.sell(lot, buyer).await;
-    pay(shop, lot, buyer).await;
+    shop.pay(lot, buyer).await;
     ship(shop, lot, number).await;
 }
 
@@ -37,13 +37,21 @@ async fn await_backfill(shop: &Shop) {
     fake.finish_jobs().await;
 }
 
+/// Leaves the data of release 0.4.0, which has no index.
+async fn remove_index(shop: &Shop) {
+    await_backfill(shop).await;
+    shop.edge
+        .fake
+        .remove_records(&["order_key", "ledger_key", "order_key_backfill"]);
+}
+
 fn key_count(shop: &Shop) -> usize {
     shop.edge.fake.led_records("order_key").len()
 }
 
 #[tokio::test]
 async fn a_number_finds_the_oldest_order_with_as_many_reads_among_more_orders() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     sell_and_ship(&shop, "jar", ann, "EB-1234").await;
     let order = shop.get("orders/jar", ann).await;
@@ -65,7 +73,7 @@ async fn a_number_finds_the_oldest_order_with_as_many_reads_among_more_orders() 
 
 #[tokio::test]
 async fn exact_matches_come_first_and_once_and_obey_the_filters() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     for (minute, lot, number) in [
         (1, "a", "778899"),
@@ -83,7 +91,7 @@ async fn exact_matches_come_first_and_once_and_obey_the_filters() {
 
 #[tokio::test]
 async fn a_tracking_key_ends_with_a_change_an_erasure_and_the_retention_period() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     sell_and_ship(&shop, "jar", ann, "1111").await;
     sell_and_ship(&shop, "cup", &shop.edge.member("bob"), "2222").await;
@@ -102,7 +110,7 @@ async fn a_tracking_key_ends_with_a_change_an_erasure_and_the_retention_period()
 
 #[tokio::test]
 async fn older_orders_get_keys_after_the_upgrade_and_after_a_restore_to_before_it() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let fake = &shop.edge.fake;
     sell_and_ship(&shop, "jar", &shop.edge.member("ann"), "1111").await;
     // More than one page of the backfill.
@@ -110,15 +118,11 @@ async fn older_orders_get_keys_after_the_upgrade_and_after_a_restore_to_before_i
         shop.sell(&format!("lot{number}"), &shop.edge.member(&format!("fan{number}")))
             .await;
     }
-    assert_eq!(key_count(&shop), 0);
+    remove_index(&shop).await;
     let backup = fake.back_up();
 
-    let mut changes = fake.job_changes();
-    fake.set_version(8);
-    fake.run_jobs();
-    while key_count(&shop) < 35 {
-        changes.changed().await.unwrap();
-    }
+    shop.edge.migrate().await;
+    assert_eq!(key_count(&shop), 35);
     assert_eq!(find(&shop, "1111").await, ["jar"]);
 
     ship(&shop, "jar", "2222").await;
@@ -130,7 +134,7 @@ async fn older_orders_get_keys_after_the_upgrade_and_after_a_restore_to_before_i
 
 #[tokio::test]
 async fn an_exact_search_ignores_spaces_obeys_the_parties_and_skips_partial_matches() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     await_backfill(&shop).await;
     sell_and_ship(&shop, "jar", ann, "6889 1234").await;
@@ -145,28 +149,21 @@ async fn an_exact_search_ignores_spaces_obeys_the_parties_and_skips_partial_matc
 
 #[tokio::test]
 async fn an_exact_search_scans_until_the_index_is_complete() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     sell_and_ship(&shop, "jar", ann, "1111").await;
     shop.archive_sale("jar", "Vase", ann, 1).await;
+    remove_index(&shop).await;
     assert_eq!(find(&shop, "1111&exact=true").await, ["jar"]);
 }
 
 #[tokio::test]
-async fn a_leader_that_has_not_seen_the_upgrade_adds_keys_behind_the_backfill() {
-    let shop = Shop::at_version(8).await;
-    await_backfill(&shop).await;
-    shop.edge.fake.set_version(7);
-    shop.sell("jar", &shop.edge.member("ann")).await;
-    assert_eq!(key_count(&shop), 1);
-}
-
-#[tokio::test]
 async fn the_sales_report_stays_the_same_with_the_index_and_skips_settled_ledgers() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let fake = &shop.edge.fake;
     let ann = &shop.edge.member("ann");
     sell_and_ship(&shop, "jar", ann, "1111").await;
+    remove_index(&shop).await;
     let settled = json!({"sales": -5, "seller_cash": 5});
     let hour = json!({"paid": 5, "refunds": 0, "commission": 0});
     for number in 0..600 {
@@ -180,9 +177,7 @@ async fn the_sales_report_stays_the_same_with_the_index_and_skips_settled_ledger
     let old = read("from_ms=1&days=9").await;
     assert_eq!(old[1]["sellers"], 600);
 
-    fake.set_version(8);
-    fake.run_jobs();
-    await_backfill(&shop).await;
+    shop.edge.migrate().await;
     assert_eq!(read("from_ms=1&days=9").await, old);
     let before = fake.traffic.rows_read();
     let recent = read("days=2").await;
@@ -193,13 +188,13 @@ async fn the_sales_report_stays_the_same_with_the_index_and_skips_settled_ledger
     shop.skip(30 * 86_400_000).await;
     shop.sell("cup", ann).await;
     assert_eq!(read("days=2").await[0]["balances"]["unpaid"], 1_000);
-    pay(&shop, "cup", ann).await;
+    shop.pay("cup", ann).await;
     assert_eq!(read("days=2").await[0]["totals"]["paid"], 4_000);
 }
 
 #[tokio::test]
 async fn a_search_by_title_skips_other_orders_and_works_while_the_index_is_built() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let ann = &shop.edge.member("ann");
     for minute in 1..=14 {
         let lot = format!("lot{minute}");

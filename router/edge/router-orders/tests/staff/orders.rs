@@ -13,11 +13,6 @@ use serde_json::{Value, json};
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-pub(super) async fn pay(shop: &Shop, lot: &str, buyer: &TestUser) {
-    shop.check_out(lot, buyer).await;
-    shop.act(lot, &shop.seller, "confirm_payment", "paid").await;
-}
-
 /// The auctions on all pages of a search.
 pub(super) async fn search(shop: &Shop, who: &TestUser, query: &str) -> Vec<String> {
     let (mut lots, mut cursor) = (Vec::new(), String::new());
@@ -34,12 +29,12 @@ pub(super) async fn search(shop: &Shop, who: &TestUser, query: &str) -> Vec<Stri
 
 #[tokio::test]
 async fn the_report_counts_payments_and_refunds_on_their_own_days() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (ann, auditor) = (&shop.edge.member("ann"), &shop.staff(Rights::AUDITOR));
     let from_ms = wall_ms() - 2 * HOUR_MS;
     for lot in ["jar", "cup"] {
         shop.sell(lot, ann).await;
-        pay(&shop, lot, ann).await;
+        shop.pay(lot, ann).await;
     }
     shop.edge.fake.skip_wall_time(DAY_MS);
     shop.act("cup", &shop.seller, "cancel", "canceled").await;
@@ -69,7 +64,7 @@ async fn the_report_counts_payments_and_refunds_on_their_own_days() {
 
 #[tokio::test]
 async fn the_report_covers_every_page_of_every_shard_and_keeps_currencies_apart() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let fake = &shop.edge.fake;
     for number in 1..=300_i64 {
         let seller = format!("m-{number}");
@@ -97,7 +92,7 @@ async fn sell_two(shop: &Shop) -> u64 {
     let (ann, bob) = (&shop.edge.member("ann"), &shop.edge.member("bob"));
     let minute = wall_ms() / 60_000;
     shop.sell_and_archive("jar", "=Moon 달항아리", ann, minute).await;
-    pay(shop, "jar", ann).await;
+    shop.pay("jar", ann).await;
     shop.act("jar", &shop.seller, "ship", "shipped").await;
     shop.edge.fake.skip_wall_time(DAY_MS);
     shop.sell_and_archive("cup", "Moon cup", bob, minute + 24 * 60).await;
@@ -106,7 +101,7 @@ async fn sell_two(shop: &Shop) -> u64 {
 
 #[tokio::test]
 async fn staff_search_orders_by_text_party_state_and_time() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (between_ms, operator) = (sell_two(&shop).await, &shop.staff(Rights::OPERATOR));
     let number = shop.get("orders/jar", operator).await["number"].clone();
     let (number, seller) = (number.as_str().unwrap(), &shop.seller.id);
@@ -146,7 +141,7 @@ async fn staff_search_orders_by_text_party_state_and_time() {
 
 #[tokio::test]
 async fn a_search_continues_after_a_page_without_matches() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
     for minute in 1..=12 {
         let title = if minute == 1 { "Vase" } else { "Bowl" };
@@ -159,7 +154,7 @@ async fn a_search_continues_after_a_page_without_matches() {
 
 #[tokio::test]
 async fn an_order_that_the_archive_dates_much_later_does_not_end_a_search() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (amy, operator) = (&shop.edge.member("amy"), &shop.staff(Rights::OPERATOR));
     let minute = wall_ms() / 60_000;
     shop.sell_and_archive("stalled", "Vase", amy, minute + 48 * 60).await;
@@ -170,7 +165,7 @@ async fn an_order_that_the_archive_dates_much_later_does_not_end_a_search() {
 
 #[tokio::test]
 async fn the_export_follows_the_search_has_no_address_and_is_audited() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     sell_two(&shop).await;
     let request = shop
         .edge
@@ -187,16 +182,4 @@ async fn the_export_follows_the_search_has_no_address_and_is_audited() {
         audit_log(&shop.edge, "kind=action").await,
         ["olga: Exported orders.csv"]
     );
-}
-
-#[tokio::test]
-async fn below_version_6_only_the_plain_list_works() {
-    let shop = Shop::at_version(5).await;
-    let operator = &shop.staff(Rights::OPERATOR);
-    shop.get("admin/orders", operator).await;
-    for path in ["admin/orders?q=jar", "admin/orders.csv", "admin/sales"] {
-        let (status, body) = shop.send(Method::GET, path, operator, json!({})).await;
-        let names_version = body["detail"].as_str().unwrap().contains("cluster version 6");
-        assert!(status == 503 && names_version, "{path}: {body}");
-    }
 }

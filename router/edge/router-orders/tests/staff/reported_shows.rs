@@ -7,7 +7,7 @@ use serde_json::json;
 
 #[tokio::test]
 async fn a_moderator_ends_a_reported_show_and_its_running_lot() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     let show = shop.ok(Method::POST, "shows", seller, json!({"title": "Fakes"})).await;
     let id = show["id"].as_str().unwrap();

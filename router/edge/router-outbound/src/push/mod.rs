@@ -18,36 +18,28 @@ mod tracker;
 
 pub use sender::PushSender;
 
-use auction::{AuctionId, AuctionView, Id};
+use auction::{AuctionView, Id};
 use commerce_core::{
     context::Context,
     inbox::{self, Activity, ActivityKind},
 };
 use futures_util::{StreamExt, future::join_all};
-use marketplace::{
-    account::{Account, AccountOp, PushSubscription},
-    order::Order,
-};
+use marketplace::account::{Account, AccountOp, PushSubscription};
 use router_auth::signer::Signer;
-use router_core::{metrics, notices::short_payload, ports::Freshness, routing::ShardRouter, util::time::wall_ms};
+use router_core::{metrics, routing::ShardRouter, util::time::wall_ms};
 use router_users::account_store::AccountStore;
 use sender::SendOutcome;
 use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
-use tokio::{
-    sync::{Semaphore, mpsc},
-    time,
-};
+use tokio::{sync::mpsc, time};
 use tokio_stream::wrappers::ReceiverStream;
 
 /// Notifications beyond this are dropped.
 const QUEUE_CAPACITY: usize = 4_096;
 const MAX_CONCURRENT_SENDS: usize = 16;
 const MAX_ATTEMPTS: u32 = 4;
-/// Limits concurrent offer notifications. Further ones are dropped.
-static OFFER_PERMITS: Semaphore = Semaphore::const_new(256);
 
 /// Sends notifications. Also the state of the subscription endpoints.
 pub struct PushService {
@@ -81,26 +73,6 @@ async fn deliver(commerce: &Weak<Context>, user: Id, notice: Activity) {
     if inbox::deliver(&cx, &user, notice).await.is_err() {
         metrics::push("lost");
     }
-}
-
-/// Pushes a second-chance offer in the background. For orders below cluster version 6, which have no jobs.
-pub fn offered(state: &Arc<PushService>, auction: &AuctionId, order: &Arc<Order>) {
-    let Ok(permit) = OFFER_PERMITS.try_acquire() else {
-        return metrics::push("full");
-    };
-    let state = state.clone();
-    let auction = auction.clone();
-    let order = order.clone();
-    erased::spawn(async move {
-        let notice = Activity::new(ActivityKind::Offered, auction.as_str(), wall_ms());
-        if let Ok(account) = state.accounts.command(&order.buyer, AccountOp::Read).await
-            && let Ok(view) = state.routes.read(&auction, Freshness::AtLeast(0)).await
-            && let Some(payload) = short_payload(&notice.in_auction(&view, order.amount))
-        {
-            send_to_devices(&state, &account, payload.to_string().as_bytes()).await;
-        }
-        drop(permit);
-    });
 }
 
 async fn send_to_devices(state: &PushService, account: &Account, text: &[u8]) {

@@ -27,7 +27,6 @@ use grant::{ProviderGrant, ReviewGrant};
 use router_auth::login::{VerifiedIdentity, identity_id};
 use router_core::options::UnlinkProtocol;
 
-const GRANTS_VERSION: u32 = 8;
 /// Longer than a sign-in or a link may take after the callback.
 const SIGN_IN_DELAY_MS: u64 = 2 * 3_600_000;
 /// Longer than a request may take.
@@ -84,7 +83,7 @@ pub async fn start(cx: &Context, users: &[ProviderUser<'_>]) {
 
 /// Commits a user's grant with its job, if there is a credential for the call.
 async fn store(cx: &Context, user: ProviderUser<'_>, occasion: Occasion<'_>, delay_ms: u64) -> Result<()> {
-    let Some(unlinker) = Unlinker::of(cx).filter(|_| cx.ports.cluster.version() >= GRANTS_VERSION) else {
+    let Some(unlinker) = Unlinker::of(cx) else {
         return Ok(());
     };
     let fresh = match (unlinker.protocol(user.issuer), occasion) {

@@ -227,7 +227,7 @@ async fn gather(routes: &ShardRouter, limit: usize) -> (Vec<AuctionView>, Vec<u3
     (top_auctions(views, limit), missing)
 }
 
-/// Asks one node for the top of its shards. If it fails, or runs release 0.1.0, lists each shard at any replica.
+/// Asks one node for the top of its shards. If it fails, lists each shard at any replica.
 async fn top_of_node(
     routes: &ShardRouter,
     node: Option<NodeId>,

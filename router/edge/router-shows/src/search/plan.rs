@@ -1,4 +1,5 @@
-//! Chooses the archive's lists for a search. The filter and the order are the same with and without the search index.
+//! Chooses the archive's lists for a search. The filter and the order are the same in the search index and in a
+//! shared archive's word lists.
 
 use super::{SearchState, active_cache, scatter_gather::ListReader};
 use archive::{Archive, Search, SearchFields, SearchFilter, TextQuery};
@@ -7,8 +8,6 @@ use futures_util::future::join_all;
 use std::{sync::Arc, time::Duration};
 use tokio::time;
 
-/// The cluster version from which every shard node has a list for any search.
-const SEARCH_INDEX_VERSION: u32 = 8;
 /// The most sellers whose auctions a query finds by name. Each adds a list to scan.
 const SELLERS_MAX: usize = 16;
 /// The words of a query that are also looked up as sellers' names on their own.
@@ -61,8 +60,7 @@ impl QueryPlan {
         let list_filters = usize::from(has_text) + usize::from(search.seller.is_some()) + usize::from(phase.is_some());
         let is_one_list = list_filters <= 1 && !has_price;
         let is_shared = state.archive.as_ref().is_some_and(Archive::is_shared);
-        let has_index = state.routes.map().cluster_version() >= SEARCH_INDEX_VERSION;
-        let uses_index = has_index && (has_text || !is_one_list);
+        let uses_index = has_text || !is_one_list;
         let mut indexed = vec![search.list_name()];
         let mut stored = stored_lists(&search, &text, phase);
         if search.by_end && phase.is_none() {

@@ -39,7 +39,7 @@ pub(crate) struct BatchLot {
     /// A lot of the show, or an earlier one of this batch, whose images and videos this lot shares.
     #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
     media_of: Option<String>,
-    /// The seller's own lot number, such as `1a`. It must be unique in the show. Needs cluster version 8.
+    /// The seller's own lot number, such as `1a`. It must be unique in the show.
     #[schema(min_length = 1, max_length = 12)]
     label: Option<String>,
 }

@@ -8,11 +8,8 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use commerce_shows as shows;
-use commerce_shows::{
-    Show, ShowDetails,
-    timing::{SCHEDULE_VERSION, Zone},
-};
-use commerce_types::{error::Error, ids::ShowId};
+use commerce_shows::{Show, ShowDetails, timing::Zone};
+use commerce_types::ids::ShowId;
 use router_auth::{AuthUser, Caller};
 use router_core::{
     http::{
@@ -51,23 +48,22 @@ pub(crate) struct ShowInput {
     /// The announced start in Unix milliseconds, which lists the show as upcoming. Nothing starts automatically.
     #[schema(maximum = 253402300799999_u64)]
     start_at_ms: Option<u64>,
-    /// The seller's IANA time zone, for weekly shows and link previews. An edit that omits it keeps the current one. Not
-    /// stored below cluster version 8.
+    /// The seller's IANA time zone, for weekly shows and link previews. An edit that omits it keeps the current one.
     #[schema(max_length = 64, example = "Asia/Seoul")]
     time_zone: Option<String>,
-    /// Create next week's show, at the same local time, when this one goes live. It needs `start_at_ms`, `time_zone` and
-    /// cluster version 8. An edit that omits it keeps the current value.
+    /// Create next week's show, at the same local time, when this one goes live. It needs `start_at_ms` and
+    /// `time_zone`. An edit that omits it keeps the current value.
     repeats_weekly: Option<bool>,
-    /// The weakest bidder level of the lots that are added from now on. Not stored below cluster version 6.
+    /// The weakest bidder level of the lots that are added from now on.
     bidder_level: Option<api::BidderLevel>,
     /// The id of one of the `categories` in `GET /api/v1/site`, or empty for none. An edit that omits it keeps the
-    /// current one. Not stored below cluster version 6.
+    /// current one.
     #[schema(pattern = "^[a-z0-9-]{0,32}$")]
     category: Option<String>,
 }
 
 impl ShowInput {
-    fn check_schedule(&self, is_enabled: bool) -> Result<(), Problem> {
+    fn check_schedule(&self) -> Result<(), Problem> {
         let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
         if self
             .time_zone
@@ -82,15 +78,11 @@ impl ShowInput {
         if self.start_at_ms.is_none() || self.time_zone.is_none() {
             return invalid("repeats_weekly: needs start_at_ms and time_zone");
         }
-        if !is_enabled {
-            return Err(Error::NeedsVersion(SCHEDULE_VERSION).into());
-        }
         Ok(())
     }
 
     fn details(self, state: &ShowsState) -> Result<ShowDetails, Problem> {
-        let has_schedules = state.commerce.ports.cluster.version() >= SCHEDULE_VERSION;
-        self.check_schedule(has_schedules)?;
+        self.check_schedule()?;
         let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
         let (title, description) = (self.title, self.description);
         if title.trim().is_empty() || title.chars().count() > TITLE_MAX || title.contains(char::is_control) {
@@ -105,12 +97,12 @@ impl ShowInput {
             levels::check(&state.auctions.options, &state.commerce, level)?;
         }
         Ok(ShowDetails {
-            bidder_level: self.bidder_level.filter(|_| state.commerce.has_outbox()),
-            category: self.category.filter(|id| !id.is_empty() && state.commerce.has_outbox()),
+            bidder_level: self.bidder_level,
+            category: self.category.filter(|id| !id.is_empty()),
             title,
             description,
             start_at_ms: self.start_at_ms,
-            time_zone: self.time_zone.filter(|_| has_schedules),
+            time_zone: self.time_zone,
             repeats_weekly: self.repeats_weekly.unwrap_or(false),
         })
     }
@@ -255,7 +247,7 @@ pub(crate) async fn end(
 }
 
 /// Rehearse a show. Returns its open rehearsal, or else a new one with copies of the first 50 queued lots. A rehearsal
-/// is a show that only its link leads to, and in which nothing is sold. Needs cluster version 8.
+/// is a show that only its link leads to, and in which nothing is sold.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/rehearsal", tag = "shows", params(("id" = String, Path)),
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409>))]
 pub(crate) async fn rehearse(

@@ -192,7 +192,7 @@ pub(crate) struct LotLabel {
     label: Option<String>,
 }
 
-/// Set or clear the label of a waiting lot. Its pre-bids stand. Needs cluster version 8.
+/// Set or clear the label of a waiting lot. Its pre-bids stand.
 #[utoipa::path(put, path = "/api/v1/shows/{id}/lots/{lot}/label", tag = "shows", request_body = LotLabel,
     params(("id" = String, Path), ("lot" = String, Path)),
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]

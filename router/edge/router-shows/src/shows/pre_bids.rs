@@ -100,8 +100,7 @@ pub(crate) struct OwnPreBids {
     items: Vec<OwnPreBid>,
 }
 
-/// List the caller's pre-bids on the waiting lots of shows, including those placed as a guest. Empty below cluster
-/// version 7.
+/// List the caller's pre-bids on the waiting lots of shows, including those placed as a guest.
 #[utoipa::path(get, path = "/api/v1/me/pre-bids", tag = "shows", params(OwnQuery),
     responses((status = 200, body = OwnPreBids), Problems<400, 401, 403, 429>))]
 pub(crate) async fn own(

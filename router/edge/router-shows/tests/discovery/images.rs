@@ -88,16 +88,13 @@ async fn a_bad_upload_is_refused_and_keeps_the_image() {
         assert_eq!(upload(&kit, &sue, image, bytes).await, status);
     }
     assert_eq!(download(&kit, &sue, "photo", "none").await.status(), 200);
-
-    let old = TestEdge::over(Fake::at_version_5(), options(), |ports| ports).await;
-    assert_eq!(upload(&old, &old.member("sue"), "photo", png()).await, 503);
 }
 
 #[tokio::test]
 async fn the_home_page_names_the_sellers_without_a_photo() {
     let kit = uncached_edge(Fake::new()).await;
-    let sue = super::seller(&kit, "sue");
-    let tom = super::seller(&kit, "tom");
+    let sue = kit.seller("sue");
+    let tom = kit.seller("tom");
     assert_eq!(upload(&kit, &sue, "photo", png()).await, 204);
     for (seller, lot) in [(&sue, "jar"), (&tom, "cup"), (&tom, "bowl")] {
         kit.live(seller, lot).await;

@@ -5,8 +5,6 @@ mod reminders;
 mod schedule;
 mod show_search;
 
-use auction::Id;
-use marketplace::account::DEFAULT_RIGHTS;
 use reqwest::Method;
 use router::Options;
 use router_testkit::{
@@ -26,13 +24,6 @@ async fn uncached_edge(fake: Fake) -> TestEdge {
         ..options()
     };
     TestEdge::over(fake, options, |ports| ports).await
-}
-
-fn seller(kit: &TestEdge, name: &str) -> TestUser {
-    let member = kit.member(name);
-    let id = Id::parse(&member.id).unwrap();
-    let token = kit.edge.tokens().mint(&id, name, DEFAULT_RIGHTS).unwrap().0;
-    TestUser { token, ..member }
 }
 
 /// Sends a request that must succeed, and waits for the jobs that it causes.

@@ -1,6 +1,6 @@
 //! Reminders for queued lots.
 
-use super::{column, create_draft, create_show, seller, send, uncached_edge};
+use super::{column, create_draft, create_show, send, uncached_edge};
 use reqwest::Method;
 use router_testkit::{
     fake::Fake,
@@ -25,7 +25,7 @@ async fn sent(kit: &TestEdge, who: &TestUser) -> String {
 #[tokio::test]
 async fn a_reminder_is_sent_when_its_lot_is_next_or_starts() {
     let kit = uncached_edge(Fake::new()).await;
-    let sue = seller(&kit, "sue");
+    let sue = kit.seller("sue");
     let show = create_show(&kit, &sue, json!({"title": "Tea"}), &LOTS).await;
     let [ann, bob, cat, dan] = ["ann", "bob", "cat", "dan"].map(|name| kit.member(name));
     for (who, lot) in [(&ann, "a"), (&bob, "b"), (&cat, "d"), (&dan, "b")] {
@@ -63,7 +63,7 @@ async fn a_reminder_is_sent_when_its_lot_is_next_or_starts() {
 #[tokio::test]
 async fn only_a_waiting_lot_takes_a_reminder() {
     let kit = uncached_edge(Fake::new()).await;
-    let (sue, ann, guest) = (seller(&kit, "sue"), kit.member("ann"), kit.guest("bidder").await);
+    let (sue, ann, guest) = (kit.seller("sue"), kit.member("ann"), kit.guest("bidder").await);
     let show = create_show(&kit, &sue, json!({"title": "Tea"}), &LOTS[..2]).await;
     create_draft(&kit, &sue, ("private", "Secret", "")).await;
     send(&kit, &sue, Method::POST, &format!("{show}/next"), json!({})).await;
@@ -79,15 +79,12 @@ async fn only_a_waiting_lot_takes_a_reminder() {
     send(&kit, &sue, Method::POST, &format!("{show}/end"), json!({})).await;
     let status = remind(&kit, &ann, Method::PUT, "b").await;
     assert_eq!(status, 404, "an ended show releases its waiting lots");
-
-    let old = uncached_edge(Fake::at_version_5()).await;
-    assert_eq!(remind(&old, &old.member("ann"), Method::PUT, "b").await, 503);
 }
 
 #[tokio::test]
 async fn a_further_reminder_replaces_a_sent_one_first() {
     let kit = uncached_edge(Fake::new()).await;
-    let (sue, ann) = (seller(&kit, "sue"), kit.member("ann"));
+    let (sue, ann) = (kit.seller("sue"), kit.member("ann"));
     create_show(&kit, &sue, json!({"title": "Tea"}), &LOTS[..2]).await;
     for n in 0..200 {
         let stored = json!({"show": "show-012345678944ph", "title": "", "set_at_ms": n,

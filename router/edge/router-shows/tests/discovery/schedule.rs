@@ -1,6 +1,6 @@
 //! Saved shows and their notices, weekly shows, calendar files, and where an ended show leads.
 
-use super::{START_AT_MS, column, create_show, seller, send, uncached_edge};
+use super::{START_AT_MS, column, create_show, send, uncached_edge};
 use auction::Rights;
 use reqwest::Method;
 use router_core::util::time::wall_ms;
@@ -9,7 +9,6 @@ use router_testkit::{
     harness::{TestEdge, TestUser},
     shop::Shop,
     shows::store_follow,
-    staff::staff,
 };
 use serde_json::{Value, json};
 
@@ -72,7 +71,7 @@ async fn starts(kit: &TestEdge, seller: &TestUser) -> Vec<u64> {
 #[tokio::test]
 async fn followers_get_one_notice_a_day_however_many_shows_are_scheduled() {
     let kit = uncached_edge(Fake::new()).await;
-    let sue = seller(&kit, "sue");
+    let sue = kit.seller("sue");
     let ann = kit.member("ann");
     store_follow(&kit, &ann.id, &sue);
     create_show(&kit, &sue, details("Tea", START_AT_MS), &[]).await;
@@ -89,7 +88,7 @@ async fn followers_get_one_notice_a_day_however_many_shows_are_scheduled() {
 #[tokio::test]
 async fn a_burst_of_edits_is_two_notices_even_for_a_saver_who_follows() {
     let kit = uncached_edge(Fake::new()).await;
-    let sue = seller(&kit, "sue");
+    let sue = kit.seller("sue");
     let ann = kit.member("ann");
     let show = create_show(&kit, &sue, details("0", START_AT_MS), &[]).await;
     store_follow(&kit, &ann.id, &sue);
@@ -107,9 +106,9 @@ async fn a_burst_of_edits_is_two_notices_even_for_a_saver_who_follows() {
 
 #[tokio::test]
 async fn only_a_user_who_still_has_the_show_saved_is_told_of_its_start() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let kit = shop.edge;
-    let sue = seller(&kit, "sue");
+    let sue = kit.seller("sue");
     let [ann, bob] = ["ann", "bob"].map(|name| kit.member(name));
     let show = create_show(&kit, &sue, json!({"title": "Tea"}), &LOT).await;
     for who in [&ann, &ann, &bob] {
@@ -132,7 +131,7 @@ async fn only_a_user_who_still_has_the_show_saved_is_told_of_its_start() {
 #[tokio::test]
 async fn a_weekly_show_creates_one_next_show_and_leads_to_it() {
     let kit = uncached_edge(Fake::new()).await;
-    let sue = seller(&kit, "sue");
+    let sue = kit.seller("sue");
     let show = create_show(&kit, &sue, weekly(START_AT_MS), &LOT).await;
     let of_old_client = json!({"title": "Green tea", "start_at_ms": START_AT_MS});
     send(&kit, &sue, Method::PUT, &show, of_old_client).await;
@@ -161,7 +160,7 @@ async fn a_weekly_show_creates_one_next_show_and_leads_to_it() {
 async fn a_series_stops_when_it_is_abandoned_or_its_seller_is_banned_or_erased() {
     let kit = uncached_edge(Fake::new()).await;
     let start_ms = wall_ms() + HOUR_MS;
-    let [absent, banned, erased] = ["sue", "sam", "sid"].map(|name| seller(&kit, name));
+    let [absent, banned, erased] = ["sue", "sam", "sid"].map(|name| kit.seller(name));
     for who in [&absent, &banned, &erased] {
         create_show(&kit, who, weekly(start_ms), &[]).await;
     }
@@ -181,14 +180,14 @@ async fn a_series_stops_when_it_is_abandoned_or_its_seller_is_banned_or_erased()
 }
 
 #[tokio::test]
-async fn a_series_needs_a_start_a_known_zone_and_an_upgraded_cluster() {
-    let kit = uncached_edge(Fake::at_version_5()).await;
-    let sue = seller(&kit, "sue");
+async fn a_series_needs_a_start_and_a_known_zone() {
+    let kit = uncached_edge(Fake::new()).await;
+    let sue = kit.seller("sue");
     for (field, value, expected) in [
         ("start_at_ms", Value::Null, 422),
         ("time_zone", Value::Null, 422),
         ("time_zone", json!("Mars/Olympus"), 422),
-        ("repeats_weekly", json!(true), 503),
+        ("repeats_weekly", json!(true), 201),
         ("repeats_weekly", json!(false), 201),
     ] {
         let mut body = weekly(START_AT_MS);
@@ -201,7 +200,7 @@ async fn a_series_needs_a_start_a_known_zone_and_an_upgraded_cluster() {
 #[tokio::test]
 async fn a_calendar_event_keeps_its_uid_when_it_moves_or_is_cancelled() {
     let kit = uncached_edge(Fake::new()).await;
-    let sue = seller(&kit, "sue");
+    let sue = kit.seller("sue");
     let show = create_show(&kit, &sue, json!({"title": "Tea"}), &[]).await;
     let path = format!("/api/v1{show}/calendar.ics");
     assert_eq!(kit.get(&path).await.0, 422);
@@ -227,7 +226,7 @@ async fn a_calendar_event_keeps_its_uid_when_it_moves_or_is_cancelled() {
 #[tokio::test]
 async fn shows_are_listed_by_start_and_by_what_the_user_saved_or_follows() {
     let kit = uncached_edge(Fake::new()).await;
-    let [sue, sam] = ["sue", "sam"].map(|name| seller(&kit, name));
+    let [sue, sam] = ["sue", "sam"].map(|name| kit.seller(name));
     let ann = kit.member("ann");
     store_follow(&kit, &ann.id, &sue);
     create_show(&kit, &sam, details("Cups", START_AT_MS + 2), &[]).await;
@@ -248,7 +247,7 @@ async fn shows_are_listed_by_start_and_by_what_the_user_saved_or_follows() {
 #[tokio::test]
 async fn a_rehearsal_with_a_start_is_not_announced_saved_or_previewed() {
     let kit = uncached_edge(Fake::new()).await;
-    let sue = seller(&kit, "sue");
+    let sue = kit.seller("sue");
     let ann = kit.member("ann");
     store_follow(&kit, &ann.id, &sue);
     let real = create_show(&kit, &sue, json!({"title": "Tea"}), &LOT).await;
@@ -264,7 +263,7 @@ async fn a_rehearsal_with_a_start_is_not_announced_saved_or_previewed() {
 #[tokio::test]
 async fn a_saved_show_without_a_start_is_listed_last_until_it_ends() {
     let kit = uncached_edge(Fake::new()).await;
-    let sue = seller(&kit, "sue");
+    let sue = kit.seller("sue");
     let ann = kit.member("ann");
     let dated = create_show(&kit, &sue, details("Tea", START_AT_MS), &[]).await;
     let postponed = create_show(&kit, &sue, details("Cups", START_AT_MS), &[]).await;
@@ -282,9 +281,9 @@ async fn a_saved_show_without_a_start_is_listed_last_until_it_ends() {
 
 #[tokio::test]
 async fn the_101st_saved_show_replaces_the_one_with_the_earliest_start() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let kit = shop.edge;
-    let sue = seller(&kit, "sue");
+    let sue = kit.seller("sue");
     let ann = kit.member("ann");
     for n in 0..99 {
         let saved = json!({"saved_at_ms": 1, "start_at_ms": START_AT_MS + 1});
@@ -308,13 +307,13 @@ async fn the_101st_saved_show_replaces_the_one_with_the_earliest_start() {
 async fn a_series_stops_when_its_sellers_approval_is_revoked() {
     let kit = uncached_edge(Fake::new()).await;
     let start_ms = wall_ms() + HOUR_MS;
-    let [approved, revoked] = ["sue", "sam"].map(|name| seller(&kit, name));
+    let [approved, revoked] = ["sue", "sam"].map(|name| kit.seller(name));
     for (who, status) in [(&approved, "approved"), (&revoked, "rejected")] {
         create_show(&kit, who, weekly(start_ms), &[]).await;
         let application = json!({"status": status, "name": "", "message": "", "note": "", "changed_ms": 1});
         kit.fake.put_record("seller_application", &who.id, "", &application);
     }
-    let olga = staff(&kit, "olga", Rights::OPERATOR);
+    let olga = kit.staff("olga", Rights::OPERATOR);
     let settings = json!({"name": "Kiln", "currencies": [], "categories": [], "selling": "approval"});
     send(&kit, &olga, Method::PUT, "/admin/site", settings).await;
     skip(&kit, 24 * HOUR_MS).await;
@@ -326,7 +325,7 @@ async fn a_series_stops_when_its_sellers_approval_is_revoked() {
 async fn a_series_waits_a_week_for_a_place_in_the_quota() {
     for (wait_ms, continues) in [(HOUR_MS, true), (WEEK_MS, false)] {
         let kit = uncached_edge(Fake::new()).await;
-        let sue = seller(&kit, "sue");
+        let sue = kit.seller("sue");
         let start_ms = wall_ms() + HOUR_MS;
         create_show(&kit, &sue, weekly(start_ms), &[]).await;
         let mut other = String::new();

@@ -1,6 +1,6 @@
 //! The search of shows, queued lots and descriptions.
 
-use super::{START_AT_MS, column, create_draft, create_show, seller, send, uncached_edge};
+use super::{START_AT_MS, column, create_draft, create_show, send, uncached_edge};
 use reqwest::Method;
 use router_testkit::{fake::Fake, harness::TestEdge};
 use serde_json::json;
@@ -18,7 +18,7 @@ async fn find(kit: &TestEdge, params: &str) -> String {
 #[tokio::test]
 async fn shows_and_queued_lots_are_found_by_title_seller_and_description() {
     let kit = uncached_edge(Fake::new()).await;
-    let (sora, mina) = (seller(&kit, "sora"), seller(&kit, "mina"));
+    let (sora, mina) = (kit.seller("sora"), kit.seller("mina"));
     let pottery = json!({"title": "Pottery night", "description": "From Icheon", "start_at_ms": START_AT_MS,
         "category": "art"});
     let lots = [
@@ -59,7 +59,7 @@ async fn shows_and_queued_lots_are_found_by_title_seller_and_description() {
 #[tokio::test]
 async fn only_the_queued_lots_of_listed_shows_are_found() {
     let kit = uncached_edge(Fake::new()).await;
-    let sora = seller(&kit, "sora");
+    let sora = kit.seller("sora");
     let cups = ["first", "skipped", "removed", "last"].map(|id| (id, "Cup", ""));
     let show = create_show(&kit, &sora, json!({"title": "Tea"}), &cups).await;
     create_draft(&kit, &sora, ("draft", "Saucer", "For a cup")).await;
@@ -94,7 +94,7 @@ async fn only_the_queued_lots_of_listed_shows_are_found() {
 #[tokio::test]
 async fn the_copies_of_an_item_are_one_result() {
     let kit = uncached_edge(Fake::new()).await;
-    let sora = seller(&kit, "sora");
+    let sora = kit.seller("sora");
     let details = json!({"title": "Tea", "start_at_ms": START_AT_MS});
     let show = create_show(
         &kit,

@@ -59,14 +59,6 @@ async fn a_label_follows_an_unsold_item_and_reaches_its_order() {
 }
 
 #[tokio::test]
-async fn labels_and_rehearsals_wait_for_cluster_version_8() {
-    let show = TestShow::with_lots(&["a"]).await;
-    show.kit.fake.set_version(7);
-    assert_eq!(label(&show, "a", Some("1a")).await, "labels_unavailable");
-    assert_eq!(show.post("/rehearsal", json!({})).await, "unavailable");
-}
-
-#[tokio::test]
 async fn a_second_relisting_leaves_a_label_to_the_lot_that_took_it() {
     let show = TestShow::with_lots(&["a", "b"]).await;
     label(&show, "a", Some("1a")).await;

@@ -58,14 +58,3 @@ async fn a_hidden_reserve_is_never_dropped() {
         assert_eq!(show.kit.fake.view("a").unwrap().reserve_met, Some(is_met));
     }
 }
-
-#[tokio::test]
-async fn other_terms_wait_for_cluster_version_8() {
-    let show = TestShow::with_lots(&["a"]).await;
-    show.kit.fake.set_version(7);
-    assert_eq!(
-        show.post("/lots/a/start-with", json!({"start_price": 500})).await,
-        "unavailable"
-    );
-    assert_eq!(show.kit.fake.view("a").unwrap().version, 1);
-}

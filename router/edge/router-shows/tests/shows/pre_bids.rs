@@ -135,10 +135,10 @@ async fn a_bidder_is_notified_although_the_edge_never_learns_of_the_edit() {
 async fn a_pre_bid_from_before_the_upgrade_is_counted_and_gets_its_notice() {
     let show = TestShow::with_lots(&["a"]).await;
     let (ann, fake) = (show.kit.member("ann"), &show.kit.fake);
-    fake.set_version(6);
     show.pre_bid(Method::PUT, &ann, "a", 2_000).await;
-    assert!(fake.led_records("placed_pre_bid").is_empty());
-    fake.set_version(7);
+    fake.finish_jobs().await;
+    // Release 0.3.0 stored a pre-bid only in its auction.
+    fake.remove_records(&["placed_pre_bid", "lot_pre_bidders"]);
     assert_eq!(show.counts("?lot=a").await, json!({"a": 1}));
     assert_eq!(show.edit_field("a", 1, "title", json!("A jug")).await, 200);
     assert_eq!(show.notices(&ann).await, 1);

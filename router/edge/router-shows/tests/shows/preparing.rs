@@ -2,10 +2,7 @@
 
 use super::{TestShow, create_show, queue};
 use reqwest::Method;
-use router_testkit::{
-    fake::Fake,
-    harness::{TestEdge, options},
-};
+use router_testkit::harness::TestEdge;
 use serde_json::{Value, json};
 
 async fn with_drafts(lots: &[&str], drafts: &[&str]) -> TestShow {
@@ -154,16 +151,6 @@ async fn an_edit_keeps_the_category_unless_it_is_empty() {
         assert_eq!(edited["title"], edit["title"], "{edited}");
         assert_eq!(edited["category"].as_str(), category);
     }
-}
-
-#[tokio::test]
-async fn a_category_is_not_stored_while_older_nodes_may_run() {
-    let kit = TestEdge::over(Fake::at_version_5(), options(), |ports| ports).await;
-    let show = TestShow::on(kit, &[]).await;
-    let edited = show
-        .call(Method::PUT, "", json!({"title": "Tea", "category": "art"}))
-        .await;
-    assert_eq!((edited["title"].as_str(), edited.get("category")), (Some("Tea"), None));
 }
 
 #[tokio::test]

@@ -18,10 +18,7 @@ async fn rehearse(show: &mut TestShow) -> Vec<String> {
 }
 
 async fn as_seller(show: &TestShow, method: Method, path: &str, body: Value) -> Value {
-    show.kit
-        .call(method, &format!("/api/v1/{path}"), Some(&show.seller), body)
-        .await
-        .1
+    show.kit.send(method, path, &show.seller, body).await.1
 }
 
 #[tokio::test]

@@ -94,8 +94,7 @@ pub async fn poll(commerce: Weak<Context>, interval: Duration) {
     let mut delay = interval / 10;
     while let Some(commerce) = next_poll(&commerce, delay).await {
         match commerce_core::site::refresh(&commerce, Consistency::Leader).await {
-            Ok(_) if commerce.has_outbox() => delay = interval,
-            Ok(_) => {}
+            Ok(_) => delay = interval,
             Err(error) => tracing::debug!(%error, "cannot read the site's settings"),
         }
     }

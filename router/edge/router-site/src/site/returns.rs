@@ -104,7 +104,7 @@ pub(crate) async fn get(
 }
 
 /// Replace the rules for withdrawals and returns. Lots that have opened keep their terms. For operators. Recorded in
-/// the audit log. Needs cluster version 8.
+/// the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site/returns", tag = "site", request_body = SiteReturns,
     responses((status = 200, body = SiteReturns), Problems<401, 403, 409, 422>))]
 pub(crate) async fn put(

@@ -48,7 +48,7 @@ pub(crate) struct SiteSettings {
     revision: Option<u64>,
     #[schema(min_length = 1, max_length = 40)]
     name: String,
-    /// A request without it keeps the headline, and two empty texts restore the built-in one. Needs cluster version 7.
+    /// A request without it keeps the headline, and two empty texts restore the built-in one.
     #[serde(skip_serializing_if = "Option::is_none")]
     headline: Option<SiteHeadline>,
     /// The accent colour. Pages adjust its lightness until text on and in it is readable. `null` is the built-in one.
@@ -60,14 +60,14 @@ pub(crate) struct SiteSettings {
     /// The operator's share of each price, in hundredths of a percent. `null` leaves it to `orders.commission_bps`.
     #[schema(maximum = 5_000)]
     commission_bps: Option<u32>,
-    /// A request without it keeps the rules, and a response lacks it if none is set. Needs cluster version 7.
+    /// A request without it keeps the rules, and a response lacks it if none is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     fees: Option<SiteFees>,
     #[schema(max_items = 30)]
     categories: Vec<SiteCategory>,
     selling: SellingMode,
     /// Turns on Kakao's search for Korean addresses, on a second host name of this cluster. A request without it keeps
-    /// the setting, and an empty text turns the search off. Needs cluster version 8.
+    /// the setting, and an empty text turns the search off.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 100)]
     address_search_origin: Option<String>,

@@ -127,7 +127,7 @@ pub(crate) struct SiteSummary {
     pub(super) privacy_url: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     contact_url: Option<String>,
-    /// Whether the cluster version has the activity inbox.
+    /// Always `true`.
     has_inbox: bool,
     /// Present if the site has any tax setting, even while tax is off.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -170,8 +170,8 @@ impl SiteSummary {
             privacy_url: hosted(Document::Privacy).or_else(|| configured(&urls.privacy)),
             contact_url: configured(&urls.contact),
             has_tax: (!site.tax.is_empty()).then_some(true),
-            has_inbox: commerce_core::inbox::is_enabled(&state.commerce),
-            has_email: commerce_core::inbox::is_enabled(&state.commerce) && state.options.mail.is_some(),
+            has_inbox: true,
+            has_email: state.options.mail.is_some(),
             address_search_origin: settings.address_search_origin.clone(),
         }
     }

@@ -261,7 +261,7 @@ pub(crate) async fn get(
 }
 
 /// Replace the tax settings. Lots that have opened keep their terms, but are quoted at the new rates. For operators.
-/// Recorded in the audit log. Needs cluster version 8.
+/// Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site/tax", tag = "site", request_body = SiteTax,
     responses((status = 200, body = SiteTax), Problems<401, 403, 409, 422>))]
 pub(crate) async fn put(

@@ -12,8 +12,7 @@ use std::{collections::HashMap, sync::Arc};
 pub fn source(state: Arc<Social>) -> TopicSource<Id> {
     Box::new(move |user, publisher| {
         let state = state.clone();
-        let has_alerts = state.records.is_available();
-        let alerts_guard = has_alerts.then(|| live_sellers::listen(&state, &publisher.updates));
+        let alerts_guard = live_sellers::listen(&state, &publisher.updates);
         Box::pin(async move {
             publisher.follow(Box::new(AccountTopic { state, user })).await;
             drop(alerts_guard);
@@ -31,9 +30,6 @@ impl ShardTopic for AccountTopic {
     async fn changes(&self) -> Result<ChangeStream, Problem> {
         let AccountTopic { state, user } = self;
         let account = state.routes.changes(Topic::Account(user.clone()));
-        if !state.records.is_available() {
-            return Ok(account);
-        }
         let records = state.routes.changes(Topic::Records(user.clone()));
         Ok(stream::select(account, records).boxed())
     }
@@ -59,6 +55,6 @@ async fn account(state: &Social, user: &Id) -> Result<HashMap<Id, u64>, Problem>
         .iter()
         .map(|(id, entry)| (id, entry.relations.0))
         .collect();
-    let notified = notifications::version(&state.records, user).await?;
+    let notified = notifications::version(&state.commerce.records, user).await?;
     Ok(HashMap::from([(user.clone(), fingerprint((auctions, notified)))]))
 }

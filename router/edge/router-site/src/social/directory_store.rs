@@ -22,8 +22,6 @@ use marketplace::record::{Change, RecordWrite};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::LazyLock};
 
-/// The first cluster version in which every node deletes a key with its address.
-const KEYS_VERSION: u32 = 8;
 const ENTRIES_PER_RUN: usize = 200;
 
 pub(super) static PARTITION: LazyLock<Id> = LazyLock::new(|| fixed_id("user-directory"));
@@ -120,11 +118,8 @@ pub(super) async fn set(cx: &Context, account: &Id, entry: Option<DirectoryEntry
             keys.extend(key_writes(name, old_email, new_email)?);
         }
         if !keys.is_empty() {
-            match start_backfill(cx).await? {
-                Some(_) => writes.extend(keys),
-                // Only a condition: a write without its key must not land behind the backfill.
-                None => writes.push(write(BackfillProgress::KIND, "", Some(0), Change::Delete)),
-            }
+            start_backfill(cx).await?;
+            writes.extend(keys);
         }
         if cx.records.commit(&PARTITION, writes).await? {
             return Ok(());
@@ -141,7 +136,7 @@ pub(super) async fn find_by_email(
     limit: usize,
 ) -> Result<Option<Vec<Stored<DirectoryEntry>>>> {
     let mut entries = Vec::new();
-    let is_complete = start_backfill(cx).await?.is_some_and(|progress| progress.is_done);
+    let is_complete = start_backfill(cx).await?;
     if is_complete {
         let prefix = key_name(email, "");
         let mut after = prefix.clone();
@@ -169,7 +164,7 @@ pub(super) async fn find_by_prefix(
     folded: &str,
     limit: usize,
 ) -> Result<Option<Vec<Stored<DirectoryEntry>>>> {
-    if !start_backfill(cx).await?.is_some_and(|progress| progress.is_done) {
+    if !start_backfill(cx).await? {
         return Ok(None);
     }
     let accounts = directory_words::candidates(&cx.records, &PARTITION, folded).await?;
@@ -204,11 +199,10 @@ impl RecordKind for BackfillProgress {
     const RETENTION: Retention = Retention::Permanent;
 }
 
-/// Starts the backfill if an upgrade or a restore has left none. `None` if the cluster version has no keys.
-async fn start_backfill(cx: &Context) -> Result<Option<BackfillProgress>> {
-    let stored = cx.records.get::<BackfillProgress>(&PARTITION, "").await?;
-    if stored.is_some() || cx.ports.cluster.version() < KEYS_VERSION {
-        return Ok(stored.map(|stored| stored.value));
+/// Starts the backfill if an upgrade or a restore has left none. Returns whether it has finished.
+async fn start_backfill(cx: &Context) -> Result<bool> {
+    if let Some(stored) = cx.records.get::<BackfillProgress>(&PARTITION, "").await? {
+        return Ok(stored.value.is_done);
     }
     let progress = BackfillProgress::default();
     let writes = vec![
@@ -217,7 +211,7 @@ async fn start_backfill(cx: &Context) -> Result<Option<BackfillProgress>> {
     ];
     // After a conflict, another request has started it.
     cx.records.commit(&PARTITION, writes).await?;
-    Ok(Some(progress))
+    Ok(false)
 }
 
 /// Gives keys to the next page of entries.

@@ -7,13 +7,14 @@ use axum::{
     http::StatusCode,
 };
 use commerce_core::follows::{Follower, Following, is_following};
+use commerce_core::records::{Page, RecordKind as _, RecordStore, Stored, write};
 use commerce_shows::announcements::LiveNotice;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use marketplace::account::AccountOp;
+use marketplace::record::Change;
 use router_auth::AuthUser;
 use router_core::{
     http::problem::{EdgeCode, Problem, Problems},
-    record_store::{Page, RecordStore, Stored, Write},
     util::{ids::is_guest, time::wall_ms},
 };
 use serde::Serialize;
@@ -54,7 +55,7 @@ pub(crate) async fn list(
 
 #[erased::boxed]
 pub async fn followed_sellers(state: &Social, user: &Id) -> Result<Vec<FollowedSeller>, Problem> {
-    let mut follows = following(&state.records, user).await?;
+    let mut follows = following(&state.commerce.records, user).await?;
     follows.sort_by_key(|follow| std::cmp::Reverse(follow.value.since_ms));
     let sellers: Vec<Id> = follows.iter().filter_map(|follow| Id::parse(&follow.name)).collect();
     let mut names = state.accounts.names_of(sellers).await;
@@ -86,12 +87,16 @@ pub(crate) async fn follow(
     if !is_guest(&seller) {
         state.accounts.command(&seller, AccountOp::Read).await?;
     }
-    if state.records.count::<Following>(&user.id).await? >= FOLLOWING_MAX as u64 {
+    if state.commerce.records.count::<Following>(&user.id).await? >= FOLLOWING_MAX as u64 {
         return Err(invalid("you can follow at most 500 sellers"));
     }
-    state.records.put(&seller, user.id.as_str(), &Follower {}).await?;
+    state
+        .commerce
+        .records
+        .put(&seller, user.id.as_str(), &Follower {})
+        .await?;
     let follow = Following { since_ms: wall_ms() };
-    state.records.put(&user.id, seller.as_str(), &follow).await?;
+    state.commerce.records.put(&user.id, seller.as_str(), &follow).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -105,17 +110,17 @@ pub(crate) async fn unfollow(
 ) -> Result<StatusCode, Problem> {
     state.check_member(&user)?;
     let seller = Id::parse(&seller).ok_or_else(|| Problem::edge(EdgeCode::NoAccount))?;
-    let records = &state.records;
+    let records = &state.commerce.records;
     let name = seller.as_str();
-    let deletes = vec![Write::delete::<Following>(name), Write::delete::<LiveNotice>(name)];
-    records.commit(&user.id, deletes).await?;
+    let deletes = [Following::KIND, LiveNotice::KIND].map(|kind| write(kind, name, None, Change::Delete));
+    records.commit(&user.id, deletes.into()).await?;
     records.delete::<Follower>(&seller, user.id.as_str()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 pub(super) async fn following(records: &RecordStore, user: &Id) -> Result<Vec<Stored<Following>>, Problem> {
     // Concurrent requests can exceed the limit slightly.
-    records.list(user, Page::first(2 * FOLLOWING_MAX)).await
+    Ok(records.list(user, Page::first(2 * FOLLOWING_MAX)).await?)
 }
 
 /// Deletes an account's follows, and its index of followers. The follows go last, so that a retry finds the sellers.
@@ -127,6 +132,7 @@ pub(super) async fn erase(records: &RecordStore, account: &Id) -> Result<(), Pro
         .map(unlist)
         .buffer_unordered(MAX_CONCURRENT_DELETES);
     deletes.try_collect::<()>().await?;
-    records.clear::<Follower>(account).await?;
-    records.clear::<Following>(account).await
+    let clears = [Follower::KIND, Following::KIND].map(|kind| write(kind, "", None, Change::Clear));
+    records.commit(account, clears.into()).await?;
+    Ok(())
 }

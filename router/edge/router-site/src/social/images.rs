@@ -12,8 +12,8 @@ use axum::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use commerce_core::records::{Erasure, Export, RecordKind, RecordStore, Retention};
 use commerce_types::ids::short_hash;
-use marketplace::outbox::OUTBOX_VERSION;
 use router_auth::AuthUser;
 use router_core::{
     http::{
@@ -23,7 +23,6 @@ use router_core::{
         problem::{EdgeCode, Problem, Problems},
         range::with_cache_headers,
     },
-    record_store::{Erasure, Export, RecordKind, RecordStore, Retention},
     sentence,
     util::{ids::is_registered, rate_limit::RateLimiter, shared_cache::SharedCache, time::Uptime},
 };
@@ -70,7 +69,7 @@ impl ImageKind {
 }
 
 /// In the user's partition, named after its [`ImageKind`].
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct SellerImage {
     /// Base64.
     webp: String,
@@ -131,9 +130,7 @@ pub async fn export(records: &RecordStore, user: &Id) -> Result<BTreeMap<&'stati
 }
 
 async fn remove(state: &Social, user: &Id, kind: ImageKind) -> Result<(), Problem> {
-    if state.commerce.has_outbox() {
-        state.records.delete::<SellerImage>(user, kind.name()).await?;
-    }
+    state.commerce.records.delete::<SellerImage>(user, kind.name()).await?;
     state.images.cache.invalidate(&(user.clone(), kind));
     Ok(())
 }
@@ -157,7 +154,7 @@ pub(crate) async fn get(
     // Only a miss counts against the limit, so an audience behind one address is served.
     let read = async {
         state.limits.check_read(peer, None)?;
-        load(&state.records, &seller, kind).await
+        load(&state.commerce.records, &seller, kind).await
     };
     let key = (seller.clone(), kind);
     let Some(image) = state.images.cache.get(&key, |_, age| age < MAX_AGE, read).await? else {
@@ -198,9 +195,6 @@ pub(crate) async fn set(
 ) -> Result<StatusCode, Problem> {
     state.check_member(&user)?;
     let kind = ImageKind::parse(&image)?;
-    if !state.commerce.has_outbox() {
-        return Err(commerce_types::error::Error::NeedsVersion(OUTBOX_VERSION).into());
-    }
     let bytes = body(request, UPLOAD_BYTES_MAX).await?;
     if media_store::sniff(&bytes) != Some(media_store::MediaKind::Image) {
         return Err(unsupported());
@@ -217,7 +211,7 @@ pub(crate) async fn set(
     let record = SellerImage {
         webp: STANDARD.encode(webp),
     };
-    state.records.put(&user.id, kind.name(), &record).await?;
+    state.commerce.records.put(&user.id, kind.name(), &record).await?;
     images.cache.invalidate(&(user.id.clone(), kind));
     Ok(StatusCode::NO_CONTENT)
 }

@@ -1,6 +1,6 @@
 //! Seller profiles, follows, reminders, notifications, reports and the staff's user directory.
 //!
-//! All of them are stored as records (see [`router_core::record_store`]).
+//! All of them are stored as records (see [`commerce_core::records`]).
 
 pub mod account_topic;
 mod alerts;
@@ -21,7 +21,7 @@ use auction::{Id, Reason, Rights};
 use commerce_core::{context::Context, guest_owner::party_ids, ports::Consistency};
 use router_audit::AuditLog;
 use router_auth::{User, rate_limits::RateLimits};
-use router_core::{http::problem::Problem, options::Options, record_store::RecordStore, routing::ShardRouter};
+use router_core::{http::problem::Problem, options::Options, routing::ShardRouter};
 use router_users::account_store::AccountStore;
 use std::sync::Arc;
 
@@ -32,7 +32,6 @@ pub struct Social {
     pub limits: Arc<RateLimits>,
     pub audit: AuditLog,
     pub accounts: Arc<AccountStore>,
-    pub records: Arc<RecordStore>,
     pub commerce: Arc<Context>,
     pub images: images::SellerImages,
     pub live_sellers: live_sellers::LiveSellers,
@@ -42,17 +41,14 @@ impl Social {
     /// Deletes an account's follows and directory entry. Safe to repeat.
     #[erased::boxed]
     pub async fn erase(&self, account: &Id) -> Result<(), Problem> {
-        if !self.records.is_available() {
-            return Ok(());
-        }
-        follows::erase(&self.records, account).await?;
+        follows::erase(&self.commerce.records, account).await?;
         user_directory::remove(&self.commerce, account).await
     }
 
     /// Erases the report notes of an account and of its claimed guests, so it must run while those are still listed.
     #[erased::boxed]
     pub async fn erase_report_notes(&self, account: &Id) -> Result<(), Problem> {
-        reports::erase_notes(&self.records, &party_ids(&self.commerce, account).await?).await
+        reports::erase_notes(&self.commerce.records, &party_ids(&self.commerce, account).await?).await
     }
 
     /// Rate-limits a request that needs an account.
@@ -75,9 +71,7 @@ pub fn register_kinds(registry: &mut commerce_core::registry::Registry) {
 
 /// Erases the report notes, follows and directory entry of an account or a guest whose erasure a restore has undone.
 async fn erase_after_restore(cx: &commerce_core::context::Context, user: &Id) -> commerce_types::error::Result<()> {
-    let records = RecordStore {
-        store: cx.records.with_consistency(Consistency::Linearizable),
-    };
+    let records = cx.records.with_consistency(Consistency::Linearizable);
     let erase = async {
         reports::erase_notes(&records, std::slice::from_ref(user)).await?;
         follows::erase(&records, user).await?;
@@ -99,8 +93,8 @@ fn site_partition(name: &str) -> Result<Id, Problem> {
 mod tests {
     use super::*;
     use commerce_core::follows::{Follower, Following};
+    use commerce_core::records::RecordKind;
     use commerce_shows::announcements::LiveNotice;
-    use router_core::record_store::RecordKind;
 
     #[track_caller]
     fn assert_format<T: RecordKind>(kind: &str, json: &str) {

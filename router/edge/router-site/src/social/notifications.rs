@@ -1,6 +1,6 @@
 //! A user's list of the followed sellers who went live, and of the reminders that were sent.
 //!
-//! From cluster version 6 it is built from the sellers' [`announcements`]. Below it, each follower gets a [`LiveNotice`].
+//! It is built from the sellers' [`announcements`], and from any [`LiveNotice`] that release 0.2.0 stored for the user.
 
 use super::{
     Social,
@@ -10,12 +10,12 @@ use super::{
 use auction::Id;
 use axum::extract::State;
 use commerce_core::follows::Following;
+use commerce_core::records::{Page, RecordStore, Stored};
 use commerce_shows::announcements::{self, LiveNotice};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use router_auth::AuthUser;
 use router_core::{
     http::problem::{Problem, Problems},
-    record_store::{Page, RecordStore, Stored},
     user_summary::{LotReminder, Notification},
     util::time::wall_ms,
 };
@@ -43,11 +43,9 @@ pub(crate) async fn list(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<Notifications>, Problem> {
     state.check_member(&user)?;
-    let stored = notices(&state.records, &user.id).await?.into_iter();
+    let stored = notices(&state.commerce.records, &user.id).await?.into_iter();
     let mut notices: Vec<_> = stored.map(|notice| (notice.name, notice.value)).collect();
-    if state.commerce.has_outbox() {
-        notices.extend(announced(&state, &user.id).await?);
-    }
+    notices.extend(announced(&state, &user.id).await?);
     notices.sort_by_key(|(_, notice)| Reverse(notice.at_ms));
     let mut listed = HashSet::new();
     notices.retain(|(seller, notice)| notice.at_ms + LISTED_MS > wall_ms() && listed.insert(seller.clone()));
@@ -62,7 +60,7 @@ pub(crate) async fn list(
         at_ms: notice.at_ms,
     };
     let items = notices.into_iter().map(row).collect();
-    let mut reminders = reminders::of_user(&state.records, &user.id).await?;
+    let mut reminders = reminders::of_user(&state.commerce.records, &user.id).await?;
     reminders.retain(|reminder| reminder.sent_at_ms.is_some_and(|at_ms| at_ms + LISTED_MS > wall_ms()));
     reminders.sort_by_key(|reminder| Reverse(reminder.sent_at_ms));
     Ok(axum::Json(Notifications { items, reminders }))
@@ -78,7 +76,7 @@ async fn announced(state: &Social, user: &Id) -> Result<Vec<(String, LiveNotice)
         let notice = latest.filter(|latest| latest.at_ms >= follow.value.since_ms);
         Ok::<_, Problem>(notice.map(|notice| (follow.name, notice)))
     };
-    let reads = stream::iter(following(&state.records, user).await?).map(read);
+    let reads = stream::iter(following(&state.commerce.records, user).await?).map(read);
     let notices: Vec<_> = reads.buffered(MAX_CONCURRENT_SELLERS).try_collect().await?;
     Ok(notices.into_iter().flatten().collect())
 }
@@ -93,5 +91,5 @@ pub async fn version(records: &RecordStore, user: &Id) -> Result<(u64, usize, Op
 }
 
 async fn notices(records: &RecordStore, user: &Id) -> Result<Vec<Stored<LiveNotice>>, Problem> {
-    records.list(user, Page::first(2 * FOLLOWING_MAX)).await
+    Ok(records.list(user, Page::first(2 * FOLLOWING_MAX)).await?)
 }

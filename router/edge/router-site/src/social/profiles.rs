@@ -7,6 +7,7 @@ use axum::{
     http::StatusCode,
 };
 use commerce_core::follows::{Follower, is_following};
+use commerce_core::records::{Erasure, Export, RecordKind, Retention};
 use marketplace::account::AccountOp;
 use router_auth::{AuthUser, Caller};
 use router_core::{
@@ -15,7 +16,6 @@ use router_core::{
         problem::{EdgeCode, Problem, Problems},
         text::text_block,
     },
-    record_store::{Erasure, Export, RecordKind, Retention},
     util::ids::{is_guest, is_registered},
 };
 use router_users::account_store::handles;
@@ -26,7 +26,7 @@ use utoipa::ToSchema;
 const BIO_MAX: usize = 300;
 
 /// The part of a profile that its owner writes.
-#[derive(Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Profile {
     /// A few lines about the seller.
     #[schema(max_length = 300, pattern = r"^[^\x00-\x09\x0b-\x1f\x7f-\x9f]*$")]
@@ -98,7 +98,7 @@ pub async fn seller(state: &Social, id_or_handle: &str, viewer: Option<&Id>) -> 
     };
     Ok(Seller {
         bio: bio(state, &id).await?,
-        followers: state.records.count::<Follower>(&id).await?,
+        followers: state.commerce.records.count::<Follower>(&id).await?,
         following,
         id: (&id).into(),
         name: account.as_ref().map(|account| account.name.clone()).unwrap_or_default(),
@@ -112,7 +112,7 @@ pub async fn seller(state: &Social, id_or_handle: &str, viewer: Option<&Id>) -> 
 
 #[erased::boxed]
 pub async fn bio(state: &Social, account: &Id) -> Result<String, Problem> {
-    let profile = state.records.get::<Profile>(account, "").await?;
+    let profile = state.commerce.records.get::<Profile>(account, "").await?;
     Ok(profile.map(|profile| profile.value.bio).unwrap_or_default())
 }
 
@@ -126,6 +126,6 @@ pub(crate) async fn set(
 ) -> Result<StatusCode, Problem> {
     state.check_member(&user)?;
     let bio = text_block("bio", &profile.bio, BIO_MAX)?;
-    state.records.put(&user.id, "", &Profile { bio }).await?;
+    state.commerce.records.put(&user.id, "", &Profile { bio }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -3,16 +3,14 @@
 use super::Social;
 use auction::Id;
 use axum::{extract::State, http::StatusCode};
+use commerce_core::records::{Page, RecordStore, Stored};
 use commerce_shows::reminders::{self, REMINDERS_MAX, Reminder};
 use router_auth::AuthUser;
-pub use router_core::user_summary::LotReminder;
-use router_core::{
-    http::{
-        AuctionPath,
-        problem::{Problem, Problems},
-    },
-    record_store::{Page, RecordStore, Stored},
+use router_core::http::{
+    AuctionPath,
+    problem::{Problem, Problems},
 };
+pub use router_core::user_summary::LotReminder;
 use serde::Serialize;
 use std::{cmp::Reverse, sync::Arc};
 use utoipa::ToSchema;
@@ -45,7 +43,7 @@ pub(crate) async fn list(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<LotReminders>, Problem> {
     state.check_member(&user)?;
-    let items = of_user(&state.records, &user.id).await?;
+    let items = of_user(&state.commerce.records, &user.id).await?;
     Ok(axum::Json(LotReminders { items }))
 }
 

@@ -4,11 +4,9 @@
 //! it, so concurrent requests cannot exceed the quota.
 
 use auction::{Id, Reason};
-use router_core::{
-    http::problem::Problem,
-    record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Write},
-    util::ids::is_guest,
-};
+use commerce_core::records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, put_at, write};
+use marketplace::record::{Change, RecordWrite};
+use router_core::{http::problem::Problem, util::ids::is_guest};
 use serde::{Deserialize, Serialize};
 
 pub(super) const ACCOUNT_SLOTS: usize = 20;
@@ -29,7 +27,7 @@ impl RecordKind for ReportSlot {
 }
 
 /// The write that takes a free slot for `case`. Its commit fails if another request takes the slot first.
-pub(super) async fn take(records: &RecordStore, open: &Id, reporter: &Id, case: &str) -> Result<Write, Problem> {
+pub(super) async fn take(records: &RecordStore, open: &Id, reporter: &Id, case: &str) -> Result<RecordWrite, Problem> {
     let slots = if is_guest(reporter) { GUEST_SLOTS } else { ACCOUNT_SLOTS };
     let prefix = format!("{reporter}/");
     let page = Page {
@@ -42,12 +40,12 @@ pub(super) async fn take(records: &RecordStore, open: &Id, reporter: &Id, case: 
         let detail = format!("you have opened {slots} cases that staff have not reviewed yet; try again later");
         return Err(Problem::reason(Reason::Rate).with_detail(detail));
     };
-    Ok(Write::put(&free, &ReportSlot { case: case.into() }).if_version(0))
+    Ok(put_at(&free, &ReportSlot { case: case.into() }, 0)?)
 }
 
-/// The write that frees the slot of `case`. A case that was opened below cluster version 6 has none.
-pub(super) async fn free(records: &RecordStore, open: &Id, case: &str) -> Result<Option<Write>, Problem> {
+/// The write that frees the slot of `case`. A case that release 0.2.0 opened has none.
+pub(super) async fn free(records: &RecordStore, open: &Id, case: &str) -> Result<Option<RecordWrite>, Problem> {
     let slots = records.list::<ReportSlot>(open, Page::first(usize::MAX)).await?;
     let slot = slots.iter().find(|slot| slot.value.case == case);
-    Ok(slot.map(|slot| Write::delete::<ReportSlot>(&slot.name)))
+    Ok(slot.map(|slot| write(ReportSlot::KIND, &slot.name, None, Change::Delete)))
 }

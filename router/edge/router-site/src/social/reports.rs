@@ -9,9 +9,11 @@ use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
+use commerce_core::records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, put_at, write};
 use commerce_shows as shows;
 use commerce_types::ids::ShowId;
 use marketplace::account::AccountOp;
+use marketplace::record::Change;
 use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
     http::{
@@ -21,7 +23,6 @@ use router_core::{
         text::{invalid, text_block},
     },
     ports::Freshness,
-    record_store::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Write},
     sentence,
     util::{ids::is_guest, time::wall_ms},
 };
@@ -193,14 +194,18 @@ pub(crate) async fn create(
     let (empty, open) = (empty_case(&state, &request, &user).await?, site_partition(OPEN)?);
     let add = |case: Option<Case>| case.unwrap_or_else(|| empty.clone()).with_report(report.clone());
     if !open_case(&state, &open, &add(None), &user.id).await? {
-        state.records.update(&open, &empty.id, |case| Ok(add(case))).await?;
+        state
+            .commerce
+            .records
+            .update(&open, &empty.id, |case| Ok(add(case)))
+            .await?;
     }
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Stores a new case, within the limits of the queue and of the reporter. Returns `false` if it is already open.
 async fn open_case(state: &Social, open: &Id, case: &Case, reporter: &Id) -> Result<bool, Problem> {
-    let records = &state.records;
+    let records = &state.commerce.records;
     let cases_max = if is_guest(reporter) {
         GUEST_CASES_MAX
     } else {
@@ -214,11 +219,8 @@ async fn open_case(state: &Social, open: &Id, case: &Case, reporter: &Id) -> Res
         if records.count::<Case>(open).await? >= cases_max as u64 {
             return Err(Problem::edge(EdgeCode::Unavailable).with_detail("the report queue is full"));
         }
-        let mut writes = vec![Write::put(&case.id, case).if_version(0)];
-        // A node of release 0.2.0 would close the case without freeing its slot.
-        if state.commerce.has_outbox() {
-            writes.push(report_quota::take(records, open, reporter, &case.id).await?);
-        }
+        let slot = report_quota::take(records, open, reporter, &case.id).await?;
+        let writes = vec![put_at(&case.id, case, 0)?, slot];
         if records.commit(open, writes).await? {
             return Ok(true);
         }
@@ -255,7 +257,7 @@ async fn erase_notes_in(records: &RecordStore, partition: &Id, name: &str, repor
         Some(case) => Ok(case.without_notes_by(reporters)),
         None => Err(Problem::reason(Reason::NotFound)),
     };
-    match records.update(partition, name, erase).await {
+    match records.try_update(partition, name, erase).await {
         Err(problem) if problem.code != Reason::NotFound.code() => Err(problem),
         _ => Ok(()),
     }
@@ -353,7 +355,7 @@ fn sort_key(at_ms: u64, case: &str) -> String {
 /// The open cases after the cursor, each with its own cursor.
 async fn open_cases(state: &Social, after: Option<&str>) -> Result<Vec<(String, Case)>, Problem> {
     let (open, all) = (site_partition(OPEN)?, Page::first(2 * OPEN_CASES_MAX));
-    let stored = state.records.list::<Case>(&open, all).await?.into_iter();
+    let stored = state.commerce.records.list::<Case>(&open, all).await?.into_iter();
     let mut cases: Vec<_> = stored
         .map(|case| (sort_key(case.value.first_ms, &case.name), case.value))
         .collect();
@@ -367,7 +369,11 @@ async fn closed_cases(state: &Social, after: Option<&str>) -> Result<Vec<(String
         after,
         ..Page::last(PAGE_SIZE + 1)
     };
-    let stored = state.records.list::<Case>(&site_partition(CLOSED)?, page).await?;
+    let stored = state
+        .commerce
+        .records
+        .list::<Case>(&site_partition(CLOSED)?, page)
+        .await?;
     Ok(stored.into_iter().map(|case| (case.name, case.value)).collect())
 }
 
@@ -439,7 +445,7 @@ pub(crate) async fn resolve(
     }
     let note = text_block("note", &request.note, NOTE_MAX)?;
     let (open, closed) = (site_partition(OPEN)?, site_partition(CLOSED)?);
-    let stored = state.records.get::<Case>(&open, &id).await?;
+    let stored = state.commerce.records.get::<Case>(&open, &id).await?;
     let stored = stored.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no open case has this id"))?;
     if request.end_show {
         end_show(&state, &user, &stored.value, request.outcome, &note).await?;
@@ -461,17 +467,19 @@ pub(crate) async fn resolve(
         ..stored.value
     };
     let name = sort_key(at_ms, &id);
-    entry.finish(state.records.put(&closed, &name, &case).await).await?;
+    entry
+        .finish(state.commerce.records.put(&closed, &name, &case).await)
+        .await?;
     // A report that arrived meanwhile keeps the case open, so that it is not lost.
-    let mut writes = vec![Write::delete::<Case>(&id).if_version(stored.version)];
-    writes.extend(report_quota::free(&state.records, &open, &id).await?);
-    if !state.records.commit(&open, writes).await?
-        && let Some(current) = state.records.get::<Case>(&open, &id).await?
+    let mut writes = vec![write(Case::KIND, &id, Some(stored.version), Change::Delete)];
+    writes.extend(report_quota::free(&state.commerce.records, &open, &id).await?);
+    if !state.commerce.records.commit(&open, writes).await?
+        && let Some(current) = state.commerce.records.get::<Case>(&open, &id).await?
     {
         // The change may have been an erasure, whose scan can have missed the closed copy.
         let without_note = current.value.reports.iter().filter(|report| report.note.is_empty());
         let reporters: Vec<Id> = without_note.filter_map(|report| Id::parse(&report.by)).collect();
-        erase_notes_in(&state.records, &closed, &name, &reporters).await?;
+        erase_notes_in(&state.commerce.records, &closed, &name, &reporters).await?;
     }
     Ok(StatusCode::NO_CONTENT)
 }

@@ -11,15 +11,13 @@ use super::{
 use auction::{Id, Reason};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce_core::context::Context;
+use commerce_core::records::{Page, Stored};
 use marketplace::account::Account;
 use router_audit::PersonalData;
 use router_auth::AuthUser;
-use router_core::{
-    http::{
-        problem::{Problem, Problems},
-        query,
-    },
-    record_store::{Page, Stored},
+use router_core::http::{
+    problem::{Problem, Problems},
+    query,
 };
 use router_users::account_store::handles;
 use serde::{Deserialize, Serialize};
@@ -35,9 +33,6 @@ const UPDATE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Records an account's current name and handle, and its e-mail address if one is given. Best effort.
 #[erased::boxed]
 pub async fn update(state: &Social, account: &Account, email: Option<&str>) {
-    if !state.records.is_available() {
-        return;
-    }
     let entry = DirectoryEntry {
         name: account.name.clone(),
         email: email.filter(|email| email.len() <= EMAIL_MAX).map(String::from),
@@ -57,6 +52,7 @@ pub(super) async fn remove(cx: &Context, account: &Id) -> Result<(), Problem> {
 #[erased::boxed]
 pub async fn email(state: &Social, account: &Id) -> Result<Option<String>, Problem> {
     let entry = state
+        .commerce
         .records
         .get::<DirectoryEntry>(&PARTITION, account.as_str())
         .await?;
@@ -106,7 +102,7 @@ pub(crate) struct UserMatches {
     items: Vec<UserMatch>,
 }
 
-/// Search the accounts that have signed in since cluster version 5. For operators and auditors.
+/// Search the accounts. For operators and auditors. An account of release 0.1.0 is found from its next sign-in.
 #[utoipa::path(get, path = "/api/v1/admin/users", tag = "user_directory", params(UserQuery),
     responses((status = 200, body = UserMatches), Problems<400, 401, 403, 422, 503>))]
 pub(crate) async fn search(
@@ -174,7 +170,7 @@ async fn scan(state: &Social, folded: &str) -> Result<Vec<UserMatch>, Problem> {
             after: after.as_deref(),
             ..Page::first(ENTRIES_PER_READ)
         };
-        let mut entries = state.records.list::<DirectoryEntry>(&PARTITION, page).await?;
+        let mut entries = state.commerce.records.list::<DirectoryEntry>(&PARTITION, page).await?;
         after = entries.get(ENTRIES_PER_READ - 1).map(|entry| entry.name.clone());
         entries.retain(|entry| entry.name == folded || entry.value.contains(folded));
         items.extend(entries.into_iter().map(UserMatch::from));

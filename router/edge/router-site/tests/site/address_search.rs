@@ -21,7 +21,7 @@ fn policy(headers: &HeaderMap) -> &str {
 
 #[tokio::test]
 async fn only_the_search_page_on_its_own_host_may_run_kakaos_script() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let off = response_headers(&shop, SEARCH_HOST, PAGE).await;
     assert!(!policy(&off).contains("kakao") && !policy(&off).contains("frame-src"));
 
@@ -39,11 +39,8 @@ async fn only_the_search_page_on_its_own_host_may_run_kakaos_script() {
 }
 
 #[tokio::test]
-async fn address_search_needs_version_8_and_stays_until_it_is_emptied() {
-    let old = Shop::at_version(7).await;
-    assert_eq!(try_set(&old, json!({"address_search_origin": ORIGIN})).await.0, 503);
-
-    let shop = Shop::at_version(8).await;
+async fn address_search_stays_until_it_is_emptied() {
+    let shop = Shop::new().await;
     let steps = [
         (Some(" https://Address.Kiln.example/ "), Some(ORIGIN)),
         (None, Some(ORIGIN)),
@@ -58,7 +55,7 @@ async fn address_search_needs_version_8_and_stays_until_it_is_emptied() {
 
 #[tokio::test]
 async fn an_origin_that_would_not_isolate_the_script_is_refused() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let own = shop.edge.url("/").replace("http:", "https:");
     let cases = [
         (own.as_str(), "own host name"),

@@ -1,6 +1,6 @@
 //! The name, logo and accent in the web app's page, its manifest and link previews.
 
-use super::{operator, outcome, set, try_set};
+use super::{operator, outcome, set};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use reqwest::Method;
 use router_testkit::{harness::TestEdge, shop::Shop};
@@ -27,7 +27,7 @@ async fn text(edge: &TestEdge, path: &str) -> String {
 
 #[tokio::test]
 async fn pages_carry_the_name_as_text_and_link_the_theme() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let edge = &shop.edge;
     edge.live(&shop.seller, "jar").await;
     assert!(!text(edge, "/").await.contains(r#"name="site""#));
@@ -52,7 +52,7 @@ async fn pages_carry_the_name_as_text_and_link_the_theme() {
 
 #[tokio::test]
 async fn the_logo_becomes_every_icon() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (edge, logo) = (&shop.edge, png(512, 512, 200_000));
     let upload = json!({"png": STANDARD.encode(&logo)});
     let site = shop.ok(Method::PUT, "admin/site/logo", &operator(edge), upload).await;
@@ -75,7 +75,7 @@ async fn the_logo_becomes_every_icon() {
 
 #[tokio::test]
 async fn a_logo_must_be_a_small_square_png() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let operator = operator(&shop.edge);
     let truncated = png(512, 512, 100)[..60].to_vec();
     let svg = b"<svg xmlns='http://www.w3.org/2000/svg'/>".to_vec();
@@ -98,12 +98,9 @@ async fn a_logo_must_be_a_small_square_png() {
 }
 
 #[tokio::test]
-async fn a_headline_needs_version_7_and_stays_until_it_is_emptied() {
+async fn a_headline_stays_until_it_is_emptied() {
     let headline = json!({"en": "<b>Fresh from the kiln", "ko": ""});
-    let old = Shop::at_version(6).await;
-    assert_eq!(try_set(&old, json!({"headline": headline})).await.0, 503);
-
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (none, empty) = (json!(null), json!({"en": " ", "ko": ""}));
     for (sent, shown) in [(&headline, &headline), (&none, &headline), (&empty, &none)] {
         set(&shop, json!({"headline": sent})).await;

@@ -12,8 +12,8 @@ fn rules(max_shipping: u64) -> Value {
 }
 
 #[tokio::test]
-async fn invalid_rules_name_their_field_and_valid_ones_need_version_7() {
-    let shop = Shop::at_version(6).await;
+async fn invalid_rules_name_their_field() {
+    let shop = Shop::new().await;
     let with = |currencies: Value| json!({"processing_bps": 0, "currencies": currencies});
     let won = json!({"currency": "KRW"});
     for (fees, field) in [
@@ -29,13 +29,11 @@ async fn invalid_rules_name_their_field_and_valid_ones_need_version_7() {
             "{problem}"
         );
     }
-    let (status, problem) = try_set(&shop, json!({"fees": rules(2_000)})).await;
-    assert!(status == 503 && problem["detail"].as_str().unwrap().contains("version 7"));
 }
 
 #[tokio::test]
 async fn a_higher_shipping_rate_is_accepted_and_capped_and_a_started_lot_keeps_its_terms() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let seller = &shop.seller;
     set(&shop, json!({"fees": rules(2_000)})).await;
     let log = audit_log(&shop.edge, "").await;
@@ -76,7 +74,7 @@ async fn a_higher_shipping_rate_is_accepted_and_capped_and_a_started_lot_keeps_i
 
 #[tokio::test]
 async fn a_lot_gets_a_commission_that_its_node_has_not_polled_yet() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     set(&shop, json!({"commission_bps": 100})).await;
     let fake = &shop.edge.fake;
     let read = |kind: &str| serde_json::from_slice::<Value>(&fake.led_records(kind)[0].value).unwrap();

@@ -18,7 +18,7 @@ fn settings(trigger: Value, grace_days: u32) -> Value {
 }
 
 async fn shop_with(trigger: Value, grace_days: u32) -> Shop {
-    let shop = Shop::at_version(8).await.with_registered_seller();
+    let shop = Shop::new().await.with_registered_seller();
     shop.ok(
         Method::PUT,
         SETTINGS,
@@ -60,15 +60,14 @@ async fn has_notice(shop: &Shop, kind: &str) -> bool {
 }
 
 #[tokio::test]
-async fn identity_settings_are_validated_and_need_version_8() {
-    let shop = Shop::at_version(7).await;
+async fn identity_settings_are_validated() {
+    let shop = Shop::new().await;
     let mistyped = json!({"legal_name": "Kiln", "country": "KR", "register_number": "124-81-00999"});
     for (body, expected) in [
         (json!({"operator": mistyped}), "register_number:"),
         (json!({"register_url": "ftp://example.com"}), "register_url:"),
         (settings(json!({"when": "threshold"}), 0), "require:"),
         (settings(json!({"when": "always"}), 366), "grace_days:"),
-        (settings(json!({"when": "always"}), 0), "version 8"),
     ] {
         let (_, problem) = shop.send(Method::PUT, SETTINGS, &operator(&shop.edge), body).await;
         assert!(problem["detail"].as_str().unwrap().contains(expected), "{problem}");
@@ -203,7 +202,7 @@ async fn sell_paid(shop: &Shop, lot: &str) {
 
 #[tokio::test]
 async fn sales_count_once_even_if_the_rules_were_off() {
-    let shop = Shop::at_version(8).await.with_registered_seller();
+    let shop = Shop::new().await.with_registered_seller();
     let on = settings(json!({"when": "threshold", "sales": 5}), 1);
     let off = json!({});
     for (lot, rules, standing) in [

@@ -9,28 +9,16 @@ mod presets;
 mod selling;
 mod settings;
 
-use auction::{Id, Rights};
-use marketplace::account::DEFAULT_RIGHTS;
+use auction::Rights;
 use reqwest::Method;
 use router_testkit::{
     harness::{TestEdge, TestUser},
     shop::Shop,
-    staff::staff,
 };
 use serde_json::{Value, json};
 
 fn operator(edge: &TestEdge) -> TestUser {
-    staff(edge, "olga", Rights::OPERATOR)
-}
-
-/// An account whose token claims the seller role.
-fn seller(edge: &TestEdge, name: &str) -> TestUser {
-    let id = edge.member(name).id;
-    let minted = edge.edge.tokens().mint(&Id::parse(&id).unwrap(), name, DEFAULT_RIGHTS);
-    TestUser {
-        token: minted.unwrap().0,
-        id,
-    }
+    edge.staff("olga", Rights::OPERATOR)
 }
 
 /// Reads the settings, replaces the fields of `changes`, and sends them back.

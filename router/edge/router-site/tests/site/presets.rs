@@ -39,7 +39,7 @@ fn rate(country: &str, region: &str) -> Value {
 
 #[tokio::test]
 async fn a_preset_saves_what_its_preview_showed_and_keeps_the_operators_details() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     edit(
         &shop,
         "identity",
@@ -71,7 +71,7 @@ async fn a_preset_saves_what_its_preview_showed_and_keeps_the_operators_details(
 
 #[tokio::test]
 async fn an_outdated_preview_changes_nothing() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     let request = json!({"preset": "us", "dry_run": true});
     let preview = apply(&shop, request.clone()).await;
     set(&shop, json!({"name": "Kiln"})).await;
@@ -84,13 +84,12 @@ async fn an_outdated_preview_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_preset_needs_one_of_its_countries_and_version_8() {
-    let shop = Shop::at_version(7).await;
+async fn a_preset_needs_one_of_its_countries() {
+    let shop = Shop::new().await;
     for (request, expected) in [
         (json!({"preset": "uk"}), "preset:"),
         (json!({"preset": "eu"}), "country:"),
         (json!({"preset": "eu", "country": "CH"}), "country:"),
-        (json!({"preset": "eu", "country": "de"}), "version 8"),
     ] {
         let (_, problem) = shop.send(Method::POST, PRESET, &operator(&shop.edge), request).await;
         assert!(problem["detail"].as_str().unwrap().contains(expected), "{problem}");
@@ -99,7 +98,7 @@ async fn a_preset_needs_one_of_its_countries_and_version_8() {
 
 #[tokio::test]
 async fn each_sections_own_endpoint_accepts_every_preset() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     for preset in section(&shop, "checklist").await["presets"].as_array().unwrap() {
         apply(
             &shop,
@@ -119,7 +118,7 @@ async fn each_sections_own_endpoint_accepts_every_preset() {
 
 #[tokio::test]
 async fn the_checklist_follows_the_settings() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     for topic in ["preset", "business", "email", "terms", "privacy"] {
         assert_eq!(step(&shop, topic).await["status"], "missing", "{topic}");
     }
@@ -153,7 +152,7 @@ async fn the_checklist_follows_the_settings() {
 
 #[tokio::test]
 async fn the_checklist_names_the_places_without_a_tax_rate() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     apply(&shop, json!({"preset": "us"})).await;
     assert_eq!(step(&shop, "tax").await["missing"], json!(["US"]));
     edit(&shop, "tax", "rates", json!([rate("US", "AK")])).await;

@@ -1,6 +1,6 @@
 //! What a seller needs on a site that approves sellers or hosts terms.
 
-use super::{operator, outcome, publish_terms, seller, set};
+use super::{operator, outcome, publish_terms, set};
 use reqwest::Method;
 use router_testkit::{
     harness::{TestUser, item},
@@ -27,9 +27,9 @@ async fn post(shop: &Shop, path: &str, who: &TestUser, body: Value) -> String {
 
 #[tokio::test]
 async fn an_applicant_can_list_once_approved() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let (ann, path, message) = (
-        &seller(&shop.edge, "ann"),
+        &shop.edge.seller("ann"),
         "me/seller-application",
         json!({"message": "Pottery"}),
     );
@@ -64,8 +64,8 @@ async fn an_applicant_can_list_once_approved() {
 
 #[tokio::test]
 async fn a_revoked_seller_starts_nothing_but_can_cancel() {
-    let shop = Shop::at_version(7).await;
-    let ann = &seller(&shop.edge, "ann");
+    let shop = Shop::new().await;
+    let ann = &shop.edge.seller("ann");
     decide(&shop, ann, true).await;
     set(&shop, json!({"selling": "approval"})).await;
     shop.edge.live(ann, "jar").await;
@@ -95,8 +95,8 @@ async fn a_revoked_seller_starts_nothing_but_can_cancel() {
 
 #[tokio::test]
 async fn new_terms_stop_listing_until_they_are_accepted_but_not_a_waiting_lot() {
-    let shop = Shop::at_version(7).await;
-    let ann = &seller(&shop.edge, "ann");
+    let shop = Shop::new().await;
+    let ann = &shop.edge.seller("ann");
     shop.edge.draft(ann, "jar").await;
     let first = publish_terms(&shop, "제1조").await;
     let version = publish_terms(&shop, "제2조").await;
@@ -125,8 +125,8 @@ async fn new_terms_stop_listing_until_they_are_accepted_but_not_a_waiting_lot() 
 
 #[tokio::test]
 async fn consent_and_the_application_are_exported_and_erased() {
-    let shop = Shop::at_version(7).await;
-    let (ann, version) = (&seller(&shop.edge, "ann"), publish_terms(&shop, "제1조").await);
+    let shop = Shop::new().await;
+    let (ann, version) = (&shop.edge.seller("ann"), publish_terms(&shop, "제1조").await);
     set(&shop, json!({"selling": "approval"})).await;
     shop.ok(Method::POST, "me/consents", ann, json!({"terms": version}))
         .await;

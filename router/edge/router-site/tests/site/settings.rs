@@ -2,19 +2,18 @@
 
 use super::{operator, outcome, publish_terms, set, try_set};
 use reqwest::Method;
-use router::{ExternalUrls, Options, WebhookConfig};
+use router::{ExternalUrls, Options};
+use router_testkit::wait::wait_until;
 use router_testkit::{
     harness::{TestEdge, item, options},
     shop::Shop,
     staff::audit_log,
 };
 use serde_json::json;
-use std::time::Duration;
-use testkit::timing;
 
 #[tokio::test]
 async fn invalid_settings_name_their_field_and_change_nothing() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     let before = shop.edge.get("/api/v1/site").await.1;
     let category = |id: &str, name: &str| json!({"id": id, "name": name, "name_ko": ""});
     for (changes, field) in [
@@ -41,7 +40,7 @@ async fn invalid_settings_name_their_field_and_change_nothing() {
 
 #[tokio::test]
 async fn a_change_is_replicated_and_audited_and_an_outdated_one_is_refused() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     set(&shop, json!({"name": "Kiln", "commission_bps": 800})).await;
     let (status, problem) = try_set(&shop, json!({"revision": 0, "name": "Other"})).await;
     assert_eq!((status, &problem["code"]), (409, &json!("stale")));
@@ -61,36 +60,24 @@ async fn a_change_is_replicated_and_audited_and_an_outdated_one_is_refused() {
 
 #[tokio::test]
 async fn another_edge_polls_a_change_and_keeps_it_while_the_shards_are_down() {
-    let (shop, mut polling) = (Shop::at_version(7).await, options());
+    let (shop, mut polling) = (Shop::new().await, options());
     polling.intervals.site_poll_ms = 10;
     let other = TestEdge::over(shop.edge.fake.clone(), polling, |ports| ports).await;
     assert_eq!(other.get("/api/v1/site").await.1["name"], "Rushroom");
 
     set(&shop, json!({"name": "Kiln"})).await;
-    let renamed = async {
-        while other.get("/api/v1/site").await.1["name"] != "Kiln" {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    let limit = timing::limit(Duration::from_secs(20));
-    tokio::time::timeout(limit, renamed).await.unwrap();
+    wait_until("the site is renamed", async || {
+        other.get("/api/v1/site").await.1["name"] == "Kiln"
+    })
+    .await;
 
     (1..=3).for_each(|node| shop.edge.fake.down(node));
     assert_eq!(other.get("/api/v1/site").await.1["name"], "Kiln");
 }
 
 #[tokio::test]
-async fn a_cluster_that_is_not_upgraded_refuses_settings() {
-    let shop = Shop::at_version(5).await;
-    let (status, problem) = try_set(&shop, json!({"name": "Kiln"})).await;
-    assert_eq!(status, 503, "{problem}");
-    assert!(problem["detail"].as_str().unwrap().contains("cluster version 6"));
-    assert_eq!(shop.edge.get("/api/v1/site").await.1["name"], "Rushroom");
-}
-
-#[tokio::test]
 async fn a_lot_keeps_the_commission_with_which_it_opened() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     shop.edge.live(&shop.seller, "jar").await;
     shop.edge.fake.finish_jobs().await;
     shop.edge.draft(&shop.seller, "cup").await;
@@ -103,7 +90,7 @@ async fn a_lot_keeps_the_commission_with_which_it_opened() {
 
 #[tokio::test]
 async fn only_a_new_lot_needs_one_of_the_sites_currencies() {
-    let shop = Shop::at_version(7).await;
+    let shop = Shop::new().await;
     shop.edge.draft(&shop.seller, "jar").await;
     set(&shop, json!({"currencies": ["USD", "EUR"]})).await;
     let (status, problem) = shop.send(Method::POST, "auctions", &shop.seller, item("cup")).await;
@@ -128,7 +115,7 @@ async fn a_hosted_document_replaces_the_configured_link_and_keeps_its_versions()
         },
         ..options()
     };
-    let shop = Shop::with(7, options, WebhookConfig::default()).await;
+    let shop = Shop::with(options).await;
     let (edge, path) = (&shop.edge, "admin/site/documents/terms");
     // The longest text is several times the size limit of other requests.
     let (long, first) = ("가".repeat(60_000), publish_terms(&shop, "제1조").await);

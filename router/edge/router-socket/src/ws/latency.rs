@@ -20,7 +20,7 @@ use serde_json::{Map, Value};
 use std::time::Duration;
 
 /// Optional client frames and fields, advertised in `hello` so that a page never sends them to an older edge.
-const CAPABILITIES: &[&str] = &[
+pub(super) const CAPABILITIES: &[&str] = &[
     "capture",
     "latency",
     "seen",
@@ -29,14 +29,6 @@ const CAPABILITIES: &[&str] = &[
     "viewer-state",
     "summary",
 ];
-
-/// A summary needs the indexes that come with the outbox.
-pub(super) fn capabilities(has_outbox: bool) -> &'static [&'static str] {
-    match CAPABILITIES {
-        [others @ .., "summary"] if !has_outbox => others,
-        all => all,
-    }
-}
 /// The measured stages, their sum (`whole`), and the age of the frame on screen at the close (`hammer`).
 const LEGS: [&str; 8] = [
     "uplink", "hops", "receive", "buffer", "decode", "display", "whole", "hammer",

@@ -229,7 +229,6 @@ impl Session {
     }
 
     fn greet(&self) {
-        let capabilities = latency::capabilities(self.state.commerce.has_outbox());
         self.send(&ServerFrame::Hello {
             node: self.state.routes.me().0,
             region: &self.state.options.region,
@@ -239,8 +238,8 @@ impl Session {
             hls_base_url: self.state.options.hls_base(),
             edges: self.state.public_edges(),
             demo: self.state.options.demo,
-            capabilities,
-            hears: capabilities,
+            capabilities: latency::CAPABILITIES,
+            hears: latency::CAPABILITIES,
         });
     }
 

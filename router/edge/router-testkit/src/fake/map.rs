@@ -5,7 +5,7 @@ use placement::{ClusterMap, LeaderRegions, Node, NodeId, Placement, RegionPolicy
 use std::sync::Arc;
 
 /// The version at which a new cluster starts.
-pub(super) const NEWEST_VERSION: u32 = 8;
+const NEWEST_VERSION: u32 = 8;
 
 pub(crate) const NODES: [u64; 3] = [1, 2, 3];
 

@@ -113,13 +113,13 @@ fn id(text: &str) -> Id {
 
 impl Fake {
     pub fn new() -> Fake {
-        let fake = Fake::at_version_5();
-        fake.upgrade();
+        let fake = Fake::without_outbox();
+        fake.start_outbox();
         fake
     }
 
-    /// A cluster as release 0.2.0 creates it.
-    pub fn at_version_5() -> Fake {
+    /// Shards as release 0.2.0 leaves them, for a test to store old data in before [`Fake::start_outbox`].
+    pub fn without_outbox() -> Fake {
         let mut shard = Shard::new(RejectionLimits::default());
         shard.raise_rules(auction::RULES_VERSION);
         let office = LeaderEpoch { term: 1, sub_epoch: 0 };
@@ -159,7 +159,7 @@ impl Fake {
             max_version_read: 0,
             stale_views: BTreeMap::new(),
         };
-        let fake = Fake {
+        Fake {
             inner: Arc::new(Mutex::new(inner)),
             map: watch::channel(Arc::new(map::three_nodes())).0,
             clock_changes: watch::Sender::new(0),
@@ -175,9 +175,7 @@ impl Fake {
             accounts: Arc::default(),
             media: Arc::default(),
             sfu: Arc::default(),
-        };
-        fake.set_version(5);
-        fake
+        }
     }
 
     fn count_read(&self) {

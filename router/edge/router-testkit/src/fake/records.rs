@@ -1,12 +1,11 @@
-//! Test controls for the fake cluster's version, records and jobs.
+//! Test controls for the fake cluster's records and jobs.
 
-use super::{Fake, id, map::NEWEST_VERSION};
+use super::{Fake, id};
 use marketplace::{
     outbox,
-    record::{Change, RecordCommit, RecordTable, RecordWrite},
+    record::{Change, Record, RecordCommit, RecordTable, RecordWrite},
 };
 use serde_json::Value;
-use std::sync::Arc;
 
 fn put(kind: &str, partition: &str, name: &str, value: &Value) -> RecordCommit {
     let write = RecordWrite {
@@ -67,18 +66,11 @@ impl Fake {
         self.blocked_partition.send_replace(partition.map(id));
     }
 
-    /// Raises the cluster version from 5 to the newest.
-    pub fn upgrade(&self) {
-        self.set_version(NEWEST_VERSION);
+    /// Commits the shards' outbox markers, as their leaders do before any other write.
+    pub fn start_outbox(&self) {
         let mut inner = self.inner.lock();
         assert!(outbox::apply_commit(&mut inner.records, &outbox_markers()));
         inner.wake_job_runners();
-    }
-
-    /// Changes only the number, which is all that differs between versions 6 and 7.
-    pub fn set_version(&self, version: u32) {
-        self.map
-            .send_modify(|map| Arc::make_mut(map).rebalance.cluster_version = version);
     }
 
     /// Lets the edges run the outbox's jobs, and gives events a wall time.
@@ -102,8 +94,7 @@ impl Fake {
         }
     }
 
-    /// Waits until an edge has started both shards' migrations, which it does even while no job runs. Needs the newest
-    /// cluster version.
+    /// Waits until an edge has started both shards' migrations, which it does even while no job runs.
     pub async fn wait_until_migrations_started(&self) {
         let mut changes = self.inner.lock().job_changes.subscribe();
         let has_started = |kind: &str| self.inner.lock().records.of_kind(kind).count() == 2;
@@ -133,6 +124,37 @@ impl Fake {
     /// Writes a record as an earlier release may have left it. It schedules no job.
     pub fn put_record(&self, kind: &str, partition: &str, name: &str, value: &Value) {
         self.inner.lock().records.apply(&put(kind, partition, name, value));
+    }
+
+    /// Deletes all records of these kinds, which leaves the data of a release that did not write them.
+    pub fn remove_records(&self, kinds: &[&str]) {
+        let mut inner = self.inner.lock();
+        let found: Vec<Record> = kinds
+            .iter()
+            .flat_map(|kind| inner.records.of_kind(kind))
+            .cloned()
+            .collect();
+        for record in found {
+            let delete = RecordWrite {
+                kind: record.kind,
+                name: record.name,
+                if_version: None,
+                change: Change::Delete,
+            };
+            inner.records.apply(&RecordCommit {
+                partition: record.partition,
+                writes: vec![delete],
+            });
+        }
+    }
+
+    /// The values of all records of one kind.
+    pub fn stored(&self, kind: &str) -> Vec<Value> {
+        let inner = self.inner.lock();
+        let records = inner.records.of_kind(kind);
+        records
+            .map(|record| serde_json::from_slice(&record.value).unwrap())
+            .collect()
     }
 
     /// Writes a show, which schedules its jobs.

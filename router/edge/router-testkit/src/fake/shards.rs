@@ -18,10 +18,10 @@ use marketplace::{
 };
 use placement::{NodeId, ShardId};
 use router::ports::{
-    Accounts, Auctions, ClockEstimate, ClusterMapSource as _, Freshness, MediaJobs, Orders, OutgoingCommand, PortError,
-    Records, ShardClocks,
+    Accounts, AuctionHead, Auctions, ClockEstimate, ClusterMapSource as _, Freshness, MediaJobs, Orders,
+    OutgoingCommand, PortError, Records, ShardClocks, Subscribed,
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::{UnboundedReceiverStream, WatchStream};
 
@@ -214,6 +214,22 @@ impl Auctions for Fake {
         };
         let own = inner.auction_watches.entry(auction.clone()).or_default().subscribe();
         Ok(Some(stream::select(changes, WatchStream::from_changes(own)).boxed()))
+    }
+
+    async fn follow_head(&self, node: NodeId, _: ShardId, auction: &AuctionId) -> Subscribed<AuctionHead> {
+        let mut inner = self.inner.lock();
+        inner.reach(node)?;
+        let changes = inner.auction_watches.entry(auction.clone()).or_default().subscribe();
+        let (fake, auction) = (self.clone(), auction.clone());
+        // A real node's updates lag behind its feed too, by up to a second.
+        let heads = WatchStream::new(changes).filter_map(move |()| {
+            let (fake, auction) = (fake.clone(), auction.clone());
+            async move {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                fake.view(auction.as_str()).as_ref().map(AuctionHead::from)
+            }
+        });
+        Ok(Some(heads.boxed()))
     }
 
     async fn events(

@@ -92,7 +92,7 @@ impl ModeratedChat {
     /// none. While an archive is unavailable, a removal proceeds without the message.
     async fn select(&mut self, at_ms: Option<u64>, matches: impl Fn(&ChatMessage) -> bool + Send + Sync) -> bool {
         self.recent.retain(&matches);
-        if !self.recent.is_empty() || !self.redactions.is_enabled() {
+        if !self.recent.is_empty() {
             return false;
         }
         let search = archived::messages(&self.redactions, &self.room, at_ms);
@@ -130,12 +130,11 @@ impl ModeratedChat {
         if was_at_leader {
             return Ok(());
         }
-        if !is_first && (self.recent.is_empty() || !self.redactions.is_enabled()) {
+        if !is_first && self.recent.is_empty() {
             return Err(Problem::edge(EdgeCode::MessageNotFound));
         }
         // The leader logs only its own deletions.
-        let cluster_version = self.redactions.commerce.ports.cluster.version();
-        for entry in records::moderation(&command, &self.settings, wall_ms(), cluster_version) {
+        if let Some(entry) = records::moderation(&command, wall_ms()) {
             self.redactions.journal.push(entry);
         }
         Ok(())
@@ -144,7 +143,6 @@ impl ModeratedChat {
     /// Deletes a message, even a deleted one, and makes every node overwrite its text. The caller must be staff.
     #[erased::boxed]
     pub async fn wipe(&mut self, position: Position, at_ms: Option<u64>) -> Result<(), Problem> {
-        self.redactions.require_enabled()?;
         let unavailable = || Problem::edge(EdgeCode::Unavailable).with_detail("an archive is unavailable");
         let is_missing = self
             .select(at_ms, |message| (message.chat_epoch, message.cseq) == position)

@@ -170,7 +170,7 @@ impl RoomRedactor {
     }
 
     async fn read_pin(&mut self) -> PinState {
-        if self.pinned_text.is_empty() || !self.redactions.is_enabled() {
+        if self.pinned_text.is_empty() {
             return PinState::Shown(None);
         }
         let records = self.redactions.commerce.records.with_consistency(Consistency::Leader);

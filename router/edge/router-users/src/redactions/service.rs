@@ -8,7 +8,7 @@ use crate::revocations::partition;
 use archive::{Archive, Outbox};
 use auction::{AuctionId, Id};
 use commerce_core::{context::Context, guest_owner::party_ids, ports::Consistency, records::Page};
-use commerce_types::error::{Error, Result};
+use commerce_types::error::Result;
 use futures_util::{
     StreamExt,
     future::try_join_all,
@@ -25,7 +25,6 @@ use std::{
 };
 use tokio::sync::{OnceCell, watch};
 
-const TOMBSTONES_VERSION: u32 = 8;
 const MAX_CONCURRENT_READS: usize = 16;
 /// Covers the messages that a user sends until every edge has learnt of their ban or erasure.
 const REVOCATION_DELAY_MS: u64 = 5_000;
@@ -62,23 +61,9 @@ impl Redactions {
         })
     }
 
-    /// Whether the cluster version allows tombstones.
-    pub fn is_enabled(&self) -> bool {
-        self.commerce.ports.cluster.version() >= TOMBSTONES_VERSION
-    }
-
-    pub(super) fn require_enabled(&self) -> Result<()> {
-        if self.is_enabled() {
-            Ok(())
-        } else {
-            Err(Error::NeedsVersion(TOMBSTONES_VERSION))
-        }
-    }
-
     /// Removes a user's messages so far from every chat.
     #[erased::boxed]
     pub async fn remove_everywhere(&self, user: &Id, by: &Id) -> Result<()> {
-        self.require_enabled()?;
         let until_ms = wall_ms() + REVOCATION_DELAY_MS;
         self.append(Tombstone::new(Target::User(user.clone()), by, until_ms))
             .await
@@ -120,11 +105,8 @@ impl Redactions {
         changes.fuse().boxed()
     }
 
-    /// Stores a tombstone if the cluster version allows it. Returns whether that was the target's first.
+    /// Stores a tombstone. Returns whether that was the target's first.
     pub(super) async fn append(&self, tombstone: Tombstone) -> Result<bool> {
-        if !self.is_enabled() {
-            return Ok(false);
-        }
         let append = AppendTombstone {
             partition: partition()?,
             tombstone,
@@ -136,7 +118,7 @@ impl Redactions {
 
     /// Reads the new tombstones. Returns whether it could.
     async fn refresh(&self) -> bool {
-        self.is_enabled() && self.catch_up().await.is_ok()
+        self.catch_up().await.is_ok()
     }
 
     async fn catch_up(&self) -> Result<()> {
@@ -168,7 +150,7 @@ impl Redactions {
     #[erased::boxed]
     pub async fn is_removed_retry(&self, room: &AuctionId, message: &ChatMessage) -> bool {
         let is_loaded = self.mirror.borrow().is_loaded;
-        if !is_loaded && self.is_enabled() {
+        if !is_loaded {
             self.load_once().await;
         }
         self.mirror
@@ -178,8 +160,7 @@ impl Redactions {
 
     /// `None` if the check needs a read.
     pub(super) fn check_in_memory(&self, chat: &ChatId, message: &MessageRef) -> Option<Redaction> {
-        let known = self.mirror.borrow().check(chat, message);
-        known.or_else(|| (!self.is_enabled()).then(Redaction::default))
+        self.mirror.borrow().check(chat, message)
     }
 
     fn check_all_in_memory(&self, chat: &ChatId, messages: &[MessageRef]) -> Option<Vec<Redaction>> {

@@ -27,7 +27,7 @@ use marketplace::outbox::ACCOUNT_QUEUE;
 use router_core::util::time::wall_ms;
 use serde::{Deserialize, Serialize};
 use streams::end_streams;
-use token_log::{AppendRevocation, TokenRevocation, is_enabled};
+use token_log::{AppendRevocation, TokenRevocation};
 
 /// Longer than a request may take, and than an edge takes to learn of a guest's ban.
 const FALLBACK_DELAY_MS: u64 = 20_000;
@@ -88,16 +88,10 @@ impl PlannedRevocation {
 /// Makes every edge reject a guest's tokens that expire at or before `until_ms`.
 #[erased::boxed]
 pub async fn revoke_guest_tokens(cx: &Context, guest: &Id, until_ms: u64) -> Result<()> {
-    if !is_enabled(cx) {
-        return Ok(());
-    }
     token_log::append(cx, guest, until_ms).await
 }
 
 async fn schedule(cx: &Context, user: &Id, job: Revoke, delay_ms: u64) -> Result<()> {
-    if !is_enabled(cx) {
-        return Ok(());
-    }
     let user = user.clone();
     cx.call(&ScheduleRevoke { user, job, delay_ms }).await
 }

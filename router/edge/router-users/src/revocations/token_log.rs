@@ -22,7 +22,6 @@ use std::{
 };
 use tokio::sync::watch;
 
-const REVOCATIONS_VERSION: u32 = 7;
 const DELETIONS_PER_APPEND: usize = 8;
 
 /// `raft_store::recovery::revocations` carries these records across a restore.
@@ -39,10 +38,6 @@ impl RecordKind for TokenRevocation {
     const EXPORT: Export = Export::Omitted("it holds only an id and a time");
     const ERASURE: Erasure = Erasure::Keep("it revokes the account's remaining tokens, and holds only its id");
     const RETENTION: Retention = Retention::Until("a revocation after those tokens have expired");
-}
-
-pub(super) fn is_enabled(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= REVOCATIONS_VERSION
 }
 
 pub(crate) fn partition() -> Result<Id> {
@@ -134,9 +129,6 @@ pub async fn poll(
 ) {
     let mut cursor = None;
     while let Some(commerce) = next_poll(&commerce, interval).await {
-        if !is_enabled(&commerce) {
-            continue;
-        }
         if let Err(error) = catch_up(&commerce, &tokens, &mut cursor).await {
             tracing::debug!(%error, "cannot read the revoked tokens");
         }

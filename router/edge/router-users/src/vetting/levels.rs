@@ -3,8 +3,6 @@
 use api::BidderLevel::{self, Account, Address, Anyone, Card};
 use auction::{Money, Terms, Vetting, money::MONEY_MAX};
 use commerce_core::context::Context;
-use commerce_types::error::Error;
-use marketplace::outbox::OUTBOX_VERSION;
 use router_core::{
     dto::bidder_level,
     http::{problem::Problem, text::invalid},
@@ -18,7 +16,7 @@ pub fn offered(options: &Options, cx: &Context) -> Vec<BidderLevel> {
     all.filter(|level| check(options, cx, *level).is_ok()).collect()
 }
 
-/// Checks that the operator allows a level, and that the cluster can enforce it.
+/// Checks that the operator allows a level, and that the site can enforce it.
 pub fn check(options: &Options, cx: &Context, level: BidderLevel) -> Result<(), Problem> {
     if level < options.bidders.min_level {
         return Err(invalid(
@@ -28,9 +26,6 @@ pub fn check(options: &Options, cx: &Context, level: BidderLevel) -> Result<(), 
     }
     if level == Card && cx.ports.payments.saved_methods().is_none() {
         return Err(invalid("bidder_level", "this site does not take cards"));
-    }
-    if level >= Address && !cx.has_outbox() {
-        return Err(Error::NeedsVersion(OUTBOX_VERSION).into());
     }
     Ok(())
 }
@@ -47,8 +42,7 @@ pub fn apply(options: &Options, cx: &Context, chosen: Option<BidderLevel>, terms
     };
     check(options, cx, level)?;
     terms.guests = level == Anyone;
-    // Older nodes know only `guests`, which is enough for the levels that `check` allows among them.
-    terms.vetting = cx.has_outbox().then_some(Vetting {
+    terms.vetting = Some(Vetting {
         needs_address: level >= Address,
         needs_card: level == Card,
         new_bidder_limit: new_bidder_limit(&options.bidders, terms),

@@ -37,9 +37,6 @@ pub struct TokenStanding {
 /// a new bidder with an empty wallet until the next refresh.
 #[erased::boxed]
 pub async fn for_token(options: &Options, cx: &Context, user: &Id) -> TokenStanding {
-    if !cx.has_outbox() {
-        return TokenStanding::default();
-    }
     let bit = |is_set: bool, bit: u16| if is_set { bit } else { 0 };
     let readiness = async {
         let wallet = Wallet::of(cx, user).await?;

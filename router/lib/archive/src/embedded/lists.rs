@@ -24,14 +24,7 @@ enum LookupError {
 
 impl Inner {
     pub(super) fn list(&self, list: &str, after: Option<&Cursor>, limit: usize) -> Result<Vec<ListEntry>, redb::Error> {
-        let txn = self.db()?.begin_read()?;
-        // An edge asks for word and price lists until it learns of the cluster version.
-        if let Some(search) = Search::replacing(list)
-            && rows::generation(&txn)?.is_some()
-        {
-            return self.search(&search, after, limit);
-        }
-        stored_list(&txn, list, after, limit)
+        stored_list(&self.db()?.begin_read()?, list, after, limit)
     }
 
     pub(super) fn search(

@@ -1,8 +1,8 @@
-//! Writes an auction's rows, in one of two layouts.
+//! Writes and reads an auction's rows.
 //!
-//! Until the index is enabled, the layout is the one that every release reads. Afterwards there are no word or price rows,
-//! and a value is packed and stored once: a list row holds its distance in time from the auction's row in `all`, and a
-//! user's order record is empty and stands for the one in `orders`. Readers accept both layouts in one file.
+//! The search index takes the place of word and price rows, and a value is packed and stored once: a list row holds its
+//! distance in time from the auction's row in `all`, and a user's order record is empty and stands for the one in
+//! `orders`. Readers also accept the unpacked rows of releases up to 0.4.0, in the same file.
 
 use super::packing::{is_packed, pack, unpack};
 use super::{BODIES, EVENTS, EVENTS_PER_BLOCK, GENERATION, Key, LISTS, RECORDS, SUMMARIES, UNINDEXED};
@@ -78,7 +78,7 @@ pub(super) fn mark_unindexed(txn: &WriteTransaction, key: (&str, u64, &str)) -> 
     Ok(())
 }
 
-pub(super) fn put(txn: &WriteTransaction, writes: &[AuctionWrite], is_indexed: bool) -> Result<(), redb::Error> {
+pub(super) fn put(txn: &WriteTransaction, writes: &[AuctionWrite]) -> Result<(), redb::Error> {
     let mut summaries = txn.open_table(SUMMARIES)?;
     let mut events = txn.open_table(EVENTS)?;
     let mut bodies = txn.open_table(BODIES)?;
@@ -94,21 +94,14 @@ pub(super) fn put(txn: &WriteTransaction, writes: &[AuctionWrite], is_indexed: b
                 events.insert(key, lines.join("\n").as_str())?;
             }
         }
-        put_list_rows(txn, write, is_indexed)?;
+        put_list_rows(txn, write)?;
         if let Some(body) = &write.body {
             bodies.insert(auction, body.as_str())?;
         }
         let summary = serde_json::to_string(&write.summary).unwrap_or_default();
-        let summary = if is_indexed {
-            pack(&summary, &[auction])
-        } else {
-            summary
-        };
-        summaries.insert(auction, summary.as_str())?;
+        summaries.insert(auction, pack(&summary, &[auction]).as_str())?;
         for record in &write.records {
-            let body = if !is_indexed {
-                record.body.clone()
-            } else if record.list.starts_with(USER_ORDERS_PREFIX) {
+            let body = if record.list.starts_with(USER_ORDERS_PREFIX) {
                 String::new()
             } else {
                 pack(&record.body, &order_strings(&write.summary))
@@ -122,7 +115,7 @@ pub(super) fn put(txn: &WriteTransaction, writes: &[AuctionWrite], is_indexed: b
     Ok(())
 }
 
-fn put_list_rows(txn: &WriteTransaction, write: &AuctionWrite, is_indexed: bool) -> Result<(), redb::Error> {
+fn put_list_rows(txn: &WriteTransaction, write: &AuctionWrite) -> Result<(), redb::Error> {
     let mut lists = txn.open_table(LISTS)?;
     let auction = write.summary.auction.as_str();
     for (list, at_ms) in &write.delete {
@@ -130,19 +123,15 @@ fn put_list_rows(txn: &WriteTransaction, write: &AuctionWrite, is_indexed: bool)
     }
     for (list, at_ms) in &write.put {
         let key = (list.as_str(), !at_ms, auction);
-        if !is_indexed {
-            lists.insert(key, write.search_fields.as_str())?;
-        } else if list == BY_START {
+        if list == BY_START {
             lists.insert(key, pack(&write.search_fields, &[]).as_str())?;
         } else if !list.starts_with(WORD_LIST_PREFIX) && !list.starts_with(PRICE_LIST_PREFIX) {
             let reference = at_ms.wrapping_sub(write.summary.at_ms).to_string();
             lists.insert(key, reference.as_str())?;
         }
     }
-    if is_indexed {
-        for (list, at_ms) in write.delete.iter().chain(&write.put) {
-            mark_unindexed(txn, (list.as_str(), !at_ms, auction))?;
-        }
+    for (list, at_ms) in write.delete.iter().chain(&write.put) {
+        mark_unindexed(txn, (list.as_str(), !at_ms, auction))?;
     }
     Ok(())
 }

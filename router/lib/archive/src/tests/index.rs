@@ -2,6 +2,7 @@
 
 use super::{names, state};
 use crate::{Archive, AuctionState, AuctionWrite, Checkpoint, Phase, Search, SearchFilter, ShardEpoch, project};
+use redb::TableDefinition;
 use std::{
     fs,
     os::unix::fs::FileExt as _,
@@ -38,12 +39,6 @@ async fn open(dir: &Path) -> Archive {
 async fn put_indexed(archive: &Archive, writes: Vec<AuctionWrite>) {
     archive.put(writes).await.unwrap();
     archive.update_index().await.unwrap();
-}
-
-#[tokio::test]
-async fn an_indexed_archive_conforms() {
-    let dir = tempfile::tempdir().unwrap();
-    super::check(&open(dir.path()).await).await;
 }
 
 /// The text, and for each letter the text up to it, without it, and with it replaced, doubled or swapped.
@@ -232,14 +227,38 @@ async fn a_corrupt_or_foreign_index_is_rebuilt_while_searches_scan() {
     }
 }
 
+/// Stores an auction's list rows and one event as releases up to 0.4.0 did.
+fn store_released_rows(dir: &Path, write: &AuctionWrite) {
+    drop(Archive::embedded(dir).unwrap());
+    let db = redb::Database::open(dir.join("archive.redb")).unwrap();
+    let txn = db.begin_write().unwrap();
+    let auction = write.summary.auction.as_str();
+    let mut lists = txn
+        .open_table(TableDefinition::<(&str, u64, &str), &str>::new("lists"))
+        .unwrap();
+    for (list, at_ms) in &write.put {
+        lists
+            .insert((list.as_str(), !at_ms, auction), write.search_fields.as_str())
+            .unwrap();
+    }
+    let mut events = txn
+        .open_table(TableDefinition::<(&str, u64), &str>::new("events"))
+        .unwrap();
+    events.insert((auction, 1), "{}").unwrap();
+    drop((lists, events));
+    txn.commit().unwrap();
+}
+
 #[tokio::test]
 async fn the_released_layout_stays_until_the_index_is_enabled() {
     let dir = tempfile::tempdir().unwrap();
+    store_released_rows(dir.path(), &sale("a", "Jar つぼ", 1_000));
     let archive = Archive::embedded(dir.path()).unwrap();
-    put_indexed(&archive, vec![sale("a", "Jar つぼ", 1_000)]).await;
+    archive.update_index().await.unwrap();
     assert!(!dir.path().join("search").exists());
     assert_eq!(names(&archive, "word/つぼ", None, 9).await, ["a"]);
-    assert_eq!(archive.events("a", 0, 9).await.unwrap().len(), 2);
+    assert_eq!(archive.events("a", 0, 9).await.unwrap().len(), 1);
+    assert_eq!(find(&archive, "jar").await, ["a"], "a search scans");
     drop(archive);
 
     let archive = open(dir.path()).await.without_copies();
@@ -248,9 +267,11 @@ async fn the_released_layout_stays_until_the_index_is_enabled() {
         .await
         .unwrap();
     assert_eq!(find(&archive, "jar").await, ["b", "a"]);
-    assert_eq!(names(&archive, "word/jar", None, 9).await, ["b", "a"]);
-    assert_eq!(names(&archive, "price/KRW/2", None, 9).await, ["c", "b", "a"]);
-    assert_eq!(names(&archive, "price/KRW/1", None, 9).await.len(), 0);
+    assert_eq!(names(&archive, "word/jar", None, 9).await.len(), 0);
+    assert_eq!(
+        names(&archive, &super::hundreds_list(&archive), None, 9).await,
+        ["c", "b", "a"]
+    );
     assert_eq!(
         archive.list("seller/sue", None, 9).await,
         archive.list("all", None, 9).await

@@ -89,7 +89,7 @@ pub(super) async fn check(open: impl Fn() -> Archive) {
 }
 
 async fn check_sales_are_hidden(archive: &Archive) {
-    for list in ["closed", "bidder/bob", "price/KRW/2"] {
+    for list in ["closed", "bidder/bob", &super::hundreds_list(archive)] {
         assert_eq!(names(archive, list, None, 1).await, [OTHER_SHARD], "{list}");
     }
     for list in ["orders", "orders/bob"] {
@@ -102,7 +102,10 @@ async fn check_sales_are_hidden(archive: &Archive) {
 async fn check_second_sale(archive: &Archive) {
     assert_eq!(names(archive, "bidder/ada", None, 9).await, [LOT]);
     assert_eq!(names(archive, "bidder/bob", None, 9).await, [OTHER_SHARD]);
-    assert_eq!(names(archive, "word/tea", None, 9).await, [LOT, OTHER_SHARD]);
+    assert_eq!(
+        names(archive, &super::word_list(archive, "tea"), None, 9).await,
+        [LOT, OTHER_SHARD]
+    );
     assert_eq!(names(archive, "all", Some((1_000, LOT.into())), 1).await, [OTHER_SHARD]);
     assert_eq!(archive.records("orders", None, 1).await.unwrap()[0].id, LOT);
     assert_eq!(

@@ -33,7 +33,7 @@ codes! {
     Timeout = GATEWAY_TIMEOUT, "timeout", "No response yet. Retry with the same idempotency key.", "아직 응답이 없습니다. 같은 요청을 다시 보내 주세요.", "The request timed out and may or may not have been applied.", Retry;
     Unavailable = SERVICE_UNAVAILABLE, "unavailable", "This is not available right now. Please try again.", "지금은 사용할 수 없습니다. 잠시 후 다시 시도해 주세요.", "No node could serve the request, and it was not applied.", Retry;
     DiskFull = SERVICE_UNAVAILABLE, "disk_full", "The server is out of disk space. Please try again later.", "저장 공간이 부족합니다. 잠시 후 다시 시도해 주세요.", "The responsible node's disk is full, and the request was not applied.", Retry;
-    AwaitingRestore = SERVICE_UNAVAILABLE, "awaiting_restore", "The site is down for maintenance. Please try again later.", "사이트 점검 중입니다. 잠시 후 다시 시도해 주세요.", "The cluster is empty, and waits for an operator to restore the site or to start afresh. The request was not applied.", Retry;
+    AwaitingRestore = SERVICE_UNAVAILABLE, "awaiting_restore", "The site is down for maintenance. Please try again later.", "사이트 점검 중입니다. 잠시 후 다시 시도해 주세요.", "The cluster waits for an operator to restore the site or to start afresh, or is migrating the data of an older release. The request was not applied.", Retry;
     Busy = SERVICE_UNAVAILABLE, "busy", "The site is very busy. Your request was not processed: send it again shortly.", "지금 접속이 몰리고 있습니다. 아직 처리되지 않았으니 잠시 후 다시 보내 주세요.", "The request was shed under load and had no effect. Retry after `retry_after_ms`.", Retry;
     NoSuchPath = NOT_FOUND, "no_such_path", "This path does not exist.", "요청한 주소가 없습니다.", "No operation has this path.", FixRequest;
     Method = METHOD_NOT_ALLOWED, "method", "This method is not allowed.", "허용되지 않는 방식입니다.", "The path exists but does not support this method.", FixRequest;
@@ -63,7 +63,7 @@ codes! {
     ShowEnded = CONFLICT, "show_ended", "This show has ended.", "이미 종료된 방송입니다.", "An ended show cannot be changed.", Stop;
     ShowFull = CONFLICT, "show_full", "This show can't hold any more lots.", "방송에 상품을 더 추가할 수 없습니다.", "The show has reached its limit of lots or of text.", FixRequest;
     LabelTaken = CONFLICT, "label_taken", "Another lot in this show has that number.", "같은 번호의 상품이 이미 있습니다.", "Another item of the show has this label or number, ignoring case.", FixRequest;
-    LabelsUnavailable = CONFLICT, "labels_unavailable", "You can set lot numbers once this site's upgrade is finished.", "사이트 업그레이드가 끝나야 상품 번호를 지정할 수 있습니다.", "Labels need cluster version 8. Send the lots without them.", FixRequest;
+    LabelsUnavailable = CONFLICT, "labels_unavailable", "You can set lot numbers once this site's upgrade is finished.", "사이트 업그레이드가 끝나야 상품 번호를 지정할 수 있습니다.", "Only release 0.5.0 returns it, during its upgrade. Send the lots without labels.", FixRequest;
     TooManyShows = CONFLICT, "too_many_shows", "You have too many shows. End one first.", "방송이 너무 많습니다. 먼저 하나를 종료해 주세요.", "The seller has reached the quota of shows that have not ended.", CheckState;
     UploadQuota = CONFLICT, "upload_quota", "This file exceeds your upload limit for the last 30 days.", "최근 30일 업로드 한도를 넘는 파일입니다.", "The seller has too little left of `items.quota_bytes`. Each upload counts for 30 days.", CheckState;
     SellerNotApproved = FORBIDDEN, "seller_not_approved", "You need approval to sell on this site.", "판매자 승인을 받아야 판매할 수 있습니다.", "The site approves each seller. Apply with `PUT /api/v1/me/seller-application`.", CheckState;

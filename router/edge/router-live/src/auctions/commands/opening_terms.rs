@@ -6,7 +6,6 @@
 use super::{money, submit_action};
 use crate::auctions::{AuctionsState, queries::auction_body, show_rules};
 use auction::{Action, AuctionId, AuctionView, Definition, Phase, Reason};
-use commerce_types::error::Error;
 use router_auth::User;
 use router_core::{
     dto::Amount,
@@ -16,9 +15,6 @@ use router_core::{
 use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
-
-/// The first cluster version in which every node knows `Action::SetOpeningTerms`.
-const OPENING_TERMS_VERSION: u32 = 8;
 
 /// The terms with which to start a lot. An absent field keeps its value.
 #[derive(Deserialize, ToSchema)]
@@ -67,9 +63,6 @@ impl OpeningTerms {
     ) -> Result<(), Problem> {
         if view.phase != Phase::Draft {
             return Err(Problem::reason(Reason::WrongPhase).with_detail("the lot has started with other terms"));
-        }
-        if state.commerce.ports.cluster.version() < OPENING_TERMS_VERSION {
-            return Err(Error::NeedsVersion(OPENING_TERMS_VERSION).into());
         }
         definition
             .validate()

@@ -10,7 +10,7 @@ use auction::{
     standing::{AT_LIMIT, ESTABLISHED},
 };
 use commerce_core::bidders::reservations::{CorrectReservations, Correction, Reservation, ReserveBid, Reserved};
-use commerce_types::{EARNINGS_VERSION, ids::is_rehearsal};
+use commerce_types::ids::is_rehearsal;
 use futures_util::future::join_all;
 use parking_lot::RwLock;
 use router_core::{
@@ -130,9 +130,10 @@ impl CommandSubmitter {
     }
 
     fn may_have_limit(&self, auction: &AuctionId) -> bool {
-        let map = self.routes.map();
-        map.cluster_version() >= EARNINGS_VERSION
-            && !matches!(self.known_limit(auction, map.epoch), Some(FinalLimit(None)))
+        !matches!(
+            self.known_limit(auction, self.routes.map().epoch),
+            Some(FinalLimit(None))
+        )
     }
 
     /// Reserves a bid's amount, or marks the bid. An earlier attempt of it may have been accepted, so a failure leaves

@@ -1,7 +1,7 @@
 //! A room's subscriptions at its shard's leader: chat, the auction's head, and viewer counts with reactions.
 //!
-//! Their traffic depends on changes, not on viewers, and an idle room has none. A node without the last two
-//! subscriptions is polled instead.
+//! Their traffic depends on changes, not on viewers, and an idle room has none. A leader in this process is polled
+//! for the viewer counts instead.
 
 use crate::room::{
     Room, RoomStatus,
@@ -13,21 +13,20 @@ use futures_util::{
 };
 use placement::NodeId;
 use router_core::{
-    ports::{AuctionHead, Freshness},
     presence::{HyperLogLog, PresenceReport},
     routing::changes::{LeaderSubscription, retry_delay},
     util::time::wall_ms,
 };
 use router_users::redactions::{ChatId, ChatUpdate, RoomRedactor};
 use std::{
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::{Duration, Instant},
 };
 use tokio::time;
 
-/// How often a polled leader is asked for the auction's head and the viewer counts.
+/// How often a polled leader is asked for the viewer counts.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a node is polled before a subscription is tried again, in case it has been upgraded.
+/// How long a node is polled before a subscription is tried again, in case the leader has changed.
 const POLL_PERIOD: Duration = Duration::from_secs(30);
 
 /// Waits for the feed's first snapshot, so that a room for an unknown auction subscribes to nothing else.
@@ -85,37 +84,13 @@ pub(super) async fn follow_head(room: Arc<Room>) {
     let routes = &room.registry.routes;
     loop {
         let open = |node| routes.auctions.follow_head(node, room.shard, &room.id);
-        match routes.subscribe_at_leader(room.shard, open).await {
-            Some(LeaderSubscription::Open(_, mut heads)) => {
-                while let Some(head) = heads.next().await {
-                    apply_head(&room, head);
-                }
+        if let Some(LeaderSubscription::Open(_, mut heads)) = routes.subscribe_at_leader(room.shard, open).await {
+            while let Some(head) = heads.next().await {
+                room.expect(head.seq);
+                *room.reserve_met.lock() = head.reserve_met;
             }
-            Some(LeaderSubscription::Unsupported(_)) => poll_head(&room).await,
-            None => {}
         }
         time::sleep(retry_delay()).await;
-    }
-}
-
-fn apply_head(room: &Room, head: AuctionHead) {
-    room.expect(head.seq);
-    *room.reserve_met.lock() = head.reserve_met;
-}
-
-/// Reads the leader's version while a live auction has viewers. The read needs no quorum.
-async fn poll_head(room: &Room) {
-    let (routes, started) = (&room.registry.routes, Instant::now());
-    while started.elapsed() < POLL_PERIOD {
-        time::sleep(POLL_INTERVAL).await;
-        let watched = room.live.load(Ordering::Relaxed) && room.viewers() > 0;
-        let Some(node) = routes.leader(room.shard).filter(|_| watched) else {
-            continue;
-        };
-        let read = routes.auctions.read(node, room.shard, &room.id, Freshness::AtLeast(0));
-        if let Ok(Ok(view)) = time::timeout(node_timeout(room), read).await {
-            apply_head(room, AuctionHead::from(&view));
-        }
     }
 }
 

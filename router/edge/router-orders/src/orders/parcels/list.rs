@@ -198,7 +198,6 @@ pub(crate) async fn list_parcels(
 ) -> Result<axum::Json<ParcelList>, Problem> {
     let params = query(params)?;
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let scope = match params.show.as_deref() {
         Some(show) => ParcelScope::Show(parse_show(show)?),
         None if params.all == Some(true) => ParcelScope::All,

@@ -89,7 +89,6 @@ pub(crate) async fn show_recap(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<ShowRecap>, Problem> {
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let show = parse_show(id.as_str())?;
     let recap = Box::pin(parcels::recap(&state.commerce, &user.id, &show)).await?;
     Ok(axum::Json(ShowRecap::from(recap)))

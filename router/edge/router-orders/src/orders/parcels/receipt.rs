@@ -59,7 +59,6 @@ pub(crate) async fn get(
     params: Result<Query<OfferQuery>, QueryRejection>,
 ) -> Result<axum::Json<ParcelReceipt>, Problem> {
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let view = actions::read(&state.commerce, &query(params)?.target(&auction), &caller(&user)).await?;
     let order = &view.order;
     let (seller, buyer) = tokio::join!(

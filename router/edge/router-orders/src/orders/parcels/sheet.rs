@@ -114,7 +114,6 @@ pub(crate) async fn shipping_list(
 ) -> Result<Response, Problem> {
     let params = query(params)?;
     state.limits.check_command(&user)?;
-    state.check_upgraded()?;
     let scope = match params.show.as_deref() {
         Some(show) => ParcelScope::Show(parse_show(show)?),
         None => ParcelScope::Current,

@@ -57,7 +57,6 @@ async fn export<W: SheetWriter>(
     params: OrderSearchQuery,
 ) -> Result<Response, Problem> {
     authorize(&state, user)?;
-    state.check_upgraded()?;
     let search = OrderSearch::new(params, user)?;
     let what = sentence!("Exported orders.{}", W::EXTENSION);
     state.audit.record_ahead(user.id.as_str(), what).await?;

@@ -161,7 +161,6 @@ pub(crate) async fn get(
     params: Result<Query<PeriodQuery>, QueryRejection>,
 ) -> Result<axum::Json<SalesReport>, Problem> {
     authorize(&state, &user)?;
-    state.check_upgraded()?;
     let PeriodQuery { from_ms, days } = query(params)?;
     let period = Period::new(from_ms, days.unwrap_or(DEFAULT_DAYS), state.commerce.now_ms())?;
     let mut currencies = Vec::new();

@@ -30,7 +30,6 @@ use utoipa::IntoParams;
 
 /// Starts a cursor that counts the exact matches on earlier pages.
 const EXACT_CURSOR: &str = "exact~";
-const SEARCH_INDEX_VERSION: u32 = 8;
 const TEXT_MAX: usize = 100;
 const BATCHES_PER_REQUEST: usize = 10;
 /// An order number follows from the auction's id, so a search for one reads only the archive's list.
@@ -50,7 +49,7 @@ pub(crate) struct OrderSearchQuery {
     /// Ignored until an upgrade has indexed the older orders.
     exact: Option<bool>,
     /// `q` has words of the title, or their beginnings, so use the index instead of a scan. Ignored with `seller`
-    /// or `buyer`, and below cluster version 8.
+    /// or `buyer`.
     by_title: Option<bool>,
     /// The order's state.
     #[param(inline, value_type = Option<OrderState>)]
@@ -190,7 +189,7 @@ impl OrderSearch {
             .to_ms
             .map(|ms| encode_cursor(ms.saturating_add(TIME_SLACK_MS), "0"));
         let mut cursor = cursor.map(String::from).or(start);
-        let title = self.indexed_title(state);
+        let title = self.indexed_title();
         let mut found = Vec::new();
         for _ in 0..BATCHES_PER_REQUEST {
             let (lines, next) = self.batch(state, title, cursor.as_deref(), limit - found.len()).await?;
@@ -212,10 +211,8 @@ impl OrderSearch {
     }
 
     /// The text, if the lots' search index selects the orders.
-    fn indexed_title(&self, state: &OrdersState) -> Option<&str> {
-        let uses_index = self.number.is_none()
-            && matches!(self.scope, ListScope::All)
-            && state.commerce.ports.cluster.version() >= SEARCH_INDEX_VERSION;
+    fn indexed_title(&self) -> Option<&str> {
+        let uses_index = self.number.is_none() && matches!(self.scope, ListScope::All);
         self.title.as_deref().filter(|_| uses_index)
     }
 
@@ -307,9 +304,8 @@ pub(crate) async fn all_orders(
     let is_unfiltered = params == OrderSearchQuery::default();
     let search = OrderSearch::new(params, &user)?;
     let (mut items, next) = if is_unfiltered {
-        state.rows(&ListScope::All, cursor.as_deref(), limit, false).await?
+        state.rows(&ListScope::All, cursor.as_deref(), limit).await?
     } else {
-        state.check_upgraded()?;
         search.page(&state, cursor.as_deref(), limit).await?
     };
     search.redact(&mut items);

@@ -1,15 +1,14 @@
 //! Earnings, the rolling reserve, and the batches that pay a balance.
 
 use super::{immediate_policy, parse_exported, site_with, site_with_archive, unfunded_site_with};
-use crate::payments::site::{CardSite, DAY_MS, MINUTE_MS};
+use crate::payments::site::{CardSite, DAY_MS, MINUTE_MS, OldSite, connect_to_stripe};
+use auction::{Currency, Id};
 use commerce::balance_policy::BalancePolicy;
+use commerce::ports::{Payments as _, payouts::PayoutRequest};
 use fake_stripe::{Action, Card, DisputeStatus, Fault};
 use reqwest::Method;
 use router::ports::Records as _;
-use router_testkit::{
-    fake::Fake,
-    harness::{TestUser, options},
-};
+use router_testkit::harness::TestUser;
 use serde_json::{Value, json};
 
 struct Market {
@@ -23,17 +22,6 @@ impl Market {
         let ann = site.buyer("ann", Card::Success).await;
         site.sell("spare", &ann).await;
         Market { site, ann }
-    }
-
-    async fn at_version(version: u32) -> Market {
-        let fake = Fake::new();
-        fake.set_version(version);
-        let mut options = options();
-        options.orders.balance_policy = Some(immediate_policy());
-        let site = CardSite::over(fake, options).await;
-        site.onboard_seller().await;
-        site.decide("end_delay").await;
-        Market::on(site).await
     }
 
     /// `jar` has been sent, and `vase` is credited and waits for the next day's batch.
@@ -78,6 +66,27 @@ impl Market {
         let response = self.site.send(Method::POST, &path, &self.site.operator(), body).await;
         self.site.settle().await;
         response.0
+    }
+
+    /// Credits the seller, and sends the amount under the key of release 0.4.0 before any batch can.
+    async fn credit_before_batches(&self, amount: u64) {
+        let site = &self.site;
+        site.edge.fake.lead_records(false);
+        let path = format!("admin/users/{}/balance/actions", site.seller.id);
+        let body = json!({"action": "adjust", "currency": "KRW", "amount": amount, "reason": "Ticket 7"});
+        site.post(&path, &site.operator(), body).await;
+        let account = site.stored("payout_account").remove(0);
+        let request = PayoutRequest {
+            seller: &Id::parse(&site.seller.id).unwrap(),
+            key: &format!("credit.{}.KRW.0.{amount}.0", site.seller.id),
+            amount,
+            currency: Currency(*b"KRW"),
+            destination: account["id"].as_str().unwrap(),
+        };
+        let provider = connect_to_stripe(site.stripe.url().into());
+        provider.payouts().unwrap().send(&request).await.unwrap();
+        site.edge.fake.lead_records(true);
+        site.settle().await;
     }
 
     async fn reverse_first(&self, amount: u64) {
@@ -199,15 +208,16 @@ async fn holds_bans_disputes_and_fraud_warnings_stop_credited_money() {
 }
 
 #[tokio::test]
-async fn a_reversed_credit_is_cancelled_before_during_and_after_the_upgrade() {
-    for (credited_at, reversed_at) in [(7, 7), (7, 8), (8, 8)] {
-        let market = Market::at_version(credited_at).await;
-        assert_eq!(market.change("adjust", 900).await, 200);
-        market.site.edge.fake.set_version(reversed_at);
-        market.reverse_first(900).await;
-        if reversed_at == 8 {
-            market.expect_clean_books().await;
+async fn a_reversed_credit_is_cancelled_whichever_release_has_sent_it() {
+    for is_from_old_release in [true, false] {
+        let market = Market::on(unfunded_site_with(immediate_policy()).await).await;
+        if is_from_old_release {
+            market.credit_before_batches(900).await;
+        } else {
+            assert_eq!(market.change("adjust", 900).await, 200);
         }
+        market.reverse_first(900).await;
+        market.expect_clean_books().await;
         assert_eq!(market.change("adjust", 10).await, 200);
         assert_eq!(market.sent(), [900, 10]);
         assert_eq!(market.site.balance("owed").await, 0);
@@ -237,7 +247,7 @@ async fn current_statement_path(site: &CardSite) -> String {
 
 #[tokio::test]
 async fn reversed_earnings_wait_until_staff_pay_or_release_them() {
-    let market = Market::at_version(8).await;
+    let market = Market::on(unfunded_site_with(immediate_policy()).await).await;
     let site = &market.site;
     let statement_path = current_statement_path(site).await;
     market.deliver("jar").await;
@@ -281,30 +291,31 @@ async fn neither_a_lost_response_nor_a_restore_sends_a_batch_twice() {
 
 #[tokio::test]
 async fn orders_from_before_the_upgrade_are_backfilled_and_keep_their_own_payouts() {
-    let market = Market::at_version(7).await;
-    let site = &market.site;
+    let site = OldSite::new().await;
+    let ann = site.buyer("ann", Card::Success).await;
+    site.sell("spare", &ann).await;
     site.skip(MINUTE_MS).await;
     let before = site.balance("upcoming").await;
+    let site = site.upgrade(immediate_policy()).await;
     assert!(site.stored("payout_outlook").is_empty());
-    site.edge.fake.set_version(8);
     assert_eq!(site.balance("upcoming").await, before);
     assert_eq!(site.stored("outlook_backfill")[0]["is_complete"], true);
     assert_eq!(site.balance("upcoming").await, before);
-    site.ship_and_confirm("spare", &market.ann).await;
+    site.ship_and_confirm("spare", &ann).await;
     site.expect_settled([4_000, 0, 3_900]).await;
     assert_eq!(site.balance("upcoming").await, json!([]));
 }
 
 #[tokio::test]
 async fn a_backfill_of_several_pages_counts_each_order_once() {
-    let market = Market::at_version(7).await;
-    let site = &market.site;
-    for number in 0..20 {
-        site.sell(&format!("lot{number}"), &market.ann).await;
+    let site = OldSite::new().await;
+    let ann = site.buyer("ann", Card::Success).await;
+    for number in 0..=20 {
+        site.sell(&format!("lot{number}"), &ann).await;
     }
-    site.edge.fake.set_version(8);
+    let site = site.upgrade(immediate_policy()).await;
     site.balance("pending").await;
-    site.act("lot19", &site.seller, json!({"action": "refund"})).await;
+    site.act("lot20", &site.seller, json!({"action": "refund"})).await;
     site.settle().await;
     assert_eq!(site.stored("outlook_backfill")[0]["is_complete"], true);
     assert_eq!(site.balance("pending").await, 20 * 3_900);
@@ -339,7 +350,7 @@ async fn a_dispute_or_a_warning_without_its_webhook_keeps_its_lot_out_of_the_bat
 
 #[tokio::test]
 async fn the_sweep_finds_a_reversed_batch_without_its_webhook() {
-    let market = Market::at_version(8).await;
+    let market = Market::on(unfunded_site_with(immediate_policy()).await).await;
     let site = &market.site;
     market.deliver("jar").await;
     let transfer = site.stripe.books().balance_transfers.remove(0).movement.id;

@@ -5,16 +5,13 @@ use auction::Rights;
 use fake_stripe::Card;
 use reqwest::Method;
 use router_testkit::{
-    fake::Fake,
-    harness::{TestUser, options},
+    harness::TestUser,
     shop::{Shop, address, jeju_address, korean_shipping, tokyo_address},
 };
 use serde_json::{Value, json};
 
 async fn card_site() -> CardSite {
-    let fake = Fake::new();
-    fake.set_version(8);
-    let site = CardSite::over(fake, options()).await;
+    let site = CardSite::new().await;
     site.onboard_seller().await;
     site
 }
@@ -127,7 +124,7 @@ async fn a_restored_sale_adopts_its_surcharge() {
 
 #[tokio::test]
 async fn a_checkout_and_a_second_chance_offer_are_priced_for_their_own_address() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     shop.ok(
         Method::PUT,
         "admin/site/shipping",
@@ -169,9 +166,7 @@ async fn exclude_korea(site: &CardSite) {
 
 #[tokio::test]
 async fn a_new_exclusion_stops_earlier_sales_without_a_charge_or_a_strike() {
-    let fake = Fake::new();
-    fake.set_version(8);
-    let site = CardSite::over(fake, options()).await;
+    let site = CardSite::new().await;
     let ann = site.buyer("ann", Card::Success).await;
     // Its charge waits for the seller's payout account.
     site.sell("jar", &ann).await;
@@ -204,7 +199,7 @@ async fn a_new_exclusion_stops_earlier_sales_without_a_charge_or_a_strike() {
 
 #[tokio::test]
 async fn an_unserved_winner_is_bound_until_the_seller_releases_them() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     shop.ok(
         Method::PUT,
         "admin/site/shipping",

@@ -1,7 +1,7 @@
 //! Late wins, victims, complaints, bought ratings, and what staff may do.
 
 use super::{
-    super::site::{CardSite, DAY_MS, with_rights},
+    super::site::{CardSite, DAY_MS},
     immediate_policy, site_with,
 };
 use auction::{Currency, Rights};
@@ -157,7 +157,7 @@ async fn credits_beyond_the_allowance_wait_for_the_delay_or_a_second_operator() 
     policy.limits_mut(KRW).staff_credit = 1_000;
     let site = site_with(policy).await;
     let otto = site.operator();
-    let olga = with_rights(&site.edge, "olga", Rights::OPERATOR);
+    let olga = site.edge.staff("olga", Rights::OPERATOR);
     let money = |action: &str, amount: i64| json!({"action": action, "currency": "KRW", "amount": amount});
     let mut balance = Value::Null;
     for (action, amount) in [
@@ -239,7 +239,7 @@ async fn an_operator_cannot_split_a_credit_across_sellers() {
     let otto = site.operator();
     let waiting = tokio::join!(credit(&otto, "ann"), credit(&otto, "bob"));
     assert!(matches!(waiting, (0, 1) | (1, 0)), "{waiting:?}");
-    let olga = with_rights(&site.edge, "olga", Rights::OPERATOR);
+    let olga = site.edge.staff("olga", Rights::OPERATOR);
     assert_eq!(credit(&olga, "cat").await, 0);
     site.skip(DAY_MS + 1_000).await;
     assert_eq!(credit(&otto, "dan").await, 0);

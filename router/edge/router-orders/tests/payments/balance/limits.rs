@@ -1,14 +1,14 @@
 //! Exposure limits. The fees of a lot's charge are estimated at 400, and those of its chargeback at 1,000.
 
 use super::{immediate_policy, site_with};
+use crate::payments::site::OldSite;
 use crate::payments::site::{CardSite, DAY_MS, MINUTE_MS};
 use auction::Currency;
 use commerce::balance_policy::{BalancePolicy, CurrencyLimits};
 use fake_stripe::{Card, DisputeStatus};
 use reqwest::Method;
 use router_testkit::{
-    fake::Fake,
-    harness::{TestUser, item, options, wait_for_records},
+    harness::{TestUser, item, wait_for_records},
     shop::address,
 };
 use serde_json::{Value, json};
@@ -235,23 +235,18 @@ async fn a_review_needs_another_operator_and_valid_input() {
 
 #[tokio::test]
 async fn sales_from_before_the_upgrade_raise_both_limits() {
-    let mut options = options();
-    options.orders.balance_policy = Some(policy(|it| {
-        it.seller_base = 2_000;
-        it.buyer_base = 2_000;
-    }));
-    let fake = Fake::new();
-    fake.set_version(commerce::BALANCES_VERSION);
-    let site = CardSite::over(fake, options).await;
-    site.onboard_seller().await;
-    site.decide("end_delay").await;
+    let site = OldSite::new().await;
     let ann = site.buyer("ann", Card::Success).await;
     site.sell("jar", &ann).await;
     site.ship_and_confirm("jar", &ann).await;
     site.check_books().await;
     assert!(site.stored("exposure_book").is_empty());
 
-    site.edge.fake.set_version(8);
+    let limits = policy(|it| {
+        it.seller_base = 2_000;
+        it.buyer_base = 2_000;
+    });
+    let site = site.upgrade(limits).await;
     wait_for_records(&site.edge, "exposure_book", 2).await;
     for user in [&site.seller, &ann] {
         assert_eq!(exposure(&site, user).await["limit"], 6_000);

@@ -1,16 +1,13 @@
 //! Refunds of money that the seller has already been paid.
 
 use super::{immediate_policy, site_with};
-use crate::payments::site::{CardSite, DAY_MS, MINUTE_MS};
+use crate::payments::site::{CardSite, DAY_MS, MINUTE_MS, OldSite};
 use auction::Currency;
 use commerce::balance_policy::BalancePolicy;
 use fake_stripe::{Action, Card, Faults};
 use futures_util::future::join_all;
 use reqwest::Method;
-use router_testkit::{
-    fake::Fake,
-    harness::{TestUser, options, wait_for_records},
-};
+use router_testkit::harness::{TestUser, wait_for_records};
 use serde_json::json;
 
 pub(super) fn policy_with_advance(refund_advance: u64) -> BalancePolicy {
@@ -40,20 +37,10 @@ fn withdraw(site: &CardSite) {
     site.stripe.perform(Action::Withdraw { account }).unwrap();
 }
 
-/// Lots get the per-order terms until the test raises the version. The processor lets a reversal overdraw an account.
-async fn site_before_upgrade() -> CardSite {
-    site_before_upgrade_to(policy_with_advance(0)).await
-}
-
-async fn site_before_upgrade_to(policy: BalancePolicy) -> CardSite {
-    let fake = Fake::new();
-    fake.set_version(7);
-    let mut options = options();
-    options.orders.balance_policy = Some(policy);
-    let site = CardSite::over(fake, options).await.funded();
+/// The processor lets a reversal overdraw an account.
+async fn site_before_upgrade() -> OldSite {
+    let site = OldSite::new().await.funded();
     site.stripe.change_account(|it| it.connected_reserves = true);
-    site.onboard_seller().await;
-    site.decide("end_delay").await;
     site
 }
 
@@ -109,7 +96,7 @@ async fn simultaneous_refunds_do_not_overdraw_the_sellers_account() {
     }
     withdraw(&site);
     sell_and_deliver(&site, lots[3], &ann).await;
-    site.edge.fake.set_version(8);
+    let site = site.upgrade(policy_with_advance(0)).await;
 
     site.stripe.set_faults(Faults {
         slow: 1.0,
@@ -138,7 +125,7 @@ async fn a_refund_that_stalled_before_the_upgrade_gets_a_deadline() {
     withdraw(&site);
     site.act("jar", &site.seller, json!({"action": "refund"})).await;
     assert_eq!(site.check_books().await, ["stuck"]);
-    site.edge.fake.set_version(8);
+    let site = site.upgrade(policy_with_advance(0)).await;
     site.skip(DAY_MS / 4).await;
     assert!(site.order("jar").await["refund_by_ms"].is_u64());
     site.skip(2 * DAY_MS).await;
@@ -151,7 +138,7 @@ async fn a_reversal_that_overdraws_the_account_is_a_debt_that_the_seller_pays_on
     let ann = site.buyer("ann", Card::Success).await;
     sell_and_deliver(&site, "jar", &ann).await;
     site.check_books().await;
-    site.edge.fake.set_version(8);
+    let site = site.upgrade(policy_with_advance(0)).await;
     site.set_outage(true);
     site.act("jar", &site.seller, json!({"action": "refund"})).await;
     site.settle().await;
@@ -187,10 +174,10 @@ async fn an_earlier_sale_beyond_the_limit_is_refunded_from_its_payout_and_never_
         let limits = policy.limits_mut(Currency::parse("KRW").unwrap());
         limits.seller_base = 1_000;
         limits.seller_max = 1_000;
-        let site = site_before_upgrade_to(policy).await;
+        let site = site_before_upgrade().await;
         let ann = site.buyer("ann", Card::Success).await;
         sell_and_deliver(&site, "jar", &ann).await;
-        site.edge.fake.set_version(8);
+        let site = site.upgrade(policy).await;
         site.skip(3 * DAY_MS).await;
         if is_withdrawn {
             withdraw(&site);
@@ -233,7 +220,7 @@ async fn an_account_that_was_overdrawn_before_the_upgrade_becomes_a_debt() {
         assert_eq!(refunded(&site), 4_000);
         assert_eq!(site.balance("owed").await, 0);
 
-        site.edge.fake.set_version(8);
+        let site = site.upgrade(policy_with_advance(0)).await;
         wait_for_records(&site.edge, "exposure_book", 2).await;
         site.settle().await;
         assert_eq!(site.balance("owed").await, if is_withdrawn { 3_900 } else { 0 });

@@ -51,7 +51,7 @@ async fn a_saved_card_is_charged_with_tax_and_a_refund_returns_its_share() {
 
 #[tokio::test]
 async fn a_direct_payment_needs_an_address_whose_tax_is_known() {
-    let shop = Shop::at_version(8).await;
+    let shop = Shop::new().await;
     assert_eq!(save(&shop, settings("06")).await.0, 200);
     shop.skip(60_000).await;
     let ann = shop.edge.member("ann");
@@ -71,7 +71,7 @@ async fn a_direct_payment_needs_an_address_whose_tax_is_known() {
 
 #[tokio::test]
 async fn a_liable_seller_charges_tax_until_they_declare_themselves_private() {
-    let shop = Shop::at_version(8).await.with_registered_seller();
+    let shop = Shop::new().await.with_registered_seller();
     shop.save_seller_settings().await;
     let mut request = settings("");
     request["liability"] = json!("seller");
@@ -90,8 +90,8 @@ async fn a_liable_seller_charges_tax_until_they_declare_themselves_private() {
 }
 
 #[tokio::test]
-async fn invalid_tax_settings_name_their_field_and_valid_ones_need_version_8() {
-    let shop = Shop::at_version(7).await;
+async fn invalid_tax_settings_name_their_field() {
+    let shop = Shop::new().await;
     let rate = settings("")["rates"][0].clone();
     for (pointer, value, field) in [
         ("/rates/0/country", json!("UK"), "rates[0].country:"),
@@ -107,11 +107,6 @@ async fn invalid_tax_settings_name_their_field_and_valid_ones_need_version_8() {
             "{problem}"
         );
     }
-    let (status, problem) = save(&shop, settings("")).await;
-    assert!(
-        status == 503 && problem["detail"].as_str().unwrap().contains("version 8"),
-        "{problem}"
-    );
 }
 
 /// Sells `jar` and `cup` at these rates, and delivers them in one parcel that can be returned.

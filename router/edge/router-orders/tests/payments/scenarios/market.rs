@@ -2,7 +2,6 @@
 
 use super::{
     bank::TestBank,
-    node::{KillableNode, start_edge},
     processor::{Page, Processor, TestCard, Webhook},
     setup::Setup,
 };
@@ -11,7 +10,8 @@ use commerce::ports::cards::Chargeback;
 use reqwest::Method;
 use router_testkit::{
     fake::Fake,
-    harness::{TestUser, send_json},
+    harness::{TestEdge, TestUser, send_json},
+    killable::KillableNode,
     shop::address,
 };
 use serde_json::json;
@@ -76,9 +76,9 @@ impl Market {
         let cluster = Fake::new();
         cluster.run_jobs();
         let (edge, killable_node) = match interruption {
-            Interruption::LostResponse => (start_edge(cluster, setup, client).await, None),
+            Interruption::LostResponse => (TestEdge::with_payments(cluster, setup.options(), client).await, None),
             Interruption::Kill => {
-                let (edge, node) = KillableNode::start(cluster, setup, client).await;
+                let (edge, node) = KillableNode::start(cluster, setup.options(), client).await;
                 (edge, Some(node))
             }
         };
@@ -250,7 +250,7 @@ impl Market {
         if let Some(node) = self.killable_node.take() {
             node.kill().await;
             let client = self.processor.client(self.gate_url.clone());
-            self.site.edge = start_edge(self.edge.fake.clone(), self.setup, client).await;
+            self.site.edge = TestEdge::with_payments(self.edge.fake.clone(), self.setup.options(), client).await;
         }
     }
 }

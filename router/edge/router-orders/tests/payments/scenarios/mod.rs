@@ -28,7 +28,6 @@ mod books;
 mod charges;
 mod disputes;
 mod market;
-mod node;
 mod payouts;
 mod portone;
 mod processor;

@@ -1,14 +1,11 @@
 //! A site that takes cards. Webhooks stay queued until a test delivers them.
 
-mod api;
 mod gate;
+mod upgrade;
 
-pub(super) use self::{
-    api::{Site, with_rights},
-    gate::Gate,
-};
+pub(super) use self::{gate::Gate, upgrade::OldSite};
+pub(super) use router_testkit::site::Site;
 
-use self::api::FEE_DELAY_MS;
 use archive::Archive;
 use commerce::ports::Payments;
 use fake_stripe::{
@@ -20,6 +17,7 @@ use router_testkit::{
     fake::{Fake, archives::NodeArchives},
     harness::{TestEdge, TestUser, options, send_json},
     shop::address,
+    site::FEE_DELAY_MS,
 };
 use serde_json::{Value, json};
 use std::{

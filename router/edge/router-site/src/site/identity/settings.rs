@@ -239,8 +239,7 @@ pub(crate) async fn get(
     Ok(axum::Json(SiteIdentity::of(&site.identity)))
 }
 
-/// Replace the operator's details and the rules for sellers' identities. Needs cluster version 8. For operators.
-/// Recorded in the audit log.
+/// Replace the operator's details and the rules for sellers' identities. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site/identity", tag = "site", request_body = SiteIdentity,
     responses((status = 200, body = SiteIdentity), Problems<401, 403, 422>))]
 pub(crate) async fn put(

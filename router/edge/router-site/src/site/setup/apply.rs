@@ -100,7 +100,7 @@ pub(crate) struct PresetChange {
 }
 
 /// Preview or apply a preset, which sets identity, returns, shipping and tax in one edit. It keeps the operator's
-/// business details and tax rates. For operators. Applying is recorded in the audit log, and needs cluster version 8.
+/// business details and tax rates. For operators. Applying is recorded in the audit log.
 #[utoipa::path(post, path = "/api/v1/admin/site/preset", tag = "site", request_body = PresetRequest,
     responses((status = 200, body = PresetChange), Problems<401, 403, 409, 422>))]
 pub(crate) async fn post(
