@@ -259,8 +259,7 @@ impl Services {
         let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options, egress.clone()));
         let mailer = SiteMailer::new(&options, egress.clone());
         let webhooks = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone(), egress.clone()));
-        let cluster = wire!(RoutedCluster from ports(records, orders, accounts, chats):
-            routes; marked_shards: Mutex::default());
+        let cluster = wire!(RoutedCluster from ports(records, orders, accounts, chats): routes);
         let audit = AuditLog::new(cluster.clone(), deadline);
         let commerce_service = Arc::new(commerce(
             &options,

@@ -45,7 +45,7 @@ pub use commerce_orders::bank;
 pub use commerce_shows as shows;
 pub use commerce_shows::announcements;
 pub use commerce_types::{
-    BALANCES_VERSION, EARNINGS_VERSION, address, bill, error,
+    address, bill, error,
     error::{Error, Result},
     ids, shipping,
 };

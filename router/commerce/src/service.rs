@@ -4,7 +4,7 @@ use crate::{accounts, check, lifecycle, processor, reconcile, statements};
 use bytes::Bytes;
 use commerce_core::{
     bidders,
-    context::{Context, ForwardedOperation, PartitionHead, Restore, unreadable, upgrade_pending},
+    context::{Context, ForwardedOperation, PartitionHead, Restore, unreadable},
     follows,
     jobs::JobRunner,
     options::Options,
@@ -117,10 +117,6 @@ impl Commerce {
     }
 
     async fn dispatch(&self, request: &[u8]) -> Result<Box<RawValue>> {
-        // The sender knows of the upgrade. Until this node does, its transactions would drop their jobs.
-        if !self.cx.has_outbox() {
-            return Err(upgrade_pending());
-        }
         let ForwardedOperation { name, input } = serde_json::from_slice(request).map_err(|_| unreadable("?"))?;
         let handler = *self
             .registry

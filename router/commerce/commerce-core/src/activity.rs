@@ -24,15 +24,15 @@ pub enum ActivityKind {
     LotDue,
     /// A seller whom the user follows has gone live. Transient, so that going live costs no commit for each follower.
     SellerLive,
-    /// A seller whom the user follows has scheduled a show. Since cluster version 8.
+    /// A seller whom the user follows has scheduled a show.
     ShowScheduled,
-    /// A show that the user has saved has started. Its seller's followers get `SellerLive`. Since cluster version 8.
+    /// A show that the user has saved has started. Its seller's followers get `SellerLive`.
     ShowStarted,
-    /// A show that the user has saved has another start, or none. Since cluster version 8.
+    /// A show that the user has saved has another start, or none.
     ShowRescheduled,
-    /// It has ended before it started. Since cluster version 8.
+    /// It has ended before it started.
     ShowCanceled,
-    /// A dispute waits for the staff. Since cluster version 8.
+    /// A dispute waits for the staff.
     DisputeQueued,
     /// The user won a lot, and has nothing to do yet.
     Won,
@@ -46,7 +46,7 @@ pub enum ActivityKind {
     PaymentRejected,
     /// The seller received it.
     PaymentConfirmed,
-    /// The receipt of a parcel. Since cluster version 8.
+    /// The receipt of a parcel.
     Receipt,
     /// The user's parcel has shipped.
     Shipped,
@@ -68,13 +68,13 @@ pub enum ActivityKind {
     AddressChanged,
     /// The user was paid out.
     PaidOut,
-    /// A payout to the user has failed, or was reversed. Since cluster version 8.
+    /// A payout to the user has failed, or was reversed.
     PayoutReturned,
-    /// The bank account for the user's payouts was entered or changed. Since cluster version 8.
+    /// The bank account for the user's payouts was entered or changed.
     BankAccountChanged,
     /// A buyer disputed a payment with their bank.
     Chargeback,
-    /// A sale's charge waits for an exposure limit. Since cluster version 8.
+    /// A sale's charge waits for an exposure limit.
     PaymentHeld,
     /// A sale was cancelled.
     Canceled,
@@ -84,23 +84,23 @@ pub enum ActivityKind {
     DisputeOpened,
     /// A dispute or a chargeback was decided or withdrawn.
     DisputeResolved,
-    /// The seller offers a partial refund to settle a dispute. Since cluster version 8.
+    /// The seller offers a partial refund to settle a dispute.
     RefundOffered,
-    /// The buyer declined it. Since cluster version 8.
+    /// The buyer declined it.
     RefundOfferDeclined,
-    /// The site has received the user's withdrawal from a sale. Since cluster version 8.
+    /// The site has received the user's withdrawal from a sale.
     WithdrawalReceipt,
-    /// A buyer cancelled a paid lot, which the user must not ship. Since cluster version 8.
+    /// A buyer cancelled a paid lot, which the user must not ship.
     BuyerCanceled,
-    /// A buyer will send a lot back. Since cluster version 8.
+    /// A buyer will send a lot back.
     ReturnRequested,
-    /// It is on its way. Since cluster version 8.
+    /// It is on its way.
     ReturnShipped,
-    /// It counts as arrived, and is refunded unless the user objects. Since cluster version 8.
+    /// It counts as arrived, and is refunded unless the user objects.
     ReturnArrived,
-    /// A return has ended, and the sale stands. Since cluster version 8.
+    /// A return has ended, and the sale stands.
     ReturnClosed,
-    /// The user must give their legal identity to go on selling. Since cluster version 8, like the next three.
+    /// The user must give their legal identity to go on selling.
     IdentityRequired,
     /// The grace period has ended, so the user cannot list or start lots.
     IdentityOverdue,
@@ -279,10 +279,10 @@ pub struct Activity {
     pub order: Option<OrderLink>,
     /// Otherwise the show, or the auction outside a show.
     pub room: Option<Id>,
-    /// Set if it is about that show as a whole. Since cluster version 8.
+    /// Set if it is about that show as a whole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub show: Option<ShowLink>,
-    /// For a message, the number of the one that began its run. A run is pushed once. Since cluster version 8.
+    /// For a message, the number of the one that began its run. A run is pushed once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<u32>,
     /// The lot within that show.

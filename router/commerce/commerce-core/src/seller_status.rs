@@ -6,7 +6,7 @@ use crate::{
     registry::Registry,
 };
 use auction::Id;
-use commerce_types::{EARNINGS_VERSION, error::Result, ids::is_registered};
+use commerce_types::{error::Result, ids::is_registered};
 use marketplace::{
     account::AccountOp,
     outbox::{ACCOUNT_CHANGED, ACCOUNT_QUEUE, JOB_KIND, job_name, job_value},
@@ -66,10 +66,9 @@ impl SellerStatus {
     }
 
     /// Whether `user`, whose status this is, is erased and has not signed in again. A claimed guest cannot return.
-    /// Always false below the cluster version that removes such a user's bids and cancels their orders.
     #[erased::boxed]
     pub async fn has_left(&self, cx: &Context, user: &Id) -> Result<bool> {
-        if self.erased_ms.is_none() || cx.ports.cluster.version() < EARNINGS_VERSION {
+        if self.erased_ms.is_none() {
             return Ok(false);
         }
         if !is_registered(user) {

@@ -4,7 +4,7 @@ use crate::{
     activity::Activity,
     context::Context,
     options::Options,
-    ports::{Cluster, Consistency, DeliveryResult, Endpoint, Notifier, Ports, WebhookSender},
+    ports::{Cluster, Consistency, DeliveryResult, EncodeRequest, Endpoint, Notifier, Ports, WebhookSender},
 };
 use auction::{AuctionId, AuctionView, Command, Event, Id, Verdict};
 use bytes::Bytes;
@@ -37,7 +37,6 @@ pub enum CommitFault {
 
 #[derive(Default)]
 struct MemoryState {
-    version: u32,
     records: RecordTable,
     accounts: Accounts,
     requests: u64,
@@ -54,13 +53,10 @@ pub struct MemoryCluster {
 }
 
 impl MemoryCluster {
-    /// An empty cluster at this cluster version.
-    pub fn at_version(version: u32) -> Arc<MemoryCluster> {
+    /// An empty cluster.
+    pub fn new() -> Arc<MemoryCluster> {
         Arc::new(MemoryCluster {
-            state: Mutex::new(MemoryState {
-                version,
-                ..MemoryState::default()
-            }),
+            state: Mutex::default(),
             job_changes: watch::Sender::new(0),
             started: Instant::now(),
         })
@@ -75,11 +71,6 @@ impl MemoryCluster {
             notifier: self.clone(),
         };
         Arc::new(Context::new(Options::default(), ports, Vec::new(), Vec::new(), None))
-    }
-
-    /// Changes the cluster version.
-    pub fn set_version(&self, version: u32) {
-        self.state.lock().version = version;
     }
 
     /// Injects `fault` into the commit that follows the next `after` ones.
@@ -111,10 +102,6 @@ impl MemoryCluster {
 
 #[erased::boxed]
 impl Cluster for MemoryCluster {
-    fn version(&self) -> u32 {
-        self.state.lock().version
-    }
-
     fn now_ms(&self) -> u64 {
         START_MS + self.started.elapsed().as_millis() as u64
     }
@@ -138,7 +125,7 @@ impl Cluster for MemoryCluster {
         result
     }
 
-    async fn forward(&self, _: &Id, _: Bytes) -> Result<Option<Bytes>> {
+    async fn forward(&self, _: &Id, _: &EncodeRequest<'_>) -> Result<Option<Bytes>> {
         Ok(None)
     }
 
@@ -148,10 +135,6 @@ impl Cluster for MemoryCluster {
 
     fn job_changes(&self) -> watch::Receiver<u64> {
         self.job_changes.subscribe()
-    }
-
-    async fn is_outbox_on(&self, _: &Id) -> Result<bool> {
-        Ok(self.version() >= marketplace::outbox::OUTBOX_VERSION)
     }
 
     async fn seller_of(&self, _: &AuctionId) -> Result<Option<Id>> {

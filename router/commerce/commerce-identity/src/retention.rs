@@ -12,7 +12,7 @@ use commerce_core::{
     records::Page,
     registry::Registry,
 };
-use commerce_types::{EARNINGS_VERSION, error::Result, identity::SellerIdentity};
+use commerce_types::{error::Result, identity::SellerIdentity};
 use marketplace::outbox::ACCOUNT_QUEUE;
 use serde::{Deserialize, Serialize};
 
@@ -30,9 +30,6 @@ pub fn days(cx: &Context, status: &IdentityStatus) -> u32 {
 
 /// Starts the retention period in the transaction that erases an account. A repeat does not extend it.
 pub async fn start(tx: &mut Transaction<'_>) -> Result<()> {
-    if tx.context().ports.cluster.version() < EARNINGS_VERSION {
-        return Ok(());
-    }
     let status = tx.get::<IdentityStatus>("").await?.unwrap_or_default();
     let Some((latest, in_force)) = status.latest.as_ref().zip(status.in_force()) else {
         return Ok(());

@@ -18,7 +18,6 @@ use commerce_core::{
     seller_status::SellerStatus,
 };
 use commerce_types::{
-    EARNINGS_VERSION,
     error::Result,
     identity::{IdentityRules, IdentityTerms, Trigger},
 };
@@ -151,7 +150,7 @@ impl RunJob for EndGrace {
 /// Counts lots that have just been paid, by their totals.
 pub async fn count_paid(tx: &mut Transaction<'_>, currency: Currency, totals: Vec<Money>) -> Result<()> {
     let cx = tx.context();
-    if totals.is_empty() || cx.ports.cluster.version() < EARNINGS_VERSION {
+    if totals.is_empty() {
         return Ok(());
     }
     // A payment must not wait for the settings' shard. A node without a copy continues a count that has begun.

@@ -12,7 +12,7 @@ use commerce_core::{
     site::{self, SiteEdit},
     testing::{CommitFault, MemoryCluster, START_MS},
 };
-use commerce_types::{EARNINGS_VERSION, error::Error};
+use commerce_types::error::Error;
 
 fn trader() -> SellerIdentity {
     SellerIdentity {
@@ -156,7 +156,7 @@ fn an_invalid_identity_names_its_field() {
 #[tokio::test]
 async fn a_retried_submission_makes_one_revision() {
     for fault in [CommitFault::Lost, CommitFault::ResponseLost, CommitFault::Repeated] {
-        let cluster = MemoryCluster::at_version(EARNINGS_VERSION);
+        let cluster = MemoryCluster::new();
         let cx = cluster.context();
         let seller = Id::parse("m-sue").unwrap();
         let settings = IdentitySettings {

@@ -3,7 +3,6 @@
 pub use crate::jobs::orders::{ErasePurchases, IndexPurchase};
 
 use super::{
-    activities::legacy_push::NotifyBuyer,
     jobs::orders::{ExpireOrder, ExpirePersonalData},
     operations::ApplyAsSystem,
     provider,
@@ -30,7 +29,7 @@ pub(super) fn register(registry: &mut Registry) {
         .operation::<ErasePersonalDataBatch>()
         .operation::<IndexPurchase>();
     registry.job::<ExpireOrder>().job::<ExpirePersonalData>();
-    registry.job::<IndexPurchase>().job::<NotifyBuyer>();
+    registry.job::<IndexPurchase>();
 }
 
 #[erased::boxed]
@@ -119,7 +118,6 @@ impl Operation for IndexPurchase {
             tx.schedule(&ErasePurchases {})?;
         }
         if let Some(activity) = &self.activity {
-            commerce_core::inbox::require_enabled(tx.context())?;
             Box::pin(crate::activities::parcels::add_line(tx, activity)).await?;
             crate::outcomes::total_limit::add_win(tx, activity).await?;
         }

@@ -17,7 +17,6 @@ use commerce_core::{
     seller_status::SellerStatus,
 };
 use commerce_types::{
-    BALANCES_VERSION, EARNINGS_VERSION,
     error::{Error, Result},
     ids::is_registered,
 };
@@ -78,12 +77,10 @@ async fn erase_purchase(cx: &Context, entry: &Stored<Purchase>) -> Result<()> {
         buyer: entry.partition.clone(),
         at: entry.value.at,
     };
-    if erasure.erase(cx).await? && cx.ports.cluster.version() >= BALANCES_VERSION {
+    if erasure.erase(cx).await? {
         cx.call(&erasure).await?;
     }
-    if cx.ports.cluster.version() >= EARNINGS_VERSION {
-        cancel_unpaid(cx, entry).await?;
-    }
+    cancel_unpaid(cx, entry).await?;
     cx.records.delete_unchanged(entry).await.map(drop)
 }
 

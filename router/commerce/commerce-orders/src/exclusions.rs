@@ -44,7 +44,7 @@ pub(crate) fn excuse(cx: &Context, transition: &mut Transition) {
     let Transition { order, events, .. } = transition;
     let ended = events.iter().filter(|event| event.kind == EventKind::Canceled);
     for at in ended.flat_map(|event| &event.lines) {
-        if !order.is_v1() && order.lines[*at].state() == LineState::Canceled && affects(cx, order, *at) {
+        if order.lines[*at].state() == LineState::Canceled && affects(cx, order, *at) {
             order.lines[*at].is_excused = true;
         }
     }

@@ -2,7 +2,6 @@
 //! run it any number of times. The close's job and the winner's first request share one run at the auction's leader.
 
 use super::{
-    balances,
     close::{self, Close, Win},
     exclusions,
     lot_rates::{self, LotRates},
@@ -357,7 +356,7 @@ pub(super) async fn add_line(tx: &mut Transaction<'_>, order: &Order, line: Line
     let mut order = order.clone();
     pages::deadlines::extend_for_new_line(tx, &mut order)?;
     lot_rates::attach(tx, &mut order, &mut line).await?;
-    let added = model::add_line(&order, line, actor, balances::order_format(cx), tx.now_ms())?;
+    let added = model::add_line(&order, line, actor, tx.now_ms())?;
     store::save(tx, added).await?;
     Ok(LineRef {
         order: order.id,

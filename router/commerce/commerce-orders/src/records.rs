@@ -121,7 +121,7 @@ pub enum SellerEntryKind {
     CommissionPaid,
     /// The seller has paid a debt, or a card payment of one has changed.
     DebtPaid,
-    /// The negative balance of the seller's account at the provider has changed. Since cluster version 8.
+    /// The negative balance of the seller's account at the provider has changed.
     Overdraft,
     /// A payout of the seller's credit was requested, made or withdrawn.
     CreditPayout,

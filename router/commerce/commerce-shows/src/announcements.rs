@@ -8,7 +8,6 @@ use crate::schedule::saved;
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    follows::{follower_page, is_following},
     inbox::{
         self, Activity, ActivityKind,
         fan_out::{Audience, Batch, QUEUE},
@@ -23,7 +22,6 @@ use commerce_types::{
     error::{Error, Result},
     ids::{ShowId, fixed_id},
 };
-use futures_util::{StreamExt as _, stream};
 use marketplace::record::Change;
 use serde::{Deserialize, Serialize};
 
@@ -39,7 +37,6 @@ const ALERT_RETENTION_MS: u64 = COOLDOWN_MS + NEWS_MS;
 const ALERTS_PER_READ: usize = 1_000;
 /// Expired alerts that each new one deletes.
 const ALERTS_PER_PRUNE: usize = 16;
-const MAX_CONCURRENT_FOLLOWERS: usize = 16;
 
 /// Registers this feature's record kinds, operations and jobs.
 pub fn register(registry: &mut Registry) {
@@ -65,8 +62,7 @@ impl RecordKind for Announcement {
     const RETENTION: Retention = Retention::Until("the seller's next show replaces it");
 }
 
-/// A show has gone live. Below cluster version 6 each follower stores one, named after the seller, because that is what
-/// release 0.2.0 reads.
+/// A show has gone live. Release 0.2.0 also stored one for each follower, named after the seller.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct LiveNotice {
     /// The show's id.
@@ -214,7 +210,7 @@ impl RunJob for AlertEdges {
     }
 }
 
-/// The fan-out of `SellerLive`. It has a job type of its own, because it also runs below cluster version 8.
+/// The fan-out of `SellerLive`.
 #[derive(Clone, Serialize, Deserialize)]
 struct PushToFollowers {
     alerted_ms: u64,
@@ -288,30 +284,4 @@ async fn seller_live(cx: &Context, seller: &Id, show: &Id, live: &LiveNotice) ->
     let mut notice = Activity::of_show(ActivityKind::SellerLive, show, seller, None, live.at_ms).titled(&live.title);
     inbox::name_seller(cx, &mut notice).await;
     notice
-}
-
-/// Notifies all followers below cluster version 6, and stores a [`LiveNotice`] for each. Nothing is retried.
-pub(crate) async fn fan_out_without_outbox(cx: &Context, announce: &Announce) -> Result<()> {
-    let seller = &announce.seller;
-    let live = &announce.notice();
-    let notice = &seller_live(cx, seller, announce.show.as_id(), live).await;
-    let notify = |follower: Id| async move {
-        if !is_following(&cx.records, &follower, seller).await? {
-            return Ok(());
-        }
-        cx.records.put(&follower, seller.as_str(), live).await?;
-        inbox::deliver(cx, &follower, notice.clone()).await
-    };
-    let mut next = Some(String::new());
-    while let Some(after) = next {
-        let page = follower_page(&cx.records, seller, &after).await?;
-        let sends = stream::iter(page.followers).map(notify);
-        let results: Vec<Result<()>> = sends.buffer_unordered(MAX_CONCURRENT_FOLLOWERS).collect().await;
-        let failed = results.iter().filter(|result| result.is_err()).count();
-        if failed > 0 {
-            tracing::warn!(%seller, failed, "cannot notify some followers of a show");
-        }
-        next = page.next;
-    }
-    Ok(())
 }

@@ -1,4 +1,4 @@
-//! Copies a show's bans, which include its seller's list, to a lot in one command. Since cluster version 8.
+//! Copies a show's bans, which include its seller's list, to a lot in one command.
 
 use auction::{ApprovalStatus, AuctionId, AuctionView, Id, InheritedBan, Phase};
 use commerce_core::{
@@ -12,7 +12,7 @@ use std::time::Duration;
 /// The longest that a lot's start waits for the seller's shard.
 const LISTS_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(super) fn is_banned(view: &AuctionView, user: &Id) -> bool {
+fn is_banned(view: &AuctionView, user: &Id) -> bool {
     let found = view.bidders.binary_search_by(|(bidder, _)| bidder.cmp(user));
     found.is_ok_and(|at| matches!(view.bidders[at].1, ApprovalStatus::Banned { .. }))
 }

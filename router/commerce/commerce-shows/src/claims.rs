@@ -16,7 +16,7 @@
 
 use super::{
     model::{Lot, Show},
-    store::{ONLY, StoredShow, find, get, has_lot_records, modify, replace},
+    store::{ONLY, StoredShow, find, get, modify, replace},
 };
 use auction::{Action, AuctionId, AuctionView, Command, Id, Phase, Reason};
 use commerce_core::{
@@ -52,7 +52,7 @@ struct LotClaim {
     /// A direct start may take effect until this Unix time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     starting_until_ms: Option<u64>,
-    /// The auction whose item media this one shares. Only set from cluster version 6 on.
+    /// The auction whose item media this one shares.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     media_of: Option<String>,
 }
@@ -65,7 +65,7 @@ impl RecordKind for LotClaim {
     const RETENTION: Retention = Retention::Permanent;
 }
 
-/// In an original's partition, named after a copy that may share its item media. Since cluster version 7.
+/// In an original's partition, named after a copy that may share its item media.
 #[derive(Serialize, Deserialize)]
 struct MediaCopy {}
 
@@ -244,7 +244,6 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
         discard_pre_bids(cx, lot, &old.value, "discard-pre-bids").await?;
     }
     if let Some(original) = draft.media_of.as_deref().and_then(Id::parse)
-        && has_lot_records(cx)
         && !is_rehearsal(lot)
     {
         cx.records.put_if(&original, lot.as_str(), &MediaCopy {}, 0).await?;
@@ -253,7 +252,7 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
         show: owner.clone(),
         nonce: cx.ports.cluster.random_up_to(u32::MAX.into()) as u32,
         starting_until_ms,
-        media_of: draft.media_of.clone().filter(|_| cx.has_outbox()),
+        media_of: draft.media_of.clone(),
     };
     cx.records
         .put_if(lot, ONLY, &claim, old.map_or(0, |old| old.version))
@@ -274,9 +273,6 @@ pub(super) async fn discard_after_removal(cx: &Context, show: &ShowId, lot: &Auc
 
 /// The command's id names the claim that ends, so a delayed repeat cannot discard pre-bids for the next show.
 async fn discard_pre_bids(cx: &Context, lot: &AuctionId, ended: &LotClaim, purpose: &str) -> Result<()> {
-    if !cx.has_outbox() {
-        return Ok(());
-    }
     let command = Command {
         auction: lot.clone(),
         actor: system_actor(),
@@ -311,9 +307,6 @@ pub async fn reclaim(cx: &Context, show: ShowId, lot: AuctionId) -> Result<()> {
 /// The auction whose item media a numbered, duplicated or relisted lot shares.
 #[erased::boxed]
 pub async fn media_source(cx: &Context, auction: &AuctionId) -> Result<Option<AuctionId>> {
-    if !cx.has_outbox() {
-        return Ok(None);
-    }
     let claim = cx.records.get::<LotClaim>(auction, ONLY).await?;
     Ok(claim.and_then(|claim| Id::parse(claim.value.media_of.as_deref()?)))
 }
@@ -322,7 +315,7 @@ pub async fn media_source(cx: &Context, auction: &AuctionId) -> Result<Option<Au
 #[erased::boxed]
 pub async fn media_copies(cx: &Context, original: &AuctionId) -> Result<Vec<AuctionId>> {
     let mut copies = BTreeSet::new();
-    // The copies from before cluster version 7 are not indexed, but each was made in its original's show.
+    // The copies of releases before 0.4.0 are not indexed, but each was made in its original's show.
     let show = claimant(&cx.records, original).await?;
     if let Some(id) = show.as_ref().and_then(ShowId::parse)
         && let Some(show) = find(cx, &id).await?

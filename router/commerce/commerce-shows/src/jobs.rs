@@ -42,7 +42,7 @@ async fn show_in(cx: &Context, partition: &Id) -> Result<Option<Show>> {
 
 /// Completes interrupted requests, follows the stage, and ends an abandoned show. Returns when to run again, or `None`
 /// once the show has ended and its last lot and its stage are closed.
-pub(super) async fn step(cx: &Context, show: Show) -> Result<Option<u64>> {
+async fn step(cx: &Context, show: Show) -> Result<Option<u64>> {
     let lot_is_stuck = |state: &str| Error::Unavailable(format!("the show's lot has not {state}"));
     if show.ended_at_ms.is_some() {
         let is_finished = finish(cx, show).await?.running().is_none();
@@ -65,7 +65,7 @@ pub(super) async fn step(cx: &Context, show: Show) -> Result<Option<u64>> {
 
 /// Lists the show, announces it once it is live, sends the reminders that are due, and ends it if its seller is banned.
 /// Returns when its listing expires, or when `schedule` has work, if that is sooner.
-pub(super) async fn publish(cx: &Context, show: &Show) -> Result<Option<u64>> {
+async fn publish(cx: &Context, show: &Show) -> Result<Option<u64>> {
     if show.id.is_rehearsal() {
         return end_if_banned(cx, show).await.map(|()| None);
     }
@@ -94,18 +94,12 @@ async fn announce(cx: &Context, show: &Show) -> Result<()> {
         title: show.details.title.clone(),
         at_ms,
     };
-    let mark = || modify(cx, &show.id, |show| show.is_announced = true);
-    if cx.has_outbox() {
-        cx.call(&announcement).await?;
-        return mark().await.map(drop);
-    }
-    // Nothing would record how far a fan-out has come, so it runs at most once.
-    mark().await?;
-    announcements::fan_out_without_outbox(cx, &announcement).await
+    cx.call(&announcement).await?;
+    modify(cx, &show.id, |show| show.is_announced = true).await.map(drop)
 }
 
-/// A ban ends the shows that exist at that time. This covers a show that was being created, and bans below cluster
-/// version 6.
+/// A ban ends the shows that exist at that time. This covers a show that was being created, and the bans of
+/// releases before 0.3.0.
 async fn end_if_banned(cx: &Context, show: &Show) -> Result<()> {
     if show.ended_at_ms.is_some() || !is_registered(&show.seller) {
         return Ok(());

@@ -5,7 +5,7 @@
 //!
 //! | Partition | Record | Purpose |
 //! |---|---|---|
-//! | show id | `ShowRecord` | the header; below cluster version 7, also the lots |
+//! | show id | `ShowRecord` | the header; releases before 0.4.0 also kept the lots in it |
 //! | show id | `LotRecord` | a lot, with its place in the queue and its result |
 //! | show id | `LotPreBidders` | the users who have a pre-bid on a lot |
 //! | user id | `PlacedPreBid` | the user's pre-bids |
@@ -30,7 +30,6 @@ mod claims;
 mod jobs;
 mod listings;
 mod model;
-mod polling;
 pub mod pre_bids;
 mod quota;
 pub mod rehearsals;
@@ -43,12 +42,11 @@ pub mod timing;
 
 pub use claims::{ClaimedDraft, add_lot, add_lots, claim_for_start, media_copies, media_source, read_draft, show_of};
 pub use listings::listings;
-pub use model::{After, Listing, Lot, LotSummary, Show, ShowDetails, ShowLimits, parse_label};
-pub use polling::poll_until_upgrade;
+pub use model::{After, Listing, Lot, LotSummary, Show, ShowDetails, parse_label};
 pub use quota::reserved;
 pub use steps::observe_lot;
 pub use steps::{create, end, end_all, end_each, possibly_open, read_lot, start_chosen, start_next};
-pub use store::{StoredShow, find, get, limits, no_such_show, of_seller, update};
+pub use store::{StoredShow, find, get, no_such_show, of_seller, update};
 
 use commerce_core::registry::Registry;
 

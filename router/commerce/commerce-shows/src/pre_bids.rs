@@ -7,7 +7,7 @@
 use super::{
     claims::{discard_after_removal, show_of},
     model::Lot,
-    store::{SweepPreBids, find, has_lot_records},
+    store::{SweepPreBids, find},
 };
 use api::LotStatus;
 use auction::{Action, Actor, AuctionId, Command, Id, Phase, Rights};
@@ -114,9 +114,6 @@ impl RecordKind for PreBidWithdrawal {
 /// Records that a pre-bid has been withdrawn or lowered, so that a restore to an earlier time drops it.
 #[erased::boxed]
 pub async fn record_withdrawal(cx: &Context, bidder: &Id, auction: &AuctionId) -> Result<()> {
-    if !has_lot_records(cx) {
-        return Ok(());
-    }
     let withdrawal = PreBidWithdrawal { at_ms: cx.now_ms() };
     cx.records.put(auction, bidder.as_str(), &withdrawal).await
 }
@@ -124,9 +121,6 @@ pub async fn record_withdrawal(cx: &Context, bidder: &Id, auction: &AuctionId) -
 /// Indexes a pre-bid that a scheduled auction has accepted.
 #[erased::boxed]
 pub async fn index_scheduled(cx: &Context, bidder: &Id, auction: &AuctionId) -> Result<()> {
-    if !has_lot_records(cx) {
-        return Ok(());
-    }
     let add = |index: Option<ScheduledPreBids>| {
         let ScheduledPreBids { mut auctions } = index.unwrap_or_default();
         auctions.retain(|other| other != auction);
@@ -211,9 +205,6 @@ pub async fn counts(cx: &Context, show: &ShowId) -> Result<BTreeMap<AuctionId, u
 /// Indexes a pre-bid that the lot has accepted.
 #[erased::boxed]
 pub async fn after_placing(cx: &Context, bidder: &Id, show: &ShowId, lot: &AuctionId, title: &str) -> Result<()> {
-    if !has_lot_records(cx) {
-        return Ok(());
-    }
     let placed = PlacedPreBid::new(show, title, cx.now_ms());
     cx.records.put(bidder, lot.as_str(), &placed).await?;
     let mut update = UpdatePreBidders::review(show, lot, 0);
@@ -242,9 +233,6 @@ pub async fn before_withdrawal(cx: &Context, bidder: &Id, lot: &AuctionId) -> Re
 /// afterwards.
 #[erased::boxed]
 pub async fn before_change(cx: &Context, lot: &AuctionId) -> Result<Option<ShowId>> {
-    if !has_lot_records(cx) {
-        return Ok(None);
-    }
     let show = show_of(cx, lot).await?;
     let Some(show) = show.filter(|show| show.lot(lot).is_some_and(Lot::is_waiting)) else {
         return Ok(None);

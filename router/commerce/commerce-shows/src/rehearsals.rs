@@ -5,9 +5,9 @@
 
 use super::{
     claims::{ClaimedDraft, add_lots},
-    model::{LABELS_VERSION, Lot, Show, ShowDetails},
+    model::{Lot, Show, ShowDetails},
     steps::{create, read_lot, seller_actor, submit},
-    store::{find, get, limits, no_such_show, update},
+    store::{find, get, no_such_show, update},
 };
 use api::LotStatus;
 use auction::{Action, AuctionId, Id, Reason};
@@ -29,9 +29,6 @@ const DRAWS_MAX: u32 = 200_000;
 /// Returns the open rehearsal of a show, which it creates if there is none. `secret` must be random.
 #[erased::boxed]
 pub async fn open(cx: &Context, real: &Show, secret: u128) -> Result<Show> {
-    if cx.ports.cluster.version() < LABELS_VERSION {
-        return Err(Error::NeedsVersion(LABELS_VERSION));
-    }
     if real.id.is_rehearsal() {
         return Err(Error::WrongState("the show is already a rehearsal".into()));
     }
@@ -132,7 +129,7 @@ async fn copy_queue(cx: &Context, real: &Show, rehearsal: &ShowId) -> Result<Sho
                 ..draft.lot()
             });
         }
-        show.check_additions(limits(cx))
+        show.check_additions()
     };
     let stored = get(cx, rehearsal).await?;
     Box::pin(add_lots(cx, stored, &copies, append)).await

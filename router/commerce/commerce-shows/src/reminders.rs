@@ -19,7 +19,6 @@ use commerce_types::{
     ids::ShowId,
 };
 use futures_util::future::join_all;
-use marketplace::outbox::OUTBOX_VERSION;
 use serde::{Deserialize, Serialize};
 
 /// Reminders per user. A further one replaces the oldest that was sent, or else the oldest.
@@ -71,9 +70,6 @@ impl RecordKind for ReminderEntry {
 /// Sets a reminder for a lot that waits in a show. One that was already sent is sent again.
 #[erased::boxed]
 pub async fn set(cx: &Context, user: &Id, auction: &AuctionId) -> Result<()> {
-    if !cx.has_outbox() {
-        return Err(Error::NeedsVersion(OUTBOX_VERSION));
-    }
     let not_found = || Error::NotFound("the auction is not in a show".into());
     let show = show_of(cx, auction).await?.ok_or_else(not_found)?;
     let lot = show.lot(auction).ok_or_else(not_found)?;
@@ -96,9 +92,6 @@ pub async fn set(cx: &Context, user: &Id, auction: &AuctionId) -> Result<()> {
 /// Deletes a reminder, if the user has it.
 #[erased::boxed]
 pub async fn delete(cx: &Context, user: &Id, auction: &AuctionId) -> Result<()> {
-    if !cx.has_outbox() {
-        return Ok(());
-    }
     let (user, lot, reminder) = (user.clone(), auction.clone(), None);
     cx.call(&SetReminder { user, lot, reminder }).await
 }
@@ -179,7 +172,7 @@ impl RunJob for IndexReminder {
 
 /// Schedules the reminders of a live show's next lot, and of its running lot, which may never have been next.
 pub(super) async fn schedule_due(cx: &Context, show: &Show) -> Result<()> {
-    if !cx.has_outbox() || show.phase() != ShowPhase::Live {
+    if show.phase() != ShowPhase::Live {
         return Ok(());
     }
     for lot in [show.running(), show.first_with(LotStatus::Queued)] {

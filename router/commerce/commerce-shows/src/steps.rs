@@ -4,7 +4,7 @@
 //! halfway is still completed. Every command has a deterministic id, which makes concurrent and repeated runs harmless.
 
 use super::{
-    bans::{self, is_banned},
+    bans,
     claims::show_of,
     model::{After, Show},
     quota,
@@ -12,8 +12,8 @@ use super::{
 };
 use api::{LotStatus, StreamLocation};
 use auction::{
-    Action, Actor, ApprovalStatus, AuctionId, AuctionView, Command, Currency, Definition, EventKind, Id, Phase, Reason,
-    Rights, SHOW_COMMAND_PREFIX, Terms, Verdict,
+    Action, Actor, AuctionId, AuctionView, Command, Currency, Definition, EventKind, Id, Phase, Reason, Rights,
+    SHOW_COMMAND_PREFIX, Terms, Verdict,
 };
 use commerce_core::{context::Context, ports::Consistency, seller_moderation};
 use commerce_types::{
@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 
 /// ISO 4217's code for "no currency".
 const NO_CURRENCY: Currency = Currency(*b"XXX");
-/// Bans that are copied to a lot concurrently, and shows that are ended concurrently.
+/// Shows that are ended concurrently.
 const BATCH_SIZE: usize = 64;
 /// The last events of a paused lot that are searched for its pause.
 const PAUSE_SEARCH_EVENTS: u64 = 64;
@@ -152,8 +152,7 @@ async fn try_start(
 }
 
 async fn start_lot(cx: &Context, show: &Show, stage: &AuctionView, lot: &AuctionId) -> Result<Verdict> {
-    copy_bans(cx, show, stage, lot, None).await?;
-    cx.ports.webhooks.before_start(lot).await?;
+    bans::copy_to_lot(cx, stage, lot, None).await?;
     let start = Action::Start { schedule_version: None };
     submit(cx, lot, seller_actor(show), "start", start).await
 }
@@ -196,39 +195,6 @@ pub async fn observe_lot(cx: &Context, view: &AuctionView) -> Result<()> {
     Ok(())
 }
 
-/// Bans from a lot the users who are banned from the show, unless `known` shows that they already are.
-async fn copy_bans(
-    cx: &Context,
-    show: &Show,
-    stage: &AuctionView,
-    lot: &AuctionId,
-    known: Option<&AuctionView>,
-) -> Result<()> {
-    if seller_moderation::is_enabled(cx) {
-        return bans::copy_to_lot(cx, stage, lot, known).await;
-    }
-    for batch in stage.bidders.chunks(BATCH_SIZE) {
-        let mut bans = Vec::new();
-        for (user, status) in batch {
-            let ApprovalStatus::Banned { staff } = *status else {
-                continue;
-            };
-            if known.is_some_and(|view| is_banned(view, user)) {
-                continue;
-            }
-            // The actor decides whether the seller may lift the ban.
-            let actor = if staff { system_actor() } else { seller_actor(show) };
-            let ban = Action::SetApproval {
-                bidder: user.clone(),
-                status: Some(*status),
-            };
-            bans.push(async move { submit(cx, lot, actor, &format!("ban {user}"), ban).await });
-        }
-        try_join_all(bans).await?;
-    }
-    Ok(())
-}
-
 /// Brings a show that has not ended, its stage and its running lot into agreement.
 pub(super) async fn reconcile(cx: &Context, show: Show) -> Result<Show> {
     let (show, view) = advance(cx, show).await?;
@@ -241,7 +207,7 @@ pub(super) async fn reconcile(cx: &Context, show: Show) -> Result<Show> {
     });
     let mut paused_at_seq = None;
     if let Some(lot) = live {
-        copy_bans(cx, &show, &stage, &lot.id, Some(lot)).await?;
+        bans::copy_to_lot(cx, &stage, &lot.id, Some(lot)).await?;
         paused_at_seq = follow_stream(cx, &show, stream.is_some(), lot).await?;
     }
     if stream == show.stream {

@@ -49,7 +49,7 @@ pub enum Error {
     /// A rule of shows forbids the request.
     #[error(transparent)]
     Show(#[from] ShowRefusal),
-    /// The feature needs this cluster version.
+    /// A node of release 0.5.0 has yet to learn that the cluster is at this version.
     #[error("this feature needs cluster version {0}; run `admin cluster upgrade`")]
     NeedsVersion(u32),
     /// A record of this kind was written by a newer release, and rewriting it would lose data.
@@ -88,9 +88,6 @@ pub enum ShowRefusal {
     /// Another item of the show has this label or number.
     #[error("this show already has a lot {0}")]
     LabelTaken(String),
-    /// The cluster is below this version, which labels need.
-    #[error("labels need cluster version {0}")]
-    LabelsUnavailable(u32),
     /// A lot is starting or live.
     #[error("a lot is running")]
     LotRunning,

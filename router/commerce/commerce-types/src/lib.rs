@@ -19,11 +19,3 @@ pub mod returns;
 pub mod saved_methods;
 pub mod shipping;
 pub mod tax;
-
-/// The cluster version from which orders, ledgers and sale terms use the formats of release 0.4.0. Below it, nodes of
-/// release 0.3.0 may share the records.
-pub const BALANCES_VERSION: u32 = 7;
-
-/// The cluster version from which sellers are paid from their balance. Below it, nodes of release 0.4.0 may share the
-/// records.
-pub const EARNINGS_VERSION: u32 = 8;

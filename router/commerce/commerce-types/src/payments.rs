@@ -120,15 +120,15 @@ pub trait Payments: Send + Sync + 'static {
     async fn reverse_payout(&self, _request: &TransferRequest<'_>) -> Result<String, PaymentError> {
         Err(PaymentError::Refused("this provider cannot reverse a payout".into()))
     }
-    /// Pays out all of a hold that was made below cluster version 6. Idempotent.
+    /// Pays out all of a hold that a release before 0.3.0 has made. Idempotent.
     async fn capture(&self, _hold: &str) -> Result<(), PaymentError> {
         Err(PaymentError::Unavailable)
     }
-    /// Refunds all of a hold that was made below cluster version 6. Idempotent.
+    /// Refunds all of a hold that a release before 0.3.0 has made. Idempotent.
     async fn release(&self, _hold: &str) -> Result<(), PaymentError> {
         Err(PaymentError::Unavailable)
     }
-    /// Releases the hold made under `key`, if any. Cluster versions below 6 can make a hold without recording it.
+    /// Releases the hold made under `key`, if any. Releases before 0.3.0 could make a hold without recording it.
     async fn void(&self, _key: &str) -> Result<(), PaymentError> {
         Ok(())
     }

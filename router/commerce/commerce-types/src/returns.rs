@@ -76,7 +76,7 @@ impl ReturnSettings {
     }
 }
 
-/// A buyer's right to withdraw from one sale. Its JSON is a stored format, since cluster version 8.
+/// A buyer's right to withdraw from one sale. Its JSON is a stored format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReturnTerms {
     /// From the delivery until the right ends.

@@ -283,7 +283,7 @@ pub enum Action {
         #[serde(default)]
         reason: String,
     },
-    /// The provider has accepted a refund, and will report its end. Since cluster version 8.
+    /// The provider has accepted a refund, and will report its end.
     RecordPendingRefund {
         /// The refund.
         transfer: TransferIndex,

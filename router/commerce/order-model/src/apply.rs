@@ -10,7 +10,7 @@ use crate::{
         disputes::{self, complaints},
         payment, privacy, refunds, restores, returns, tax, transfers,
     },
-    state::{Line, LineIndex, MAX_LINES, Money, Order, OrderFormat},
+    state::{Line, LineIndex, MAX_LINES, Money, Order},
     transition::{self, Transition},
 };
 use commerce_types::{
@@ -35,31 +35,17 @@ pub struct Request {
     pub id: Option<String>,
     /// How buyers pay on this site.
     pub mode: PaymentMode,
-    /// The newest format that the cluster version allows.
-    pub format: OrderFormat,
     /// Unix time.
     pub now_ms: u64,
 }
 
 /// Adds a lot that has just been won or offered.
-pub fn add_line(order: &Order, line: Line, actor: &Actor, format: OrderFormat, now_ms: u64) -> Result<Transition> {
+pub fn add_line(order: &Order, line: Line, actor: &Actor, now_ms: u64) -> Result<Transition> {
     if order.lines.len() >= MAX_LINES {
         return Err(Error::Limit(format!("an order has at most {MAX_LINES} lots")));
     }
-    // Another node may have frozen the terms after the upgrade, before this one has heard of it.
-    let format = if line.terms.earnings.is_some()
-        || line.terms.returns.is_some()
-        || line.terms.tax.is_some()
-        || line.terms.has_rate_table
-    {
-        OrderFormat::V3
-    } else if line.terms.needs_version_7() {
-        format.max(OrderFormat::V2)
-    } else {
-        format
-    };
     let draft = Draft::new(order.clone(), actor, PaymentMode::Direct, now_ms);
-    transition::run(order, draft, format, |draft| {
+    transition::run(order, draft, |draft| {
         draft.order.lines.push(line);
         draft.record(EventKind::Created, &[LineIndex(order.lines.len())]);
         Ok(())
@@ -67,11 +53,11 @@ pub fn add_line(order: &Order, line: Line, actor: &Actor, format: OrderFormat, n
 }
 
 /// Replaces an order with one that extends it by lines from a release before 0.3.0, in any state.
-pub fn import(before: &Order, imported: Order, format: OrderFormat, now_ms: u64) -> Result<Transition> {
+pub fn import(before: &Order, imported: Order, now_ms: u64) -> Result<Transition> {
     let actor = Actor::system();
     let added = imported.line_indexes().skip(before.lines.len());
     let draft = Draft::new(imported, &actor, PaymentMode::Direct, now_ms);
-    transition::run(before, draft, format, |draft| {
+    transition::run(before, draft, |draft| {
         checkout::reset_parcels_without_base_fee(draft);
         // Those releases derived this reset when they read an order, so it is not published.
         draft.events.clear();
@@ -92,7 +78,7 @@ pub fn apply(order: &Order, request: &Request) -> Result<Transition> {
         return Err(Error::Forbidden("this action is for the other party".into()));
     }
     let draft = Draft::new(order.clone(), actor, request.mode, request.now_ms);
-    let mut changed = transition::run(order, draft, request.format, |draft| {
+    let mut changed = transition::run(order, draft, |draft| {
         if request.id.as_ref().is_some_and(|id| order.requests.contains(id)) {
             return Ok(());
         }
@@ -176,9 +162,6 @@ fn dispatch(draft: &mut Draft<'_>, line: LineIndex, action: &Action) -> Result<(
         Action::DeclineRefund => complaints::decline_refund(draft, line),
         Action::Return { step, lots } => returns::apply(draft, line, step, lots),
         Action::ReleasePayout => complaints::release_payout(draft, line),
-        Action::RetryTransfers if draft.order.has_unapplied_late_win(line) => {
-            Err(Error::NeedsVersion(commerce_types::EARNINGS_VERSION))
-        }
         Action::RefundPart { amount } => refunds::refund_part(draft, line, Money::new(*amount)),
         Action::ConfirmRefund => refunds::confirm_refund(draft, line),
         Action::AdvanceRefund => refunds::advance_refund(draft, line),
@@ -253,11 +236,10 @@ pub fn available_actions(
     line: LineIndex,
     actor: &Actor,
     mode: PaymentMode,
-    format: OrderFormat,
     now_ms: u64,
 ) -> Vec<ActionName> {
     let mut current = Draft::new(order.clone(), actor, mode, now_ms);
-    transition::upgrade(order, &mut current, format);
+    transition::upgrade(order, &mut current);
     blocking::assume_closed(&mut current, line, actor.role);
     current.events.clear();
     let changes_order = |action: &Action| {

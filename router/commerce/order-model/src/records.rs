@@ -60,7 +60,7 @@ impl RecordKind for SaleTerms {
             Some(_) => 3,
             None if self.identity.is_some() || self.returns.is_some() => 3,
             None if self.tax.is_some() || self.has_rate_table => 3,
-            None if self.needs_version_7() => 2,
+            None if self.needs_format_2() => 2,
             None => 1,
         }
     }

@@ -34,23 +34,21 @@ pub struct Transition {
     pub effects: Vec<Effect>,
 }
 
-/// Lets `change` edit a draft of `before` in at least this format, and derives everything that follows.
+/// Lets `change` edit a draft of `before` in the newest format, and derives everything that follows.
 pub(crate) fn run<'a>(
     before: &Order,
     mut draft: Draft<'a>,
-    format: OrderFormat,
     change: impl FnOnce(&mut Draft<'a>) -> Result<()>,
 ) -> Result<Transition> {
     let refuse = |why: &str| Error::Unbalanced(format!("order {} of {}: {why}", before.id, before.seller));
     let attempt = AssertUnwindSafe(|| {
-        upgrade(before, &mut draft, format);
+        upgrade(before, &mut draft);
         change(&mut draft)?;
         settlement::settle(&mut draft);
         privacy::erase_if_due(&mut draft);
         draft.order.review_quotes(draft.now_ms);
-        let now_ms = (!draft.order.is_v1()).then_some(draft.now_ms);
         for transfer in draft.order.transfers.iter_mut().filter(|made| made.status.is_active()) {
-            transfer.requested_ms = transfer.requested_ms.or(now_ms);
+            transfer.requested_ms = transfer.requested_ms.or(Some(draft.now_ms));
         }
         for transfer in &mut draft.order.transfers {
             if transfer.status != TransferStatus::Pending {
@@ -66,21 +64,18 @@ pub(crate) fn run<'a>(
     catch_unwind(attempt).unwrap_or_else(|_| Err(refuse("an amount is out of range")))
 }
 
-/// Converts a draft of `before` to at least this format. A stored order keeps its format until its next change.
-pub(crate) fn upgrade(before: &Order, draft: &mut Draft<'_>, format: OrderFormat) {
-    raise_format(&mut draft.order, format);
-    if draft.order.is_v3() && !before.is_v3() {
+/// Converts a draft of `before` to the newest format. A stored order keeps its format until its next change.
+pub(crate) fn upgrade(before: &Order, draft: &mut Draft<'_>) {
+    if std::mem::replace(&mut draft.order.format, OrderFormat::V3) == OrderFormat::V1 {
+        skip_covered_refunds(&mut draft.order);
+    }
+    if !before.is_v3() {
         bank_grants::upgrade(draft);
     }
 }
 
-fn raise_format(order: &mut Order, format: OrderFormat) {
-    let was_v1 = order.is_v1();
-    order.format = order.format.max(format);
-    if !was_v1 || order.is_v1() {
-        return;
-    }
-    // Release 0.3.0 stored a refused refund that a chargeback then covered like one that was made by hand.
+/// Release 0.3.0 stored a refused refund that a chargeback then covered like one that was made by hand.
+fn skip_covered_refunds(order: &mut Order) {
     for at in order.transfers_where(|made| (made.kind, made.status) == (TransferKind::Refund, TransferStatus::ByHand)) {
         let payment = order.payment_with_hold(&order.transfers[at].hold);
         if payment.is_some_and(|payment| order.payments[payment].chargeback == Some(Chargeback::Lost)) {
@@ -157,7 +152,7 @@ fn tax_effects(before: &Order, order: &Order) -> Vec<Effect> {
 fn references(before: &Order, order: &Order) -> Vec<String> {
     let mut ids: Vec<&str> = Vec::new();
     for (at, payment) in order.payments.iter().enumerate() {
-        let old = before.payments.get(at).filter(|_| before.is_v1() == order.is_v1());
+        let old = before.payments.get(at).filter(|_| !before.is_v1());
         let Some(hold) = payment.hold() else { continue };
         let is_changed = |at: &TransferIndex| before.transfers.get(at.0) != Some(&order.transfers[*at]);
         let own = order.transfers_where(|made| made.hold == hold);
@@ -173,7 +168,7 @@ fn references(before: &Order, order: &Order) -> Vec<String> {
         let refunds = (facts.outside_refunds.iter()).filter(|one| !known.outside_refunds.contains(one));
         ids.extend(refunds.map(|one| one.id.as_str()));
     }
-    let ids = ids.into_iter().filter(|id| !id.is_empty() && !order.is_v1());
+    let ids = ids.into_iter().filter(|id| !id.is_empty());
     ids.map(String::from).collect()
 }
 
@@ -199,7 +194,7 @@ mod tests {
         let actor = Actor::system();
         let refusal = |change: fn(&mut Line)| {
             let draft = Draft::new(order.clone(), &actor, PaymentMode::Direct, 0);
-            let result = run(&order, draft, OrderFormat::V2, |draft| {
+            let result = run(&order, draft, |draft| {
                 change(&mut draft.order.lines[0]);
                 Ok(())
             });

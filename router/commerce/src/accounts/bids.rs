@@ -5,7 +5,7 @@
 //! of auctions is bounded, and is written after the bid.
 
 use super::{pre_bids::withdraw_pre_bid, read_auctions};
-use auction::{Action, ApprovalStatus, AuctionView, Command, Id, Phase, rules::removal::REMOVAL_VERSION};
+use auction::{Action, ApprovalStatus, AuctionView, Command, Id, Phase};
 use commerce_core::{
     context::{Context, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
@@ -39,9 +39,6 @@ fn is_binding_lead(view: &AuctionView, bidder: &Id) -> bool {
 
 /// Fails while `bidder` leads a live auction.
 pub(super) async fn check_not_leading(cx: &Context, bidder: &Id) -> Result<()> {
-    if cx.ports.cluster.version() < REMOVAL_VERSION {
-        return Ok(());
-    }
     let shards = 1..=cx.ports.cluster.shard_count();
     let reads: Vec<_> = shards.map(|shard| active_bids(cx, shard, bidder)).collect();
     let views = try_join_all(reads).await?;
@@ -86,9 +83,6 @@ pub(super) struct RemoveErasedBids {}
 
 impl RemoveErasedBids {
     pub(super) fn schedule(tx: &mut Transaction<'_>) -> Result<()> {
-        if tx.context().ports.cluster.version() < REMOVAL_VERSION {
-            return Ok(());
-        }
         tx.schedule_at(&RemoveErasedBids {}, tx.now_ms() + FIRST_DELAY_MS)
     }
 }
@@ -104,10 +98,6 @@ impl Job for RemoveErasedBids {
 #[erased::boxed]
 impl RunJob for RemoveErasedBids {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        // Another node has scheduled it, and this one has yet to see the upgrade.
-        if cx.ports.cluster.version() < REMOVAL_VERSION {
-            return Err(Error::NeedsVersion(REMOVAL_VERSION));
-        }
         let user = attempt.partition;
         let started_ms = cx.now_ms();
         let stored = cx.records.get::<SellerStatus>(user, "").await?;

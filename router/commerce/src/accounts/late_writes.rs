@@ -24,7 +24,6 @@ use commerce_types::error::Result;
 use marketplace::outbox::ACCOUNT_QUEUE;
 use serde::{Deserialize, Serialize};
 
-const LATE_WRITES_VERSION: u32 = 8;
 /// Longer than the rest of the erasure and a request that begins just before its end.
 const DELAY_MS: u64 = 5 * 60_000;
 const FOLLOWS_PER_READ: usize = 100;
@@ -39,9 +38,6 @@ pub(super) fn register(registry: &mut Registry) {
 /// Schedules the job. Call it before erasing the account itself: if that fails, the job does nothing.
 #[erased::boxed]
 pub async fn erase_late_writes(cx: &Context, account: &Id) -> Result<()> {
-    if cx.ports.cluster.version() < LATE_WRITES_VERSION {
-        return Ok(());
-    }
     cx.call(&ScheduleLateErasure(account.clone())).await
 }
 

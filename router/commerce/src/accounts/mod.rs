@@ -54,9 +54,6 @@ pub(crate) fn register(registry: &mut Registry) {
 /// Whether an account with this id was ever erased. Its strikes and ratings are still stored under the id.
 #[erased::boxed]
 pub async fn was_erased(cx: &Context, account: &Id) -> Result<bool> {
-    if !cx.records.is_available() {
-        return Ok(false);
-    }
     let status = cx.records.get::<SellerStatus>(account, "").await?;
     Ok(status.is_some_and(|status| status.value.erased_ms.is_some()))
 }
@@ -211,14 +208,12 @@ pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
         let why = format!("auction {auction} is scheduled or running; cancel it or let it close first");
         return Err(Error::WrongState(why));
     }
-    if cx.has_outbox() {
-        // A sale whose job has not run yet counts too.
-        let handovers: Vec<_> = views.iter().map(|view| hand_over(cx, &view.id)).collect();
-        let _: Vec<bool> = stream::iter(handovers)
-            .buffered(MAX_CONCURRENT_READS)
-            .try_collect()
-            .await?;
-    }
+    // A sale whose job has not run yet counts too.
+    let handovers: Vec<_> = views.iter().map(|view| hand_over(cx, &view.id)).collect();
+    let _: Vec<bool> = stream::iter(handovers)
+        .buffered(MAX_CONCURRENT_READS)
+        .try_collect()
+        .await?;
     processor::cleanup::check_erasable(cx, &account.id).await?;
     for id in party_ids(cx, &account.id).await? {
         bids::check_not_leading(cx, &id).await?;
@@ -226,9 +221,7 @@ pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
             0 => {}
             count => return Err(unfinished_sales(count)),
         }
-        if commerce_orders::balances::has_batches(cx) {
-            cx.call(&debts::CheckSettled(id)).await?;
-        }
+        cx.call(&debts::CheckSettled(id)).await?;
     }
     Ok(())
 }
@@ -236,23 +229,15 @@ pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
 /// Applies the erasure policy of every kind of record to an account and its claimed guests. Safe to repeat.
 #[erased::boxed]
 pub async fn erase_records(cx: &Context, account: &Id) -> Result<()> {
-    if !cx.records.is_available() {
-        return Ok(());
-    }
     // The account is last, because it lists the guests.
     let ids: Vec<Id> = party_ids(cx, account).await?.into_iter().rev().collect();
-    if !cx.has_outbox() {
-        for id in &ids {
-            erase_purchases(cx, id).await?;
-        }
-    }
     for id in &ids {
         cx.call(&EraseUser(id.clone())).await?;
     }
     // The caller has ended the account's shows, but another may have been created since.
     shows::end_all(cx, account).await?;
     let finish = async {
-        for id in ids.iter().filter(|_| cx.has_outbox()) {
+        for id in &ids {
             erase_purchases(cx, id).await?;
         }
         Ok::<(), Error>(())
@@ -299,14 +284,12 @@ impl Operation for EraseUser {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        if tx.has_outbox() {
-            match sellers::open_orders(tx).await? {
-                0 => {}
-                count => return Err(unfinished_sales(count)),
-            }
-            debts::check_settled(tx).await?;
-            EraseUser::close_partition(tx).await?;
+        match sellers::open_orders(tx).await? {
+            0 => {}
+            count => return Err(unfinished_sales(count)),
         }
+        debts::check_settled(tx).await?;
+        EraseUser::close_partition(tx).await?;
         EraseUser::delete_records(tx);
         Ok(())
     }

@@ -19,11 +19,8 @@ use serde::{Deserialize, Serialize};
 /// The unopened auctions on which an account or a guest may have a pre-bid.
 #[erased::boxed]
 pub async fn pre_bid_auctions(cx: &Context, bidder: &Id) -> Result<Vec<AuctionView>> {
-    if !cx.has_outbox() {
-        return Ok(Vec::new());
-    }
     let mut ids = pre_bids::indexed_auctions(cx, bidder).await?;
-    // Only the account lists the pre-bids from before cluster version 7.
+    // Only the account lists the pre-bids of releases before 0.4.0.
     if is_registered(bidder)
         && let Ok(account) = cx.ports.cluster.account(bidder, AccountOp::Read).await?
     {
@@ -40,9 +37,6 @@ pub async fn pre_bid_auctions(cx: &Context, bidder: &Id) -> Result<Vec<AuctionVi
 /// weeks later.
 #[erased::boxed]
 pub async fn withdraw_pre_bids(cx: &Context, account: &Account) -> Result<()> {
-    if !cx.has_outbox() {
-        return Ok(());
-    }
     for bidder in party_ids(cx, &account.id).await? {
         for view in pre_bid_auctions(cx, &bidder).await? {
             withdraw_pre_bid(cx, &bidder, &view.id).await?;

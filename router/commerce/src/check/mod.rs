@@ -37,7 +37,7 @@ use futures_util::{
     future::{BoxFuture, try_join_all},
     stream,
 };
-use marketplace::{outbox::OUTBOX_VERSION, record::ScanKey};
+use marketplace::record::ScanKey;
 use reader::Reader;
 use scan::{Pass, Position};
 use serde::{Deserialize, Serialize};
@@ -102,8 +102,8 @@ pub async fn step(
     log: Option<&dyn RepairLog>,
     report: &mut Report,
 ) -> Result<Option<Cursor>> {
-    if !cx.has_outbox() {
-        return Err(Error::NeedsVersion(OUTBOX_VERSION));
+    if cx.ports.cluster.shard_count() == 0 {
+        return Err(Error::Unavailable("this node has no cluster map yet".into()));
     }
     let Cursor {
         position,

@@ -19,7 +19,6 @@ use commerce_core::{
 use commerce_identity::status::IdentityStatus;
 use commerce_orders::{
     aftersale::{disputes::OpenDispute, thread::Thread},
-    balances::has_batches,
     guests::{ClaimedGuest, GuestOwner},
     records::Purchase,
     risk::CountedClaim,
@@ -46,7 +45,7 @@ pub(super) enum Pass {
     ClaimedGuests,
     GuestOwners,
     Shows,
-    /// Takes the place of `Shows` in a check that skips history, which needs cluster version 8.
+    /// Takes the place of `Shows` in a check that skips history.
     ActiveShows,
     Listings,
     UnclosedAuctions,
@@ -60,7 +59,6 @@ pub(super) enum Pass {
     Follows,
     Followers,
     Totals,
-    // Since cluster version 8.
     Claims,
     SellerLists,
     SavedShows,
@@ -200,8 +198,7 @@ impl Position {
             .copied()
             .skip_while(|pass| *pass != self.pass)
             .skip(1)
-            .find(|pass| pass.is_wanted(self.skips_history))
-            .filter(|pass| *pass != Pass::Claims || has_batches(cx));
+            .find(|pass| pass.is_wanted(self.skips_history));
         next.map(|pass| *self = Position::start_of(pass, self.skips_history))
             .is_some()
     }

@@ -72,19 +72,16 @@ async fn commit<O: Operation>(cx: &Context, operation: &O) -> Result<O::Output> 
 
 /// Sends an e-mail under the lease. `None` if the lease was refused.
 async fn send(cx: &Context, mailer: &dyn Mailer, mail: &Mail, lease: &AcquireMailLease) -> Result<Option<SendResult>> {
-    let is_leased = inbox::has_channels(cx);
-    if is_leased {
-        feedback::index_recipient(cx, &lease.user, &mail.to).await?;
-    }
+    feedback::index_recipient(cx, &lease.user, &mail.to).await?;
     let transmission = match mailer.prepare(mail).await {
         Ok(transmission) => transmission,
         Err(error) => return Ok(Some(Err(error))),
     };
-    if is_leased && !commit(cx, lease).await? {
+    if !commit(cx, lease).await? {
         return Ok(None);
     }
     let result = transmission.await;
-    if is_leased && matches!(result, Err(MailError::Deferred(_) | MailError::Failed(_))) {
+    if matches!(result, Err(MailError::Deferred(_) | MailError::Failed(_))) {
         let release = ReleaseMailLease {
             user: lease.user.clone(),
             transmission: lease.transmission,
@@ -113,11 +110,7 @@ async fn settle(
         }
         Err(MailError::Unanswered(why)) => {
             tracing::warn!(user = %finish.user, why, "an e-mail got no reply; it is sent at most twice");
-            // Without the lease's count, any earlier failure may have been a copy.
-            if inbox::has_channels(cx) || failures == 0 {
-                return Ok(JobOutcome::RetryAt(retry_ms));
-            }
-            None
+            return Ok(JobOutcome::RetryAt(retry_ms));
         }
         Err(MailError::Deferred(why)) => {
             tracing::info!(user = %finish.user, why, "the SMTP server deferred an e-mail; will retry");

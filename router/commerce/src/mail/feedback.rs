@@ -4,10 +4,7 @@
 use auction::Id;
 use commerce_core::{
     context::Context,
-    inbox::{
-        self,
-        contact::{Contact, DeliveryProblem},
-    },
+    inbox::contact::{Contact, DeliveryProblem},
     jobs::{Job, JobAttempt, JobOutcome, RunJob, scheduling_write},
     records::{Erasure, Export, Page, RecordKind, Retention, contention, put_at},
     registry::Registry,
@@ -29,7 +26,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.kind::<MailRecipient>().job::<ForgetRecipient>();
 }
 
-/// In the partition of an address's hash, and named after an account. Since cluster version 8.
+/// In the partition of an address's hash, and named after an account.
 #[derive(Serialize, Deserialize)]
 struct MailRecipient {
     until_ms: u64,
@@ -70,7 +67,6 @@ pub(super) async fn index_recipient(cx: &Context, user: &Id, address: &str) -> R
 /// Records an e-mail's problem, or its acceptance. Returns whether the account still has this address.
 #[erased::boxed]
 pub async fn record_outcome(cx: &Context, user: &Id, address: &str, outcome: Option<DeliveryProblem>) -> Result<bool> {
-    let outcome = outcome.filter(|problem| *problem == DeliveryProblem::HardBounce || inbox::has_channels(cx));
     let record = |contact: &mut Contact| match &mut contact.mailbox {
         Some(mailbox) if mailbox.address.eq_ignore_ascii_case(address) => {
             mailbox.record_outcome(outcome);
@@ -88,9 +84,6 @@ pub async fn record_outcome(cx: &Context, user: &Id, address: &str, outcome: Opt
 /// The accounts that were recently mailed at the address, and still have it.
 #[erased::boxed]
 pub async fn recipients(cx: &Context, address: &str) -> Result<Vec<Id>> {
-    if !inbox::has_channels(cx) {
-        return Err(Error::NeedsVersion(inbox::NOTICES_VERSION));
-    }
     let partition = partition_of(address)?;
     let page = Page::first(MAX_ACCOUNTS_PER_ADDRESS);
     let mut accounts = Vec::new();

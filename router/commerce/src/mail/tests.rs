@@ -74,10 +74,10 @@ struct Site {
 
 impl Site {
     /// One notice awaits its e-mail.
-    async fn new(version: u32, reply: SendResult) -> Site {
+    async fn new(reply: SendResult) -> Site {
         let copies = Arc::default();
         let site = Site {
-            cluster: MemoryCluster::at_version(version),
+            cluster: MemoryCluster::new(),
             server: Arc::new(SlowServer { copies, reply }),
         };
         let adopt = |contact: &mut Contact| {
@@ -127,7 +127,7 @@ impl Site {
 
 #[tokio::test(start_paused = true)]
 async fn a_ten_minute_wait_survives_other_leaders_and_a_lost_commit() {
-    let site = Site::new(8, Ok(())).await;
+    let site = Site::new(Ok(())).await;
     let _rivals = [site.start_leader(), site.start_leader()];
     assert_eq!(site.copies_after(1).await, 1);
     let _successor = site.start_leader();
@@ -139,7 +139,7 @@ async fn a_ten_minute_wait_survives_other_leaders_and_a_lost_commit() {
 
 #[tokio::test(start_paused = true)]
 async fn crashes_during_the_wait_repeat_an_e_mail_once_and_spare_the_next() {
-    let site = Site::new(8, Ok(())).await;
+    let site = Site::new(Ok(())).await;
     for _ in 0..12 {
         let leader = site.start_leader();
         minutes(4).await;
@@ -152,28 +152,26 @@ async fn crashes_during_the_wait_repeat_an_e_mail_once_and_spare_the_next() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unanswered_e_mail_is_repeated_once_at_either_version() {
-    for version in [7, 8] {
-        let site = Site::new(version, Err(MailError::Unanswered(String::new()))).await;
-        let _leader = site.start_leader();
-        assert_eq!(site.copies_after(1).await, 1);
-        // These are stored formats.
-        for (kind, text) in [
-            ("inbox", r#""mail_lease":{"transmission":"#),
-            ("inbox", r#","until_ms":"#),
-            ("inbox_entry", r#""unanswered_mails":["#),
-            ("mail_recipient", r#"{"until_ms":"#),
-            (JOB_KIND, r#""data":{"user":"m-ann"}"#),
-        ] {
-            assert_eq!(site.stores(kind, text), version == 8, "{text}");
-        }
-        assert_eq!(site.copies_after(120).await, 2);
+async fn an_unanswered_e_mail_is_repeated_once() {
+    let site = Site::new(Err(MailError::Unanswered(String::new()))).await;
+    let _leader = site.start_leader();
+    assert_eq!(site.copies_after(1).await, 1);
+    // These are stored formats.
+    for (kind, text) in [
+        ("inbox", r#""mail_lease":{"transmission":"#),
+        ("inbox", r#","until_ms":"#),
+        ("inbox_entry", r#""unanswered_mails":["#),
+        ("mail_recipient", r#"{"until_ms":"#),
+        (JOB_KIND, r#""data":{"user":"m-ann"}"#),
+    ] {
+        assert!(site.stores(kind, text), "{text}");
     }
+    assert_eq!(site.copies_after(120).await, 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_code_stays_valid_if_the_server_is_slow() {
-    let site = Site::new(8, Err(MailError::BadRecipient)).await;
+    let site = Site::new(Err(MailError::BadRecipient)).await;
     let cx = site.node();
     let contact = send_code(&cx, &fixed_id(USER), "new@example.com").await.unwrap();
     assert_eq!(contact.unverified_address(cx.now_ms()), Some("new@example.com"));
@@ -181,7 +179,7 @@ async fn a_code_stays_valid_if_the_server_is_slow() {
 
 #[tokio::test(start_paused = true)]
 async fn a_complaint_during_the_wait_outlasts_the_acceptance() {
-    let site = Site::new(8, Ok(())).await;
+    let site = Site::new(Ok(())).await;
     let _leader = site.start_leader();
     minutes(1).await;
     let accounts = feedback::recipients(&site.node(), ADDRESS).await.unwrap();

@@ -1,6 +1,6 @@
 //! The processor's webhooks and forms. An event changes nothing itself: it schedules a job that reads the current state.
 
-use super::{onboarding, require_charges, require_outbox, wallets};
+use super::{onboarding, require_charges, wallets};
 use auction::Id;
 use commerce_core::{context::Context, metrics};
 use commerce_orders::{
@@ -27,7 +27,6 @@ pub async fn receive(cx: &Context, reader: &dyn ProviderEvents, request: &Webhoo
 }
 
 async fn schedule(cx: &Context, reader: &dyn ProviderEvents, request: &WebhookRequest<'_>) -> Result<()> {
-    require_outbox(cx)?;
     follow(cx, reader.read_webhook(request).await, "webhook").await
 }
 
@@ -73,7 +72,6 @@ pub async fn submit_form(
     reader: &dyn ProviderEvents,
     submission: &FormSubmission<'_>,
 ) -> Result<()> {
-    require_outbox(cx)?;
     let Some(payment) = payment_of_form(cx, party, submission.form) else {
         return follow(cx, reader.submit_form(submission).await, "fields").await;
     };

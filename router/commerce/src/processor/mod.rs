@@ -18,7 +18,6 @@ use commerce_core::{
     registry::Registry,
 };
 use commerce_types::error::{Error, Result};
-use marketplace::outbox::OUTBOX_VERSION;
 use std::time::Duration;
 
 /// The queue of this module's jobs.
@@ -34,31 +33,26 @@ pub(crate) fn register(registry: &mut Registry) {
     wallets::register(registry);
 }
 
-fn require_outbox(cx: &Context) -> Result<()> {
-    cx.has_outbox().then_some(()).ok_or(Error::NeedsVersion(OUTBOX_VERSION))
-}
-
 /// A capability of the provider, for a request that cannot do without it.
-fn require<T>(cx: &Context, capability: Option<T>, purpose: &str) -> Result<T> {
+fn require<T>(capability: Option<T>, purpose: &str) -> Result<T> {
     let missing = || {
         Error::WrongState(format!(
             "this site has no card processor that {purpose}; see payments.provider"
         ))
     };
-    let capability = capability.ok_or_else(missing)?;
-    require_outbox(cx).map(|()| capability)
+    capability.ok_or_else(missing)
 }
 
 pub(crate) fn require_charges(cx: &Context) -> Result<&dyn Charges> {
-    require(cx, cx.ports.payments.charges(), "charges buyers")
+    require(cx.ports.payments.charges(), "charges buyers")
 }
 
 pub(crate) fn require_saved_methods(cx: &Context) -> Result<&dyn SavedMethods> {
-    require(cx, cx.ports.payments.saved_methods(), "saves cards")
+    require(cx.ports.payments.saved_methods(), "saves cards")
 }
 
 pub(crate) fn require_payouts(cx: &Context) -> Result<&dyn Payouts> {
-    require(cx, cx.ports.payments.payouts(), "pays sellers")
+    require(cx.ports.payments.payouts(), "pays sellers")
 }
 
 /// When to poll a hosted page again, in case its webhook is lost. The interval doubles, from a minute to a day.

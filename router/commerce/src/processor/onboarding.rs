@@ -13,7 +13,6 @@ use commerce_core::{
 };
 use commerce_orders::provider::release_payouts;
 use commerce_types::{
-    BALANCES_VERSION,
     error::{Error, Result},
     payments::PaymentError,
 };
@@ -94,9 +93,6 @@ pub async fn dashboard_url(cx: &Context, seller: &Id) -> Result<String> {
 /// The account stays at the processor with its balance, so earlier payouts can still be reversed.
 #[erased::boxed]
 pub async fn reset(cx: &Context, seller: &Id, account: &str) -> Result<bool> {
-    if cx.ports.cluster.version() < BALANCES_VERSION {
-        return Err(Error::NeedsVersion(BALANCES_VERSION));
-    }
     let (seller, account) = (seller.clone(), account.to_owned());
     cx.call(&ResetAccount { seller, account }).await
 }

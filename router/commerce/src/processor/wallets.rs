@@ -3,7 +3,7 @@
 //! A card setup finishes through whichever comes first: the buyer's next read, the processor's webhook, or the job that
 //! polls its page. All three read the page's state and commit the same change.
 
-use super::{DAY_MS, QUEUE, REFRESH_TIMEOUT, cleanup, next_poll_ms, require_outbox, require_saved_methods};
+use super::{DAY_MS, QUEUE, REFRESH_TIMEOUT, cleanup, next_poll_ms, require_saved_methods};
 use auction::Id;
 use commerce_core::{
     bidders,
@@ -13,10 +13,9 @@ use commerce_core::{
     wallet::{CardProvider, PendingSetup, Wallet, WalletChange},
 };
 use commerce_types::{
-    EARNINGS_VERSION,
     address::Address,
     cards::{CardSetup, SavedCard},
-    error::{Error, Result},
+    error::Result,
 };
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -30,7 +29,6 @@ pub(super) fn register(registry: &mut Registry) {
 }
 
 async fn change(cx: &Context, user: &Id, change: WalletChange) -> Result<Wallet> {
-    require_outbox(cx)?;
     let user = user.clone();
     let provider = CardProvider::configured(cx);
     Ok(cx.call(&ChangeWallet { user, change, provider }).await?.usable(cx))
@@ -52,9 +50,6 @@ pub async fn remove_card(cx: &Context, user: &Id) -> Result<Wallet> {
 #[erased::boxed]
 pub async fn start_card_setup(cx: &Context, user: &Id, return_path: &str) -> Result<String> {
     let cards = require_saved_methods(cx)?;
-    if !CardProvider::configured(cx).is_default() && cx.ports.cluster.version() < EARNINGS_VERSION {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
-    }
     let customer = match Wallet::of(cx, user).await?.customer {
         Some(customer) => customer,
         None => {

@@ -140,7 +140,7 @@ impl ReceivedPayment {
     }
 }
 
-/// Ignores the reason and the state of the evidence, which orders do not store below cluster version 8.
+/// Ignores the reason and the state of the evidence, which the older formats of orders lack.
 fn have_same_outcomes(actual: &[DisputeRecord], recorded: &[DisputeRecord]) -> bool {
     let outcome = |dispute: &DisputeRecord| DisputeRecord {
         reason: String::new(),
@@ -224,13 +224,6 @@ struct Remedy {
 
 impl Remedy {
     fn for_unrecorded_change(order: &Order, payment: PaymentIndex) -> Remedy {
-        // Below cluster version 7, an order adopts no refund or transfer, and stores no amount of a dispute.
-        if order.is_v1() {
-            return Remedy {
-                advice: Advice::Wait,
-                text: "It records this once the cluster is upgraded to version 7. Do not repeat the step.",
-            };
-        }
         let covered = order.lines.iter().find(|line| line.payment() == Some(payment));
         Remedy {
             advice: covered.map_or(Advice::Wait, |line| Advice::OpenOrder(line.into())),

@@ -10,7 +10,6 @@ mod debt_payments;
 mod ledger_scan;
 mod lost_charges;
 mod payouts;
-mod sellers;
 mod tax;
 #[cfg(test)]
 mod tests;
@@ -31,8 +30,8 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use ledger_scan::{ACCOUNTS, ScanOrders, ScanProgress};
 use serde::{Deserialize, Serialize};
 
-/// It also bounds the sellers in a cursor, which must fit in a URL.
-const AUCTIONS_PER_STEP: usize = 64;
+/// They are in the cursor, which must fit in a URL.
+const SELLERS_PER_STEP: usize = 64;
 /// Low enough to leave most of the processor's rate limit to live charges.
 const MAX_CONCURRENT_CHECKS: usize = 4;
 /// How often a charge is read again because its order changed meanwhile.
@@ -63,11 +62,10 @@ impl Default for Cursor {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct SellerWalk {
     finished_shards: u32,
-    /// Sellers are found by the keys of their orders, which spares the reads of all auctions. Since cluster version 8,
-    /// because an older node would misread the cursor.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Always set. Without it, a node of release 0.5.0 would take `after` for an auction.
+    #[serde(default)]
     is_by_orders: bool,
-    /// The last seller, or else auction, that was read in the next shard.
+    /// The last seller that was read in the next shard.
     after: Option<Id>,
     /// The sellers that remain to be scanned, from the last.
     sellers: Vec<Id>,
@@ -110,7 +108,7 @@ pub async fn step(cx: &Context, since_ms: u64, cursor: Cursor, report: &mut Repo
             match page.next {
                 Some(next) => Position::Charges(Some(next)),
                 None => Position::Sellers(SellerWalk {
-                    is_by_orders: cx.ports.cluster.version() >= commerce_types::EARNINGS_VERSION,
+                    is_by_orders: true,
                     ..SellerWalk::default()
                 }),
             }
@@ -189,18 +187,9 @@ async fn check_charge(cx: &Context, mut charge: ChargeRecord) -> Result<CheckedC
 
 impl SellerWalk {
     async fn find_sellers(&mut self, cx: &Context) -> Result<()> {
-        let (cluster, shard) = (&cx.ports.cluster, self.finished_shards + 1);
-        if self.is_by_orders {
-            self.sellers = sellers_after(cx, shard, self.after.clone()).await?;
-            self.sellers.truncate(AUCTIONS_PER_STEP);
-            self.after = self.sellers.last().cloned();
-        } else {
-            let auctions = cluster
-                .closed_auctions(shard, self.after.as_ref(), AUCTIONS_PER_STEP)
-                .await?;
-            self.sellers = sellers::first_selling_in(cx, &auctions).await?;
-            self.after = auctions.get(AUCTIONS_PER_STEP - 1).cloned();
-        }
+        self.sellers = sellers_after(cx, self.finished_shards + 1, self.after.clone()).await?;
+        self.sellers.truncate(SELLERS_PER_STEP);
+        self.after = self.sellers.last().cloned();
         self.finished_shards += u32::from(self.after.is_none());
         Ok(())
     }

@@ -303,7 +303,7 @@ async fn save(cx: &Context, order: &Order, sequence: u64) {
 
 #[tokio::test]
 async fn orders_that_change_between_pages_are_no_ledger_difference() {
-    let cx = MemoryCluster::at_version(6).context();
+    let cx = MemoryCluster::new().context();
     for id in 1..=20 {
         save(&cx, &Order { id, ..paid_order() }, id).await;
     }

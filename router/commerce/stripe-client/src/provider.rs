@@ -22,7 +22,7 @@ use commerce_types::{
         HostedPage, PaymentRef, PreparedCharge, ProcessorEvent, ProviderResult,
     },
     charges::{Charges, DisputeEvidence},
-    payments::{AuthorizeRequest, PaymentError, Payments, TransferRequest},
+    payments::{PaymentError, Payments, TransferRequest},
     payouts::{PayoutReport, PayoutRequest, Payouts},
     platform::{BalanceEntry, ListingPage},
     provider_books::ProviderBooks,
@@ -155,7 +155,7 @@ fn tax_error(error: Error) -> TaxError {
     }
 }
 
-/// A hold from below cluster version 6 belongs to the previous provider, and waits until that one is configured again.
+/// A hold of a release before 0.3.0 belongs to the previous provider, and waits until that one is configured again.
 fn foreign_hold(hold: &str) -> ProviderResult<()> {
     tracing::warn!(hold, "Stripe cannot settle a payment that another provider took");
     Err(PaymentError::Unavailable)
@@ -191,11 +191,6 @@ impl Payments for Stripe {
         (party == self.name()).then_some(self)
     }
 
-    async fn authorize(&self, request: &AuthorizeRequest<'_>) -> ProviderResult<String> {
-        tracing::warn!(auction = %request.auction, "payments through Stripe need cluster version 6; finish the upgrade");
-        Err(PaymentError::Declined)
-    }
-
     async fn pay_out(&self, request: &TransferRequest<'_>) -> ProviderResult<String> {
         moved(request.key, transfers::pay_out(&self.client, request).await)
     }
@@ -216,7 +211,7 @@ impl Payments for Stripe {
         foreign_hold(hold)
     }
 
-    /// `authorize` never makes a hold, so there is none to release.
+    /// Stripe declines every `authorize`, so there is no hold to release.
     async fn void(&self, _key: &str) -> ProviderResult<()> {
         Ok(())
     }

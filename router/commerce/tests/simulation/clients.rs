@@ -13,7 +13,7 @@ use commerce::{
         offers::{self, OfferConsent},
     },
 };
-use marketplace::{account::AccountOp, outbox::OUTBOX_VERSION};
+use marketplace::account::AccountOp;
 use std::{sync::Arc, time::Duration};
 
 pub(crate) const OPERATOR: &str = "m-olga";
@@ -233,8 +233,7 @@ pub(crate) async fn request(world: Arc<World>, call: Call) {
         let node = world.any_node();
         {
             let mut state = world.state();
-            // Below version 6, the router does not pass order requests to this crate.
-            if state.departed.contains(&call.user) || state.nodes[node].version < OUTBOX_VERSION {
+            if state.departed.contains(&call.user) {
                 return;
             }
             state.requests[index].attempted_at = state.log.len();

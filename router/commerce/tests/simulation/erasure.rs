@@ -14,7 +14,6 @@ use commerce::orders::{
     model::{Action, LineState, Order},
 };
 use commerce::{accounts, ids::ShowId, shows};
-use commerce_types::EARNINGS_VERSION;
 use marketplace::account::{AccountOp, LinkOp};
 use serde_json::json;
 
@@ -132,13 +131,6 @@ fn a_checkout_that_commits_after_its_buyers_erasure_is_erased_too() {
 
 const LATE_WRITES_DELAY_MS: u64 = 300_000;
 
-fn at_version_8() -> Config {
-    Config {
-        version: EARNINGS_VERSION,
-        ..Config::scripted(50)
-    }
-}
-
 pub(crate) async fn schedule_late_erasure(world: &World, user: Id) {
     let task = world.spawn_on(
         0,
@@ -167,7 +159,7 @@ fn is_cancelled(world: &World, lot: &Id) -> bool {
 
 #[test]
 fn a_show_that_is_created_just_before_the_records_are_erased_ends() {
-    simulate(at_version_8(), async |world| {
+    simulate(Config::scripted(50), async |world| {
         world.register(&id(SELLER));
         let show = create_show(world).await;
         erase(world, &id(SELLER)).await;
@@ -178,7 +170,7 @@ fn a_show_that_is_created_just_before_the_records_are_erased_ends() {
 #[test]
 fn a_late_show_and_lot_end_unless_their_seller_has_returned() {
     for has_returned in [false, true] {
-        simulate(at_version_8(), async |world| {
+        simulate(Config::scripted(50), async |world| {
             let seller = id(SELLER);
             world.register(&seller);
             erase(world, &seller).await;
@@ -207,7 +199,7 @@ fn a_late_show_and_lot_end_unless_their_seller_has_returned() {
 #[test]
 fn a_seller_who_returns_while_late_writes_are_erased_keeps_their_lot_and_follow() {
     for offset_ms in (0..1_500).step_by(100) {
-        simulate(at_version_8(), async |world| {
+        simulate(Config::scripted(50), async |world| {
             let seller = id(SELLER);
             schedule_late_erasure(world, seller.clone()).await;
             sleep_ms(LATE_WRITES_DELAY_MS - 300 + offset_ms).await;
@@ -223,7 +215,7 @@ fn a_seller_who_returns_while_late_writes_are_erased_keeps_their_lot_and_follow(
 
 #[test]
 fn a_repeated_erasure_reserves_the_current_and_former_handles_for_nobody() {
-    simulate(at_version_8(), async |world| {
+    simulate(Config::scripted(50), async |world| {
         world.register(&id(SELLER));
         let slot = format!("hc0-{SELLER}");
         let pointers = [("h-current", SELLER), ("h-former", SELLER), (slot.as_str(), "h-former")];

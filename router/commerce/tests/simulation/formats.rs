@@ -10,7 +10,7 @@ use crate::{
     restores::{act, deliver},
     scripts::{BUYER, SELLER, sell, send},
     shows::{ShowRequest, set_up_seller},
-    world::{Config, NODES, SHARDS, State, World, id, simulate, sleep_ms},
+    world::{Config, State, World, id, simulate, sleep_ms},
 };
 use auction::Currency;
 use commerce::{
@@ -32,10 +32,9 @@ use commerce::{
     ports::cards::Chargeback,
     records::{RecordKind, kind::encode},
 };
-use commerce_types::{BALANCES_VERSION, EARNINGS_VERSION};
 use marketplace::{
-    outbox::{JOB_KIND, OUTBOX_VERSION, due_and_body, queue_and_type},
-    record::Change,
+    outbox::{JOB_KIND, due_and_body, job_name, job_value, queue_and_type},
+    record::{Change, RecordCommit},
 };
 use serde_json::Value;
 use std::{collections::BTreeSet, path::Path, sync::Arc};
@@ -107,9 +106,9 @@ async fn write_every_format(world: &World) {
         send(world, user, &lots[lot], intent, &key.to_string()).await.unwrap();
         sleep_ms(10_000).await;
     }
-    let photos = Vec::from_iter((world.config.version >= BALANCES_VERSION).then(|| Photo {
+    let photos = vec![Photo {
         webp: "UklGRg==".into(),
-    }));
+    }];
     let after_sale = |commerce: Arc<Commerce>| async move {
         let (auction, is_operator) = (id("lot1"), false);
         let (target, buyer) = (
@@ -220,10 +219,8 @@ async fn write_balance_formats(world: &World) {
 async fn write_show_formats(world: &World) {
     let (seller, show) = (id(SELLER), ShowId::from_name("000formats").unwrap());
     set_up_seller(world, &seller);
-    if world.config.version >= EARNINGS_VERSION {
-        crate::seller_lists::write_formats(world).await;
-        crate::shows::schedule_and_save(world, seller.clone()).await;
-    }
+    crate::seller_lists::write_formats(world).await;
+    crate::shows::schedule_and_save(world, seller.clone()).await;
     let requests = [
         ShowRequest::Create,
         ShowRequest::Add(id("m-sue-1")),
@@ -256,16 +253,15 @@ fn add_paths(path: &str, value: &Value, paths: &mut BTreeSet<String>) -> bool {
     is_new
 }
 
-/// Migrates a paid sale of cluster version 5.
-async fn migrate(world: &World, version: u32) {
+/// Migrates a paid sale of release 0.2.0.
+async fn migrate(world: &World) {
     world.store_old_order(&sell(world, 1).await, Progress::Paid);
-    (0..NODES).for_each(|node| world.state().nodes[node].version = version);
-    (0..SHARDS).for_each(|shard| world.write_marker(shard));
+    world.upgrade();
     sleep_ms(60_000).await;
 }
 
 /// The record kind or job type, and the JSON, of every value that the scripts write.
-fn written_values(version: u32) -> Vec<(String, String)> {
+fn written_values() -> Vec<(String, String)> {
     let mut values = Vec::new();
     let modes = [
         (false, true, false),
@@ -278,18 +274,15 @@ fn written_values(version: u32) -> Vec<(String, String)> {
             has_provider,
             has_cards,
             upgrades,
-            version,
             payout_delay_ms: if has_cards { 60_000 } else { 0 },
             ..Config::scripted(0)
         };
         let world = simulate(config, async |world| match (upgrades, has_cards) {
-            (true, _) => migrate(world, version).await,
+            (true, _) => migrate(world).await,
             (_, true) => {
                 write_card_formats(world).await;
                 crate::restores::write_formats(world).await;
-                if version >= BALANCES_VERSION {
-                    write_balance_formats(world).await;
-                }
+                write_balance_formats(world).await;
             }
             _ => {
                 write_every_format(world).await;
@@ -298,13 +291,11 @@ fn written_values(version: u32) -> Vec<(String, String)> {
         });
         values.extend(logged_values(&world.state()));
     }
-    if version >= EARNINGS_VERSION {
-        values.extend(logged_values(&destinations::run().state()));
-        values.extend(logged_values(&presets::run().state()));
-        values.extend(logged_values(&crate::bank_files::run_sale().state()));
-        for world in policy::formats::runs() {
-            values.extend(logged_values(&world.state()));
-        }
+    values.extend(logged_values(&destinations::run().state()));
+    values.extend(logged_values(&presets::run().state()));
+    values.extend(logged_values(&crate::bank_files::run_sale().state()));
+    for world in policy::formats::runs() {
+        values.extend(logged_values(&world.state()));
     }
     values
 }
@@ -371,36 +362,13 @@ fn rewrite(kind: &str, json: &str) -> Option<Arc<[u8]>> {
 /// Each line is a record kind or a job type, and a stored value. Later releases must read these values, so add lines
 /// for a new format and never change one.
 const SAMPLES_OF_0_3_0: &str = include_str!("formats.golden");
-/// The samples with the fields that cluster version 7 adds.
-const SAMPLES_OF_VERSION_7: &str = include_str!("formats-7.golden");
-/// The samples with the fields that cluster version 8 adds.
-const SAMPLES_OF_VERSION_8: &str = include_str!("formats-8.golden");
+/// The samples with the fields that release 0.4.0 added.
+const SAMPLES_OF_0_4_0: &str = include_str!("formats-7.golden");
+/// The samples with the fields that later releases added.
+const SAMPLES_OF_0_5_0: &str = include_str!("formats-8.golden");
 
-/// What release 0.3.0 also stores, though its samples lack it.
-const RARE_PATHS_OF_0_3_0: [&str; 9] = [
-    "order/lines//is_disputed_by_bank",
-    "order/transfers//is_refused",
-    "payout_account",
-    "payout_account/id",
-    "payout_account/is_ready",
-    "job:payout_account.refresh",
-    "job:payout_account.refresh/failures",
-    "job:payout_account.refresh/data",
-    "job:payout_account.refresh/data/started_ms",
-];
-/// The jobs that shards write have a body only once they have failed.
-const SHARD_JOBS: [&str; 4] = ["auction.opened", "auction.closed", "account.changed", "show.publish"];
-/// The values that version 7 adds to the enums of orders and their events.
-const VARIANTS_OF_VERSION_7: [&str; 8] = [
-    "not_shipped",
-    "repayment",
-    "dispute_escalated",
-    "debt_repaid",
-    "reversal_failed",
-    "refund_funded",
-    "refund_failed",
-    "transfers_retried",
-];
+/// The fields of the samples that only older releases wrote, each with all that it contains.
+const RETIRED_PATHS: [&str; 2] = ["job:order.notify", "job:thread.notify"];
 
 /// The paths of all fields of the samples, each of which must be rewritten unchanged.
 fn pinned_paths(samples: &str) -> BTreeSet<String> {
@@ -422,29 +390,13 @@ fn pinned_paths(samples: &str) -> BTreeSet<String> {
     pinned
 }
 
-/// Fails if the cluster has written a record kind, a job type, a field or a variant that release 0.3.0 does not know.
-pub(crate) fn assert_release_0_3_0_reads(state: &State) {
+#[test]
+fn records_and_jobs_keep_their_stored_formats() {
+    let sampled = pinned_paths(&[SAMPLES_OF_0_3_0, SAMPLES_OF_0_4_0, SAMPLES_OF_0_5_0].concat());
+    let mut pinned = sampled.clone();
     let mut written = BTreeSet::new();
-    for (label, json) in logged_values(state) {
-        add_paths(&label, &serde_json::from_str(&json).unwrap(), &mut written);
-        let is_new = |name: &&str| json.contains(&format!(r#":"{name}""#));
-        assert_eq!(VARIANTS_OF_VERSION_7.into_iter().find(is_new), None, "{label} {json}");
-    }
-    let mut known = BTreeSet::from(RARE_PATHS_OF_0_3_0.map(String::from));
-    for job in SHARD_JOBS {
-        known.extend(["", "/failures", "/data"].map(|field| format!("job:{job}{field}")));
-    }
-    for (label, json) in SAMPLES_OF_0_3_0.lines().filter_map(|line| line.split_once(' ')) {
-        add_paths(label, &serde_json::from_str(json).unwrap(), &mut known);
-    }
-    assert_eq!(Vec::from_iter(written.difference(&known)), [""; 0]);
-}
-
-/// Checks that a cluster writes every field of `own`, and no field that is in neither set of samples.
-fn assert_formats(version: u32, earlier: &str, own: &str) {
-    let (earlier, own) = (pinned_paths(earlier), pinned_paths(own));
-    let (mut pinned, mut written, mut unpinned) = (&earlier | &own, BTreeSet::new(), BTreeSet::new());
-    for (label, json) in written_values(version).into_iter().rev() {
+    let mut unpinned = BTreeSet::new();
+    for (label, json) in written_values().into_iter().rev() {
         let value = serde_json::from_str(&json).unwrap();
         add_paths(&label, &value, &mut written);
         unpinned.extend(add_paths(&label, &value, &mut pinned).then(|| format!("{label} {json}\n")));
@@ -454,24 +406,30 @@ fn assert_formats(version: u32, earlier: &str, own: &str) {
         "these values have new fields:\n{}",
         String::from_iter(unpinned)
     );
-    let missing = Vec::from_iter(own.difference(&written));
+    let mut missing = Vec::from_iter(sampled.difference(&written));
+    missing.retain(|path| !RETIRED_PATHS.iter().any(|retired| path.starts_with(retired)));
     assert!(missing.is_empty(), "these fields are no longer written: {missing:?}");
 }
 
 #[test]
-fn a_cluster_at_version_6_writes_the_stored_formats_of_release_0_3_0() {
-    assert_formats(OUTBOX_VERSION, "", SAMPLES_OF_0_3_0);
-}
-
-#[test]
-fn records_and_jobs_keep_their_stored_formats() {
-    assert_formats(BALANCES_VERSION, SAMPLES_OF_0_3_0, SAMPLES_OF_VERSION_7);
-}
-
-#[test]
-fn records_and_jobs_of_version_8_keep_their_stored_formats() {
-    let earlier = [SAMPLES_OF_0_3_0, SAMPLES_OF_VERSION_7].concat();
-    assert_formats(EARNINGS_VERSION, &earlier, SAMPLES_OF_VERSION_8);
+fn the_stored_jobs_that_only_older_releases_scheduled_still_run() {
+    simulate(Config::scripted(0), async |world| {
+        sell(world, 3).await;
+        let samples = SAMPLES_OF_0_3_0.lines().filter_map(|line| line.split_once(' '));
+        let retired = Vec::from_iter(samples.filter(|(label, _)| RETIRED_PATHS.contains(label)));
+        assert_eq!(retired.len(), 4);
+        for (label, body) in retired {
+            let name = job_name("notifications", label.strip_prefix("job:").unwrap(), "old");
+            let job = Change::Put(job_value(0, body.as_bytes()));
+            let commit = RecordCommit {
+                partition: id(SELLER),
+                writes: vec![commerce::records::write(JOB_KIND, &name, None, job)],
+            };
+            assert!(world.commit(commit, None));
+            sleep_ms(10_000).await;
+            assert!(world.state().of_kind(JOB_KIND).all(|job| job.name != name), "{body}");
+        }
+    });
 }
 
 #[test]

@@ -95,6 +95,19 @@ fn shows_keep_their_guarantees_under_faults() {
 }
 
 #[test]
+fn the_shows_checker_catches_a_show_that_is_written_without_its_condition() {
+    let mutant = Some(Mutant::ShowVersionIgnored);
+    let is_caught = (0..MUTANT_SEEDS as u64).any(|seed| {
+        let world = shows::run(Config {
+            mutant,
+            ..Config::of_seed(seed)
+        });
+        violations(&world).iter().any(|(by, _)| *by == Checker::Shows)
+    });
+    assert!(is_caught);
+}
+
+#[test]
 fn a_seed_gives_the_same_history_twice() {
     let history = |run: fn(Config) -> Arc<World>, seed| {
         let world = run(Config::of_seed(seed));
@@ -125,7 +138,7 @@ fn each_mutant_fails_exactly_its_checker() {
     }
     let mut failures = Vec::new();
     for (mutant, checker, evidence, first_seed) in MUTANTS {
-        // Every fourth seed has the same payment mode and starting version.
+        // Every fourth seed has the same payment mode, with or without an upgrade.
         let is_caught = (first_seed..).step_by(4).take(MUTANT_SEEDS).any(|seed| {
             let (run, config): (fn(Config) -> Arc<World>, _) = match checker {
                 _ if money::policy::scenario_for(mutant).is_some() => {
@@ -134,17 +147,6 @@ fn each_mutant_fails_exactly_its_checker() {
                 _ if mutant == Mutant::PageLeftOpen => (workload::run, Config::with_cards(seed)),
                 Checker::Solvency | Checker::Balance | Checker::Closure | Checker::Fairness => {
                     (money::run, money::config(seed))
-                }
-                // With separate lot records, this bug breaks the header's digest instead, which fails many checkers.
-                _ if mutant == Mutant::ShowVersionIgnored => {
-                    let version = marketplace::outbox::OUTBOX_VERSION;
-                    (
-                        shows::run,
-                        Config {
-                            version,
-                            ..Config::of_seed(seed)
-                        },
-                    )
                 }
                 Checker::Shows => (shows::run, Config::of_seed(seed)),
                 _ => (workload::run, Config::of_seed(seed)),

@@ -1,4 +1,4 @@
-//! Sets up accounts, shows and auctions, and the orders that cluster version 5 has stored.
+//! Sets up accounts, shows and auctions, and the orders that release 0.2.0 has stored.
 
 use crate::{
     services::{Hold, hold_id},

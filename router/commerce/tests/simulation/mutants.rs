@@ -43,7 +43,7 @@ pub(crate) enum Mutant {
     DeferredErasureForgotten,
     /// Writing a show schedules none of its jobs.
     ShowJobsDropped,
-    /// A show is written although it has changed since it was read.
+    /// A show is written although it has changed since it was read. That breaks its digest too, so it is not in `MUTANTS`.
     ShowVersionIgnored,
     /// A claim is written although it has changed since it was read.
     ClaimVersionIgnored,
@@ -82,7 +82,7 @@ pub(crate) enum Mutant {
 }
 
 /// Each mutant, the only checker that may catch it, a part of that checker's message, and the first seed to try.
-pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 30] = [
+pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 29] = [
     (Mutant::HandoverRepeats, Checker::Sales, "has the offers", 0),
     (Mutant::MigrationSkipped, Checker::Sales, "has no order", 2),
     (Mutant::CommitSplit, Checker::Actions, "without an event", 0),
@@ -96,7 +96,6 @@ pub(crate) const MUTANTS: [(Mutant, Checker, &str, u64); 30] = [
     (Mutant::WebhookNotRetried, Checker::Webhooks, "never received", 0),
     (Mutant::DeferredErasureForgotten, Checker::Erasure, "still holds", 0),
     (Mutant::ShowJobsDropped, Checker::Shows, "but its stage is", 0),
-    (Mutant::ShowVersionIgnored, Checker::Shows, "is in two shows", 0),
     (
         Mutant::ClaimVersionIgnored,
         Checker::Shows,

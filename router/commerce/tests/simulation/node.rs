@@ -5,12 +5,11 @@ use auction::{AuctionId, AuctionView, Command, Event, Id, Verdict};
 use bytes::Bytes;
 use commerce::{
     Error, Result,
-    ports::{Cluster, Consistency},
+    ports::{Cluster, Consistency, EncodeRequest},
 };
 use marketplace::{
     account::{AccountOp, AccountResult},
     order::OrderResult,
-    outbox,
     record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordWrite, ScanKey},
 };
 use std::sync::Arc;
@@ -142,10 +141,6 @@ fn serve(world: &World, shard: usize, client: Option<usize>, request: Bytes) -> 
 
 #[erased::boxed]
 impl Cluster for Node {
-    fn version(&self) -> u32 {
-        self.world.state().nodes[self.index].version
-    }
-
     fn now_ms(&self) -> u64 {
         self.world.now_ms()
     }
@@ -185,11 +180,12 @@ impl Cluster for Node {
         self.with_quorum(shard, apply).await
     }
 
-    async fn forward(&self, partition: &Id, request: Bytes) -> Result<Option<Bytes>> {
+    async fn forward(&self, partition: &Id, encode: &EncodeRequest<'_>) -> Result<Option<Bytes>> {
         let (shard, client) = (shard_of(partition), current_request());
         if self.read_led(shard, |_| ()).is_some() {
             return Ok(None);
         }
+        let request = encode();
         if self.world.fault("repeated operation", 15) {
             if let Some(index) = client {
                 self.world.state().requests[index].is_repeated = true;
@@ -222,11 +218,6 @@ impl Cluster for Node {
         let read = |replica: &Replica| Vec::from_iter(replica.records.of_kind(kind).cloned());
         let led = (0..SHARDS).filter_map(|shard| self.read_led(shard, read));
         led.flatten().collect()
-    }
-
-    async fn is_outbox_on(&self, id: &Id) -> Result<bool> {
-        let read = |replica: &Replica| outbox::is_enabled(&replica.records);
-        self.read(shard_of(id), Consistency::Linearizable, read).await
     }
 
     async fn seller_of(&self, auction: &AuctionId) -> Result<Option<Id>> {

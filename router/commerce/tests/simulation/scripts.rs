@@ -2,8 +2,7 @@
 
 use crate::{
     checkers::{Checker, decode, violations},
-    clients::{Call, Intent, checkout, erase_account, pay, report_payment, ship},
-    market::Progress,
+    clients::{Call, Intent, checkout, pay, report_payment, ship},
     world::{Config, NODES, SHARDS, World, id, shard_of, simulate, sleep_ms},
 };
 use auction::Id;
@@ -11,7 +10,6 @@ use commerce::orders::{
     OrderView,
     model::{Action, LineState, Order},
 };
-use commerce_types::BALANCES_VERSION;
 use marketplace::account::AccountOp;
 
 const HOP_MS: u64 = 50;
@@ -123,61 +121,6 @@ fn a_retry_succeeds_although_the_action_is_no_longer_allowed() {
             .unwrap();
         assert!(send(world, BUYER, lot, action.clone(), "other").await.is_err());
         assert!(!send(world, BUYER, lot, action, "same").await.unwrap().is_seller_active);
-    });
-}
-
-/// Runs `script` after an upgrade that the node `lagging` has not noticed, and then checks every guarantee.
-fn with_lagging_node(lagging: usize, script: impl AsyncFnOnce(&World)) {
-    let config = Config {
-        upgrades: true,
-        ..Config::scripted(HOP_MS)
-    };
-    let world = simulate(config, async |world| {
-        world.store_old_order(&sell(world, 1).await, Progress::Delivered);
-        for node in (0..NODES).filter(|node| *node != lagging) {
-            world.state().nodes[node].version = BALANCES_VERSION;
-        }
-        (0..SHARDS).for_each(|shard| world.write_marker(shard));
-        script(world).await;
-        world.state().nodes[lagging].version = BALANCES_VERSION;
-        sleep_ms(2 * 3_600_000).await;
-    });
-    assert_eq!(violations(&world), [], "node {lagging} lags");
-}
-
-#[test]
-fn a_leader_that_has_not_seen_the_upgrade_loses_no_job() {
-    for lagging in 0..SHARDS {
-        with_lagging_node(lagging, async |world| {
-            let seller = id("m-sam");
-            world.register(&seller);
-            for lot in ["a", "b", "c"] {
-                world.open_lot(&id(lot), &seller, &[id(BUYER)], 5_000);
-            }
-            world.close_lots().await;
-            sleep_ms(10_000).await;
-        });
-    }
-}
-
-#[test]
-fn a_node_that_has_not_seen_the_upgrade_cannot_skip_an_erasure() {
-    // The buyer's leader lags, so the purchase is not indexed when the erasure arrives.
-    let lagging = shard_of(&id(BUYER));
-    assert_ne!(lagging, shard_of(&id(SELLER)));
-    with_lagging_node(lagging, async |world| {
-        let migrate = |commerce: std::sync::Arc<commerce::Commerce>| async move {
-            commerce::orders::handover::hand_over(&commerce, &id("lot0")).await
-        };
-        assert_eq!(world.spawn_on(NODES - 1, None, migrate).await.unwrap(), Ok(true));
-        for node in [lagging, NODES - 1] {
-            let erasure = world.spawn_on(node, None, |commerce| erase_account(commerce, id(BUYER)));
-            if erasure.await.unwrap().is_ok() {
-                break;
-            }
-            world.state().nodes[lagging].version = BALANCES_VERSION;
-        }
-        world.state().erased.push(id(BUYER));
     });
 }
 

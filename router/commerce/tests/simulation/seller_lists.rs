@@ -11,16 +11,12 @@ use commerce::{
     orders::{Caller, OrderRef, actions, model},
     seller_moderation::{self, ChangeList, ListEntry, SellerLists},
 };
-use commerce_types::EARNINGS_VERSION;
 use std::sync::Arc;
 
 const TROLL: &str = "m-eve";
 
 fn config() -> Config {
-    Config {
-        version: EARNINGS_VERSION,
-        ..Config::scripted(0)
-    }
+    Config::scripted(0)
 }
 
 /// Commits an entry, like a request whose node stops before it has reached any room.

@@ -50,7 +50,7 @@ impl ShowRequest {
             ShowRequest::Add(lot) => {
                 let (stored, draft) = tokio::try_join!(read(), shows::read_draft(&cx, &lot))?;
                 let lot = Lot::queued(lot, &draft.view.definition);
-                let add = |show: &mut Show| show.add(lot.clone(), None, shows::limits(&cx));
+                let add = |show: &mut Show| show.add(lot.clone(), None);
                 shows::add_lot(&cx, stored, draft, add).await
             }
             ShowRequest::Remove(lot) => shows::update(&cx, &show, |show| show.remove(&lot)).await,
@@ -190,7 +190,8 @@ pub(crate) fn set_up_seller(world: &World, seller: &Id) {
     }
 }
 
-pub(crate) fn run(config: Config) -> Arc<World> {
+pub(crate) fn run(mut config: Config) -> Arc<World> {
+    config.upgrades = false;
     simulate(config, async |world| {
         let mut plan = Plan::new(world);
         for seller in SELLERS.map(id) {
@@ -203,7 +204,6 @@ pub(crate) fn run(config: Config) -> Arc<World> {
                 world.account(&id(SELLERS[1]), AccountOp::Ban { reason }).unwrap();
             });
         }
-        plan.upgrade(30_000);
         plan.run_with_faults(0, FAULTS_MS).await;
         for _ in 0..DRAIN_MS / 1_000 {
             sleep_ms(1_000).await;

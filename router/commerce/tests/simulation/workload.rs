@@ -4,23 +4,21 @@ use crate::{
     clients::{self, CLAIM},
     market::{Progress, shipping_settings},
     money::operator,
-    world::{Config, NODES, SHARDS, World, id, simulate, sleep_ms},
+    world::{Config, SHARDS, World, id, simulate, sleep_ms},
 };
 use auction::Id;
 use commerce::orders::guests;
-use commerce_types::BALANCES_VERSION;
 use marketplace::account::AccountOp;
 use std::{ops::RangeInclusive, sync::Arc};
 use tokio::task::JoinSet;
 
 const SELLERS: [&str; 2] = ["m-sue", "m-sam"];
 const BIDDERS: [&str; 4] = ["m-ann", "m-bob", CLAIM.1, CLAIM.0];
-/// Buys only before the upgrade, and is erased during it.
+/// Buys only before the upgrade, and is erased after it.
 const FORMER_BUYER: &str = "m-eve";
 const CLIENTS: usize = 4;
 /// The time of the first close after the setup. The following times count from it.
 const LEAD_MS: u64 = 61_000;
-const UPGRADE_MS: u64 = 12_000;
 const FAULTS_MS: u64 = 90_000;
 /// Longer than any payment period and any series of retries.
 pub(crate) const SETTLE_MS: u64 = 2 * 3_600_000;
@@ -31,7 +29,6 @@ pub(crate) fn run(config: Config) -> Arc<World> {
         let mut plan = Plan::new(world);
         lots.extend(plan.open_lots());
         plan.change_accounts();
-        plan.upgrade(LEAD_MS);
         plan.run_clients(lots);
         if world.config.has_cards {
             plan.use_cards(world, SELLERS, &BIDDERS[..3], LEAD_MS);
@@ -51,7 +48,7 @@ fn bidders(world: &World, winner: &str) -> Vec<Id> {
     others.chain([winner]).map(id).collect()
 }
 
-/// Returns those sales of cluster version 5 that clients act on. Only the scan finds the others.
+/// Returns those sales of release 0.2.0 that clients act on. Only the scan finds the others.
 async fn set_up(world: &Arc<World>) -> Vec<Id> {
     for seller in SELLERS {
         world.register_seller(&id(seller)).await;
@@ -92,6 +89,7 @@ async fn set_up(world: &Arc<World>) -> Vec<Id> {
     for (lots, progress) in &orders {
         world.store_old_order(lots, *progress);
     }
+    world.upgrade();
     let visited = orders.into_iter().filter(|_| !world.one_in(3));
     visited.flat_map(|(lots, _)| lots).collect()
 }
@@ -190,26 +188,9 @@ impl Plan {
             sleep_ms(10_000).await;
             clients::erase(&world, &leaver).await;
         });
-        self.at(during_sales.start() + 2_000..=LEAD_MS + 2 * UPGRADE_MS, async |world| {
+        self.at(during_sales.start() + 2_000..=LEAD_MS + 24_000, async |world| {
             clients::erase(&world, &id(FORMER_BUYER)).await;
         });
-    }
-
-    /// Nodes learn the new version, and shards commit their markers, in any order.
-    pub(crate) fn upgrade(&mut self, from_ms: u64) {
-        if !self.world.config.upgrades {
-            return;
-        }
-        for node in 0..NODES {
-            self.at(from_ms..=from_ms + UPGRADE_MS, async move |world| {
-                world.state().nodes[node].version = BALANCES_VERSION;
-            });
-        }
-        for shard in 0..SHARDS {
-            self.at(from_ms..=from_ms + UPGRADE_MS / 2, async move |world| {
-                world.write_marker(shard);
-            });
-        }
     }
 
     fn run_clients(&mut self, lots: Vec<Id>) {

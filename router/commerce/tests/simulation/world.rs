@@ -23,7 +23,7 @@ use commerce::{
 use marketplace::{
     account::{AccountCommand, AccountOp, AccountResult, Accounts, DEFAULT_RIGHTS},
     order::{Order, OrderResult, Orders},
-    outbox::{self, OUTBOX_VERSION},
+    outbox,
     record::{Record, RecordCommit, RecordTable},
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -75,10 +75,10 @@ pub(crate) struct Config {
     pub(crate) has_policy: bool,
     /// Staff pay the balances by bank file, and a changed account waits for an hour.
     pub(crate) has_bank_files: bool,
-    /// The cluster starts at version 5.
+    /// The nodes have no policy until `policy::enable`, so earlier lots have payouts of their own.
+    pub(crate) defers_policy: bool,
+    /// The shards have no outbox until `World::upgrade`, like those of release 0.2.0.
     pub(crate) upgrades: bool,
-    /// The version of a cluster that does not start at 5.
-    pub(crate) version: u32,
     /// The one-way latency between two nodes.
     pub(crate) hop_ms: RangeInclusive<u64>,
     pub(crate) payment_period_ms: u64,
@@ -99,8 +99,8 @@ impl Config {
             profile: Profile::Stripe,
             has_policy: false,
             has_bank_files: false,
+            defers_policy: false,
             upgrades: seed & 2 == 2,
-            version: commerce_types::BALANCES_VERSION,
             hop_ms: 2..=40,
             payment_period_ms: 45_000,
             payout_delay_ms: 15_000,
@@ -173,8 +173,6 @@ pub(crate) struct Shard {
 }
 
 pub(crate) struct NodeSlot {
-    /// The cluster version, as this node knows it.
-    pub(crate) version: u32,
     pub(crate) incarnation: u64,
     pub(crate) job_changes: watch::Sender<u64>,
     commerce: Option<Arc<Commerce>>,
@@ -229,14 +227,12 @@ pub(crate) struct State {
     pub(crate) requests: Vec<Request>,
     /// The auctions that had opened, and closed while their shard's outbox was on.
     pub(crate) closes: Vec<Id>,
-    /// The state that each sale of cluster version 5 must be migrated to.
+    /// The state that each sale of release 0.2.0 must be migrated to.
     pub(crate) stored_states: BTreeMap<Id, model::LineState>,
     /// The users whose erasure was acknowledged.
     pub(crate) erased: Vec<Id>,
     /// The users who have stopped sending requests.
     pub(crate) departed: Vec<Id>,
-    /// Whether the cluster started at version 5.
-    pub(crate) started_without_outbox: bool,
     /// The followers who were told that a seller is live, each with that seller.
     pub(crate) announced: Vec<(Id, Id)>,
     /// How often each fault has struck.
@@ -315,11 +311,6 @@ impl World {
             }
         };
         let node = |_| NodeSlot {
-            version: if config.upgrades {
-                OUTBOX_VERSION - 1
-            } else {
-                config.version
-            },
             incarnation: 0,
             job_changes: watch::Sender::new(0),
             commerce: None,
@@ -335,7 +326,7 @@ impl World {
             provider: HoldBooks::default(),
             processor: Processor::new(config.profile),
             has_cards: config.has_cards,
-            has_policy: config.has_policy,
+            has_policy: config.has_policy && !config.defers_policy,
             decisions: Decisions::default(),
             restores: Vec::new(),
             is_wound_down: false,
@@ -348,7 +339,6 @@ impl World {
             stored_states: BTreeMap::new(),
             erased: Vec::new(),
             departed: Vec::new(),
-            started_without_outbox: config.upgrades,
             announced: Vec::new(),
             faults: BTreeMap::new(),
             panics: 0,
@@ -360,7 +350,7 @@ impl World {
         });
         (0..NODES).for_each(|node| world.restart(node));
         if !world.config.upgrades {
-            (0..SHARDS).for_each(|shard| world.write_marker(shard));
+            world.upgrade();
         }
         world
     }
@@ -418,7 +408,7 @@ impl World {
             webhooks: host.clone(),
             notifier: host,
         };
-        let mut balance_policy = self.config.has_policy.then(policy::small_limits);
+        let mut balance_policy = self.state().has_policy.then(policy::small_limits);
         if let Some((mutant, enforced)) = self.config.mutant.zip(balance_policy.as_mut()) {
             mutant.weaken(enforced);
         }
@@ -525,8 +515,11 @@ impl World {
         state.wake_runner(state.shards[shard].leader);
     }
 
-    pub(crate) fn write_marker(&self, shard: usize) {
-        self.commit(outbox::marker_commit(shard as u32 + 1).unwrap(), None);
+    /// Gives every shard its outbox, which starts the migration of the sales that it has.
+    pub(crate) fn upgrade(&self) {
+        for shard in 1..=SHARDS as u32 {
+            self.commit(outbox::marker_commit(shard).unwrap(), None);
+        }
     }
 
     pub(crate) fn commit(&self, commit: RecordCommit, request: Option<usize>) -> bool {

@@ -107,7 +107,6 @@ pub(crate) async fn list(
     params: Result<Query<PageQuery>, QueryRejection>,
 ) -> Result<axum::Json<ExposureList>, Problem> {
     state.admit_staff(&user)?;
-    reviews::require_enabled(&state.commerce)?;
     let PageQuery { limit, cursor } = query(params)?;
     let page_size = limit.unwrap_or(DEFAULT_PAGE_SIZE).clamp(1, MAX_PAGE_SIZE);
     let page = reviews::index::list(&state.commerce, cursor.as_deref(), page_size as usize).await?;
@@ -137,7 +136,6 @@ pub(crate) async fn of_user(
 ) -> Result<axum::Json<ExposureList>, Problem> {
     state.admit_staff(&user)?;
     let read = ReadExposures(find_user(&state, &id).await?);
-    reviews::require_enabled(&state.commerce)?;
     let found = state.commerce.call(&read).await?;
     Ok(axum::Json(ExposureList {
         items: found.into_iter().map(Exposure::from).collect(),
@@ -201,7 +199,6 @@ pub(crate) async fn set_limit(
         limit: request.limit,
         by: user.id.clone(),
     };
-    reviews::require_enabled(&state.commerce)?;
     let entry = state.audit.begin(&user, describe(&operation), Some(&reason)).await?;
     let changed = entry.finish(state.commerce.call(&operation).await).await?;
     Ok(axum::Json(changed.into()))

@@ -3,7 +3,7 @@
 //! A card has a partition that lists its holders, and an account lists its cards. Removing a card changes neither, or
 //! an account could shed its link just before it earns a strike.
 
-use super::{QUEUE, failed_charges::FailedCharges, history::Strikes, is_enabled};
+use super::{QUEUE, failed_charges::FailedCharges, history::Strikes};
 use crate::{
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
@@ -64,8 +64,8 @@ impl RecordKind for KnownCards {
 }
 
 /// A card's partition. `None` if the card links no accounts.
-fn partition_of(cx: &Context, card: Option<&SavedCard>) -> Option<Id> {
-    let card = card.filter(|card| is_enabled(cx) && !card.fingerprint.is_empty())?;
+fn partition_of(card: Option<&SavedCard>) -> Option<Id> {
+    let card = card.filter(|card| !card.fingerprint.is_empty())?;
     Id::parse(&format!("card-{}", card.fingerprint))
 }
 
@@ -97,7 +97,7 @@ async fn is_banned(cx: &Context, account: &Id) -> Result<bool> {
 
 /// Links the account whose partition the transaction is in to a card that it has just saved.
 pub(super) async fn link(tx: &mut Transaction<'_>, card: Option<&SavedCard>) -> Result<()> {
-    let Some(card) = partition_of(tx.context(), card) else {
+    let Some(card) = partition_of(card) else {
         return Ok(());
     };
     let KnownCards { mut cards } = tx.get("").await?.unwrap_or_default();
@@ -123,7 +123,7 @@ pub async fn unlink_later(tx: &mut Transaction<'_>) -> Result<()> {
 #[erased::boxed]
 pub async fn linked_accounts(cx: &Context, user: &Id) -> Result<Vec<Id>> {
     let mut accounts = Vec::new();
-    if !is_enabled(cx) || !is_registered(user) || cx.ports.payments.charges().is_none() {
+    if !is_registered(user) || cx.ports.payments.charges().is_none() {
         return Ok(accounts);
     }
     let cards = known_cards(cx, user).await?;
@@ -197,7 +197,7 @@ impl SharedCard {
     /// Reads the holders of a user's card. An unshared card costs two reads.
     pub(super) async fn of(cx: &Context, user: &Id) -> Result<SharedCard> {
         let mut shared = SharedCard::default();
-        let Some(card) = partition_of(cx, Wallet::of(cx, user).await?.card.as_ref()) else {
+        let Some(card) = partition_of(Wallet::of(cx, user).await?.card.as_ref()) else {
             return Ok(shared);
         };
         shared.accounts = holders(cx, &card).await?;

@@ -24,12 +24,12 @@ pub struct FailedCharge {
     pub order: OrderKey,
     /// The lot.
     pub auction: AuctionId,
-    /// No card has failed, but the charge waits for the buyer's exposure limit. Since cluster version 8.
+    /// No card has failed, but the charge waits for the buyer's exposure limit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_held: bool,
 }
 
-/// In an account's partition, with an empty name. Since cluster version 7.
+/// In an account's partition, with an empty name.
 #[derive(Default, Serialize, Deserialize)]
 pub struct FailedCharges {
     /// Oldest first.

@@ -10,7 +10,6 @@ use crate::{
 };
 use auction::{Id, Reason};
 use commerce_types::error::{Error, Result};
-use marketplace::outbox::OUTBOX_VERSION;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -42,9 +41,6 @@ fn partition() -> Result<Id> {
 /// The banned guests, as the leader's replica has them.
 #[erased::boxed]
 pub async fn list(cx: &Context) -> Result<Vec<Id>> {
-    if !cx.has_outbox() {
-        return Ok(Vec::new());
-    }
     let records = cx.records.with_consistency(Consistency::Leader);
     let stored = records.get::<GuestBans>(&partition()?, "").await?;
     Ok(stored.map_or_else(Vec::new, |stored| stored.value.until_ms.into_keys().collect()))
@@ -53,9 +49,6 @@ pub async fn list(cx: &Context) -> Result<Vec<Id>> {
 /// Bans a guest whose tokens last `token_ttl_ms`, or lifts the ban if that is `None`. Returns all banned guests.
 #[erased::boxed]
 pub async fn set(cx: &Context, guest: &Id, token_ttl_ms: Option<u64>) -> Result<Vec<Id>> {
-    if !cx.has_outbox() {
-        return Err(Error::NeedsVersion(OUTBOX_VERSION));
-    }
     let now_ms = cx.now_ms();
     let change = |bans: Option<GuestBans>| {
         let mut bans = bans.unwrap_or_default();

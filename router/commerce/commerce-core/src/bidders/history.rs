@@ -8,7 +8,6 @@ use super::{
     QUEUE,
     card_links::SharedCard,
     failed_charges::{FailedCharge, FailedCharges},
-    is_enabled,
 };
 use crate::{
     context::{Context, Operation, Transaction},
@@ -20,11 +19,10 @@ use crate::{
 };
 use auction::{AuctionId, Id};
 use commerce_types::{
-    error::{Error, Result},
+    error::Result,
     ids::{is_guest, is_registered},
 };
 use futures_util::future::{try_join, try_join_all};
-use marketplace::outbox::OUTBOX_VERSION;
 use serde::{Deserialize, Serialize};
 
 /// Paid orders and strikes are each counted up to this number.
@@ -185,7 +183,7 @@ impl BidderHistory {
 
     /// The part of the history that only an account on a site with cards can have.
     async fn of_card(cx: &Context, user: Option<&Id>) -> Result<BidderHistory> {
-        let takes_cards = is_enabled(cx) && cx.ports.payments.charges().is_some();
+        let takes_cards = cx.ports.payments.charges().is_some();
         let Some(user) = user.filter(|user| takes_cards && is_registered(user)) else {
             return Ok(BidderHistory::default());
         };
@@ -229,9 +227,6 @@ impl BidderHistory {
 /// Clears all strikes of these ids, for a member of staff who is none of them. Idempotent.
 #[erased::boxed]
 pub async fn clear_strikes(cx: &Context, staff: &Id, ids: &[Id]) -> Result<()> {
-    if !cx.has_outbox() {
-        return Err(Error::NeedsVersion(OUTBOX_VERSION));
-    }
     check_not_a_party(cx, staff, ids).await?;
     for id in ids {
         let (bidder, clears) = (id.clone(), true);
@@ -254,7 +249,7 @@ pub struct RecordOutcome {
     /// When the unpaid lot was won. Releases up to 0.3.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub won_ms: Option<u64>,
-    /// The lot is unpaid because of a lost chargeback. Since cluster version 7.
+    /// The lot is unpaid because of a lost chargeback.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_chargeback: bool,
 }

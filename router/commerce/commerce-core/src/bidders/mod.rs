@@ -13,11 +13,8 @@ pub mod restrictions;
 pub mod reviews;
 pub mod unpaid_wins;
 
-use crate::{
-    context::{Context, Transaction},
-    registry::Registry,
-};
-use commerce_types::{BALANCES_VERSION, cards::SavedCard, error::Result};
+use crate::{context::Transaction, registry::Registry};
+use commerce_types::{cards::SavedCard, error::Result};
 
 /// The queue of the jobs that maintain bidders' records.
 pub const QUEUE: &str = "bidders";
@@ -36,15 +33,9 @@ pub fn register(registry: &mut Registry) {
     registry.operation::<reviews::RequestReview>();
 }
 
-/// Whether every node knows failed charges, restrictions and linked cards.
-#[must_use]
-pub fn is_enabled(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= BALANCES_VERSION
-}
-
 /// Must run in each transaction that may have changed the card of its partition's wallet.
 pub async fn track_card(tx: &mut Transaction<'_>, old: Option<&SavedCard>, new: Option<&SavedCard>) -> Result<()> {
-    if old == new || !is_enabled(tx.context()) {
+    if old == new {
         return Ok(());
     }
     if old.is_some() != new.is_some() {

@@ -60,7 +60,7 @@ impl Reservation {
     }
 }
 
-/// In a bidder's partition, with an empty name. Since cluster version 8.
+/// In a bidder's partition, with an empty name.
 #[derive(Default, Serialize, Deserialize)]
 struct Reservations {
     lots: Vec<Reservation>,

@@ -69,7 +69,7 @@ fn partition() -> Result<Id> {
 /// The restrictions in force, as the leader's replica has them. A site without cards or limits reads nothing.
 #[erased::boxed]
 pub async fn list(cx: &Context) -> Result<Vec<Restriction>> {
-    if !super::is_enabled(cx) || (cx.ports.payments.charges().is_none() && cx.options.new_bidder_limits.is_empty()) {
+    if cx.ports.payments.charges().is_none() && cx.options.new_bidder_limits.is_empty() {
         return Ok(Vec::new());
     }
     let records = cx.records.with_consistency(Consistency::Leader);

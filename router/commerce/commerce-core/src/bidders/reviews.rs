@@ -2,7 +2,6 @@
 //!
 //! `commerce::accounts` implements them, because they need orders and shows. This crate knows only their names.
 
-use super::is_enabled;
 use crate::context::{Context, Operation, Transaction};
 use auction::Id;
 use commerce_types::error::Result;
@@ -22,10 +21,8 @@ pub const QUEUE: &str = "bidder-reviews";
 const PAYMENT_GRACE_MS: u64 = 120_000;
 
 fn schedule(tx: &mut Transaction<'_>, job_type: &str, delay_ms: u64) {
-    if is_enabled(tx.context()) {
-        let job = job_value(tx.now_ms() + delay_ms, &[]);
-        tx.buffer(JOB_KIND, &job_name(QUEUE, job_type, ""), None, Change::Put(job));
-    }
+    let job = job_value(tx.now_ms() + delay_ms, &[]);
+    tx.buffer(JOB_KIND, &job_name(QUEUE, job_type, ""), None, Change::Put(job));
 }
 
 /// For a transaction that may suspend its partition's bidder.
@@ -41,10 +38,7 @@ pub(super) fn schedule_after_grace(tx: &mut Transaction<'_>) {
 /// For a job that has made a change which may suspend `bidder` or the accounts with the same card.
 #[erased::boxed]
 pub async fn request(cx: &Context, bidder: &Id) -> Result<()> {
-    if is_enabled(cx) {
-        cx.call(&RequestReview(bidder.clone())).await?;
-    }
-    Ok(())
+    cx.call(&RequestReview(bidder.clone())).await
 }
 
 #[derive(Serialize, Deserialize)]

@@ -31,7 +31,7 @@ pub struct UnpaidWin {
     pub currency: Currency,
 }
 
-/// In a bidder's partition, with an empty name. Since cluster version 7.
+/// In a bidder's partition, with an empty name.
 #[derive(Default, Serialize, Deserialize)]
 pub struct UnpaidWins {
     /// Oldest first.

@@ -60,7 +60,7 @@ struct CommitGroup {
 }
 
 impl CommitGroup {
-    fn new(head_version: Option<u64>) -> CommitGroup {
+    fn new(head_version: u64) -> CommitGroup {
         let writes = Vec::new();
         CommitGroup {
             commit: PreparedCommit { head_version, writes },
@@ -78,7 +78,7 @@ impl CommitGroup {
 
     /// Returns `false` after a conflict. Until a member writes, each reads the stored head, which another node can change.
     fn add(&mut self, partition: &Id, mut member: PreparedCommit) -> bool {
-        let has_same_head = [self.commit.head_version, Some(UNCOMMITTED_VERSION)].contains(&member.head_version);
+        let has_same_head = [self.commit.head_version, UNCOMMITTED_VERSION].contains(&member.head_version);
         if !has_same_head || !self.overlay.add(partition, &mut member.writes) {
             return false;
         }

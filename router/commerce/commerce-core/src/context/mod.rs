@@ -30,12 +30,11 @@ use auction::Id;
 use commerce_types::error::{Error, Result};
 use futures_util::future::{BoxFuture, FutureExt};
 use group_commit::{PartitionState, Turn};
-use marketplace::{outbox::OUTBOX_VERSION, record::CROSS_PARTITION_VERSION};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::{RawValue, to_raw_value};
 use site::SiteCopy;
 use std::panic::{AssertUnwindSafe, resume_unwind};
-use tokio::sync::{Mutex, OnceCell, RwLock};
+use tokio::sync::{Mutex, OnceCell};
 
 /// The writes that one node's clients may have in flight to one partition. The leader runs them one at a time, so the
 /// rest wait here, where refusing them costs the leader nothing.
@@ -113,8 +112,6 @@ pub struct Context {
     locks: KeyedValues<Mutex<PartitionState>>,
     flights: KeyedValues<OnceCell<()>>,
     writers: KeyedGates,
-    /// Shared by the operations that began below `CROSS_PARTITION_VERSION`.
-    older_operations: RwLock<()>,
     known_sellers: seller_queue::KnownSellers,
 }
 
@@ -140,7 +137,6 @@ impl Context {
             locks: KeyedValues::default(),
             flights: KeyedValues::default(),
             writers: KeyedGates::new(WRITES_PER_PARTITION),
-            older_operations: RwLock::default(),
             known_sellers: seller_queue::KnownSellers::default(),
         }
     }
@@ -151,24 +147,17 @@ impl Context {
         self.ports.cluster.now_ms()
     }
 
-    /// Whether the cluster version has the outbox. Below it, nodes of older releases may share the records.
-    #[must_use]
-    pub fn has_outbox(&self) -> bool {
-        self.ports.cluster.version() >= OUTBOX_VERSION
-    }
-
-    /// The policy for sellers' balances, if the cluster version and the payment provider support one.
+    /// The policy for sellers' balances, if the site pays balances.
     #[must_use]
     pub fn balance_policy(&self) -> Option<&BalancePolicy> {
-        let is_upgraded = self.ports.cluster.version() >= commerce_types::EARNINGS_VERSION;
         let policy = self.options.balance_policy.as_ref();
-        policy.filter(|_| is_upgraded && self.pays_balances())
+        policy.filter(|_| self.pays_balances())
     }
 
     /// Whether staff pay the sellers' balances by bank file.
     #[must_use]
     pub fn pays_by_bank_file(&self) -> bool {
-        self.options.bank_files.is_some() && self.ports.cluster.version() >= commerce_types::EARNINGS_VERSION
+        self.options.bank_files.is_some()
     }
 
     /// Whether the sellers' balances are paid out, by the provider or by bank file.
@@ -187,15 +176,14 @@ impl Context {
     pub async fn call<O: Operation>(&self, operation: &O) -> Result<O::Output> {
         let partition = operation.partition();
         let _slot = self.admit(partition, O::IS_READ_ONLY).await?;
-        let forwarded = self.forward(O::NAME, partition, to_raw_value(operation)).await?;
-        match forwarded {
+        let encode = || encode_request(O::NAME, to_raw_value(operation));
+        match self.ports.cluster.forward(partition, &encode).await? {
             Some(response) => serde_json::from_slice(&response).map_err(|_| unreadable(O::NAME))?,
             None => self.execute(operation).await,
         }
     }
 
     /// Takes one of the partition's write slots, if the current request may be shed.
-    #[erased::boxed]
     async fn admit(&self, partition: &Id, is_read_only: bool) -> Result<Option<KeyedPermit>> {
         let Some(class) = work::sheddable_class().filter(|_| !is_read_only) else {
             return Ok(None);
@@ -207,9 +195,8 @@ impl Context {
     /// Runs a procedure at the leader of its partition, or here if it fails there.
     pub async fn delegate<P: Procedure>(&self, procedure: &P) -> Result<P::Output> {
         // The leader may run an older release, or need longer than one call between nodes may take.
-        let forwarded = self
-            .forward(P::NAME, procedure.partition(), to_raw_value(procedure))
-            .await;
+        let encode = || encode_request(P::NAME, to_raw_value(procedure));
+        let forwarded = self.ports.cluster.forward(procedure.partition(), &encode).await;
         if let Ok(Some(response)) = forwarded
             && let Ok(Ok(output)) = serde_json::from_slice::<Result<P::Output>>(&response)
         {
@@ -222,30 +209,6 @@ impl Context {
     pub async fn single_flight(&self, key: &str, work: BoxFuture<'_, Result<()>>) -> Result<()> {
         let flight = self.flights.get(key);
         flight.get_or_try_init(|| work).await.copied()
-    }
-
-    /// The leader's response, or `None` if the work is to be done on this node.
-    #[erased::boxed]
-    async fn forward(
-        &self,
-        name: &str,
-        partition: &Id,
-        input: serde_json::Result<Box<RawValue>>,
-    ) -> Result<Option<bytes::Bytes>> {
-        if !self.has_outbox() {
-            return Ok(None);
-        }
-        let request = input.and_then(|input| {
-            let name = name.into();
-            serde_json::to_vec(&ForwardedOperation { name, input })
-        });
-        let request = request.map_err(|_| unreadable(name))?.into();
-        self.ports.cluster.forward(partition, request).await
-    }
-
-    /// Waits for this node's operations that began below `CROSS_PARTITION_VERSION`, and so may write no index entries.
-    pub async fn await_older_operations(&self) {
-        drop(self.older_operations.write().await);
     }
 
     /// Runs an operation on this node.
@@ -271,11 +234,9 @@ impl Context {
         is_read_only: bool,
         body: &mut dyn TransactionBody,
     ) -> Result<()> {
-        let is_older = self.ports.cluster.version() < CROSS_PARTITION_VERSION;
-        let _older = is_older.then(|| self.older_operations.try_read());
         let lock = self.locks.get(partition.as_str());
         for attempt in 0..MAX_ATTEMPTS {
-            let is_alone = attempt >= GROUPED_ATTEMPTS || !self.has_outbox();
+            let is_alone = attempt >= GROUPED_ATTEMPTS;
             // A read queues only after a conflict, so that a stream of writes cannot starve it.
             let turn = match (is_read_only, attempt) {
                 (true, 0) => None,
@@ -314,6 +275,15 @@ impl Context {
     }
 }
 
+/// The JSON of a [`ForwardedOperation`]. It is empty if the input cannot be encoded, which the leader refuses.
+fn encode_request(name: &str, input: serde_json::Result<Box<RawValue>>) -> bytes::Bytes {
+    let request = input.and_then(|input| {
+        let name = name.into();
+        serde_json::to_vec(&ForwardedOperation { name, input })
+    });
+    request.unwrap_or_default().into()
+}
+
 /// An [`Operation`] without its types.
 #[erased::boxed]
 trait TransactionBody: Send {
@@ -346,11 +316,6 @@ fn report_unbalanced(operation: &str, error: &Error) {
 fn shed(busy: Busy) -> Error {
     work::note_refusal(busy);
     Error::Unavailable("too many transactions are waiting for this partition".into())
-}
-
-/// The error of a node that meets the work of cluster version 6 before it has learned of that version.
-pub fn upgrade_pending() -> Error {
-    Error::Unavailable("a node has not seen the cluster upgrade yet".into())
 }
 
 /// The error for a message that this node and the leader do not both understand.

@@ -10,9 +10,6 @@ use commerce_types::error::Result;
 use marketplace::outbox::shard_partition;
 use serde::{Deserialize, Serialize};
 
-/// The first cluster version in which a restore can pause jobs.
-const PAUSE_VERSION: u32 = 7;
-
 /// A restore or an unsafe recovery of one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restore {
@@ -26,7 +23,7 @@ pub struct Restore {
     /// When the shard's jobs first ran again, which a pause delays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed_ms: Option<u64>,
-    /// Equal in all shards that were restored together to one moment. Since cluster version 8.
+    /// Equal in all shards that were restored together to one moment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut: Option<u64>,
 }
@@ -71,7 +68,7 @@ impl Context {
             return Ok(None);
         };
         let restore = &mut stored.value;
-        if restore.resumed_ms.is_none() && self.ports.cluster.version() >= PAUSE_VERSION {
+        if restore.resumed_ms.is_none() {
             restore.resumed_ms = Some(self.now_ms());
             // After a conflict, a later call records a later time, which only gives buyers longer.
             self.records

@@ -51,21 +51,19 @@ fn sign(name: u32) -> Sign {
 
 #[tokio::test(start_paused = true)]
 async fn two_nodes_that_both_run_transactions_lose_no_write() {
-    for version in [5, 6] {
-        let cluster = MemoryCluster::at_version(version);
-        let nodes = [cluster.context(), cluster.context()];
-        let operations: Vec<Sign> = (0..10).map(sign).collect();
-        let calls = operations.iter().zip(nodes.iter().cycle());
-        let counts = join_all(calls.map(|(operation, node)| node.call(operation))).await;
-        let mut counts: Vec<usize> = counts.into_iter().map(|count| count.unwrap()).collect();
-        counts.sort_unstable();
-        assert_eq!(counts, (1..=10).collect::<Vec<_>>(), "version {version}");
-    }
+    let cluster = MemoryCluster::new();
+    let nodes = [cluster.context(), cluster.context()];
+    let operations: Vec<Sign> = (0..10).map(sign).collect();
+    let calls = operations.iter().zip(nodes.iter().cycle());
+    let counts = join_all(calls.map(|(operation, node)| node.call(operation))).await;
+    let mut counts: Vec<usize> = counts.into_iter().map(|count| count.unwrap()).collect();
+    counts.sort_unstable();
+    assert_eq!(counts, (1..=10).collect::<Vec<_>>());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_takes_effect_once_or_not_at_all() {
-    let cluster = MemoryCluster::at_version(6);
+    let cluster = MemoryCluster::new();
     let node = cluster.context();
     cluster.fail_commit(0, CommitFault::Lost);
     assert_eq!(node.call(&sign(1)).await, Err(Error::Timeout));
@@ -76,20 +74,9 @@ async fn a_commit_takes_effect_once_or_not_at_all() {
     assert_eq!(node.call(&sign(3)).await, Ok(2));
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_transaction_from_before_the_upgrade_cannot_commit_after_a_newer_one() {
-    let (cluster, partition) = (MemoryCluster::at_version(5), fixed_id("ann"));
-    let node = cluster.context();
-    let mut delayed = Transaction::begin(&node, &partition, None).await.unwrap();
-    delayed.put("other", &Guestbook::<1>::default()).await.unwrap();
-    cluster.set_version(6);
-    node.call(&sign(1)).await.unwrap();
-    assert_eq!(delayed.prepare(true).unwrap().send(&node, &partition).await, Ok(false));
-}
-
 #[tokio::test]
 async fn a_record_of_a_newer_format_is_read_but_never_rewritten() {
-    let (node, partition) = (MemoryCluster::at_version(6).context(), fixed_id("ann"));
+    let (node, partition) = (MemoryCluster::new().context(), fixed_id("ann"));
     let newer = Guestbook::<2> { names: vec![7] };
     node.records.put(&partition, "", &newer).await.unwrap();
 
@@ -156,7 +143,7 @@ impl Operation for Inspect {
 
 /// Runs edits on the records 1 to 5, `at_once` at a time. Returns their results and the number of their commits.
 async fn inspect(edits: &[Edit], at_once: usize) -> (Vec<Result<String>>, u64) {
-    let cluster = MemoryCluster::at_version(6);
+    let cluster = MemoryCluster::new();
     let (node, mut results) = (cluster.context(), Vec::new());
     let run = async |edit: Edit| node.call(&Inspect(fixed_id("ann"), edit)).await;
     for name in 1..=5 {
@@ -199,7 +186,7 @@ async fn an_operation_that_always_conflicts_fails_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_repeat_that_saw_an_uncommitted_write_fails_with_it() {
-    let (cluster, operation) = (MemoryCluster::at_version(6), sign(1));
+    let (cluster, operation) = (MemoryCluster::new(), sign(1));
     let node = cluster.context();
     cluster.fail_commit(0, CommitFault::Lost);
     let results = join_all([node.call(&operation), node.call(&operation)]).await;
@@ -242,7 +229,7 @@ fn sign_both(pause_ms: u64) -> SignBoth {
 
 #[tokio::test(start_paused = true)]
 async fn an_operation_that_panics_on_reads_from_two_states_runs_again() {
-    let cluster = MemoryCluster::at_version(6);
+    let cluster = MemoryCluster::new();
     let nodes = [cluster.context(), cluster.context()];
     let (slow, fast) = (sign_both(100), sign_both(10));
     assert_eq!(tokio::join!(nodes[0].call(&slow), nodes[1].call(&fast)), (Ok(2), Ok(1)));
@@ -251,7 +238,7 @@ async fn an_operation_that_panics_on_reads_from_two_states_runs_again() {
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "the copy differs")]
 async fn a_panic_on_current_reads_reaches_the_caller() {
-    let node = MemoryCluster::at_version(6).context();
+    let node = MemoryCluster::new().context();
     node.call(&sign(1)).await.unwrap();
     let _ = node.call(&sign_both(0)).await;
 }

@@ -1,12 +1,12 @@
 //! An optimistic transaction on one partition: buffered writes, and a commit that is conditional on the head record.
 //!
 //! The head covers every record that is only ever written in transactions. Each overwritten record is checked by its
-//! own version too, which covers `RecordStore`'s writes and those of older releases.
+//! own version too, which covers `RecordStore`'s writes.
 
 use super::{Context, Restore, finished_jobs::JobDeletion, overlay::Overlay, restore::sequence_floor};
 use crate::{
     ports::Consistency,
-    records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Stored, write},
+    records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, Stored, check_sizes, write},
 };
 use auction::Id;
 use commerce_types::{error::Result, record_kind as kind};
@@ -40,8 +40,8 @@ pub struct Transaction<'a> {
     store: RecordStore,
     /// The writes of earlier transactions that commit together with this one.
     overlay: Option<&'a Overlay>,
-    /// The head and its version. `None` below cluster version 6, where older nodes would not maintain it.
-    head: Option<(PartitionHead, u64)>,
+    head: PartitionHead,
+    head_version: u64,
     /// The latest restore of the partition's shard, once it has been read.
     restore: OnceCell<Option<Restore>>,
     reads: BTreeMap<RecordKey, Option<Record>>,
@@ -59,15 +59,12 @@ impl<'a> Transaction<'a> {
         partition: &'a Id,
         overlay: Option<&'a Overlay>,
     ) -> Result<Transaction<'a>> {
-        let (mut store, mut head) = (cx.records.clone(), None);
-        if cx.has_outbox() {
-            store = store.with_consistency(Consistency::Leader);
-            let stored = match overlay.and_then(|overlay| overlay.get(PartitionHead::KIND, "")) {
-                Some(uncommitted) => uncommitted.map(kind::decode::<PartitionHead>).transpose()?,
-                None => store.get::<PartitionHead>(partition, "").await?,
-            };
-            head = Some(stored.map_or_else(Default::default, |stored| (stored.value, stored.version)));
-        }
+        let store = cx.records.with_consistency(Consistency::Leader);
+        let stored = match overlay.and_then(|overlay| overlay.get(PartitionHead::KIND, "")) {
+            Some(uncommitted) => uncommitted.map(kind::decode::<PartitionHead>).transpose()?,
+            None => store.get::<PartitionHead>(partition, "").await?,
+        };
+        let (head, head_version) = stored.map_or_else(Default::default, |stored| (stored.value, stored.version));
         Ok(Transaction {
             cx,
             partition,
@@ -75,6 +72,7 @@ impl<'a> Transaction<'a> {
             store,
             overlay,
             head,
+            head_version,
             restore: OnceCell::new(),
             reads: BTreeMap::new(),
             cleared: Vec::new(),
@@ -102,36 +100,25 @@ impl<'a> Transaction<'a> {
         self.now_ms
     }
 
-    /// Whether this transaction runs at cluster version 6 or later. Otherwise it must write only the formats of release
-    /// 0.2.0, its jobs are dropped, and it is serializable only with respect to the records that it writes.
-    #[must_use]
-    pub fn has_outbox(&self) -> bool {
-        self.head.is_some()
-    }
-
     /// The latest restore of the partition's shard.
     pub async fn last_restore(&self) -> Result<Option<Restore>> {
         let read = || self.cx.last_restore(self.partition);
         self.restore.get_or_try_init(read).await.copied()
     }
 
-    /// The next number of a counter that belongs to the partition, from 1. Always 0 without the outbox. After a restore
-    /// it skips ahead, so that no number from the discarded history gets another meaning.
+    /// The next number of a counter that belongs to the partition, from 1. After a restore it skips ahead, so that no
+    /// number from the discarded history gets another meaning.
     pub async fn next_sequence(&mut self) -> Result<u64> {
         let floor = sequence_floor(self.last_restore().await?.map_or(0, |restore| restore.epoch));
-        Ok(self.head.as_mut().map_or(0, |(head, _)| {
-            head.sequence = head.sequence.max(floor) + 1;
-            head.sequence
-        }))
+        self.head.sequence = self.head.sequence.max(floor) + 1;
+        Ok(self.head.sequence)
     }
 
     /// Like `next_sequence`, for a number that other systems remember. It also skips ahead while the site may have been
     /// rolled back.
     pub async fn next_published_sequence(&mut self) -> Result<u64> {
         let floor = sequence_floor(self.cx.ports.cluster.rollback_horizon_ms());
-        if let Some((head, _)) = &mut self.head {
-            head.sequence = head.sequence.max(floor);
-        }
+        self.head.sequence = self.head.sequence.max(floor);
         self.next_sequence().await
     }
 
@@ -232,7 +219,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Adds a write to another partition of the same shard, which no read of this transaction sees. It bypasses that
-    /// partition's head, so no transaction there may depend on the record. Needs `CROSS_PARTITION_VERSION`.
+    /// partition's head, so no transaction there may depend on the record.
     pub fn buffer_in(&mut self, partition: &Id, write: RecordWrite) {
         self.foreign_writes.push(write.in_partition(partition));
         self.force_commit();
@@ -277,22 +264,18 @@ impl<'a> Transaction<'a> {
 
     /// Ends the transaction. Unless it `has_succeeded`, its writes are discarded.
     pub(super) fn prepare(self, has_succeeded: bool) -> Result<PreparedCommit> {
-        let head_version = self.head.as_ref().map(|(_, version)| *version);
+        let head_version = self.head_version;
         if !has_succeeded || (self.writes.is_empty() && self.cleared.is_empty() && !self.is_forced) {
             let writes = Vec::new();
             return Ok(PreparedCommit { head_version, writes });
         }
-        let (version, change) = match &self.head {
-            Some((head, version)) => (*version, Change::Put(kind::encode(head)?)),
-            // Only a condition: a write that began before the upgrade must not land after one that began after it.
-            None => (0, Change::Delete),
-        };
-        let mut writes = vec![write(PartitionHead::KIND, "", Some(version), change)];
+        let head = Change::Put(kind::encode(&self.head)?);
+        let mut writes = vec![write(PartitionHead::KIND, "", Some(head_version), head)];
         writes.extend(self.cleared.iter().map(|kind| write(kind, "", None, Change::Clear)));
         writes.extend(self.foreign_writes);
         writes.extend(self.writes.into_values());
         // A value that is too large must not fail the other members of a group.
-        self.store.check_sizes(&writes)?;
+        check_sizes(&writes)?;
         self.cx.ports.cluster.observe_transaction(&writes);
         Ok(PreparedCommit { head_version, writes })
     }
@@ -301,8 +284,8 @@ impl<'a> Transaction<'a> {
 /// One or more finished transactions.
 #[derive(Clone)]
 pub(super) struct PreparedCommit {
-    /// The version of the head that was read. `None` below cluster version 6.
-    pub(super) head_version: Option<u64>,
+    /// The version of the head that was read.
+    pub(super) head_version: u64,
     /// Each transaction's writes start with that of the head.
     pub(super) writes: Vec<RecordWrite>,
 }
@@ -313,10 +296,7 @@ impl PreparedCommit {
         if !self.writes.is_empty() {
             return cx.records.commit(partition, self.writes).await;
         }
-        let Some(version) = self.head_version else {
-            return Ok(true);
-        };
         let current = cx.records.get_raw(PartitionHead::KIND, partition, "").await?;
-        Ok(current.map_or(0, |record| record.version) == version)
+        Ok(current.map_or(0, |record| record.version) == self.head_version)
     }
 }

@@ -32,7 +32,7 @@ fn scheduled(seller: &Id, starts_ms: u64, at_ms: u64) -> Activity {
 
 #[tokio::test(start_paused = true)]
 async fn a_transient_notice_is_pushed_without_a_commit_until_its_topic_is_off() {
-    let cluster = MemoryCluster::at_version(NOTICES_VERSION);
+    let cluster = MemoryCluster::new();
     let cx = cluster.context();
     let ann = fixed_id("m-ann");
     let outbid = Activity::new(ActivityKind::Outbid, "jar", 0);
@@ -45,7 +45,7 @@ async fn a_transient_notice_is_pushed_without_a_commit_until_its_topic_is_off() 
 
 #[tokio::test(start_paused = true)]
 async fn a_topic_that_is_off_in_the_app_is_listed_without_a_badge() {
-    let cx = MemoryCluster::at_version(NOTICES_VERSION).context();
+    let cx = MemoryCluster::new().context();
     let ann = fixed_id("m-ann");
     turn_off(&cx, &ann, NoticeTopic::Purchases, Channel::Inbox).await;
     for kind in [ActivityKind::Shipped, ActivityKind::PaymentDeclined] {
@@ -57,7 +57,7 @@ async fn a_topic_that_is_off_in_the_app_is_listed_without_a_badge() {
 
 #[tokio::test(start_paused = true)]
 async fn a_fan_out_whose_pages_all_repeat_tells_each_follower_once() {
-    let cx = MemoryCluster::at_version(NOTICES_VERSION).context();
+    let cx = MemoryCluster::new().context();
     let sue = fixed_id("m-sue");
     let users: Vec<Id> = (0..250).map(|n| Id::parse(&format!("m-{n}")).unwrap()).collect();
     for user in &users {
@@ -88,7 +88,7 @@ async fn a_fan_out_whose_pages_all_repeat_tells_each_follower_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_show_is_announced_again_only_with_a_new_start() {
-    let cx = MemoryCluster::at_version(NOTICES_VERSION).context();
+    let cx = MemoryCluster::new().context();
     let ann = fixed_id("m-ann");
     for (starts_ms, at_ms, announced) in [(9, 1, 1), (9, 2, 1), (8, 3, 2), (9, 1, 2)] {
         deliver(&cx, &ann, scheduled(&fixed_id("m-sue"), starts_ms, at_ms))
@@ -120,7 +120,7 @@ fn the_stored_forms_of_choices_and_of_the_push_job_are_stable() {
 
 #[tokio::test(start_paused = true)]
 async fn a_fan_out_retries_only_the_users_who_failed() {
-    let cluster = MemoryCluster::at_version(NOTICES_VERSION);
+    let cluster = MemoryCluster::new();
     let cx = cluster.context();
     let sue = fixed_id("m-sue");
     let users = ["m-ann", "m-bob", "m-cyd"].map(fixed_id);

@@ -4,7 +4,7 @@
 //! user types that code where they are signed in. A link would also be followed by mail scanners, and by a stranger
 //! whose address was entered.
 
-use super::{Activity, Channel, NoticeTopic, preferences::Preferences, require_enabled};
+use super::{Activity, Channel, NoticeTopic, preferences::Preferences};
 use crate::{
     context::{Context, Transaction},
     ports::mail::Locale,
@@ -56,7 +56,7 @@ pub struct Mailbox {
     pub address: String,
     /// After a hard bounce or a complaint, it gets no e-mail until it is verified again.
     pub is_refused: bool,
-    /// Absent for a hard bounce, which `is_refused` implies. Since cluster version 8.
+    /// Absent for a hard bounce, which `is_refused` implies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     problem: Option<DeliveryProblem>,
     /// The secret of its unsubscribe links. It is stored, so that they outlive a rotation of the cluster's secret.
@@ -150,7 +150,6 @@ impl Contact {
         user: &Id,
         mut change: impl FnMut(&mut Contact) -> Result<()> + Send,
     ) -> Result<Contact> {
-        require_enabled(cx)?;
         let apply = move |contact: Option<Contact>| {
             let mut contact = contact.unwrap_or_default();
             change(&mut contact).map(|()| contact)

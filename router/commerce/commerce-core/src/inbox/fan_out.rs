@@ -3,7 +3,7 @@
 //! A job serves one page of the audience, and then replaces itself with a job for the next page and one for the users
 //! who failed. A crash repeats one page, whose inboxes recognize the notice and send nothing again.
 
-use super::{Activity, deliver, has_channels};
+use super::{Activity, deliver};
 use crate::{
     context::{Context, Operation, Transaction},
     follows::{Follower, Following},
@@ -146,7 +146,7 @@ async fn send_to(
 }
 
 /// Sends a notice to an audience once the transaction has committed, in whichever partition. Users who have not been
-/// reached by `expires_ms` are not told. Does nothing below cluster version 8.
+/// reached by `expires_ms` are not told.
 pub fn fan_out(tx: &mut Transaction<'_>, audience: Audience, activity: Activity, expires_ms: u64) -> Result<()> {
     fan_out_except(tx, audience, None, activity, expires_ms)
 }
@@ -159,9 +159,6 @@ pub fn fan_out_except(
     activity: Activity,
     expires_ms: u64,
 ) -> Result<()> {
-    if !has_channels(tx.context()) {
-        return Ok(());
-    }
     tx.schedule(&FanOut {
         audience,
         skipped,

@@ -1,7 +1,7 @@
 //! Bounds the copies of an e-mail. SMTP has no idempotency key, so a transmission is recorded before it starts.
 //!
 //! The lease keeps a new leader from sending while the old one awaits the server's reply. A crash and a lost reply look
-//! the same: the lease expires, and the transmission stays counted. Since cluster version 8.
+//! the same: the lease expires, and the transmission stays counted.
 
 use super::{Inbox, InboxEntry, contact::Contact, entries};
 use crate::context::{Operation, Transaction};

@@ -28,17 +28,13 @@ use crate::{
 };
 use auction::{AuctionId, Id};
 use commerce_types::{
-    error::{Error, Result},
+    error::Result,
     ids::{is_guest, is_registered},
 };
 use contact::Contact;
 use marketplace::{account::AccountOp, record::RecordWrite};
 use serde::{Deserialize, Serialize};
 
-/// The cluster version that has inboxes and e-mail.
-pub const INBOX_VERSION: u32 = 7;
-/// The cluster version from which push is a channel of the inbox, and which has fan-outs and all preferences.
-pub const NOTICES_VERSION: u32 = 8;
 /// The size at which an inbox is trimmed.
 const MAX_ENTRIES: usize = 300;
 /// The size to which it is trimmed. The gap spreads the cost of listing it over many additions.
@@ -53,23 +49,6 @@ pub fn register(registry: &mut Registry) {
     registry.operation::<mail_lease::AcquireMailLease>();
     registry.operation::<mail_lease::ReleaseMailLease>();
     fan_out::register(registry);
-}
-
-/// Whether the cluster version has inboxes.
-#[must_use]
-pub fn is_enabled(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= INBOX_VERSION
-}
-
-/// Whether the cluster has reached [`NOTICES_VERSION`].
-#[must_use]
-pub fn has_channels(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= NOTICES_VERSION
-}
-
-/// Fails below [`INBOX_VERSION`].
-pub fn require_enabled(cx: &Context) -> Result<()> {
-    is_enabled(cx).then_some(()).ok_or(Error::NeedsVersion(INBOX_VERSION))
 }
 
 /// The number of unread entries in each [`Area`].
@@ -90,7 +69,7 @@ pub struct Inbox {
     pub latest: u64,
     /// The badges.
     pub unread: Unread,
-    /// The latest `ShowStarted`, so that open pages can announce it without a further read. Since cluster version 8.
+    /// The latest `ShowStarted`, so that open pages can announce it without a further read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_show: Option<Box<Activity>>,
     len: usize,
@@ -98,7 +77,7 @@ pub struct Inbox {
     mail_due_ms: Option<u64>,
     /// When the last e-mail was sent.
     mailed_ms: Option<u64>,
-    /// Set while an e-mail is being transmitted. Since cluster version 8.
+    /// Set while an e-mail is being transmitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mail_lease: Option<mail_lease::MailLease>,
 }
@@ -149,7 +128,7 @@ pub struct InboxEntry {
     pub is_read: bool,
     /// Whether the mail job has yet to handle it.
     pub awaits_mail: bool,
-    /// The transmissions of its e-mail that have no reply. Since cluster version 8.
+    /// The transmissions of its e-mail that have no reply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unanswered_mails: Vec<u64>,
 }
@@ -188,9 +167,6 @@ async fn entries(tx: &mut Transaction<'_>) -> Result<Vec<InboxEntry>> {
 
 /// Tells the owner of the transaction's partition, on each channel that they want. Every stored notice passes here.
 pub async fn add(tx: &mut Transaction<'_>, activity: &Activity) -> Result<()> {
-    if !is_enabled(tx.context()) || !tx.has_outbox() {
-        return Ok(());
-    }
     if is_guest(tx.partition())
         && let Some(owner) = tx.get::<GuestOwner>(OWNER_RECORD).await?
     {
@@ -257,18 +233,14 @@ async fn trim(tx: &mut Transaction<'_>, inbox: &mut Inbox) -> Result<()> {
 
 /// Adds an activity to any user's inbox once the transaction has committed.
 pub fn emit(tx: &mut Transaction<'_>, user: &Id, activity: Activity) -> Result<()> {
-    if !is_enabled(tx.context()) {
-        return Ok(());
-    }
     let user = user.clone();
     tx.schedule(&DeliverActivity { user, activity })
 }
 
 /// Like [`emit`], for a commit outside a transaction.
-pub fn emitting_write(cx: &Context, user: &Id, activity: Activity) -> Result<Option<RecordWrite>> {
+pub fn emitting_write(cx: &Context, user: &Id, activity: Activity) -> Result<RecordWrite> {
     let user = user.clone();
-    let write = || jobs::scheduling_write(&DeliverActivity { user, activity }, cx.now_ms());
-    is_enabled(cx).then(write).transpose()
+    jobs::scheduling_write(&DeliverActivity { user, activity }, cx.now_ms())
 }
 
 /// Tells a user now. A transient notice costs no commit.
@@ -276,9 +248,6 @@ pub fn emitting_write(cx: &Context, user: &Id, activity: Activity) -> Result<Opt
 pub async fn deliver(cx: &Context, user: &Id, activity: Activity) -> Result<()> {
     if activity.kind.is_transient() {
         return push::send(cx, user, &activity).await;
-    }
-    if !is_enabled(cx) {
-        return Ok(());
     }
     let user = user.clone();
     cx.call(&DeliverActivity { user, activity }).await
@@ -344,8 +313,6 @@ impl Operation for DeliverActivity {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        // The sender knows of the upgrade, and retries until this node does.
-        require_enabled(tx.context())?;
         add(tx, &self.activity).await
     }
 }

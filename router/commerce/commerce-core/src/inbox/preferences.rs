@@ -18,7 +18,7 @@ const ORDER_TOPICS: [NoticeTopic; 5] = [
 pub struct Preferences {
     /// The order topics whose e-mail is off.
     muted: BTreeSet<NoticeTopic>,
-    /// The other cells. Since cluster version 8.
+    /// The other cells.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     choices: BTreeMap<NoticeTopic, BTreeMap<Channel, bool>>,
 }
@@ -29,9 +29,8 @@ pub fn is_offered(topic: NoticeTopic, channel: Channel) -> bool {
     topic != NoticeTopic::Bids || channel != Channel::Email
 }
 
-/// Whether this cell can be changed below cluster version 8.
-#[must_use]
-pub fn is_order_mail(topic: NoticeTopic, channel: Channel) -> bool {
+/// Whether this cell is stored in `muted` instead of `choices`.
+fn is_order_mail(topic: NoticeTopic, channel: Channel) -> bool {
     channel == Channel::Email && ORDER_TOPICS.contains(&topic)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The job is implemented in the `commerce` crate, because it reads orders.
 
-use super::{Activity, Channel, InboxEntry, contact::Contact, has_channels};
+use super::{Activity, Channel, InboxEntry, contact::Contact};
 use crate::{
     context::{Context, Transaction},
     jobs::Job,
@@ -40,7 +40,7 @@ pub(super) async fn enqueue(
 ) -> Result<()> {
     let cx = tx.context();
     let continues_run = activity.run.is_some() && replaced.is_some_and(|old| old.activity.run >= activity.run);
-    if continues_run || !has_channels(cx) || !is_registered(tx.partition()) {
+    if continues_run || !is_registered(tx.partition()) {
         return Ok(());
     }
     let may_have_device = match cx.ports.cluster.account(tx.partition(), AccountOp::Read).await {
@@ -59,13 +59,11 @@ pub(super) async fn enqueue(
 /// Pushes a notice to a user's devices, unless they have turned its topic off.
 #[erased::boxed]
 pub async fn send(cx: &Context, user: &Id, activity: &Activity) -> Result<()> {
-    if has_channels(cx) {
-        let records = cx.records.with_consistency(Consistency::Leader);
-        let contact = records.get::<Contact>(user, "").await?;
-        let preferences = contact.map(|stored| stored.value.preferences).unwrap_or_default();
-        if !preferences.allows(activity, Channel::Push) {
-            return Ok(());
-        }
+    let records = cx.records.with_consistency(Consistency::Leader);
+    let contact = records.get::<Contact>(user, "").await?;
+    let preferences = contact.map(|stored| stored.value.preferences).unwrap_or_default();
+    if !preferences.allows(activity, Channel::Push) {
+        return Ok(());
     }
     cx.ports.notifier.notify(user, activity).await
 }

@@ -1,6 +1,6 @@
 //! Notices for the operators. Roles are stored with the accounts, so an index lists who may have that one.
 
-use super::{Activity, deliver, has_channels};
+use super::{Activity, deliver};
 use crate::{
     context::Context,
     records::{Erasure, Export, Page, RecordKind, Retention},
@@ -29,8 +29,7 @@ impl RecordKind for StaffMember {
 /// Lists an account if these rights make it an operator. A failure must not fail a sign-in or an appointment.
 #[erased::boxed]
 pub async fn enroll(cx: &Context, user: &Id, rights: Rights) {
-    if has_channels(cx)
-        && rights.has(Rights::OPERATOR)
+    if rights.has(Rights::OPERATOR)
         && let Err(error) = cx
             .records
             .put(&fixed_id(PARTITION), user.as_str(), &StaffMember {})

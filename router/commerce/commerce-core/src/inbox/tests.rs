@@ -5,7 +5,7 @@ use super::{
     *,
 };
 use crate::testing::MemoryCluster;
-use commerce_types::ids::fixed_id;
+use commerce_types::{error::Error, ids::fixed_id};
 
 fn read_up_to(user: &Id, number: u64) -> MarkRead {
     MarkRead {
@@ -18,7 +18,7 @@ fn read_up_to(user: &Id, number: u64) -> MarkRead {
 
 #[tokio::test(start_paused = true)]
 async fn a_repeated_or_late_job_leaves_an_entry_read_and_a_newer_one_replaces_it() {
-    let (cx, ann) = (MemoryCluster::at_version(INBOX_VERSION).context(), fixed_id("m-ann"));
+    let (cx, ann) = (MemoryCluster::new().context(), fixed_id("m-ann"));
     let message = |at_ms| Activity::new(ActivityKind::Message, "order", at_ms);
     deliver(&cx, &ann, message(5)).await.unwrap();
     cx.call(&read_up_to(&ann, 1)).await.unwrap();
@@ -31,7 +31,7 @@ async fn a_repeated_or_late_job_leaves_an_entry_read_and_a_newer_one_replaces_it
 
 #[tokio::test(start_paused = true)]
 async fn a_flood_keeps_the_inbox_bounded_its_counts_right_and_an_unread_dispute() {
-    let (cx, sue) = (MemoryCluster::at_version(INBOX_VERSION).context(), fixed_id("m-sue"));
+    let (cx, sue) = (MemoryCluster::new().context(), fixed_id("m-sue"));
     deliver(&cx, &sue, Activity::new(ActivityKind::DisputeOpened, "", 0))
         .await
         .unwrap();

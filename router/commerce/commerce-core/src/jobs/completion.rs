@@ -9,7 +9,7 @@ use auction::Id;
 use commerce_types::error::Result;
 use marketplace::{
     outbox::JOB_KIND,
-    record::{CROSS_PARTITION_VERSION, Change, Record},
+    record::{Change, Record},
 };
 use serde::{Deserialize, Serialize};
 
@@ -59,5 +59,5 @@ impl JobVersion {
 #[must_use]
 pub fn can_share_commit(cx: &Context, first: &Id, second: &Id) -> bool {
     let cluster = &cx.ports.cluster;
-    cluster.version() >= CROSS_PARTITION_VERSION && cluster.shard_number(first) == cluster.shard_number(second)
+    cluster.shard_number(first) == cluster.shard_number(second)
 }

@@ -132,7 +132,7 @@ impl Transaction<'_> {
         self.schedule_at(job, self.now_ms())
     }
 
-    /// Schedules a job for a Unix time. Does nothing without the outbox.
+    /// Schedules a job for a Unix time.
     pub fn schedule_at<J: Job>(&mut self, job: &J, due_ms: u64) -> Result<()> {
         let body = JobBody {
             failures: 0,
@@ -154,8 +154,6 @@ impl Transaction<'_> {
     }
 
     fn write_job<J: Job>(&mut self, job: &J, change: Change) {
-        if self.has_outbox() {
-            self.buffer(JOB_KIND, &job_name(&job.queue(), J::TYPE, &job.key()), None, change);
-        }
+        self.buffer(JOB_KIND, &job_name(&job.queue(), J::TYPE, &job.key()), None, change);
     }
 }

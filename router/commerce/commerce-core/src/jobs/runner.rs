@@ -14,7 +14,7 @@ use commerce_types::{
 use futures_util::{FutureExt as _, future::BoxFuture};
 use marketplace::{
     outbox::{AUCTION_QUEUE, JOB_KIND, SHOW_PUBLISH_QUEUE, SHOW_STEP_QUEUE, due_and_body, queue_and_type},
-    record::{CROSS_PARTITION_VERSION, Change, Record},
+    record::{Change, Record},
 };
 use parking_lot::Mutex;
 use std::{
@@ -35,7 +35,6 @@ const MAX_RETRY_MS: u64 = 30_000;
 pub const FAILURES_TO_REPORT: u32 = 6;
 /// How long a job stays blocked if its outcome cannot be stored, which would otherwise repeat it at once.
 const UNRECORDED_PAUSE: Duration = Duration::from_secs(1);
-const VERSION_RECHECK: Duration = Duration::from_millis(100);
 /// Timers are in wall time, which can step.
 const MAX_SLEEP_MS: u64 = 60_000;
 
@@ -119,11 +118,6 @@ impl JobRunner {
     }
 
     async fn run_job(self: Arc<Self>, job: Record, admission: Controller) -> JobId {
-        // A shard's outbox can be on before its leader learns the cluster version. Until then, the job's transactions
-        // would drop the jobs that they schedule.
-        while !self.cx.has_outbox() {
-            sleep(VERSION_RECHECK).await;
-        }
         let permit = admission.admit_job(class_of(queue_and_type(&job.name).0)).await;
         let body: JobBody = serde_json::from_slice(due_and_body(&job.value).1).unwrap_or_default();
         let outcome = match self.attempt(&job, &body).await {
@@ -195,11 +189,10 @@ impl JobRunner {
     async fn store_outcome(&self, job: &Record, body: JobBody, outcome: JobOutcome) -> Result<()> {
         let cluster = &self.cx.ports.cluster;
         let queue = queue_and_type(&job.name).0;
-        let is_upgraded = cluster.version() >= CROSS_PARTITION_VERSION;
-        let can_share = is_upgraded && outcome == JobOutcome::Done && BUYER_QUEUES.contains(&queue);
+        let can_share = outcome == JobOutcome::Done && BUYER_QUEUES.contains(&queue);
         // A lot's job may have been deleted by `JobVersion::complete`, and an outdated deletion would fail the commit
         // that it shares.
-        if can_share || (is_upgraded && queue == AUCTION_QUEUE) {
+        if can_share || queue == AUCTION_QUEUE {
             let records = self.cx.records.with_consistency(Consistency::Leader);
             let current = records.get_raw(JOB_KIND, &job.partition, &job.name).await?;
             if current.is_none_or(|current| current.version != job.version) {

@@ -95,7 +95,7 @@ async fn started_within(ms: u64) -> Vec<u32> {
 #[tokio::test(start_paused = true)]
 async fn waiting_jobs_cause_no_requests() {
     const DAY_MS: u64 = 86_400_000;
-    let cluster = MemoryCluster::at_version(6);
+    let cluster = MemoryCluster::new();
     let (cx, ..) = start(&cluster);
     for key in 0..100 {
         let after_ms = DAY_MS + u64::from(key) * 1_000;
@@ -114,7 +114,7 @@ async fn waiting_jobs_cause_no_requests() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_survives_failures_a_lost_outcome_and_its_runner() {
-    let cluster = MemoryCluster::at_version(6);
+    let cluster = MemoryCluster::new();
     let (cx, runner, task) = start(&cluster);
     cx.call(&TestJob {
         fails_times: 8,
@@ -146,7 +146,7 @@ async fn a_job_survives_failures_a_lost_outcome_and_its_runner() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_that_is_scheduled_while_it_runs_runs_again() {
-    let (cx, ..) = start(&MemoryCluster::at_version(6));
+    let (cx, ..) = start(&MemoryCluster::new());
     let slow = TestJob {
         takes_ms: 1_000,
         ..job("a", 1)
@@ -163,7 +163,7 @@ async fn a_job_that_is_scheduled_while_it_runs_runs_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hung_queue_delays_no_other() {
-    let (cx, ..) = start(&MemoryCluster::at_version(6));
+    let (cx, ..) = start(&MemoryCluster::new());
     for key in 0..200 {
         cx.call(&TestJob {
             takes_ms: 15_000,
@@ -196,7 +196,7 @@ fn later_job(partition: &'static str, key: u32) -> TestJob {
 
 #[tokio::test(start_paused = true)]
 async fn a_finished_job_is_deleted_by_the_next_commit_of_its_shard() {
-    let cluster = MemoryCluster::at_version(8);
+    let cluster = MemoryCluster::new();
     let cx = finish_buyer_job(&cluster).await;
     cx.call(&later_job("bob", 2)).await.unwrap();
     assert_eq!(cluster.records(JOB_KIND).len(), 1);
@@ -209,7 +209,7 @@ async fn a_finished_job_is_deleted_by_the_next_commit_of_its_shard() {
 
 #[tokio::test(start_paused = true)]
 async fn a_shared_deletion_outlives_a_lost_commit() {
-    let cluster = MemoryCluster::at_version(8);
+    let cluster = MemoryCluster::new();
     let cx = finish_buyer_job(&cluster).await;
     cluster.fail_commit(0, CommitFault::Lost);
     cx.call(&later_job("bob", 2)).await.unwrap_err();
@@ -220,7 +220,7 @@ async fn a_shared_deletion_outlives_a_lost_commit() {
 #[tokio::test(start_paused = true)]
 async fn a_shared_deletion_spares_a_job_that_any_node_schedules_again() {
     for is_same_node in [true, false] {
-        let cluster = MemoryCluster::at_version(8);
+        let cluster = MemoryCluster::new();
         let cx = finish_buyer_job(&cluster).await;
         let scheduler = if is_same_node { cx.clone() } else { cluster.context() };
         scheduler.call(&later_job("ann", 1)).await.unwrap();

@@ -10,12 +10,12 @@ use crate::{
     registry::Registry,
 };
 use auction::Id;
-use commerce_types::{error::Result, ids::short_hash};
-use futures_util::future::try_join_all;
-use marketplace::{
-    outbox::shard_partition,
-    record::{CROSS_PARTITION_VERSION, Change},
+use commerce_types::{
+    error::{Error, Result},
+    ids::short_hash,
 };
+use futures_util::future::try_join_all;
+use marketplace::{outbox::shard_partition, record::Change};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,24 +53,22 @@ pub fn key_name(number: &str, line_name: &str) -> String {
     format!("{}.{line_name}", short_hash(&plain.to_lowercase(), 8))
 }
 
-/// Whether the cluster version has the index.
-#[must_use]
-pub fn is_enabled(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= CROSS_PARTITION_VERSION
+/// The partition of the indexes that a seller's commits must maintain.
+pub fn index_of(cx: &Context, seller: &Id) -> Result<Id> {
+    let index = shard_partition(cx.ports.cluster.shard_number(seller));
+    index.ok_or_else(no_cluster_map)
 }
 
-/// The partition of the indexes that a seller's commits must maintain. `None` before the upgrade.
-#[erased::boxed]
-pub async fn index_of(cx: &Context, seller: &Id) -> Result<Option<Id>> {
-    let Some(index) = shard_partition(cx.ports.cluster.shard_number(seller)) else {
-        return Ok(None);
-    };
-    // A new leader may not know of the upgrade yet, although its predecessor has begun to index.
-    let records = cx.records.with_consistency(Consistency::Leader);
-    let is_indexed = is_enabled(cx)
-        || records.get::<BackfillStarted>(&index, "").await?.is_some()
-        || records.count::<IndexedOrder>(&index).await? > 0;
-    Ok(is_indexed.then_some(index))
+fn no_cluster_map() -> Error {
+    Error::Unavailable("this node has no cluster map yet".into())
+}
+
+/// The partitions of all shards' indexes.
+fn indexes(cx: &Context) -> Result<impl Iterator<Item = Id> + use<>> {
+    match cx.ports.cluster.shard_count() {
+        0 => Err(no_cluster_map()),
+        count => Ok((1..=count).filter_map(shard_partition)),
+    }
 }
 
 /// Whether the indexes in a shard's own partition cover all of its orders and ledgers.
@@ -84,25 +82,17 @@ pub async fn is_shard_complete(cx: &Context, index: Id) -> Result<bool> {
 /// Whether a later [`find`] covers every order.
 #[erased::boxed]
 pub async fn is_complete(cx: &Context) -> Result<bool> {
-    let shards = (1..=cx.ports.cluster.shard_count()).filter_map(shard_partition);
-    let reads: Vec<_> = shards.map(|index| is_shard_complete(cx, index)).collect();
-    Ok(is_enabled(cx) && !try_join_all(reads).await?.contains(&false))
+    let reads: Vec<_> = indexes(cx)?.map(|index| is_shard_complete(cx, index)).collect();
+    Ok(!try_join_all(reads).await?.contains(&false))
 }
 
 /// Changes the keys of one of the transaction's orders from the names in `old` to those in `new`.
-pub async fn replace(
-    tx: &mut Transaction<'_>,
-    order: u64,
-    old: &BTreeSet<String>,
-    new: &BTreeSet<String>,
-) -> Result<()> {
+pub fn replace(tx: &mut Transaction<'_>, order: u64, old: &BTreeSet<String>, new: &BTreeSet<String>) -> Result<()> {
     if old == new {
         return Ok(());
     }
     let seller = tx.partition().clone();
-    let Some(index) = index_of(tx.context(), &seller).await? else {
-        return Ok(());
-    };
+    let index = index_of(tx.context(), &seller)?;
     for name in old.difference(new) {
         tx.buffer_in(&index, write(IndexedOrder::KIND, name, None, Change::Delete));
     }
@@ -117,12 +107,8 @@ pub async fn replace(
 /// The newest lines that have a number, newest first, with their names in lists.
 #[erased::boxed]
 pub async fn find(cx: &Context, number: &str) -> Result<Vec<(String, IndexedOrder)>> {
-    if !is_enabled(cx) {
-        return Ok(Vec::new());
-    }
     let prefix = key_name(number, "");
-    let shards = (1..=cx.ports.cluster.shard_count()).filter_map(shard_partition);
-    let reads: Vec<_> = shards.map(|index| find_in(cx, index, &prefix)).collect();
+    let reads: Vec<_> = indexes(cx)?.map(|index| find_in(cx, index, &prefix)).collect();
     let found: BTreeMap<_, _> = try_join_all(reads).await?.into_iter().flatten().collect();
     Ok(found.into_iter().rev().take(MATCHES_MAX).collect())
 }

@@ -21,12 +21,12 @@ pub enum Consistency {
     Leader,
 }
 
+/// Encodes an operation for another node.
+pub type EncodeRequest<'a> = dyn Fn() -> Bytes + Sync + 'a;
+
 /// The cluster's records, auctions and accounts.
 #[erased::boxed]
 pub trait Cluster: Send + Sync + 'static {
-    /// The cluster version, as this node knows it.
-    fn version(&self) -> u32;
-
     /// Unix time in milliseconds.
     fn now_ms(&self) -> u64;
 
@@ -56,9 +56,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// Writes records. Returns `false` if a condition failed, which an earlier attempt of this commit can cause.
     async fn commit(&self, commit: RecordCommit) -> Result<bool>;
 
-    /// Has the leader of the partition's shard pass `request` to `Commerce::serve`, and returns the response. `None`
-    /// means that this node is the leader. The request may be served more than once.
-    async fn forward(&self, partition: &Id, request: Bytes) -> Result<Option<Bytes>>;
+    /// Has the leader of the partition's shard pass a request to `Commerce::serve`, and returns the response. `None`
+    /// means that this node is the leader, which needs no encoded request. It may be served more than once.
+    async fn forward(&self, partition: &Id, encode: &EncodeRequest<'_>) -> Result<Option<Bytes>>;
 
     /// The due jobs in the shards that this node leads, up to `limit` per shard and queue. A local read.
     fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs;
@@ -70,13 +70,10 @@ pub trait Cluster: Send + Sync + 'static {
     /// resident. `RecordStore::led` is the async form.
     fn led_records(&self, kind: &str) -> Vec<Record>;
 
-    /// Whether the shard of `id` has committed its outbox marker. The result `true` is final, and may be cached.
-    async fn is_outbox_on(&self, id: &Id) -> Result<bool>;
-
     /// An auction's seller, from any replica that knows the auction.
     async fn seller_of(&self, auction: &AuctionId) -> Result<Option<Id>>;
 
-    /// A linearizable read of a sale's order as cluster versions below 6 keep it. If no command has touched it, it is
+    /// A linearizable read of a sale's order as releases before 0.3.0 stored it. If no command has touched it, it is
     /// derived from the auction's result.
     async fn stored_order(&self, auction: &AuctionId) -> Result<OrderResult>;
 
@@ -102,7 +99,7 @@ pub trait Cluster: Send + Sync + 'static {
     async fn auction(&self, auction: &AuctionId, consistency: Consistency) -> Result<Option<AuctionView>>;
 
     /// A linearizable read of the users who have a pre-bid on an auction. Once it has opened, its other bidders are
-    /// included. A leader of release 0.3.0 lists nobody before then.
+    /// included.
     async fn pre_bidders(&self, auction: &AuctionId) -> Result<Vec<Id>>;
 
     /// Reads up to `limit` events after version `after`, from a replica that has version `at_least`.

@@ -1,7 +1,7 @@
 //! The ports for messages to the outside: webhooks and push notifications.
 
 use crate::activity::Activity;
-use auction::{AuctionId, Id};
+use auction::Id;
 use commerce_types::error::Result;
 
 /// A configured receiver of webhooks.
@@ -36,11 +36,6 @@ pub trait WebhookSender: Send + Sync + 'static {
     fn endpoints(&self) -> Vec<Endpoint>;
     /// Sends an event once, with a timeout.
     async fn send(&self, endpoint: &str, event_id: &str, body: &str) -> DeliveryResult;
-    /// Called before an auction is started. Below cluster version 6 its shard writes no job for that, so the host must
-    /// watch the auction itself.
-    async fn before_start(&self, _auction: &AuctionId) -> Result<()> {
-        Ok(())
-    }
 }
 
 /// The channels that leave the site. Features call `inbox::deliver`, which applies the user's preferences.

@@ -10,18 +10,14 @@ use crate::ports::{Cluster, Consistency};
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use erased::spawn_blocking;
-use marketplace::{
-    outbox::OUTBOX_VERSION,
-    record::{
-        Change, MAX_VALUE_BYTES, RECORDS_VERSION, Record, RecordCommit, RecordQuery, RecordReply, RecordWrite,
-        Selection, is_resident,
-    },
+use marketplace::record::{
+    Change, Record, RecordCommit, RecordQuery, RecordReply, RecordWrite, Selection, is_resident,
 };
 use std::{sync::Arc, time::Duration};
 
 /// Attempts of a read-modify-write before it reports contention.
 pub const MAX_ATTEMPTS: u64 = 12;
-/// Maximum size of a value from cluster version 6 on. Older nodes cannot rewrite one above `MAX_VALUE_BYTES`.
+/// Maximum size of a value.
 pub const MAX_LARGE_VALUE_BYTES: usize = 1024 * 1024;
 
 /// A range of a partition's records, by name.
@@ -84,7 +80,18 @@ pub fn put_at<T: RecordKind>(name: &str, value: &T, version: u64) -> Result<Reco
     Ok(write(T::KIND, name, Some(version), Change::Put(kind::encode(value)?)))
 }
 
-/// A client of the records. Below `RECORDS_VERSION`, reads find nothing and writes are refused.
+/// Refuses a value that is empty or too large.
+pub(crate) fn check_sizes(writes: &[RecordWrite]) -> Result<()> {
+    for write in writes {
+        if matches!(&write.change, Change::Put(value) if !(1..=MAX_LARGE_VALUE_BYTES).contains(&value.len())) {
+            let (kind, kib) = (&write.kind, MAX_LARGE_VALUE_BYTES / 1024);
+            return Err(Error::Limit(format!("a {kind} record may have at most {kib} KiB")));
+        }
+    }
+    Ok(())
+}
+
+/// A client of the records.
 #[derive(Clone)]
 pub struct RecordStore {
     cluster: Arc<dyn Cluster>,
@@ -108,12 +115,6 @@ impl RecordStore {
             cluster: self.cluster.clone(),
             consistency,
         }
-    }
-
-    /// Whether the cluster version allows records.
-    #[must_use]
-    pub fn is_available(&self) -> bool {
-        self.cluster.version() >= RECORDS_VERSION
     }
 
     /// Reads one record.
@@ -246,30 +247,12 @@ impl RecordStore {
     /// conditional on a version that was read, so that it cannot replace a newer format.
     #[erased::boxed]
     pub async fn commit(&self, partition: &Id, writes: Vec<RecordWrite>) -> Result<bool> {
-        self.check_sizes(&writes)?;
+        check_sizes(&writes)?;
         let partition = partition.clone();
         self.cluster.commit(RecordCommit { partition, writes }).await
     }
 
-    /// Refuses a value that the cluster version cannot store.
-    pub(crate) fn check_sizes(&self, writes: &[RecordWrite]) -> Result<()> {
-        let max_bytes = match self.cluster.version() {
-            ..RECORDS_VERSION => return Err(Error::NeedsVersion(RECORDS_VERSION)),
-            RECORDS_VERSION..OUTBOX_VERSION => MAX_VALUE_BYTES,
-            OUTBOX_VERSION.. => MAX_LARGE_VALUE_BYTES,
-        };
-        let is_too_large = |write: &&RecordWrite| matches!(&write.change, Change::Put(value) if !(1..=max_bytes).contains(&value.len()));
-        if let Some(write) = writes.iter().find(is_too_large) {
-            let (kind, kib) = (&write.kind, max_bytes / 1024);
-            return Err(Error::Limit(format!("a {kind} record may have at most {kib} KiB")));
-        }
-        Ok(())
-    }
-
     async fn query(&self, kind: &str, partition: &Id, select: Selection) -> Result<RecordReply> {
-        if !self.is_available() {
-            return Ok(RecordReply::default());
-        }
         let query = RecordQuery {
             kind: kind.into(),
             partition: partition.clone(),

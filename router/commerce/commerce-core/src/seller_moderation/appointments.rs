@@ -3,7 +3,7 @@
 use super::{
     QUEUE,
     changes::{ChangeList, commit_and_copy},
-    lists::{ListEntry, SellerLists, is_enabled},
+    lists::{ListEntry, SellerLists},
 };
 use crate::{
     context::{Context, Transaction},
@@ -13,10 +13,7 @@ use crate::{
     seller_status::SellerStatus,
 };
 use auction::Id;
-use commerce_types::{
-    EARNINGS_VERSION,
-    error::{Error, Result},
-};
+use commerce_types::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 const SELLERS_PER_RUN: usize = 20;
@@ -60,9 +57,6 @@ pub async fn record_appointment(cx: &Context, seller: &Id, user: &Id) -> Result<
 /// Changes a seller's lists, and returns once the seller's unclosed rooms have the change.
 #[erased::boxed]
 pub async fn change(cx: &Context, request: &ChangeList) -> Result<SellerLists> {
-    if !is_enabled(cx) {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
-    }
     let user = match &request.entry {
         ListEntry::Moderator(user) if request.is_listed => user,
         _ => return commit_and_copy(cx, request).await,

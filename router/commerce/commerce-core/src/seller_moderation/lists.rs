@@ -5,10 +5,7 @@ use crate::{
     records::{Erasure, Export, RecordKind, Retention},
 };
 use auction::Id;
-use commerce_types::{
-    EARNINGS_VERSION,
-    error::{Error, Result},
-};
+use commerce_types::error::{Error, Result};
 use marketplace::moderation::{BANNED_WORDS_MAX, MODERATORS_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -51,12 +48,6 @@ impl RecordKind for SellerLists {
     const RETENTION: Retention = Retention::UntilDeleted;
 }
 
-/// Whether every node knows the lists.
-#[must_use]
-pub fn is_enabled(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= EARNINGS_VERSION
-}
-
 fn set_member<T: Ord + Clone>(list: &mut BTreeSet<T>, value: &T, is_listed: bool, max: usize) -> Result<()> {
     if !is_listed {
         list.remove(value);
@@ -72,9 +63,6 @@ impl SellerLists {
     /// A linearizable read of a seller's lists.
     #[erased::boxed]
     pub async fn of(cx: &Context, seller: &Id) -> Result<SellerLists> {
-        if !is_enabled(cx) {
-            return Ok(SellerLists::default());
-        }
         let stored = cx.records.get::<SellerLists>(seller, "").await?;
         Ok(stored.map(|stored| stored.value).unwrap_or_default())
     }

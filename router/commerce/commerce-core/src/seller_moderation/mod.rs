@@ -17,7 +17,7 @@ mod rooms;
 
 pub use appointments::{change, end_appointments_later, record_appointment};
 pub use changes::ChangeList;
-pub use lists::{ListEntry, SellerLists, is_enabled};
+pub use lists::{ListEntry, SellerLists};
 pub use rooms::{copy_entry, create_room, inherit, send_bans};
 
 use crate::registry::Registry;

@@ -4,7 +4,7 @@
 //! index with one partition per status. An entry is written before the change that it describes and deleted after the
 //! next one, so the index never misses an application. Readers skip an entry that its application does not confirm.
 
-use super::{Selling, parse_partition, refresh, require_upgrade};
+use super::{Selling, parse_partition, refresh};
 use crate::{
     context::Context,
     inbox::{self, Activity, ActivityKind, Area},
@@ -148,7 +148,6 @@ async fn change(
     user: &Id,
     apply: impl Fn(Option<&SellerApplication>) -> Result<SellerApplication> + Send + Sync,
 ) -> Result<SellerApplication> {
-    require_upgrade(cx)?;
     for attempt in 0..MAX_ATTEMPTS {
         let stored = cx.records.get::<SellerApplication>(user, "").await?;
         let (version, before) = stored.map_or((0, None), |stored| (stored.version, Some(stored.value)));
@@ -165,7 +164,7 @@ async fn change(
         cx.records.put(&index, &name, &entry).await?;
         let mut writes = vec![put_at("", &after, version)?];
         if let Some(activity) = decision_activity(&after) {
-            writes.extend(inbox::emitting_write(cx, user, activity)?);
+            writes.push(inbox::emitting_write(cx, user, activity)?);
         }
         if cx.records.commit(user, writes).await? {
             if let Some(before) = before {

@@ -1,6 +1,6 @@
 //! Which versions of the site's documents a user has accepted, and when.
 
-use super::{Document, Site, current, refresh, require_upgrade};
+use super::{Document, Site, current, refresh};
 use crate::{
     context::Context,
     ports::Consistency,
@@ -73,7 +73,6 @@ fn are_in_force(site: &Site, versions: &[(Document, u64)]) -> bool {
 /// Records that a user accepts these versions, which must be in force.
 #[erased::boxed]
 pub async fn accept(cx: &Context, user: &Id, versions: &[(Document, u64)]) -> Result<Consents> {
-    require_upgrade(cx)?;
     let mut site = current(cx).await?;
     if !are_in_force(&site, versions) {
         // The user may have read a new version through another node.

@@ -1,6 +1,6 @@
 //! An operator's edits of the site, and the records that are too large for every node's copy: the logo and the texts.
 
-use super::{Document, FeeRules, LogoRef, MarketRules, Publication, Settings, Site, partition, require_upgrade};
+use super::{Document, FeeRules, LogoRef, MarketRules, Publication, Settings, Site, partition};
 use crate::{
     context::{Context, Operation, Transaction},
     records::{Erasure, Export, RecordKind, Retention},
@@ -8,7 +8,6 @@ use crate::{
 };
 use auction::Id;
 use commerce_types::{
-    BALANCES_VERSION, EARNINGS_VERSION,
     error::{Error, Result},
     identity::IdentitySettings,
     returns::ReturnSettings,
@@ -259,31 +258,6 @@ async fn publish(
 /// Applies an edit. This node uses the result at once, and the others after their next refresh.
 #[erased::boxed]
 pub async fn edit(cx: &Context, edit: SiteEdit) -> Result<Arc<Site>> {
-    require_upgrade(cx)?;
-    if matches!(
-        edit,
-        SiteEdit::Identity(_)
-            | SiteEdit::Returns(_)
-            | SiteEdit::Shipping(_)
-            | SiteEdit::Tax(_)
-            | SiteEdit::Preset { .. }
-            | SiteEdit::Settings {
-                settings: Settings {
-                    address_search_origin: Some(_),
-                    ..
-                },
-                ..
-            }
-    ) && cx.ports.cluster.version() < EARNINGS_VERSION
-    {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
-    }
-    // These are checked here, because a leader of release 0.3.0 would drop them and report success.
-    let sets_fees = matches!(&edit, SiteEdit::Settings { fees: Some(fees), .. } if !fees.is_empty());
-    let sets_headline = matches!(&edit, SiteEdit::Settings { settings, .. } if settings.headline.is_some());
-    if (sets_fees || sets_headline) && cx.ports.cluster.version() < BALANCES_VERSION {
-        return Err(Error::NeedsVersion(BALANCES_VERSION));
-    }
     let operation = EditSite {
         partition: partition()?,
         edit,

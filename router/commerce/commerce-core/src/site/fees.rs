@@ -3,14 +3,11 @@
 use super::{CurrencyFees, FeeRules, current};
 use crate::context::Context;
 use auction::{Currency, Money};
-use commerce_types::{BALANCES_VERSION, error::Result};
+use commerce_types::error::Result;
 
-/// The rules for a lot that opens at `at_ms`. There are none below cluster version 7.
+/// The rules for a lot that opens at `at_ms`.
 #[erased::boxed]
 pub async fn fee_rules(cx: &Context, at_ms: u64) -> Result<FeeRules> {
-    if cx.ports.cluster.version() < BALANCES_VERSION {
-        return Ok(FeeRules::default());
-    }
     Ok(current(cx).await?.fees_at(at_ms).clone())
 }
 

@@ -21,7 +21,6 @@ pub use market::MarketRules;
 use crate::{context::Context, ports::Consistency, registry::Registry};
 use auction::{Currency, Id, Reason};
 use commerce_types::error::{Error, Result};
-use marketplace::outbox::OUTBOX_VERSION;
 use std::{sync::Arc, time::Duration};
 
 /// Registers this feature's record kinds, operations and jobs.
@@ -40,11 +39,6 @@ fn partition() -> Result<Id> {
     parse_partition("site-settings")
 }
 
-/// Refuses a write that nodes of older releases would ignore.
-fn require_upgrade(cx: &Context) -> Result<()> {
-    cx.has_outbox().then_some(()).ok_or(Error::NeedsVersion(OUTBOX_VERSION))
-}
-
 /// This node's copy of the site. Until it has one, this reads the record, and fails instead of assuming the defaults.
 #[erased::boxed]
 pub async fn current(cx: &Context) -> Result<Arc<Site>> {
@@ -57,9 +51,6 @@ pub async fn current(cx: &Context) -> Result<Arc<Site>> {
 /// Reads the site, and updates this node's copy.
 #[erased::boxed]
 pub async fn refresh(cx: &Context, consistency: Consistency) -> Result<Arc<Site>> {
-    if !cx.has_outbox() {
-        return Ok(Arc::default());
-    }
     let (edit_count, records) = (cx.site.edit_count(), cx.records.with_consistency(consistency));
     let stored = records.get::<Site>(&partition()?, "").await?;
     let site = Arc::new(stored.map(|stored| stored.value).unwrap_or_default());

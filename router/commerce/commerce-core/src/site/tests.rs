@@ -57,25 +57,8 @@ async fn listed(cx: &Context, status: ApplicationStatus) -> Vec<Id> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_old_cluster_has_the_defaults_and_refuses_edits() {
-    let cluster = MemoryCluster::at_version(5);
-    let cx = cluster.context();
-    assert_eq!(*current(&cx).await.unwrap(), Site::default());
-    let refused = set(&cx, with_commission(Some(1)), None).await;
-    assert_eq!((refused, cluster.requests()), (Err(Error::NeedsVersion(6)), 0));
-
-    cluster.set_version(6);
-    set(&cluster.context(), with_commission(Some(1)), None).await.unwrap();
-    assert_eq!(
-        commission_bps(&cx, u64::MAX).await,
-        Ok(1),
-        "the defaults were not cached"
-    );
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_node_uses_its_copy_until_it_refreshes() {
-    let cluster = MemoryCluster::at_version(6);
+    let cluster = MemoryCluster::new();
     let (here, there) = (cluster.context(), cluster.context());
     current(&there).await.unwrap();
     set(&here, with_commission(Some(800)), None).await.unwrap();
@@ -89,7 +72,7 @@ async fn a_node_uses_its_copy_until_it_refreshes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_read_does_not_undo_an_edit() {
-    let cx = MemoryCluster::at_version(6).context();
+    let cx = MemoryCluster::new().context();
     let edit_count = cx.site.edit_count();
     set(&cx, with_commission(Some(800)), None).await.unwrap();
     cx.site.store_read(Arc::default(), edit_count);
@@ -97,8 +80,8 @@ async fn a_slow_read_does_not_undo_an_edit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fee_rules_need_version_7_and_a_lot_gets_those_of_its_opening() {
-    let cluster = MemoryCluster::at_version(6);
+async fn a_lot_gets_the_fee_rules_of_its_opening() {
+    let cluster = MemoryCluster::new();
     let cx = cluster.context();
     let set_fees = |processing_bps| {
         let currencies = Vec::new();
@@ -112,9 +95,7 @@ async fn fee_rules_need_version_7_and_a_lot_gets_those_of_its_opening() {
         };
         edit(&cx, change)
     };
-    assert_eq!(set_fees(290).await, Err(Error::NeedsVersion(7)));
     assert_eq!(set_fees(0).await.unwrap().format(), 1);
-    cluster.set_version(7);
     let mut openings = Vec::new();
     for bps in [290, 290, 350] {
         openings.push(cx.now_ms());
@@ -131,7 +112,7 @@ async fn fee_rules_need_version_7_and_a_lot_gets_those_of_its_opening() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lot_gets_the_commission_of_its_opening() {
-    let cx = MemoryCluster::at_version(6).context();
+    let cx = MemoryCluster::new().context();
     let mut openings = Vec::new();
     for bps in [Some(500), Some(800), None] {
         openings.push(cx.now_ms());
@@ -146,7 +127,7 @@ async fn a_lot_gets_the_commission_of_its_opening() {
 
 #[tokio::test(start_paused = true)]
 async fn an_outdated_edit_is_refused_but_a_repeat_is_not() {
-    let cluster = MemoryCluster::at_version(6);
+    let cluster = MemoryCluster::new();
     let cx = cluster.context();
     cluster.fail_commit(0, CommitFault::Repeated);
     let first = set(&cx, with_commission(Some(500)), Some(0)).await.unwrap();
@@ -157,7 +138,7 @@ async fn an_outdated_edit_is_refused_but_a_repeat_is_not() {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_current_logo_is_stored() {
-    let cluster = MemoryCluster::at_version(6);
+    let cluster = MemoryCluster::new();
     let cx = cluster.context();
     for name in ["a", "b", "b"] {
         let reference = LogoRef {
@@ -175,7 +156,7 @@ async fn only_the_current_logo_is_stored() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_major_version_needs_new_consent() {
-    let cluster = MemoryCluster::at_version(6);
+    let cluster = MemoryCluster::new();
     let (cx, lagging, ann) = (cluster.context(), cluster.context(), id("m-ann"));
     current(&lagging).await.unwrap();
     let first = publish_terms(&cx, "Be kidn.", false).await;
@@ -200,7 +181,7 @@ async fn an_interrupted_decision_leaves_the_application_in_exactly_one_list() {
     use ApplicationStatus::{Approved, Pending};
     for fault in [CommitFault::Lost, CommitFault::ResponseLost, CommitFault::Repeated] {
         for commits_before in 0..3 {
-            let cluster = MemoryCluster::at_version(6);
+            let cluster = MemoryCluster::new();
             let (cx, ann) = (cluster.context(), id("m-ann"));
             require_approval(&cx).await;
             applications::submit(&cx, &ann, "Ann", "Pottery").await.unwrap();
@@ -221,7 +202,7 @@ async fn an_interrupted_decision_leaves_the_application_in_exactly_one_list() {
 
 #[tokio::test(start_paused = true)]
 async fn a_long_queue_is_paged_oldest_first() {
-    let cx = MemoryCluster::at_version(6).context();
+    let cx = MemoryCluster::new().context();
     require_approval(&cx).await;
     let users: Vec<Id> = (0..120).rev().map(|number| id(&format!("m-{number}"))).collect();
     for user in &users {

@@ -82,10 +82,10 @@ impl UploadUsage {
     }
 }
 
-/// Whether uploads are counted. Below cluster version 6 they are not, because nodes of older releases would not count.
+/// Whether uploads are counted.
 #[must_use]
 pub fn is_enforced(cx: &Context) -> bool {
-    cx.options.upload_quota_bytes > 0 && cx.has_outbox()
+    cx.options.upload_quota_bytes > 0
 }
 
 /// Counts a new upload. Fails with [`Error::Limit`] if it does not fit in the quota.

@@ -3,10 +3,11 @@
 //! An entry is in the same shard as its delivery job, so another shard's outage cannot hold the job up. Only a successful
 //! delivery or expiry removes it. A replay just schedules the job again, and so is safe to interrupt and to repeat.
 
-use super::{DeliverWebhook, REPLAY_VERSION};
+use super::DeliverWebhook;
 use crate::{
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
+    order_keys::index_of,
     records::{Erasure, Export, Page, RecordKind, Retention, Stored, write},
     registry::Registry,
 };
@@ -51,24 +52,15 @@ fn record_name(job: &DeliverWebhook) -> String {
     format!("{}.{}", job.endpoint, job.event.id)
 }
 
-/// The partition of the list for the jobs of `partition`. `None` while the cluster version has no list.
-fn list_partition(cx: &Context, partition: &Id) -> Option<Id> {
-    let cluster = &cx.ports.cluster;
-    shard_partition(cluster.shard_number(partition)).filter(|_| cluster.version() >= REPLAY_VERSION)
-}
-
+/// The list is a local index, in the own partition of the job's shard.
 pub(super) async fn record(cx: &Context, failure: FailedDelivery) -> Result<()> {
-    match list_partition(cx, &failure.partition) {
-        Some(list) => cx.call(&RecordFailure { list, failure }).await,
-        None => Ok(()),
-    }
+    let list = index_of(cx, &failure.partition)?;
+    cx.call(&RecordFailure { list, failure }).await
 }
 
 pub(super) async fn remove(cx: &Context, partition: &Id, job: &DeliverWebhook) -> Result<()> {
-    match list_partition(cx, partition) {
-        Some(list) => cx.records.delete::<FailedDelivery>(&list, &record_name(job)).await,
-        None => Ok(()),
-    }
+    let list = index_of(cx, partition)?;
+    cx.records.delete::<FailedDelivery>(&list, &record_name(job)).await
 }
 
 #[derive(Serialize, Deserialize)]
@@ -145,9 +137,6 @@ fn invalid(field: &str, why: &str) -> Error {
 
 /// Reads a page of one shard's entries, and the next cursor. A cursor is the shard's number and the last name.
 async fn read_page(cx: &Context, cursor: Option<&str>) -> Result<(Vec<FailedDelivery>, Option<String>)> {
-    if cx.ports.cluster.version() < REPLAY_VERSION {
-        return Err(Error::NeedsVersion(REPLAY_VERSION));
-    }
     let shards = 1..=cx.ports.cluster.shard_count();
     let parse = || {
         let (shard, after) = cursor.filter(|text| !text.is_empty()).unwrap_or("1.").split_once('.')?;

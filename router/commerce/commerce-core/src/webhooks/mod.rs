@@ -29,8 +29,6 @@ use std::time::{Duration, UNIX_EPOCH};
 
 /// Retry delays as multiples of the first. From 5 seconds, this is the specification's schedule of about three days.
 pub const BACKOFF: [u64; 9] = [1, 60, 360, 1_440, 3_600, 7_200, 10_080, 14_400, 17_280];
-/// The cluster version from which a delivery follows its endpoint to a new URL, and failed ones are kept.
-const REPLAY_VERSION: u32 = 7;
 /// The partition of the disabled endpoints.
 const PARTITION: &str = "webhooks";
 
@@ -91,12 +89,11 @@ pub fn auction_closed_data(view: &AuctionView, outcome: Outcome) -> AuctionClose
 
 /// Delivers an event to every endpoint once the transaction has committed.
 pub fn publish(tx: &mut Transaction<'_>, event: &WebhookEvent) -> Result<()> {
-    let has_revision = tx.context().ports.cluster.version() >= REPLAY_VERSION;
     for endpoint in tx.context().ports.webhooks.endpoints() {
         tx.schedule(&DeliverWebhook {
             endpoint: endpoint.id,
             event: event.clone(),
-            revision: if has_revision { endpoint.revision } else { String::new() },
+            revision: endpoint.revision,
             replay_to: None,
         })?;
     }
@@ -141,7 +138,7 @@ impl RecordKind for DisabledEndpoint {
 pub(crate) struct DeliverWebhook {
     pub(crate) endpoint: String,
     pub(crate) event: WebhookEvent,
-    /// Identifies the endpoint by its secrets if its URL changes. Empty below [`REPLAY_VERSION`].
+    /// Identifies the endpoint by its secrets if its URL changes. Empty in the jobs of release 0.3.0.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     revision: String,
     /// The endpoint to which an operator has replayed the event.

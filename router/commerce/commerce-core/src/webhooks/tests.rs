@@ -79,8 +79,8 @@ struct Site {
 }
 
 impl Site {
-    async fn with_events(version: u32, configuration: &Configuration, events: usize) -> Site {
-        let (cluster, receivers) = (MemoryCluster::at_version(version), Arc::new(Receivers::default()));
+    async fn with_events(configuration: &Configuration, events: usize) -> Site {
+        let (cluster, receivers) = (MemoryCluster::new(), Arc::new(Receivers::default()));
         let (mut cx, mut registry) = (cluster.context(), Registry::default());
         Arc::get_mut(&mut cx).unwrap().ports.webhooks = receivers.clone();
         register(&mut registry);
@@ -127,7 +127,7 @@ impl Site {
 
 #[tokio::test(start_paused = true)]
 async fn a_corrected_url_keeps_its_queue() {
-    let site = Site::with_events(7, &[("typo", "a", 308), ("other", "b", 200)], 5).await;
+    let site = Site::with_events(&[("typo", "a", 308), ("other", "b", 200)], 5).await;
     assert_eq!(site.accepted_within(10).await, ["other"; 5]);
     let failed = site.failed().await;
     assert!(failed.len() == 5 && failed[0].retry_ms.is_some(), "{failed:?}");
@@ -138,7 +138,7 @@ async fn a_corrected_url_keeps_its_queue() {
 
 #[tokio::test(start_paused = true)]
 async fn events_outlast_their_retries_and_are_replayed() {
-    let site = Site::with_events(7, &[("shop", "a", 500)], 120).await;
+    let site = Site::with_events(&[("shop", "a", 500)], 120).await;
     site.accepted_within(4 * DAY_S).await;
     let failed = site.failed().await;
     assert_eq!(failed.len(), 120);
@@ -157,12 +157,15 @@ async fn events_outlast_their_retries_and_are_replayed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn events_from_before_the_upgrade_are_replayed_to_a_named_endpoint() {
-    let site = Site::with_events(6, &[("old", "a", 404)], 2).await;
+async fn events_of_release_0_3_0_are_replayed_to_a_named_endpoint() {
+    // That release stored no revision with a delivery.
+    let site = Site::with_events(&[("old", "", 404)], 2).await;
+    let jobs = site.cluster.records("job");
+    assert!(
+        jobs.iter()
+            .all(|job| !String::from_utf8_lossy(&job.value).contains("revision"))
+    );
     site.accepted_within(10).await;
-    assert!(site.cluster.records("failed_webhook").is_empty());
-    assert!(matches!(site.replay(json!({})).await, Err(Error::NeedsVersion(7))));
-    site.cluster.set_version(7);
     site.configure(&[("new", "a", 200)]);
     assert_eq!(site.accepted_within(400).await, [""; 0]);
     assert_eq!(site.replay(json!({})).await.unwrap(), (0, 2));
@@ -177,7 +180,7 @@ async fn events_from_before_the_upgrade_are_replayed_to_a_named_endpoint() {
 
 #[tokio::test(start_paused = true)]
 async fn the_events_of_a_disabled_endpoint_are_kept_for_thirty_days() {
-    let site = Site::with_events(7, &[("shop", "a", 410)], 60).await;
+    let site = Site::with_events(&[("shop", "a", 410)], 60).await;
     site.accepted_within(29 * DAY_S).await;
     assert_eq!(site.failed().await.len(), 60);
     site.accepted_within(4 * DAY_S).await;

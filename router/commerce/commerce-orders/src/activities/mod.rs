@@ -4,8 +4,6 @@
 
 pub(crate) mod parcels;
 
-pub(crate) mod legacy_push;
-
 pub use parcels::remind_to_pay;
 
 use crate::records::sortable;
@@ -26,7 +24,7 @@ fn about(kind: Kind, order: &Order, line: &Line, at_ms: u64) -> Activity {
     // These have one entry for the whole order, so a buyer's ten wins do not give the seller ten.
     let is_per_order = matches!(kind, Kind::Message | Kind::PaymentReceived | Kind::PaymentReported);
     // Each failure covers all that is due by then, so two entries would ask for the same lots twice.
-    let is_failure = order.is_v3() && matches!(kind, Kind::PaymentDeclined | Kind::PaymentRejected);
+    let is_failure = matches!(kind, Kind::PaymentDeclined | Kind::PaymentRejected);
     let lot = if is_per_order || is_failure {
         String::new()
     } else {
@@ -71,17 +69,17 @@ fn amount_due(order: &Order, lines: &[LineIndex]) -> Option<u64> {
 }
 
 /// Tells the buyer of a new line.
-pub(crate) fn of_new_line(cx: &Context, order: &Order, at: LineIndex) -> Option<Activity> {
+pub(crate) fn of_new_line(order: &Order, at: LineIndex) -> Activity {
     let line = &order.lines[at];
     let kind = match line.offer {
         1 if needs_buyer(line) => Kind::PaymentDue,
         1 => Kind::Won,
         _ => Kind::Offered,
     };
-    inbox::is_enabled(cx).then(|| Activity {
+    Activity {
         amount: Some((line.total().get(), order.currency)),
         ..about(kind, order, line, line.created_ms)
-    })
+    }
 }
 
 /// What an event is to the buyer and to the seller.
@@ -176,7 +174,7 @@ pub(crate) async fn record(tx: &mut Transaction<'_>, order: &Order, events: &[Ev
         let Some(at) = event.lines.last() else { continue };
         let line = &order.lines[*at];
         let (mut for_buyer, for_seller) = kinds(order, event, line);
-        if for_buyer == Some(Kind::PaymentDue) && order.is_v3() {
+        if for_buyer == Some(Kind::PaymentDue) {
             tx.schedule(&parcels::SyncInbox::new(&line.buyer, order, Some(event.at_ms)))?;
             for_buyer = None;
         }
@@ -192,7 +190,7 @@ pub(crate) async fn record(tx: &mut Transaction<'_>, order: &Order, events: &[Ev
 /// Tells a party of a message, without its text. `run` is the number of the message that began its run.
 pub async fn record_message(tx: &mut Transaction<'_>, order: &Order, line: &Line, to: Role, run: u32) -> Result<()> {
     let mut activity = about(Kind::Message, order, line, tx.now_ms());
-    activity.run = inbox::has_channels(tx.context()).then_some(run);
+    activity.run = Some(run);
     notify(tx, to, line, activity).await
 }
 

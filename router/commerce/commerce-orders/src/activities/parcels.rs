@@ -165,7 +165,7 @@ fn has_shipped(order: &Order, at: LineIndex) -> bool {
 
 /// Schedules a [`sync`] if the change from `old` matters to it, unless the job that lists a new win will run one.
 pub(crate) fn track(tx: &mut Transaction<'_>, old: &Order, order: &Order) -> Result<()> {
-    let is_tracked = order.is_v3() && old.lines.len() == order.lines.len();
+    let is_tracked = old.lines.len() == order.lines.len();
     let Some(line) = order.line_indexes().next_back().filter(|_| is_tracked) else {
         return Ok(());
     };
@@ -195,7 +195,7 @@ pub(crate) fn track(tx: &mut Transaction<'_>, old: &Order, order: &Order) -> Res
     tx.schedule(&SyncInbox::new(&listing.buyer, order, None))
 }
 
-/// Reads an order, and runs [`sync`]. Since cluster version 8.
+/// Reads an order, and runs [`sync`].
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SyncInbox {
     buyer: Id,
@@ -257,11 +257,10 @@ async fn read(cx: &Context, seller: &Id, order: u64) -> Result<Option<Order>> {
     Ok(stored.map(|stored| stored.value))
 }
 
-/// Tells the buyer of a new line. An offer has an entry of its own, and so does each win below cluster version 8.
+/// Tells the buyer of a new line. An offer has an entry of its own, and so does each win in an older format.
 pub(crate) async fn add_line(tx: &mut Transaction<'_>, activity: &Activity) -> Result<()> {
     let cx = tx.context();
     if let Some(link) = activity.order.as_ref().filter(|_| activity.kind != Kind::Offered)
-        && inbox::has_channels(cx)
         && let Some(order) = read(cx, &link.seller, link.id).await?.filter(Order::is_v3)
     {
         return sync(tx, &order, Some(activity.at_ms)).await;

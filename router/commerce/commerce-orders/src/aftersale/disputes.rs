@@ -84,9 +84,7 @@ impl RunJob for SyncDispute {
         if !cx.call(self).await? {
             return Ok(JobOutcome::Done);
         }
-        if inbox::has_channels(cx)
-            && let Some(dispute) = self.source(cx).await?
-        {
+        if let Some(dispute) = self.source(cx).await? {
             // It names no lot, so that the lots of one report make one notice.
             let key = format!("{}.{}", self.seller, self.at.order);
             let mut notice = Activity::new(ActivityKind::DisputeQueued, key, dispute.opened_ms);
@@ -154,7 +152,6 @@ mod tests {
     use crate::records::LotLink;
     use auction::Currency;
     use commerce_core::testing::MemoryCluster;
-    use marketplace::outbox::OUTBOX_VERSION;
     use order_model::Role;
     use std::sync::Arc;
 
@@ -187,7 +184,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_delayed_job_cannot_queue_a_resolved_dispute() {
-        let cluster = MemoryCluster::at_version(OUTBOX_VERSION);
+        let cluster = MemoryCluster::new();
         let (node, seller, at) = (cluster.context(), fixed_id("sue"), LineRef::first_of(1));
         let dispute = OpenDispute {
             lot: LotLink {

@@ -19,7 +19,6 @@ use commerce_core::{
     registry::Registry,
 };
 use commerce_types::{
-    EARNINGS_VERSION,
     activity::DisputeRecord,
     charges::DisputeEvidence,
     error::{Error, Result},
@@ -90,8 +89,6 @@ pub async fn write_statement(
     let view = actions::read(cx, target, caller).await?;
     if view.actor.role != Role::Seller {
         return Err(Error::Forbidden("only the seller writes this statement".into()));
-    } else if cx.ports.cluster.version() < EARNINGS_VERSION {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
     }
     let found = disputes_of(&view).into_iter().find(|(_, own)| own.id == dispute);
     let (job, _) = found.ok_or_else(|| Error::invalid("chargeback", "the order has no chargeback with this id"))?;

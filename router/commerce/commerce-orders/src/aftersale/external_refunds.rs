@@ -14,10 +14,7 @@ use commerce_core::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use commerce_types::{
-    BALANCES_VERSION,
-    error::{Error, Result},
-};
+use commerce_types::error::{Error, Result};
 use order_model::{Action, LineIndex, LineState, Money, PaymentMethod};
 use serde::{Deserialize, Serialize};
 
@@ -60,9 +57,6 @@ fn record_name(order: u64, line: LineIndex) -> String {
 pub async fn record(cx: &Context, target: &OrderRef, caller: &Caller, refund: ExternalRefund) -> Result<OrderView> {
     if !caller.is_operator {
         return Err(Error::Forbidden("requires the operator role".into()));
-    }
-    if cx.ports.cluster.version() < BALANCES_VERSION {
-        return Err(Error::NeedsVersion(BALANCES_VERSION));
     }
     let access = Access::new(cx, target, caller).await?;
     let operation = RecordRefund { access, refund };

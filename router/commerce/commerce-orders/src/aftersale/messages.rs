@@ -5,7 +5,7 @@ use super::{
     photos::Photo,
     privacy,
     thread::{Message, ProblemReason, Thread},
-    unread::{NotifyParticipant, SyncUnread},
+    unread::SyncUnread,
 };
 use crate::{
     access::{Access, Caller, OrderRef, OrderView},
@@ -14,12 +14,10 @@ use crate::{
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    inbox,
     records::Page,
     registry::Registry,
 };
 use commerce_types::{
-    BALANCES_VERSION, EARNINGS_VERSION,
     error::{Error, Result},
     ids::short_hash,
 };
@@ -38,10 +36,10 @@ pub struct NewMessage {
     pub text: String,
     /// If set, the same commit opens a dispute about the lot.
     pub problem: Option<ProblemReason>,
-    /// Further lots of the parcel that have the problem. They need cluster version 8.
+    /// Further lots of the parcel that have the problem.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lots: Vec<AuctionId>,
-    /// Its photos. They need cluster version 7.
+    /// Its photos.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub photos: Vec<Photo>,
 }
@@ -56,13 +54,6 @@ pub async fn send(
     message: NewMessage,
     key: Option<&str>,
 ) -> Result<Message> {
-    // A leader of release 0.3.0 would drop the photos and report success.
-    if !message.photos.is_empty() && cx.ports.cluster.version() < BALANCES_VERSION {
-        return Err(Error::NeedsVersion(BALANCES_VERSION));
-    }
-    if message.lots.iter().any(|lot| *lot != target.auction) && cx.ports.cluster.version() < EARNINGS_VERSION {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
-    }
     let key = key.map_or_else(|| cx.ports.cluster.random_up_to(u64::MAX).to_string(), String::from);
     let request = format!("{} {} {} {key}", caller.id, target.auction, message.problem.is_some());
     let operation = SendMessage {
@@ -170,9 +161,6 @@ async fn tell_others(tx: &mut Transaction<'_>, view: &OrderView, thread: &Thread
         let run = first_unread.filter(|_| !is_urgent).unwrap_or(message.number);
         if run == message.number {
             tx.schedule(&SyncUnread::new(order, role, recipient))?;
-            if !inbox::has_channels(tx.context()) {
-                tx.schedule(&NotifyParticipant { order, role })?;
-            }
         }
         crate::activities::record_message(tx, &view.order, &view.order.lines[view.line], role, run).await?;
     }

@@ -17,10 +17,7 @@ use commerce_core::{
     context::{Context, Operation, Transaction},
     registry::Registry,
 };
-use commerce_types::{
-    BALANCES_VERSION,
-    error::{Error, Result},
-};
+use commerce_types::error::{Error, Result};
 use order_model::{CancelReason, Line, LineState, Order, ReturnStage, Role};
 use serde::{Deserialize, Serialize};
 
@@ -37,14 +34,13 @@ pub(super) fn register(registry: &mut Registry) {
 
 /// Writes an order's rating, and corrects the totals for the one that it replaces.
 async fn write(tx: &mut Transaction<'_>, order: &Order, new: &mut OrderRating) -> Result<()> {
-    if let Some(mut score) = Score::read(tx).await? {
-        if new.rater.is_none() {
-            let person = score::rater_of(tx.context(), order).await?;
-            new.rater = Some(score::rater_by_card(tx, order, person).await?);
-        }
-        new.is_below_minimum = score::is_below_minimum(tx.context(), order);
-        score::update(tx, &mut score, order, new).await?;
+    let mut score = Score::read(tx).await?;
+    if new.rater.is_none() {
+        let person = score::rater_of(tx.context(), order).await?;
+        new.rater = Some(score::rater_by_card(tx, order, person).await?);
     }
+    new.is_below_minimum = score::is_below_minimum(tx.context(), order);
+    score::update(tx, &mut score, order, new).await?;
     let order = order.id;
     let (old, mut totals) = (read(tx, order).await?, reputation(tx).await?);
     if let Some(old) = &old.published {
@@ -96,9 +92,8 @@ pub(super) fn check_can_rate(
     // A later dispute or refund changes nothing, or the seller could use either to prevent a rating.
     let line = &view.order.lines[view.line];
     let was_delivered = line.delivered_ms.is_some() || line.undisputed_state() == LineState::Delivered;
-    // Without the score, an accomplice's praise of an undelivered order would count.
-    let (now_ms, has_score) = (tx.now_ms(), tx.context().ports.cluster.version() >= BALANCES_VERSION);
-    let is_rateable = was_delivered || has_score && is_undelivered(view, now_ms);
+    let now_ms = tx.now_ms();
+    let is_rateable = was_delivered || is_undelivered(view, now_ms);
     let why = match &stored.published {
         _ if stored.is_removed => "staff have removed this order's rating",
         _ if stored.is_buyer_erased => "the order belongs to an erased account",
@@ -197,8 +192,8 @@ impl Operation for RemoveRating {
     }
 }
 
-/// Reads a seller's totals and latest ratings, newest first. Both are public. The first read at cluster version 7 starts
-/// the scan of earlier ratings.
+/// Reads a seller's totals and latest ratings, newest first. Both are public. The first read starts the scan of the
+/// ratings from before release 0.4.0.
 #[erased::boxed]
 pub async fn read_reputation(cx: &Context, seller: &Id) -> Result<(Reputation, Vec<Rating>)> {
     let read = ReadReputation(seller.clone());
@@ -228,11 +223,11 @@ impl Operation for ReadReputation {
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<(Reputation, Vec<Rating>)> {
         let (mut totals, mut recent) = (reputation(tx).await?, Vec::new());
-        match Score::read(tx).await? {
-            Some(score) if score.is_complete => {
-                (totals.ratings, totals.stars, totals.recent) = (score.buyers, score.stars, score.recent_orders());
-            }
-            score => totals.needs_scan = score.is_some(),
+        let score = Score::read(tx).await?;
+        if score.is_complete {
+            (totals.ratings, totals.stars, totals.recent) = (score.buyers, score.stars, score.recent_orders());
+        } else {
+            totals.needs_scan = true;
         }
         for order in &totals.recent {
             recent.extend(read(tx, *order).await?.published);

@@ -3,16 +3,11 @@
 pub use crate::related::unread::SyncUnread;
 
 use super::{LotLink, prune, set_index_entry, thread::Thread};
-use crate::{
-    guests::{party_ids, same_person},
-    records::sortable,
-    related::unread::job_key,
-};
+use crate::{guests::party_ids, records::sortable};
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    inbox::{Activity, ActivityKind, OrderLink, push},
-    jobs::{Job, JobAttempt, JobOutcome, RunJob},
+    jobs::{JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, Page, RecordKind, Retention, Stored},
     registry::Registry,
 };
@@ -26,7 +21,7 @@ const MAX_LISTED: usize = 100;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<UnreadThread>().operation::<UpdateUnread>();
-    registry.job::<SyncUnread>().job::<NotifyParticipant>();
+    registry.job::<SyncUnread>();
 }
 
 /// In a user's partition: a thread with messages that they have not read. Named by its seller, its order and the role.
@@ -68,7 +63,7 @@ async fn confirm(cx: &Context, entry: Stored<UnreadThread>) -> Option<UnreadThre
 }
 
 /// Reads a thread if the participant in `role` has unread messages in it.
-async fn unread_thread(cx: &Context, seller: &Id, order: u64, role: Role) -> Result<Option<Thread>> {
+pub(crate) async fn unread_thread(cx: &Context, seller: &Id, order: u64, role: Role) -> Result<Option<Thread>> {
     let thread = cx.records.get::<Thread>(seller, &sortable(order)).await?;
     let has_unread = |thread: &Thread| thread.participant(role).is_some_and(|own| !own.unread.is_empty());
     Ok(thread.map(|thread| thread.value).filter(has_unread))
@@ -107,48 +102,5 @@ impl Operation for UpdateUnread {
             order,
         });
         set_index_entry(tx, &self.job.entry_name(&self.seller), entry.as_ref()).await
-    }
-}
-
-/// Reaches the push channel below cluster version 8, where the inbox cannot schedule its own job.
-#[derive(Serialize, Deserialize)]
-pub(super) struct NotifyParticipant {
-    pub(super) order: u64,
-    pub(super) role: Role,
-}
-
-impl Job for NotifyParticipant {
-    const TYPE: &'static str = "thread.notify";
-
-    fn queue(&self) -> String {
-        "notifications".into()
-    }
-
-    fn key(&self) -> String {
-        job_key(self.order, self.role)
-    }
-}
-
-#[erased::boxed]
-impl RunJob for NotifyParticipant {
-    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
-        if let Some(thread) = unread_thread(cx, attempt.partition, self.order, self.role).await?
-            && let Some(recipient) = thread.participant(self.role)
-        {
-            let LotLink { auction, offer, title } = thread.lot.clone();
-            let mut activity = Activity::new(ActivityKind::Message, "", cx.now_ms()).titled(&title);
-            activity.order = Some(OrderLink {
-                seller: attempt.partition.clone(),
-                id: self.order,
-                auction,
-                offer,
-                more_lots: 0,
-            });
-            // Only an account has devices, and it may have claimed the guest who is the participant.
-            for id in same_person(cx, &recipient.id).await? {
-                push::send(cx, &id, &activity).await?;
-            }
-        }
-        Ok(JobOutcome::Done)
     }
 }

@@ -1,6 +1,6 @@
 //! A ledger's side of payouts by bank file: it lists what an export may take, and adopts what exports have taken.
 
-use super::{Funds, SellerBook, balance_destination, batches, has_batches};
+use super::{Funds, SellerBook, balance_destination, batches};
 use auction::Currency;
 use commerce_core::{
     context::Transaction,
@@ -73,7 +73,7 @@ pub async fn follow_log(tx: &mut Transaction<'_>) -> Result<bool> {
 /// [`follow_log`] for a seller who may have transfers. Whatever pays a balance in another way must call it first.
 pub async fn catch_up(tx: &mut Transaction<'_>) -> Result<bool> {
     let cx = tx.context();
-    if cx.pays_by_bank_file() || (has_batches(cx) && may_have_had_account(tx).await?) {
+    if cx.pays_by_bank_file() || may_have_had_account(tx).await? {
         return follow_log(tx).await;
     }
     Ok(true)

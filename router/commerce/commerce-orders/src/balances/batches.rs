@@ -1,6 +1,6 @@
 //! Stores payout batches with their ledger entries, webhooks and inbox entries, and lists them.
 
-use super::{Funds, SellerBook, book::MAX_CURRENCIES, has_batches, save_book};
+use super::{Funds, SellerBook, book::MAX_CURRENCIES, save_book};
 use crate::{
     jobs::payments::{schedule_batch, wake_seller},
     records::{SellerEntry, SellerEntryKind, sortable},
@@ -16,7 +16,6 @@ use commerce_core::{
     webhooks::{self, WebhookEvent},
 };
 use commerce_types::{
-    EARNINGS_VERSION,
     error::{Error, Result},
     ids::short_hash,
     payouts::PayoutReport,
@@ -75,7 +74,7 @@ pub(crate) async fn save(
     if has_cleared_debt { wake_seller(tx) } else { Ok(()) }
 }
 
-/// Turns the payouts from before cluster version 8 into batches, unless that has been done.
+/// Turns the payouts of releases before 0.5.0 into batches, unless that has been done.
 pub(crate) async fn import(tx: &mut Transaction<'_>, currency: Currency, reports: &[PayoutReport]) -> Result<()> {
     let mut book = SellerBook::read(tx, currency).await?;
     if book.batches.is_imported {
@@ -188,9 +187,6 @@ pub async fn pay_by_hand(
     amount: Money,
     cause: SellerEntry,
 ) -> Result<()> {
-    if !has_batches(tx.context()) {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
-    }
     let funds = Funds::read(tx, currency).await?;
     let state = &funds.book.batches;
     if funds.book.has_request() || tx.now_ms() < state.in_doubt_until_ms.max(state.bank.quoted_until_ms) {

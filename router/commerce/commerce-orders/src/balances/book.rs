@@ -23,7 +23,7 @@ const ORDERS_PER_READ: usize = 200;
 /// More currencies than exist.
 pub const MAX_CURRENCIES: usize = 500;
 
-/// A requested payout of a seller's credit, below cluster version 8.
+/// A payout of a seller's credit that release 0.4.0 has requested.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreditPayout {
     /// Its idempotency key.
@@ -44,7 +44,7 @@ pub struct SellerBook {
     pub refusals: u32,
     /// Counts the changes, so that an outdated read of the processor is recognized.
     pub revision: u32,
-    /// Takes the place of `payout` and `refusals` from cluster version 8.
+    /// Takes the place of `payout` and `refusals`, which only release 0.4.0 set.
     #[serde(skip_serializing_if = "is_unused")]
     pub batches: BatchState,
     /// What payments that were marked as paid have added to the balance. It covers payouts as the provider's money does.
@@ -142,16 +142,15 @@ pub(crate) async fn is_solvent(tx: &mut Transaction<'_>, currency: Currency) -> 
 }
 
 /// Appends an entry, which counts for the sales report at `reported_ms`. Returns whether it has cleared the seller's
-/// debt, or below cluster version 8 raised their credit.
+/// debt.
 pub(crate) async fn post(tx: &mut Transaction<'_>, entry: &LedgerEntry, reported_ms: u64) -> Result<bool> {
     let currency = entry.currency;
     let postings = &entry.postings;
     let before = balances(tx, currency).await?;
     let balances = before.clone().plus(postings);
-    if let Some(index) = order_keys::index_of(tx.context(), tx.partition()).await? {
-        sales_totals::index::track_balances(tx, &index, currency.as_str(), &before, &balances, entry.at_ms)?;
-        Box::pin(super::checkpoints::track(tx, entry.at_ms)).await?;
-    }
+    let index = order_keys::index_of(tx.context(), tx.partition())?;
+    sales_totals::index::track_balances(tx, &index, currency.as_str(), &before, &balances, entry.at_ms)?;
+    Box::pin(super::checkpoints::track(tx, entry.at_ms)).await?;
     tx.put(currency.as_str(), &balances).await?;
     sales_totals::add_entry(tx, currency.as_str(), reported_ms, postings).await?;
     let name = sortable(tx.next_sequence().await?);
@@ -160,9 +159,6 @@ pub(crate) async fn post(tx: &mut Transaction<'_>, entry: &LedgerEntry, reported
     super::risk::note_change(tx, currency).await?;
     let change = postings.of(Account::Debt);
     let balance = balances.of(Account::Debt);
-    if !super::has_batches(tx.context()) {
-        return Ok(change > 0 && balance >= 0);
-    }
     let previous = balance - change;
     let is_by_batch = entry
         .seller_entry

@@ -24,9 +24,7 @@ pub use summary::{CurrencyBalance, ReadBalance, SellerBalance, read, summarize};
 pub(crate) use sums::count_order;
 pub use sums::{CountedOrder, StuckOrder, UnsentLot};
 
-use commerce_core::{context::Context, registry::Registry};
-use commerce_types::{BALANCES_VERSION, EARNINGS_VERSION};
-use order_model::OrderFormat;
+use commerce_core::registry::Registry;
 
 pub(super) fn register(registry: &mut Registry) {
     risk::register(registry);
@@ -35,28 +33,4 @@ pub(super) fn register(registry: &mut Registry) {
     batches::register(registry);
     recount::register(registry);
     sums::register(registry);
-}
-
-/// Whether the cluster version has seller balances.
-#[must_use]
-pub fn is_enabled(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= BALANCES_VERSION
-}
-
-/// Whether the cluster version has earnings and payout batches.
-#[must_use]
-pub fn has_batches(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= EARNINGS_VERSION
-}
-
-/// The newest format of orders that every node can write.
-#[must_use]
-pub fn order_format(cx: &Context) -> OrderFormat {
-    if has_batches(cx) {
-        OrderFormat::V3
-    } else if is_enabled(cx) {
-        OrderFormat::V2
-    } else {
-        OrderFormat::V1
-    }
 }

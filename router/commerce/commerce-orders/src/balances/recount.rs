@@ -1,14 +1,14 @@
 //! Repairs the running sums, for the consistency check. Each repair derives what it writes in its own transaction.
 
 use super::{
-    CountedOrder, MAX_CURRENCIES, has_batches,
+    CountedOrder, MAX_CURRENCIES,
     risk::{self, CountedClaim, ExposureBook, ExposureKey, SyncBuyerClaim},
     sums::reindex_order,
 };
 use crate::{jobs::payments::schedule_batch, records::sortable};
 use auction::{Currency, Id};
 use commerce_core::{
-    context::{Operation, Transaction, upgrade_pending},
+    context::{Operation, Transaction},
     records::Page,
     registry::Registry,
 };
@@ -54,9 +54,6 @@ impl Operation for Recount {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        if !has_batches(tx.context()) {
-            return Err(upgrade_pending());
-        }
         match self {
             Recount::Order(_, id) => recount_order(tx, *id).await,
             Recount::BuyerClaim(sync) => recount_buyer_claim(tx, sync).await,

@@ -1,6 +1,5 @@
 //! Whether a seller may be paid, and whether they are still new.
 
-use super::is_enabled;
 use auction::Id;
 use commerce_core::{
     context::{Context, Transaction},
@@ -36,7 +35,7 @@ pub struct PayoutStanding {
     pub is_ban_waived: bool,
     /// Staff have ended the delay for new sellers.
     pub is_trusted: bool,
-    /// They did so while the site had a withdrawal period, so earnings do not wait for that. Since cluster version 8.
+    /// They did so while the site had a withdrawal period, so earnings do not wait for that.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub skips_withdrawal_wait: bool,
     /// The time of the earliest delivery that has been paid out.
@@ -62,10 +61,8 @@ impl PayoutStanding {
     /// Ends the delays that the site has now. A withdrawal period that it sets later needs a new decision.
     pub async fn trust(&mut self, cx: &Context) -> Result<()> {
         self.is_trusted = true;
-        if cx.ports.cluster.version() >= commerce_types::EARNINGS_VERSION {
-            let site = commerce_core::site::current(cx).await?;
-            self.skips_withdrawal_wait |= site.returns.withdrawal_days > 0;
-        }
+        let site = commerce_core::site::current(cx).await?;
+        self.skips_withdrawal_wait |= site.returns.withdrawal_days > 0;
         Ok(())
     }
 
@@ -157,19 +154,16 @@ pub(crate) async fn note_payout(tx: &mut Transaction<'_>, delivered_ms: u64) -> 
     Ok(())
 }
 
-/// The time limits of a lot that the transaction's seller opens now. `None` below cluster version 7.
-pub async fn deadlines(tx: &mut Transaction<'_>) -> Result<Option<Deadlines>> {
+/// The time limits of a lot that the transaction's seller opens now.
+pub async fn deadlines(tx: &mut Transaction<'_>) -> Result<Deadlines> {
     let cx = tx.context();
-    if !is_enabled(cx) {
-        return Ok(None);
-    }
     let is_delayed = cx.ports.payments.charges().is_some() && PayoutStanding::read(tx).await?.is_new(tx.now_ms());
     let ship_ms = cx.site.get().and_then(|site| site.returns.ship_ms());
-    Ok(Some(Deadlines {
+    Ok(Deadlines {
         ship_ms: ship_ms.unwrap_or(cx.options.ship_within_ms),
         complete_ms: cx.options.complete_after_ms,
         min_payout_delay_ms: if is_delayed { cx.options.new_seller_delay_ms } else { 0 },
-    }))
+    })
 }
 
 /// How the earnings of a lot that opens now reach the balance. `None` if it gets a payout of its own.

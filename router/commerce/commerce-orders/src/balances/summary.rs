@@ -173,7 +173,7 @@ pub async fn summarize(tx: &mut Transaction<'_>) -> Result<SellerBalance> {
     let mut summary = SellerBalance {
         block: destination.as_ref().err().copied(),
         hold: PayoutStanding::read(tx).await?.hold,
-        new_seller_delay_ms: super::deadlines(tx).await?.map_or(0, |own| own.min_payout_delay_ms),
+        new_seller_delay_ms: super::deadlines(tx).await?.min_payout_delay_ms,
         awaits_withdrawals: super::standing::awaits_withdrawals(tx).await?,
         stuck: orders.stuck,
         needs_backfill,
@@ -193,11 +193,11 @@ pub async fn summarize(tx: &mut Transaction<'_>) -> Result<SellerBalance> {
     Ok(summary)
 }
 
-/// Reads a seller's balance. The first read at cluster version 8 starts the backfill of their running sums.
+/// Reads a seller's balance. The first read starts the backfill of their running sums.
 #[erased::boxed]
 pub async fn read(cx: &Context, seller: &Id) -> Result<SellerBalance> {
     let balance = cx.call(&ReadBalance(seller.clone())).await?;
-    if balance.needs_backfill && super::has_batches(cx) && !balance.currencies.is_empty() {
+    if balance.needs_backfill && !balance.currencies.is_empty() {
         let backfill = BackfillSums { seller: seller.clone() };
         if let Err(error) = cx.call(&backfill).await {
             tracing::warn!(%seller, %error, "cannot backfill the sums of a balance; its next read tries again");

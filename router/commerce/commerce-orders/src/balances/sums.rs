@@ -1,16 +1,15 @@
 //! The running sums and indexes from which a balance is read, so that no request visits a seller's orders.
 //!
 //! Each order's contribution is stored beside it. Counting an order replaces that contribution, so it can be repeated,
-//! and the same step backfills the orders that were open at the upgrade to cluster version 8.
+//! and the same step backfills the orders that an older release has left open.
 
-use super::has_batches;
 use crate::{
     jobs::payments::schedule_batch,
     records::{LineRef, OpenOrder, sortable},
 };
 use auction::{AuctionId, Currency, Id};
 use commerce_core::{
-    context::{Context, Operation, Transaction, upgrade_pending},
+    context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
@@ -182,7 +181,7 @@ async fn is_counted(tx: &mut Transaction<'_>, order: &Order) -> Result<bool> {
     {
         return Ok(false);
     }
-    // The record shows the upgrade to a node that has not heard of it yet.
+    // An order of an older format is left to the backfill until that has begun.
     Ok(order.is_v3() || tx.get::<BackfillProgress>("").await?.is_some())
 }
 
@@ -261,9 +260,6 @@ impl Operation for BackfillSums {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        if !has_batches(tx.context()) {
-            return Err(upgrade_pending());
-        }
         let progress = tx.get::<BackfillProgress>("").await?.unwrap_or_default();
         if progress.is_complete {
             return Ok(());

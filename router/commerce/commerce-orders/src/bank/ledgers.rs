@@ -2,7 +2,7 @@
 //!
 //! This only keeps balances current. An export does not depend on it, because it follows the log itself.
 
-use super::{CONCURRENCY, QUEUE, require_version};
+use super::{CONCURRENCY, QUEUE};
 use crate::balances::{MAX_CURRENCIES, SellerBook, bank};
 use auction::{Currency, Id};
 use commerce_core::{
@@ -87,7 +87,6 @@ impl Operation for FollowLog {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<bool> {
-        require_version(tx.context())?;
         let is_current = bank::follow_log(tx).await?;
         relist(tx).await?;
         Ok(is_current)

@@ -31,10 +31,7 @@ pub use results::{Outcome, Recorded, TransferResult, cancel, record_rest, record
 
 use commerce_bank::{recovery_code, validate};
 use commerce_core::{context::Context, options::BankFileOptions, registry::Registry};
-use commerce_types::{
-    EARNINGS_VERSION,
-    error::{Error, Result},
-};
+use commerce_types::error::{Error, Result};
 
 /// The queue of all payouts.
 const QUEUE: &str = "transfers";
@@ -52,17 +49,9 @@ pub(crate) fn register(registry: &mut Registry) {
     results::register(registry);
 }
 
-fn require_version(cx: &Context) -> Result<()> {
-    if cx.ports.cluster.version() < EARNINGS_VERSION {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
-    }
-    Ok(())
-}
-
 fn require_enabled(cx: &Context) -> Result<BankFileOptions> {
     let disabled = || Error::WrongState("this site does not pay sellers by bank file".into());
-    let options = cx.options.bank_files.ok_or_else(disabled)?;
-    require_version(cx).map(|()| options)
+    cx.options.bank_files.ok_or_else(disabled)
 }
 
 /// A person carries a file to the bank, so no outbound port can stop a copy of the site from paying.

@@ -3,7 +3,7 @@
 use super::{
     CONCURRENCY,
     records::{FileAccounts, FileRows, FileStatus, FileSummary, restore_epoch},
-    recovery_code, require_live, require_version,
+    recovery_code, require_live,
 };
 use auction::{Currency, Id, Money};
 use commerce_core::{
@@ -53,7 +53,6 @@ pub struct BankFile {
 /// Reads a file.
 #[erased::boxed]
 pub async fn file(cx: &Context, id: &str) -> Result<BankFile> {
-    require_version(cx)?;
     cx.call(&ReadFile {
         id: id.into(),
         is_for_bank: false,
@@ -64,7 +63,6 @@ pub async fn file(cx: &Context, id: &str) -> Result<BankFile> {
 /// Reads a file that may be sent to the bank. Each of its transfers has an account.
 #[erased::boxed]
 pub async fn download(cx: &Context, id: &str) -> Result<BankFile> {
-    require_version(cx)?;
     require_live(cx)?;
     cx.call(&ReadFile {
         id: id.into(),

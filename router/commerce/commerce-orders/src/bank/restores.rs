@@ -7,7 +7,7 @@ use super::{
     MAX_TRANSFERS, QUEUE, ledgers,
     reads::{self, BankFile},
     records::{ExportState, FileRows, FileSummary, restore_epoch},
-    recovery_code, require_live, require_version,
+    recovery_code, require_live,
 };
 use auction::Id;
 use commerce_core::{
@@ -41,9 +41,6 @@ pub struct PendingRestore {
 /// Reads the restore that blocks exports, if one does.
 #[erased::boxed]
 pub async fn restore_status(cx: &Context) -> Result<Option<PendingRestore>> {
-    if require_version(cx).is_err() {
-        return Ok(None);
-    }
     cx.call(&ReadRestore {}).await
 }
 
@@ -77,7 +74,6 @@ impl Operation for ReadRestore {
 /// Adds the lost transfers among the recovery codes of one file, and debits their sellers. Idempotent.
 #[erased::boxed]
 pub async fn recover(cx: &Context, codes: &[String]) -> Result<BankFile> {
-    require_version(cx)?;
     if codes.len() > MAX_TRANSFERS {
         return Err(Error::invalid(
             "recovery_code",
@@ -200,7 +196,6 @@ pub struct Confirmation {
 /// Allows exports again. A drill cannot confirm, because its source may still export.
 #[erased::boxed]
 pub async fn confirm_restore(cx: &Context, confirmation: Confirmation) -> Result<()> {
-    require_version(cx)?;
     require_live(cx)?;
     cx.call(&confirmation).await
 }

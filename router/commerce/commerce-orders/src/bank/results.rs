@@ -9,7 +9,6 @@ use super::{
     ledgers,
     reads::{self, BankFile},
     records::{FileRows, FileStatus},
-    require_version,
 };
 use auction::Id;
 use commerce_core::{
@@ -84,7 +83,6 @@ pub async fn cancel(cx: &Context, id: &str) -> Result<BankFile> {
 }
 
 async fn change_file(cx: &Context, id: &str, change: FileChange) -> Result<Recorded> {
-    require_version(cx)?;
     let sellers = cx.call(&ChangeFile { id: id.into(), change }).await?;
     ledgers::update_now(cx, &sellers).await;
     Ok(Recorded {

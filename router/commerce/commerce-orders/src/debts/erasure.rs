@@ -4,7 +4,7 @@
 //! each payout keeps the provider's id of their account.
 
 use super::OpenDebtPage;
-use crate::balances::{self, MAX_CURRENCIES, SellerBook, risk};
+use crate::balances::{MAX_CURRENCIES, SellerBook, risk};
 use auction::{Currency, Id};
 use commerce_core::{
     context::{Operation, Transaction},
@@ -17,9 +17,6 @@ use serde::{Deserialize, Serialize};
 /// Fails with the cause unless the transaction's seller and the site owe each other nothing. A debt that was paid by
 /// card counts until the seller's payments have settled, because they could charge it back themselves.
 pub async fn check_settled(tx: &mut Transaction<'_>) -> Result<()> {
-    if !balances::has_batches(tx.context()) {
-        return Ok(());
-    }
     for ledger in tx.list::<Balances>(Page::first(MAX_CURRENCIES)).await? {
         if let Some(currency) = Currency::parse(&ledger.name)
             && let Some(why) = obstacle(tx, currency, ledger.value.of(Account::Debt)).await?

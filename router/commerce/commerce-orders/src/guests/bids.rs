@@ -28,12 +28,11 @@ pub(super) struct ClaimBids {
 }
 
 impl ClaimBids {
-    /// `None` while a replica might not know the command.
-    pub(super) fn new(cx: &Context, account: &Id, guest: &Id) -> Option<ClaimBids> {
-        bidders::is_enabled(cx).then(|| ClaimBids {
+    pub(super) fn new(account: &Id, guest: &Id) -> ClaimBids {
+        ClaimBids {
             account: account.clone(),
             guest: guest.clone(),
-        })
+        }
     }
 
     /// Protects the account's very next bid. An unavailable shard is left to the job, so it does not fail the claim.

@@ -45,9 +45,7 @@ pub async fn claim(cx: &Context, account: &Id, guest: &Id) -> Result<()> {
     };
     cx.call(&claim).await?;
     claim.list_guest(cx).await?;
-    if let Some(bids) = ClaimBids::new(cx, account, guest) {
-        bids.try_now(cx).await;
-    }
+    ClaimBids::new(account, guest).try_now(cx).await;
     Ok(())
 }
 
@@ -85,9 +83,7 @@ impl Operation for ClaimGuest {
                 let account = self.account.clone();
                 tx.put(OWNER_RECORD, &GuestOwner { account }).await?;
                 commerce_core::inbox::move_to(tx, &self.account).await?;
-                if let Some(bids) = ClaimBids::new(tx.context(), &self.account, &self.guest) {
-                    tx.schedule(&bids)?;
-                }
+                tx.schedule(&ClaimBids::new(&self.account, &self.guest))?;
                 tx.schedule(self)
             }
         }

@@ -1,4 +1,4 @@
-//! Finds the claims that a shard's auctions lack: those from before cluster version 7, and those that a restore has lost.
+//! Finds the claims that a shard's auctions lack: those of releases before 0.4.0, and those that a restore has lost.
 
 use super::{GuestOwner, OWNER_RECORD, bids::record_claim};
 use auction::{AuctionId, Id, Phase};
@@ -22,7 +22,7 @@ pub struct RescanClaims {
 }
 
 impl RescanClaims {
-    /// The first page of the shard that owns `partition`. Needs cluster version 7.
+    /// The first page of the shard that owns `partition`.
     pub fn first_page(partition: &Id) -> RescanClaims {
         let partition = partition.clone();
         RescanClaims { partition, after: None }

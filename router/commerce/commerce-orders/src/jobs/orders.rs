@@ -56,7 +56,7 @@ pub struct IndexPurchase {
     pub name: String,
     /// The entry.
     pub purchase: Purchase,
-    /// The win or the offer, for the buyer's inbox. Since cluster version 7.
+    /// The win or the offer, for the buyer's inbox.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub activity: Option<commerce_core::inbox::Activity>,
 }

@@ -104,7 +104,7 @@ pub(crate) fn read_fee_later(tx: &mut Transaction<'_>, order: &Order, payment: P
     tx.schedule_at(&ReadFee { order, payment }, tx.now_ms() + delay_ms)
 }
 
-/// Finds the late charges whose webhooks were lost. `pages::strays` runs it. Since cluster version 8.
+/// Finds the late charges whose webhooks were lost. `pages::strays` runs it.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct FindStrayCharges {
     /// It covers the charges that were prepared at or after this Unix time.
@@ -198,7 +198,7 @@ impl Job for WakeSeller {
     }
 }
 
-/// Schedules `provider::release_payouts` for the transaction's seller. Needs cluster version 7.
+/// Schedules `provider::release_payouts` for the transaction's seller.
 pub(crate) fn wake_seller(tx: &mut Transaction<'_>) -> Result<()> {
     tx.schedule(&WakeSeller {})
 }

@@ -8,7 +8,6 @@ use super::{
     formats::Fulfillment,
 };
 use crate::{
-    balances,
     close::{self, Close},
     lot_rates,
     records::{LineRef, Offer, Sale},
@@ -125,12 +124,9 @@ async fn import_order(tx: &mut Transaction<'_>, closes: &[&Close]) -> Result<()>
     }
     let mut order = before.clone();
     convert::append(&mut order, &sales);
-    store::save(
-        tx,
-        model::import(&before, order, balances::order_format(tx.context()), tx.now_ms())?,
-    )
-    .await
-    .map(drop)
+    store::save(tx, model::import(&before, order, tx.now_ms())?)
+        .await
+        .map(drop)
 }
 
 /// Reads a sale's old records, and removes the personal data from them.

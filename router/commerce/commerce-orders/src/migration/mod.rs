@@ -9,6 +9,7 @@
 //!   ledgers          raises the orders' format                 payouts   the payouts and refunds that were pending
 //!   exposures        counts old orders for the limits          webhooks  the webhooks that were pending
 //!   order_keys       indexes old orders and ledgers            webhook_events   the events that a state implies
+//!   push             the jobs that sent push messages
 //! ```
 
 mod convert;
@@ -20,6 +21,7 @@ mod order_keys;
 mod payouts;
 mod privacy;
 mod progress;
+mod push;
 mod webhook_events;
 mod webhooks;
 
@@ -44,6 +46,7 @@ pub(super) fn register(registry: &mut Registry) {
     ledgers::register(registry);
     order_keys::register(registry);
     privacy::register(registry);
+    push::register(registry);
     webhooks::register(registry);
 }
 

@@ -151,7 +151,7 @@ impl Operation for IndexOrders {
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
         for name in &self.names {
             if let Some(order) = tx.get::<Order>(name).await? {
-                order_keys::replace(tx, order.id, &BTreeSet::new(), &key_names(&order, None)).await?;
+                order_keys::replace(tx, order.id, &BTreeSet::new(), &key_names(&order, None))?;
             }
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The strike for a lost chargeback, which ends if the bank changes its decision or the seller is banned.
 
 use super::{is_charged_back, strike};
-use crate::{balances::has_batches, records::sortable};
+use crate::records::sortable;
 use auction::Id;
 use commerce_core::{
     bidders::{
@@ -37,7 +37,7 @@ async fn is_banned(cx: &Context, seller: &Id) -> Result<bool> {
 
 /// Schedules the strikes that the change of an order from `old` to `order` earns or removes.
 pub(crate) async fn track(tx: &mut Transaction<'_>, old: &Order, order: &Order) -> Result<()> {
-    if !bidders::is_enabled(tx.context()) || order.payments.iter().all(|payment| payment.chargeback.is_none()) {
+    if order.payments.iter().all(|payment| payment.chargeback.is_none()) {
         return Ok(());
     }
     let incident = Incident::Chargeback {
@@ -55,10 +55,8 @@ pub(crate) async fn track(tx: &mut Transaction<'_>, old: &Order, order: &Order) 
             is_chargeback: true,
             ..strike(order, &order.lines[at], tx.now_ms())
         };
-        if order.is_v3() && (is_earned || is_reversed) {
+        if is_earned || is_reversed {
             tx.schedule(&SyncStrike { outcome, is_earned })?;
-        } else if is_earned {
-            tx.schedule(&outcome)?;
         }
     }
     Ok(())
@@ -121,14 +119,11 @@ impl RunJob for SyncStrike {
 
 /// Schedules the removal of the strikes for chargebacks against the transaction's seller, who has been banned.
 pub fn excuse_chargebacks(tx: &mut Transaction<'_>) -> Result<()> {
-    if !has_batches(tx.context()) {
-        return Ok(());
-    }
     let seller = tx.partition().clone();
     tx.schedule(&ExcuseChargebacks { seller, after: None })
 }
 
-/// Handles one page of a banned seller's orders, and schedules the next. Since cluster version 8.
+/// Handles one page of a banned seller's orders, and schedules the next.
 #[derive(Serialize, Deserialize)]
 struct ExcuseChargebacks {
     seller: Id,

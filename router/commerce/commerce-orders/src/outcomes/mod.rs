@@ -178,7 +178,7 @@ pub(super) fn has_unusual_shipping(cx: &Context, order: &Order) -> bool {
 pub fn stop_bids(tx: &mut Transaction<'_>, order: &Order, at: LineIndex) -> Result<()> {
     let (cx, line) = (tx.context(), &order.lines[at]);
     // A guest's token lasts for weeks, and no guest is charged automatically.
-    if !bidders::is_enabled(cx) || cx.ports.payments.charges().is_none() || !is_registered(&line.buyer) {
+    if cx.ports.payments.charges().is_none() || !is_registered(&line.buyer) {
         return Ok(());
     }
     tx.schedule(&SyncBuyer {
@@ -192,11 +192,6 @@ pub(super) fn track(tx: &mut Transaction<'_>, old: &Order, order: &Order) -> Res
     let (cx, now_ms) = (tx.context(), tx.now_ms());
     let buyers: BTreeSet<&Id> = order.lines.iter().map(|line| &line.buyer).collect();
     let (kept_before, kept) = (kept_amount(old), kept_amount(order));
-    if !bidders::is_enabled(cx) {
-        let is_credited = kept > kept_before && is_large_enough(cx, order);
-        let mut credited = buyers.into_iter().filter(|_| is_credited);
-        return credited.try_for_each(|buyer| tx.schedule(&credit(order, buyer, now_ms)));
-    }
     let mut is_changed = kept != kept_before;
     for at in old.line_indexes() {
         let (before, line) = (&old.lines[at], &order.lines[at]);
@@ -247,7 +242,7 @@ struct SyncBuyer {
     failed: Option<LineIndex>,
     /// When the order changed.
     at_ms: u64,
-    /// The exposure to update in the same commit. Since cluster version 8.
+    /// The exposure to update in the same commit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     claim: Option<SyncBuyerClaim>,
 }

@@ -13,7 +13,7 @@ use commerce_core::{
     inbox::Activity,
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
 };
-use commerce_types::{EARNINGS_VERSION, error::Result};
+use commerce_types::error::Result;
 use order_model::Order;
 use serde::{Deserialize, Serialize};
 
@@ -25,10 +25,7 @@ pub(crate) async fn add_win(tx: &mut Transaction<'_>, activity: &Activity) -> Re
     if link.offer > 1 || new_bidder_limit(tx.context(), currency).is_none() {
         return Ok(());
     }
-    let has_reservations = tx.context().ports.cluster.version() >= EARNINGS_VERSION;
-    if has_reservations {
-        bidders::reservations::release(tx, &link.auction).await?;
-    }
+    bidders::reservations::release(tx, &link.auction).await?;
     if UnpaidWins::is_exempt(tx).await? {
         return Ok(());
     }
@@ -44,20 +41,18 @@ pub(crate) async fn add_win(tx: &mut Transaction<'_>, activity: &Activity) -> Re
         amount,
         currency,
     });
-    if has_reservations {
-        // A reservation trusts this list, so it must not gain a win whose payment has overtaken this job.
-        let order = tx
-            .context()
-            .records
-            .get::<Order>(&key.seller, &sortable(key.order))
-            .await?;
-        remove_settled(
-            &mut unpaid,
-            tx.partition(),
-            &key,
-            order.as_ref().map(|stored| &stored.value),
-        );
-    }
+    // A reservation trusts this list, so it must not gain a win whose payment has overtaken this job.
+    let order = tx
+        .context()
+        .records
+        .get::<Order>(&key.seller, &sortable(key.order))
+        .await?;
+    remove_settled(
+        &mut unpaid,
+        tx.partition(),
+        &key,
+        order.as_ref().map(|stored| &stored.value),
+    );
     unpaid.wins.truncate(MAX_WINS);
     store(tx, &unpaid).await
 }

@@ -12,7 +12,6 @@ pub mod strays;
 
 pub use combined::CombinedPayment;
 
-use crate::balances;
 use commerce_core::{context::Context, ports::SavedMethods, registry::Registry};
 
 pub(crate) fn register(registry: &mut Registry) {
@@ -21,9 +20,9 @@ pub(crate) fn register(registry: &mut Registry) {
     strays::register(registry);
 }
 
-/// Whether buyers usually pay on a page after the show. Since cluster version 8.
+/// Whether buyers usually pay on a page after the show.
 pub(crate) fn is_usual(cx: &Context) -> bool {
     let provider = &cx.ports.payments;
     let lacks_cards = provider.saved_methods().is_none_or(SavedMethods::is_optional);
-    balances::has_batches(cx) && provider.charges().is_some() && lacks_cards
+    provider.charges().is_some() && lacks_cards
 }

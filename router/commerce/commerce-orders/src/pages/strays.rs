@@ -5,7 +5,6 @@
 //! may have shipped, or it may belong to the live cluster of which this one is a copy.
 
 use crate::{
-    balances,
     debts::{DebtPayment, DebtPaymentState},
     jobs::payments::{FindStrayCharges, HOUR_MS, POLL_INTERVAL_MS, TRANSFER_QUEUE},
     provider::{self, STRAY_LINE, processor, with_timeout},
@@ -19,7 +18,6 @@ use commerce_core::{
     registry::Registry,
 };
 use commerce_types::{
-    EARNINGS_VERSION,
     activity::RefundStatus,
     cards::{ChargeRecord, Chargeback, PaymentRef},
     error::{Error, Result},
@@ -36,9 +34,6 @@ pub(super) fn register(registry: &mut Registry) {
 /// Makes sure that a successful charge is refunded unless its payment takes it.
 #[erased::boxed]
 pub async fn review(cx: &Context, payment: PaymentRef, hold: String) -> Result<()> {
-    if !balances::has_batches(cx) {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
-    }
     let job = RefundIfStray { payment, hold };
     match job.status(cx).await? {
         ChargeStatus::Taken | ChargeStatus::Foreign => Ok(()),

@@ -175,7 +175,6 @@ impl Operation for ScheduleSweep {
         let cx = tx.context();
         if let Some(window) = cx.ports.payments.charges().and_then(Charges::late_payment_window)
             && let Some(last) = known.as_ref().filter(|last| last.swept_ms < self.swept_ms)
-            && crate::balances::has_batches(cx)
         {
             let since_ms = last
                 .swept_ms

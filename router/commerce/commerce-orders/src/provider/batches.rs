@@ -6,13 +6,13 @@
 use super::{activity, load, payout_reports, payouts, retry_delay_ms, with_timeout};
 use crate::{
     balances::{self, Funds, SellerBook, UnsentLot, bank, batches},
-    jobs::payments::HOUR_MS,
+    jobs::payments::{HOUR_MS, PayCredit},
     store,
 };
 use auction::{Currency, Id};
 use commerce_core::{
-    context::{Context, Operation, Transaction, upgrade_pending},
-    jobs::JobOutcome,
+    context::{Context, Operation, Transaction},
+    jobs::{JobAttempt, JobOutcome, RunJob},
     records::Page,
     registry::Registry,
 };
@@ -28,30 +28,34 @@ const STEPS_PER_RUN: usize = 32;
 const YIELD_MS: u64 = 1_000;
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.operation::<AdvanceBatch>();
+    registry.job::<PayCredit>().operation::<AdvanceBatch>();
 }
 
-/// One run of `PayCredit` from cluster version 8.
-pub(super) async fn run(cx: &Context, seller: &Id, currency: Currency) -> Result<JobOutcome> {
-    let mut advance = AdvanceBatch {
-        seller: seller.clone(),
-        currency,
-        after: JobStep::Start,
-    };
-    for _ in 0..STEPS_PER_RUN {
-        advance.after = match cx.call(&advance).await? {
-            NextStep::Continue => JobStep::Start,
-            NextStep::Read => {
-                payout_reports::read(cx, seller, currency, HOUR_MS).await?;
-                read_disputed(cx, seller).await?;
-                JobStep::Read
-            }
-            NextStep::Send(batch) => send(cx, seller, *batch).await?,
-            NextStep::Sleep(until_ms) => return Ok(until_ms.map_or(JobOutcome::Done, JobOutcome::RunAt)),
-            NextStep::Blocked(until_ms, why) => return Ok(JobOutcome::Blocked(until_ms, why)),
+#[erased::boxed]
+impl RunJob for PayCredit {
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        let seller = attempt.partition;
+        let currency = self.currency;
+        let mut advance = AdvanceBatch {
+            seller: seller.clone(),
+            currency,
+            after: JobStep::Start,
         };
+        for _ in 0..STEPS_PER_RUN {
+            advance.after = match cx.call(&advance).await? {
+                NextStep::Continue => JobStep::Start,
+                NextStep::Read => {
+                    payout_reports::read(cx, seller, currency, HOUR_MS).await?;
+                    read_disputed(cx, seller).await?;
+                    JobStep::Read
+                }
+                NextStep::Send(batch) => send(cx, seller, *batch).await?,
+                NextStep::Sleep(until_ms) => return Ok(until_ms.map_or(JobOutcome::Done, JobOutcome::RunAt)),
+                NextStep::Blocked(until_ms, why) => return Ok(JobOutcome::Blocked(until_ms, why)),
+            };
+        }
+        Ok(JobOutcome::RunAt(cx.now_ms() + YIELD_MS))
     }
-    Ok(JobOutcome::RunAt(cx.now_ms() + YIELD_MS))
 }
 
 /// Reads the charges of the unsent lots that the provider lists as disputed, because their webhooks may be late or lost.
@@ -171,9 +175,6 @@ impl Operation for AdvanceBatch {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<NextStep> {
-        if !balances::has_batches(tx.context()) {
-            return Err(upgrade_pending());
-        }
         if let JobStep::Refused { key, reason, available } = &self.after {
             let mut book = SellerBook::read(tx, self.currency).await?;
             let retry_ms = tx.now_ms() + retry_delay_ms(book.batches.refusals);

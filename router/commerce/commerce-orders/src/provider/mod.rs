@@ -8,7 +8,6 @@ mod activity;
 mod batches;
 mod charge_events;
 mod charges;
-mod credit;
 mod lost_batches;
 mod lost_charges;
 mod payout_reports;
@@ -57,7 +56,6 @@ pub(super) fn register(registry: &mut Registry) {
     batches::register(registry);
     charge_events::register(registry);
     charges::register(registry);
-    credit::register(registry);
     lost_batches::register(registry);
     lost_charges::register(registry);
     recovery::register(registry);

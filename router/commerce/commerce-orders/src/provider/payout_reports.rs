@@ -2,14 +2,15 @@
 
 use super::{payouts, with_timeout};
 use crate::{
-    balances::{self, MAX_CURRENCIES, SellerBook, batches},
-    jobs::payments::{HOUR_MS, PayCredit, TRANSFER_QUEUE},
+    balances::{MAX_CURRENCIES, SellerBook, batches},
+    jobs::payments::{HOUR_MS, TRANSFER_QUEUE},
 };
 use auction::{Currency, Id};
 use commerce_core::{
-    context::{Context, Operation, Transaction, upgrade_pending},
+    context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     records::Page,
+    records::contention,
     registry::Registry,
 };
 use commerce_types::{
@@ -72,7 +73,7 @@ struct AdoptPayouts {
     seller: Id,
     currency: Currency,
     reports: Vec<PayoutReport>,
-    /// The reports are all those from before cluster version 8.
+    /// The reports are all those of releases before 0.5.0.
     is_import: bool,
 }
 
@@ -88,8 +89,8 @@ impl Operation for AdoptPayouts {
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
         // A restore may have undone the import since the job began.
         let is_ready = self.is_import || SellerBook::read(tx, self.currency).await?.batches.is_imported;
-        if !balances::has_batches(tx.context()) || !is_ready {
-            return Err(upgrade_pending());
+        if !is_ready {
+            return Err(contention());
         } else if self.is_import {
             return batches::import(tx, self.currency, &self.reports).await;
         }
@@ -144,29 +145,24 @@ pub(super) fn poll_at(tx: &mut Transaction<'_>, currency: Currency, due_ms: u64)
 
 /// Reads the provider right after the commit.
 pub(super) fn read_soon(tx: &mut Transaction<'_>, currency: Currency) -> Result<()> {
-    match balances::has_batches(tx.context()) {
-        _ if tx.context().ports.payments.payouts().is_none() => Ok(()),
-        true => tx.schedule(&ReadPayouts {
-            currency,
-            is_poll: false,
-        }),
-        false => tx.schedule(&PayCredit { currency }),
+    if tx.context().ports.payments.payouts().is_none() {
+        return Ok(());
     }
+    tx.schedule(&ReadPayouts {
+        currency,
+        is_poll: false,
+    })
 }
 
-/// Follows the provider's event that a seller's payouts have changed. Nodes of release 0.4.0 lack this operation, so
-/// until the upgrade the change is adopted with the seller's next credit.
+/// Follows the provider's event that a seller's payouts have changed.
 #[erased::boxed]
 pub async fn refresh_payouts(cx: &Context, seller: &Id) -> Result<()> {
-    match balances::has_batches(cx) {
-        true => cx.call(&RefreshPayouts(seller.clone())).await,
-        false => Ok(()),
-    }
+    cx.call(&RefreshPayouts(seller.clone())).await
 }
 
 /// Treats each payout that has come back since a Unix time like a webhook.
 pub(super) async fn sweep(cx: &Context, since_ms: u64) -> Result<()> {
-    let Some(provider) = cx.ports.payments.payouts().filter(|_| balances::has_batches(cx)) else {
+    let Some(provider) = cx.ports.payments.payouts() else {
         return Ok(());
     };
     let mut cursor = None::<String>;

@@ -24,7 +24,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.operation::<Reread>().job::<Reread>();
 }
 
-/// Starts reading for the shard that owns `partition`. Needs cluster version 7.
+/// Starts reading for the shard that owns `partition`.
 pub(super) async fn start(cx: &Context, partition: &Id, epoch: u64, since_ms: u64) -> Result<()> {
     let (partition, step) = (partition.clone(), RereadStep::Changes { since_ms, cursor: None });
     cx.call(&Reread { partition, epoch, step }).await

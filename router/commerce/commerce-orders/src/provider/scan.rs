@@ -7,7 +7,7 @@
 //! The processor can list its charges only by time. One scan therefore serves all shards that are waiting when it starts.
 
 use super::{load, lost_charges::RecordLostCharge, processor, recovery::debt_charge, reread, with_timeout};
-use crate::{balances, records::sortable, related::lost_charges::scan_pending};
+use crate::{records::sortable, related::lost_charges::scan_pending};
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Restore, Transaction},
@@ -276,16 +276,13 @@ async fn mark_scanned(cx: &Context, restored: &RestoredShard) -> Result<()> {
     };
     // A later restore may have discarded this one.
     if let Some(stored) = cx.records.get::<Restore>(&partition, &name).await? {
-        // Below that version, the migration of the ledgers reads every charge later.
-        if balances::is_enabled(cx) {
-            reread::start(
-                cx,
-                &partition,
-                restored.epoch,
-                restored.since_ms.saturating_sub(LOOKBACK_MS),
-            )
-            .await?;
-        }
+        reread::start(
+            cx,
+            &partition,
+            restored.epoch,
+            restored.since_ms.saturating_sub(LOOKBACK_MS),
+        )
+        .await?;
         let scanned = Restore {
             is_scanned: true,
             ..stored.value

@@ -196,20 +196,11 @@ async fn make_transfer(cx: &Context, order: &mut Order, at: TransferIndex) -> Re
         Ok(reference) => Action::FinishTransfer { transfer, reference },
         Err(PaymentError::Refused(reason)) => refusal(reason),
         Err(PaymentError::Declined) => refusal(String::new()),
-        Err(PaymentError::Pending(reason)) if order.is_v3() => Action::RecordPendingRefund {
+        Err(PaymentError::Pending(reason)) => Action::RecordPendingRefund {
             transfer,
             attempt,
             reason,
         },
-        // The order cannot store this state yet, so the job repeats the call at growing intervals.
-        Err(PaymentError::Pending(reason)) => {
-            tracing::warn!(
-                order = order.id,
-                reason,
-                "a refund is pending at the provider. {PENDING_REFUND_ADVICE}"
-            );
-            return Ok(());
-        }
         Err(error @ PaymentError::Unavailable) => return Err(error.into()),
     };
     let is_made = matches!(action, Action::FinishTransfer { .. });

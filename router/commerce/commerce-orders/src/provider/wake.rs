@@ -46,7 +46,7 @@ pub async fn release_payouts(cx: &Context, seller: &Id) -> Result<()> {
         cx.call(&ResumeOrder { seller, order }).await
     };
     store::for_each_open_order(cx, seller, resume).await?;
-    match balances::is_enabled(cx) && cx.pays_balances() {
+    match cx.pays_balances() {
         true => cx.call(&ResumeCredit(seller.clone())).await,
         false => Ok(()),
     }

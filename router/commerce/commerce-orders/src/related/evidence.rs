@@ -14,7 +14,7 @@ use commerce_types::{
 use order_model::{Order, PaymentIndex};
 use serde::{Deserialize, Serialize};
 
-/// Named by the key of its [`SubmitEvidence`]. Since cluster version 8.
+/// Named by the key of its [`SubmitEvidence`].
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct SellerStatement {
     /// Empty if the seller has written none.
@@ -73,7 +73,7 @@ impl Job for SubmitEvidence {
 
 /// Keeps a job scheduled for each dispute that awaits evidence, and deletes the statement of one that is decided.
 pub(super) async fn track(tx: &mut Transaction<'_>, before: Option<&Order>, order: &Order) -> Result<()> {
-    for payment in order.payments_where(|_| order.is_v3()) {
+    for payment in order.payments_where(|_| true) {
         for dispute in &order.payments[payment].facts.disputes {
             let job = SubmitEvidence::new(order, payment, dispute);
             let known = before.and_then(|before| job.dispute_in(before));

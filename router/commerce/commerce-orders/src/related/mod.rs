@@ -48,7 +48,7 @@ pub(super) async fn before_save(tx: &mut Transaction<'_>, order: &Order, events:
     }
     let old_keys = before.as_ref().map(|before| keys::key_names(before, Some(order)));
     let new_keys = keys::key_names(order, before.as_ref());
-    order_keys::replace(tx, order.id, &old_keys.unwrap_or_default(), &new_keys).await?;
+    order_keys::replace(tx, order.id, &old_keys.unwrap_or_default(), &new_keys)?;
     evidence::track(tx, before.as_ref(), order).await?;
     disputes::track(tx, old_lines, order, events).await?;
     if disputes::is_any_open(old_lines) && !disputes::is_any_open(&order.lines) {

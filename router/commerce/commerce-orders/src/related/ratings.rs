@@ -38,7 +38,7 @@ pub struct OrderRating {
     /// The id under which it counts in the seller's score. Since format 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rater: Option<Id>,
-    /// The order was too cheap for it to count. Since cluster version 8.
+    /// The order was too cheap for it to count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_below_minimum: bool,
 }

@@ -1,7 +1,7 @@
 //! A seller's public score: the latest rating of each buyer, without the praise of refunded sales.
 //!
 //! It is derived from the ratings and their orders, in the commits that change either. [`update`] is idempotent, so the
-//! scan that adds the ratings from before cluster version 7 can interleave with new ones. Until it ends, the profile
+//! scan that adds the ratings from before release 0.4.0 can interleave with new ones. Until it ends, the profile
 //! shows the plain totals.
 
 use super::ratings::{self, MAX_RECENT, OrderRating, Rating};
@@ -18,7 +18,7 @@ use commerce_core::{
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
 };
-use commerce_types::{BALANCES_VERSION, EARNINGS_VERSION, error::Result, ids::is_registered};
+use commerce_types::{error::Result, ids::is_registered};
 use order_model::{Money, Order};
 use serde::{Deserialize, Serialize};
 
@@ -65,16 +65,15 @@ impl RecordKind for Score {
 }
 
 impl Score {
-    /// `None` below cluster version 7. A record proves that version to a node that has not learned it yet.
-    pub(crate) async fn read(tx: &mut Transaction<'_>) -> Result<Option<Score>> {
-        let stored = tx.get::<Score>("").await?;
-        if stored.is_some() || tx.context().ports.cluster.version() < BALANCES_VERSION {
+    /// The score of the transaction's seller.
+    pub(crate) async fn read(tx: &mut Transaction<'_>) -> Result<Score> {
+        if let Some(stored) = tx.get("").await? {
             return Ok(stored);
         }
-        Ok(Some(Score {
+        Ok(Score {
             is_complete: ratings::reputation(tx).await?.ratings == 0,
             ..Score::default()
-        }))
+        })
     }
 
     /// The orders of the latest ratings that count, newest first.
@@ -118,7 +117,7 @@ impl RecordKind for BuyerRatings {
     const RETENTION: Retention = Retention::Permanent;
 }
 
-/// In a seller's partition, named by a card's tag. Since cluster version 8.
+/// In a seller's partition, named by a card's tag.
 #[derive(Serialize, Deserialize)]
 struct CardRater {
     /// The first buyer who rated an order that this card paid.
@@ -146,7 +145,7 @@ fn is_refunded(order: &Order) -> bool {
 
 /// Whether an order is so cheap that its rating could have been bought.
 pub(crate) fn is_below_minimum(cx: &Context, order: &Order) -> bool {
-    cx.ports.cluster.version() >= EARNINGS_VERSION && paid_prices(order) < min_rated_amount(cx, order.currency)
+    paid_prices(order) < min_rated_amount(cx, order.currency)
 }
 
 fn card_tags(order: &Order) -> Vec<&str> {
@@ -187,9 +186,8 @@ pub(super) async fn track_cards(tx: &mut Transaction<'_>, before: &Order, order:
         return Ok(());
     }
     let mut stored = ratings::read(tx, order.id).await?;
-    if let Some(rater) = stored.rater.clone()
-        && let Some(mut score) = Score::read(tx).await?
-    {
+    if let Some(rater) = stored.rater.clone() {
+        let mut score = Score::read(tx).await?;
         let published = stored.published.take();
         update(tx, &mut score, order, &stored).await?;
         stored.published = published;
@@ -242,9 +240,8 @@ pub(super) async fn track_refunds(tx: &mut Transaction<'_>, before: &Order, orde
         return Ok(());
     }
     let stored = ratings::read(tx, order.id).await?;
-    if stored.rater.is_some()
-        && let Some(mut score) = Score::read(tx).await?
-    {
+    if stored.rater.is_some() {
+        let mut score = Score::read(tx).await?;
         update(tx, &mut score, order, &stored).await?;
     }
     Ok(())
@@ -264,9 +261,10 @@ impl Operation for ScanRatings {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        let Some(mut score) = Score::read(tx).await?.filter(|score| !score.is_complete) else {
+        let mut score = Score::read(tx).await?;
+        if score.is_complete {
             return Ok(());
-        };
+        }
         let page = Page {
             after: score.scanned.as_deref(),
             ..Page::first(RATINGS_PER_STEP)

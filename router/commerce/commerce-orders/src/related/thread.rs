@@ -55,7 +55,7 @@ pub struct Message {
     /// Set if the text describes a reported problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<ProblemReason>,
-    /// The further lots that have that problem. Since cluster version 8.
+    /// The further lots that have that problem.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lots: Vec<AuctionId>,
     /// The numbers of its photos.
@@ -81,7 +81,7 @@ impl RecordKind for Message {
     const RETENTION: Retention = UNTIL_INACTIVE;
 }
 
-/// One photo, named by its order's id and its number in the thread. Since cluster version 7.
+/// One photo, named by its order's id and its number in the thread.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Photo {
     /// A WebP file in Base64.

@@ -8,23 +8,17 @@ pub mod index;
 mod resume;
 
 use crate::{
-    balances::{
-        self,
-        risk::{Exposure, ExposureBook, ExposureKey, ReviewExposure},
-    },
+    balances::risk::{Exposure, ExposureBook, ExposureKey, ReviewExposure},
     jobs::payments::wake_seller,
 };
 use auction::{Id, money::MONEY_MAX};
 use commerce_core::{
-    context::{Context, Operation, Transaction},
+    context::{Operation, Transaction},
     guest_owner::check_not_a_party,
     records::Page,
     registry::Registry,
 };
-use commerce_types::{
-    EARNINGS_VERSION,
-    error::{Error, Result},
-};
+use commerce_types::error::{Error, Result};
 use order_model::{Money, Party};
 use serde::{Deserialize, Serialize};
 
@@ -35,14 +29,6 @@ pub(super) fn register(registry: &mut Registry) {
     registry.operation::<ReadExposures>().operation::<SetLimit>();
     index::register(registry);
     resume::register(registry);
-}
-
-/// Fails below the cluster version that has exposures, where a leader may not know these operations.
-pub fn require_enabled(cx: &Context) -> Result<()> {
-    if !balances::has_batches(cx) {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
-    }
-    Ok(())
 }
 
 /// An exposure, and whose it is.
@@ -103,7 +89,6 @@ impl Operation for SetLimit {
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<UserExposure> {
         let cx = tx.context();
         let key = self.key.clone();
-        require_enabled(cx)?;
         check_not_a_party(cx, &self.by, std::slice::from_ref(&key.user)).await?;
         if self.limit.is_some_and(|limit| limit > MONEY_MAX) {
             return Err(Error::invalid("limit", format!("must be at most {MONEY_MAX}")));

@@ -37,7 +37,6 @@ pub(super) fn register(registry: &mut Registry) {
 #[erased::boxed]
 impl RunJob for ReviewExposure {
     async fn run(&self, cx: &Context, _: JobAttempt<'_>) -> Result<JobOutcome> {
-        super::require_enabled(cx)?;
         // One order's unavailable shard must not hide the exposure from staff.
         let resumed = resume_charges(cx, &self.exposure).await;
         let listed = cx.call(&IndexExposure(self.exposure.clone())).await?;

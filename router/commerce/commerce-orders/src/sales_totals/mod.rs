@@ -10,7 +10,7 @@ pub mod report;
 use super::records::{LedgerEntry, sortable};
 use auction::Id;
 use commerce_core::{
-    context::{Operation, Transaction, upgrade_pending},
+    context::{Operation, Transaction},
     order_keys,
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
@@ -80,13 +80,14 @@ pub(super) async fn add_entry(tx: &mut Transaction<'_>, currency: &str, at_ms: u
     let name = hour_name(currency, at_ms - at_ms % HOUR_MS);
     if let Some(earlier) = tx.get::<SalesTotals>(&name).await? {
         totals += earlier;
-    } else if let Some(shard) = order_keys::index_of(tx.context(), tx.partition()).await? {
+    } else {
+        let shard = order_keys::index_of(tx.context(), tx.partition())?;
         index::add_week(tx, &shard, currency, at_ms)?;
     }
     tx.put(&name, &totals).await
 }
 
-/// Indexes a ledger from before cluster version 8.
+/// Indexes a ledger of a release before 0.5.0.
 #[derive(Serialize, Deserialize)]
 pub struct IndexLedger {
     /// The seller.
@@ -105,8 +106,7 @@ impl Operation for IndexLedger {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        let shard = order_keys::index_of(tx.context(), &self.seller).await?;
-        let shard = shard.ok_or_else(upgrade_pending)?;
+        let shard = order_keys::index_of(tx.context(), &self.seller)?;
         let currency = self.currency.as_str();
         let balances = tx.get::<Balances>(currency).await?.unwrap_or_default();
         let last = tx.list::<LedgerEntry>(Page::last(1)).await?.pop();

@@ -2,11 +2,14 @@
 
 use auction::{Currency, Id};
 use commerce_core::{
-    context::{Operation, Transaction, upgrade_pending},
+    context::{Operation, Transaction},
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use commerce_types::{error::Result, ids::fixed_id};
+use commerce_types::{
+    error::{Error, Result},
+    ids::fixed_id,
+};
 use order_model::{FINANCIAL_RECORD, Money};
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
@@ -21,7 +24,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.kind::<UsedAllowance>().operation::<UseAllowance>();
 }
 
-/// Named after an operator. Since cluster version 8.
+/// Named after an operator.
 #[derive(Default, Serialize, Deserialize)]
 struct UsedAllowance {
     /// With their Unix times.
@@ -58,7 +61,9 @@ impl Operation for UseAllowance {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<bool> {
-        let policy = tx.context().balance_policy().ok_or_else(upgrade_pending)?;
+        // The caller has one, so the nodes' configurations differ.
+        let missing = || Error::Unavailable("the shard's leader has no balance policy".into());
+        let policy = tx.context().balance_policy().ok_or_else(missing)?;
         let now_ms = tx.now_ms();
         let name = self.operator.as_str();
         let mut credits = tx.get::<UsedAllowance>(name).await?.unwrap_or_default().credits;

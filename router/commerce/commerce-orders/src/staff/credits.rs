@@ -63,7 +63,7 @@ struct ImmediateCredit {
     amount: Money,
 }
 
-/// In a seller's partition, with an empty name. Since cluster version 8.
+/// In a seller's partition, with an empty name.
 #[derive(Default, Serialize, Deserialize)]
 pub struct StaffCredits {
     /// Oldest first.

@@ -19,7 +19,6 @@ use commerce_core::{
     seller_status::SellerStatus,
 };
 use commerce_types::{
-    BALANCES_VERSION, EARNINGS_VERSION,
     error::{Error, Result},
     ids::short_hash,
 };
@@ -159,9 +158,6 @@ impl Operation for ChangeBalance {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        if !balances::is_enabled(tx.context()) {
-            return Err(Error::NeedsVersion(BALANCES_VERSION));
-        }
         check_not_a_party(tx.context(), &self.by, std::slice::from_ref(&self.seller)).await?;
         let mut standing = PayoutStanding::read(tx).await?;
         let request = short_hash(&format!("{} {}", self.by, self.key), 8);
@@ -190,9 +186,6 @@ impl Operation for ChangeBalance {
             BalanceChange::Trust => standing.trust(tx.context()).await?,
             BalanceChange::ApproveCredit(id) => credits::approve(tx, id, &self.by).await?,
             BalanceChange::CancelCredit(id) => drop(credits::take(tx, id).await?),
-            BalanceChange::RefundUnshipped if !balances::has_batches(tx.context()) => {
-                return Err(Error::NeedsVersion(EARNINGS_VERSION));
-            }
             BalanceChange::RefundUnshipped => {
                 let job = unshipped::RefundUnshipped {
                     by: self.by.clone(),
@@ -216,9 +209,6 @@ pub async fn after_ban_change(tx: &mut Transaction<'_>, status: SellerStatus) ->
     balances::risk::note_decision(tx).await?;
     if status.is_banned {
         return crate::outcomes::excuse_chargebacks(tx);
-    }
-    if !balances::is_enabled(tx.context()) {
-        return Ok(());
     }
     let mut standing = PayoutStanding::read(tx).await?;
     if std::mem::take(&mut standing.is_ban_waived) {

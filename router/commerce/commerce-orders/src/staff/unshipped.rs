@@ -16,7 +16,7 @@ pub(super) fn register(registry: &mut Registry) {
     registry.operation::<RefundOrder>().job::<RefundUnshipped>();
 }
 
-/// In the seller's partition. Since cluster version 8.
+/// In the seller's partition.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct RefundUnshipped {
     /// The operator.

@@ -106,7 +106,6 @@ fn system_request(tx: &Transaction<'_>, line: LineIndex, action: Action) -> Requ
 pub(crate) fn request(tx: &Transaction<'_>, actor: Actor, line: LineIndex, action: Action) -> Request {
     Request {
         actor,
-        format: balances::order_format(tx.context()),
         line,
         action,
         id: None,
@@ -232,7 +231,7 @@ async fn check_scanned(tx: &Transaction<'_>, transition: &Transition) -> Result<
 async fn name_provider(tx: &mut Transaction<'_>, order: &mut Order, events: &[model::Event]) -> Result<()> {
     let mut unnamed =
         order.payments_where(|own| own.method == model::PaymentMethod::Provider && own.provider.is_empty());
-    if unnamed.is_empty() || !order.is_v3() || events.iter().any(|event| event.kind == EventKind::Migrated) {
+    if unnamed.is_empty() || events.iter().any(|event| event.kind == EventKind::Migrated) {
         return Ok(());
     }
     if let Some(before) = tx.get::<Order>(&sortable(order.id)).await? {
@@ -335,7 +334,7 @@ async fn post(
     if balances::post(tx, &entry, reported_ms).await? {
         wake_seller(tx)?;
     }
-    let paid_out = order.lines.iter().filter(|line| line.is_paid_out() && !order.is_v1());
+    let paid_out = order.lines.iter().filter(|line| line.is_paid_out());
     match paid_out.filter_map(|line| line.delivered_ms).min() {
         Some(delivered_ms) => balances::note_payout(tx, delivered_ms).await,
         None => Ok(()),
@@ -349,7 +348,6 @@ fn publish(tx: &mut Transaction<'_>, order: &Order, event: &model::Event, sequen
     for outcome in outcomes(order, event) {
         tx.schedule(&outcome)?;
     }
-    crate::activities::legacy_push::schedule(tx, order, event)?;
     if event.kind == EventKind::ChargebackOpened {
         watch_chargebacks(tx, order)?;
     }
@@ -371,7 +369,7 @@ pub(crate) fn index_purchase(tx: &mut Transaction<'_>, order: &Order, line: Line
         buyer: own.buyer.clone(),
         name: list_name(own),
         // A migrated line has no `added_ms`, and is not news.
-        activity: crate::activities::of_new_line(tx.context(), order, line).filter(|_| added_ms > 0),
+        activity: (added_ms > 0).then(|| crate::activities::of_new_line(order, line)),
         purchase: Purchase {
             seller: order.seller.clone(),
             at,

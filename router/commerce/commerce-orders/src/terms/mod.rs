@@ -62,10 +62,10 @@ pub struct SellerSettings {
     /// Oldest first. Since format 2.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     earlier_rates: Vec<EarlierRates>,
-    /// The sender on packing slips. Since format 3, which needs cluster version 7.
+    /// The sender on packing slips. Since format 3.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub return_address: String,
-    /// The rates that differ by destination. Since format 4, which needs cluster version 8.
+    /// The rates that differ by destination. Since format 4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub zones: Vec<Zone>,
 }
@@ -198,7 +198,7 @@ impl Operation for ReplaceSettings {
         if let Some(new) = &self.zones {
             settings.zones.clone_from(new);
         }
-        if (shipping != self.shipping || zones != settings.zones) && tx.has_outbox() {
+        if shipping != self.shipping || zones != settings.zones {
             let (earlier, until_ms) = (&mut settings.earlier_rates, tx.now_ms());
             earlier.push(EarlierRates {
                 until_ms,
@@ -340,7 +340,7 @@ impl Operation for FreezeTerms {
             .await?;
         let terms = SaleTerms {
             identity: commerce_identity::selling::freeze(tx).await?,
-            deadlines: crate::balances::deadlines(tx).await?,
+            deadlines: Some(crate::balances::deadlines(tx).await?),
             earnings: crate::balances::earning_terms(cx),
             has_rate_table: rates.is_some(),
             ..capped(terms, cap.as_ref(), self.currency)
@@ -419,7 +419,7 @@ pub async fn rates_of_lot(
 #[erased::boxed]
 pub async fn freeze(cx: &Context, view: &AuctionView, job: Option<JobVersion>) -> Result<(SaleTerms, bool)> {
     let (seller, currency) = (view.definition.seller.clone(), view.definition.terms.currency);
-    let Some(opened_ms) = opened_ms(cx, view).await?.filter(|_| cx.has_outbox()) else {
+    let Some(opened_ms) = opened_ms(cx, view).await? else {
         let settings = SellerSettings::of(cx, &seller).await?;
         let cap = cx.records.get::<FeeCap>(&seller, view.id.as_str()).await?;
         let mut terms = settings.site_terms_at(cx, currency, u64::MAX).await?;

@@ -15,25 +15,15 @@ pub use numbers::parse_label;
 use crate::timing::{HOUR_MS, Occurrence};
 use api::{BidderLevel, LotStatus, ShowPhase, StreamLocation};
 use auction::{AuctionId, AuctionView, Definition, Id, Outcome, Phase};
-use commerce_core::records::MAX_LARGE_VALUE_BYTES;
 use commerce_types::{
     error::{Error, Result, ShowRefusal},
     ids::ShowId,
 };
-use marketplace::{outbox::OUTBOX_VERSION, record::MAX_VALUE_BYTES};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The cluster version from which lots have their own records and numbers, and pre-bids are indexed.
-pub(super) const LOT_RECORDS_VERSION: u32 = 7;
-
-/// The cluster version from which lots have labels, and shows have rehearsals.
-pub(super) const LABELS_VERSION: u32 = 8;
-
-/// The part of a record that a seller's changes leave free for the show's own fields.
-const SPARE_BYTES: usize = 4 * 1024;
-/// Space reserved for each lot's result, so that a full show can still run to its end.
-const RESULT_BYTES: usize = 200;
+/// The lots of a show, including the closed ones.
+const LOTS_MAX: usize = 1_000;
 
 /// A show leaves the home page when its start is this late, or when it has had no video or lot for this long.
 const UNLIST_AFTER_MS: u64 = HOUR_MS;
@@ -41,27 +31,6 @@ const UNLIST_AFTER_MS: u64 = HOUR_MS;
 const LIVE_IDLE_MS: u64 = 12 * HOUR_MS;
 /// A show that never went live ends this long after its creation or its announced start.
 const UPCOMING_IDLE_MS: u64 = 90 * 24 * HOUR_MS;
-
-/// The size that a seller's changes may give a show.
-#[derive(Clone, Copy, Debug)]
-pub struct ShowLimits {
-    /// Closed lots are included.
-    lots: usize,
-    /// The size of the record that holds all lots, if there is one.
-    record_bytes: Option<usize>,
-}
-
-impl ShowLimits {
-    /// Below version 6, nodes of release 0.2.0 must be able to rewrite the record.
-    pub fn at_version(cluster_version: u32) -> ShowLimits {
-        let (lots, record_bytes) = match cluster_version {
-            ..OUTBOX_VERSION => (100, Some(MAX_VALUE_BYTES)),
-            OUTBOX_VERSION => (1_000, Some(MAX_LARGE_VALUE_BYTES)),
-            LOT_RECORDS_VERSION.. => (1_000, None),
-        };
-        ShowLimits { lots, record_bytes }
-    }
-}
 
 /// The fields of a show that its seller edits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,16 +41,16 @@ pub struct ShowDetails {
     pub description: String,
     /// The announced start. Nothing starts automatically.
     pub start_at_ms: Option<u64>,
-    /// The seller's IANA time zone. Only set from cluster version 8 on.
+    /// The seller's IANA time zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
-    /// Next week's show is still to be created. Only set from cluster version 8 on.
+    /// Next week's show is still to be created.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub repeats_weekly: bool,
-    /// The weakest bidder level of a lot that can be added. Only set from cluster version 6 on.
+    /// The weakest bidder level of a lot that can be added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bidder_level: Option<BidderLevel>,
-    /// The id of one of the site's categories, which may since have been removed. Only set from cluster version 6 on.
+    /// The id of one of the site's categories, which may since have been removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub category: Option<String>,
 }
@@ -112,7 +81,7 @@ pub struct Show {
     pub occurrence: Option<Occurrence>,
     /// A copy of the stage's stream.
     pub stream: Option<StreamLocation>,
-    /// The show's latest rehearsal, whose id only the seller may learn. Since cluster version 8.
+    /// The show's latest rehearsal, whose id only the seller may learn.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rehearsal: Option<ShowId>,
     /// For a rehearsal, the drafts that were made for it. Its end deletes those that have not run.
@@ -154,10 +123,10 @@ impl From<&Definition> for LotSummary {
 pub struct Lot {
     /// The auction.
     pub auction: AuctionId,
-    /// What people call it. The write that adds the lot assigns it, from cluster version 7 on, and it never changes.
+    /// What people call it. The write that adds the lot assigns it, and it never changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub number: Option<u32>,
-    /// The seller's own number, such as `1a`, which people see instead of `number`. Since cluster version 8.
+    /// The seller's own number, such as `1a`, which people see instead of `number`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     /// A copy of its terms.
@@ -351,49 +320,39 @@ impl Show {
         }
     }
 
-    fn check_size(&self, limits: ShowLimits) -> Result<()> {
-        let full = |detail: String| Err(ShowRefusal::Full(detail).into());
-        if self.lots.len() > limits.lots {
-            return full(format!("a show has at most {} lots", limits.lots));
-        }
-        let Some(record_bytes) = limits.record_bytes else {
-            return Ok(());
-        };
-        let unfinished = self.lots.iter().filter(|lot| lot.status != LotStatus::Closed).count();
-        let bytes = serde_json::to_vec(self).map_or(0, |json| json.len());
-        if bytes + unfinished * RESULT_BYTES + SPARE_BYTES > record_bytes {
-            return full("the show's description and lot titles are too long together".into());
+    fn check_size(&self) -> Result<()> {
+        if self.lots.len() > LOTS_MAX {
+            return Err(ShowRefusal::Full(format!("a show has at most {LOTS_MAX} lots")).into());
         }
         Ok(())
     }
 
     /// Replaces the details.
-    pub fn edit(&mut self, details: ShowDetails, limits: ShowLimits) -> Result<()> {
+    pub fn edit(&mut self, details: ShowDetails) -> Result<()> {
         self.check_not_ended()?;
         self.details = details;
-        self.check_size(limits)
+        Ok(())
     }
 
     /// Replaces the summary of a lot, if the show has it.
-    pub fn edit_lot(&mut self, auction: &AuctionId, summary: LotSummary, limits: ShowLimits) -> Result<()> {
+    pub fn edit_lot(&mut self, auction: &AuctionId, summary: LotSummary) {
         if let Ok(lot) = self.lot_mut(auction) {
             lot.summary = summary;
         }
-        self.check_size(limits)
     }
 
     /// Inserts a new lot at `position` in the queue, or at its end.
-    pub fn add(&mut self, lot: Lot, position: Option<usize>, limits: ShowLimits) -> Result<()> {
+    pub fn add(&mut self, lot: Lot, position: Option<usize>) -> Result<()> {
         self.check_not_ended()?;
         let index = self.started().len().saturating_add(position.unwrap_or(usize::MAX));
         self.lots.insert(index.min(self.lots.len()), lot);
-        self.check_size(limits)
+        self.check_size()
     }
 
-    /// Checks that the show can take the lots that were appended to it. This may encode the show, so call it once.
-    pub fn check_additions(&self, limits: ShowLimits) -> Result<()> {
+    /// Checks that the show can take the lots that were appended to it.
+    pub fn check_additions(&self) -> Result<()> {
         self.check_not_ended()?;
-        self.check_size(limits)
+        self.check_size()
     }
 
     /// Removes a waiting lot, if the show has it.
@@ -560,8 +519,7 @@ mod tests {
             1,
         );
         for auction in lots {
-            show.add(lot(auction, "Teapot"), None, ShowLimits::at_version(5))
-                .unwrap();
+            show.add(lot(auction, "Teapot"), None).unwrap();
         }
         show
     }
@@ -593,7 +551,7 @@ mod tests {
         let mut show = show(&["a", "b", "c"]);
         show.set_waiting(&id("a"), LotStatus::Skipped).unwrap();
         show.next(&After::Any, 1, 2).unwrap();
-        show.add(lot("d", "Cup"), Some(0), ShowLimits::at_version(5)).unwrap();
+        show.add(lot("d", "Cup"), Some(0)).unwrap();
         assert_eq!(order(&show), ["b", "d", "a", "c"]);
         show.reorder(&[id("c"), id("b")]).unwrap();
         assert_eq!(order(&show), ["b", "c", "d", "a"]);
@@ -604,35 +562,14 @@ mod tests {
     }
 
     #[test]
-    fn a_full_show_has_room_for_its_results() {
-        let cases = [
-            (5, "가".repeat(40), 100..=100, 64),
-            (5, "🏺".repeat(120), 60..=100, 64),
-            (6, "가".repeat(120), 1_000..=1_000, 1_024),
-            (6, "🏺".repeat(120), 1_000..=1_000, 1_024),
-        ];
-        for (version, title, expected, record_kib) in cases {
-            let (mut full, limits) = (show(&[]), ShowLimits::at_version(version));
-            let nth = |n: usize| lot(&format!("{n:064}"), &title);
-            // Each addition encodes the whole show, so only the last ones are checked.
-            full.lots.extend((1..*expected.start()).map(nth));
-            for n in *expected.start().. {
-                let mut larger = full.clone();
-                match larger.add(nth(n), None, limits) {
-                    Ok(()) => full = larger,
-                    Err(error) => {
-                        assert!(matches!(error, Error::Show(ShowRefusal::Full(_))), "{error}");
-                        break;
-                    }
-                }
-            }
-            assert!(expected.contains(&full.lots.len()), "{}", full.lots.len());
-            for lot in &mut full.lots {
-                (lot.started_by, lot.outcome) = (Some(u64::MAX), Some("cancelled".into()));
-                lot.sale = Some(("w".repeat(64), u64::MAX));
-            }
-            assert!(serde_json::to_vec(&full).unwrap().len() < record_kib * 1024);
+    fn a_show_takes_a_thousand_lots_with_the_longest_titles() {
+        let mut full = show(&[]);
+        let nth = |n: usize| lot(&format!("{n:064}"), &"🏺".repeat(120));
+        for n in 0..1_000 {
+            full.add(nth(n), None).unwrap();
         }
+        let refused = full.add(nth(1_000), None);
+        assert!(matches!(refused, Err(Error::Show(ShowRefusal::Full(_)))));
     }
 
     #[test]

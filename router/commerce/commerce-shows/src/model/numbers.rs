@@ -2,7 +2,7 @@
 //!
 //! No two items of a show are called the same, ignoring case. An unsold lot and its relisting are one item.
 
-use super::{LABELS_VERSION, Lot, Show, already_started};
+use super::{Lot, Show, already_started};
 use auction::AuctionId;
 use commerce_types::error::{Error, Result, ShowRefusal};
 use std::collections::BTreeSet;
@@ -12,10 +12,7 @@ const LABEL_CHARS_MAX: usize = 12;
 const HANGUL_FILLERS: [char; 4] = ['\u{115f}', '\u{1160}', '\u{3164}', '\u{ffa0}'];
 
 /// Trims and validates a label.
-pub fn parse_label(text: &str, cluster_version: u32) -> Result<String> {
-    if cluster_version < LABELS_VERSION {
-        return Err(ShowRefusal::LabelsUnavailable(LABELS_VERSION).into());
-    }
+pub fn parse_label(text: &str) -> Result<String> {
     let label = text.trim();
     let is_allowed =
         |c: char| (c.is_alphanumeric() && !HANGUL_FILLERS.contains(&c)) || matches!(c, '-' | '.' | '/' | '_' | ' ');

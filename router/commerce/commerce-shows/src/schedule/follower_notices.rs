@@ -3,10 +3,7 @@
 //! A show that has to wait is announced later with the start that it then has. Its savers have notices of their own.
 
 use super::saved::savers;
-use crate::{
-    model::Show,
-    timing::{HOUR_MS, SCHEDULE_VERSION},
-};
+use crate::{model::Show, timing::HOUR_MS};
 use api::ShowPhase;
 use auction::Id;
 use commerce_core::{
@@ -19,7 +16,7 @@ use commerce_core::{
     registry::Registry,
     seller_status::SellerStatus,
 };
-use commerce_types::error::{Error, Result};
+use commerce_types::error::Result;
 use serde::{Deserialize, Serialize};
 
 /// Less than a day, so that a seller who schedules a show each morning never waits.
@@ -88,10 +85,6 @@ impl Operation for AnnounceStart {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<Option<u64>> {
-        // The caller knows of the upgrade, and retries until this node does.
-        if tx.context().ports.cluster.version() < SCHEDULE_VERSION {
-            return Err(Error::NeedsVersion(SCHEDULE_VERSION));
-        }
         let now_ms = tx.now_ms();
         let mut announced = tx.get::<AnnouncedStarts>("").await?.unwrap_or_default();
         let entry = (self.show.clone(), self.start_at_ms);

@@ -5,9 +5,9 @@ pub mod saved;
 mod saver_notices;
 mod series;
 
-use crate::{model::Show, timing::SCHEDULE_VERSION};
+use crate::model::Show;
 use commerce_core::{context::Context, registry::Registry};
-use commerce_types::error::{Error, Result};
+use commerce_types::error::Result;
 
 pub(crate) fn register(registry: &mut Registry) {
     saved::register(registry);
@@ -18,14 +18,6 @@ pub(crate) fn register(registry: &mut Registry) {
 /// Sends the notices that are due, and continues the show's series. Returns when to run again.
 #[erased::boxed]
 pub(crate) async fn publish(cx: &Context, show: &Show) -> Result<Option<u64>> {
-    let is_enabled = cx.ports.cluster.version() >= SCHEDULE_VERSION;
-    if !is_enabled && show.details.time_zone.is_some() {
-        // The show's writer knew of the upgrade, so the job retries until this node does.
-        return Err(Error::NeedsVersion(SCHEDULE_VERSION));
-    }
-    if !is_enabled {
-        return Ok(None);
-    }
     let (savers, followers, series) = tokio::join!(
         saver_notices::send_due(cx, show),
         follower_notices::send_due(cx, show),

@@ -3,10 +3,7 @@
 //! A save is two records, which may be in different shards: [`SavedShow`] at the user is the truth, and `Saver` at the
 //! show is an index that a job keeps in step.
 
-use crate::{
-    store::{get, no_such_show},
-    timing::SCHEDULE_VERSION,
-};
+use crate::store::{get, no_such_show};
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -91,9 +88,6 @@ pub(crate) async fn savers_if_any(cx: &Context, show: &Id) -> Result<Option<Audi
 /// Saves an upcoming show.
 #[erased::boxed]
 pub async fn save(cx: &Context, user: &Id, id: &ShowId) -> Result<()> {
-    if cx.ports.cluster.version() < SCHEDULE_VERSION {
-        return Err(Error::NeedsVersion(SCHEDULE_VERSION));
-    }
     let show = get(cx, id).await?.value;
     if id.is_rehearsal() {
         return Err(no_such_show());
@@ -120,9 +114,6 @@ pub async fn save(cx: &Context, user: &Id, id: &ShowId) -> Result<()> {
 /// Removes a show from the user's saved shows, if it is there.
 #[erased::boxed]
 pub async fn unsave(cx: &Context, user: &Id, id: &ShowId) -> Result<()> {
-    if cx.ports.cluster.version() < SCHEDULE_VERSION {
-        return Ok(());
-    }
     cx.call(&SetSaved {
         user: user.clone(),
         show: id.as_id().clone(),

@@ -1,8 +1,8 @@
 //! Reads and writes the records of a show. Every read is linearizable.
 //!
-//! From cluster version 7, a show is a small header and one record for each lot (`chain`). Every commit is conditional
-//! on the header, so callers still see one value that changes by compare-and-swap. Earlier versions keep the lots in
-//! the header, and the show's next write moves them out.
+//! A show is a small header and one record for each lot (`chain`). Every commit is conditional on the header, so callers
+//! see one value that changes by compare-and-swap. Releases before 0.4.0 kept the lots in the header, and the show's
+//! next write moves them out.
 
 mod chain;
 mod read;
@@ -11,7 +11,7 @@ mod tests;
 
 pub use read::find;
 
-use super::model::{LOT_RECORDS_VERSION, Show, ShowLimits};
+use super::model::Show;
 use auction::Id;
 use chain::{ChainDigest, LotChain, LotRecord};
 use commerce_core::{
@@ -47,7 +47,7 @@ struct ShowRecord {
     show: Show,
     #[serde(skip_serializing_if = "Option::is_none")]
     chain: Option<ChainDigest>,
-    /// The show or one of its lots has a field of cluster version 8.
+    /// The show or one of its lots has a field that needs format 3.
     #[serde(skip)]
     is_format_3: bool,
 }
@@ -124,16 +124,6 @@ pub fn no_such_show() -> Error {
     Error::NotFound("there is no such show".into())
 }
 
-/// The size that a show may have at the current cluster version.
-#[must_use]
-pub fn limits(cx: &Context) -> ShowLimits {
-    ShowLimits::at_version(cx.ports.cluster.version())
-}
-
-pub(super) fn has_lot_records(cx: &Context) -> bool {
-    cx.ports.cluster.version() >= LOT_RECORDS_VERSION
-}
-
 /// Reads a show that must exist.
 #[erased::boxed]
 pub async fn get(cx: &Context, id: &ShowId) -> Result<StoredShow> {
@@ -203,14 +193,6 @@ pub(super) async fn modify(cx: &Context, id: &ShowId, change: impl Fn(&mut Show)
 pub(super) async fn replace(cx: &Context, stored: &mut StoredShow) -> Result<bool> {
     let show = &mut stored.value;
     show.revision += 1;
-    if stored.chain.is_none() && !has_lot_records(cx) {
-        let header = ShowRecord {
-            show: show.clone(),
-            chain: None,
-            is_format_3: false,
-        };
-        return cx.records.put_if(show.id.as_id(), ONLY, &header, stored.version).await;
-    }
     show.number_lots();
     let old = stored.chain.clone().unwrap_or_default();
     let (chain, mut writes) = old.rewrite(&show.lots, show.revision)?;

@@ -5,7 +5,6 @@
 use super::{
     ONLY, ShowRecord, StoredShow,
     chain::{LotChain, LotRecord, SeenRecords},
-    has_lot_records,
 };
 use commerce_core::{
     context::Context,
@@ -57,10 +56,8 @@ pub async fn find(cx: &Context, id: &ShowId) -> Result<Option<StoredShow>> {
             return Ok(None);
         };
         let Some(digest) = header.value.chain else {
-            if has_lot_records(cx) {
-                // The next write stores these numbers, so no change of the queue can alter them.
-                header.value.show.number_lots();
-            }
+            // The next write stores these numbers, so no change of the queue can alter them.
+            header.value.show.number_lots();
             return Ok(Some(assemble(header, None)));
         };
         if digest == cached.digest {

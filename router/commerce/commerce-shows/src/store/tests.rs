@@ -29,8 +29,8 @@ async fn read_show(cx: &Context) -> Show {
 }
 
 /// A cluster with one show, and the node that wrote it.
-async fn cluster_with(version: u32, lots: usize) -> (Arc<MemoryCluster>, Arc<Context>) {
-    let cluster = MemoryCluster::at_version(version);
+async fn cluster_with(lots: usize) -> (Arc<MemoryCluster>, Arc<Context>) {
+    let cluster = MemoryCluster::new();
     let (cx, show) = (
         cluster.context(),
         Show::new(show_id(), fixed_id("sue"), ShowDetails::default(), 1),
@@ -46,7 +46,7 @@ fn numbers(show: &Show) -> Vec<u32> {
 
 #[tokio::test]
 async fn a_node_catches_up_with_any_changes_in_one_further_read() {
-    let (cluster, writer) = cluster_with(7, 20).await;
+    let (cluster, writer) = cluster_with(20).await;
     let readers = [1, 2, 7, 50].map(|period| (period, cluster.context()));
     for step in 100..600 {
         let random = |what: &str, below: usize| stable_hash(&format!("{what}{step}")) as usize % below;
@@ -77,7 +77,7 @@ async fn a_node_catches_up_with_any_changes_in_one_further_read() {
 
 #[tokio::test]
 async fn a_cache_from_before_a_restore_is_not_used_for_the_same_revision() {
-    let (cluster, stale) = cluster_with(7, 3).await;
+    let (cluster, stale) = cluster_with(3).await;
     let mut writes = vec![write("show_lot", "", None, Change::Clear)];
     for record in ["show", "show_lot"].into_iter().flat_map(|kind| cluster.records(kind)) {
         writes.push(write(&record.kind, &record.name, None, Change::Put(record.value)));
@@ -92,7 +92,7 @@ async fn a_cache_from_before_a_restore_is_not_used_for_the_same_revision() {
 
 #[tokio::test]
 async fn a_missing_record_is_an_error_and_not_a_shorter_queue() {
-    let ((cluster, cx), id) = (cluster_with(7, 3).await, show_id());
+    let ((cluster, cx), id) = (cluster_with(3).await, show_id());
     let last = cluster.records("show_lot").remove(2);
     cx.records.delete::<LotRecord>(id.as_id(), &last.name).await.unwrap();
     assert!(matches!(get(&cluster.context(), &id).await, Err(Error::Corrupt(_))));
@@ -101,7 +101,7 @@ async fn a_missing_record_is_an_error_and_not_a_shorter_queue() {
 #[tokio::test]
 async fn a_retry_after_any_fault_starts_one_lot() {
     for fault in [CommitFault::Lost, CommitFault::ResponseLost, CommitFault::Repeated] {
-        let (cluster, cx) = cluster_with(7, 3).await;
+        let (cluster, cx) = cluster_with(3).await;
         cluster.fail_commit(0, fault);
         let next = |show: &mut Show| show.next(&After::Nothing, 1, 2);
         assert_eq!(
@@ -115,21 +115,22 @@ async fn a_retry_after_any_fault_starts_one_lot() {
 }
 
 #[tokio::test]
-async fn a_show_of_version_6_keeps_its_format_until_its_first_write_after_the_upgrade() {
-    let (cluster, cx) = cluster_with(6, 3).await;
+async fn a_show_of_release_0_3_0_keeps_its_format_until_its_first_write() {
+    let cluster = MemoryCluster::new();
+    let cx = cluster.context();
+    let mut old = Show::new(show_id(), fixed_id("sue"), ShowDetails::default(), 1);
+    old.lots.extend((1..=3).map(lot));
+    let stored = json!(old).to_string();
+    let writes = vec![write("show", ONLY, None, Change::Put(stored.as_bytes().into()))];
+    cx.records.commit(show_id().as_id(), writes).await.unwrap();
     let header = || String::from_utf8(cluster.records("show")[0].value.to_vec()).unwrap();
-    let old = read_show(&cx).await;
-    assert_eq!(header(), serde_json::to_string(&old).unwrap());
-    assert!(!header().contains("number") && cluster.records("show_lot").is_empty());
 
-    cluster.set_version(7);
     assert_eq!(numbers(&read_show(&cx).await), [1, 2, 3]);
+    assert!(header() == stored && !stored.contains("number"));
     change(&cx, |show| show.lots.reverse()).await;
     assert!(header().starts_with(r#"{"_format":2,"#), "{}", header());
     assert!(header().contains(r#""lots":[],"chain":{"count":3,"checksum":"#));
 
-    // A node that has not yet learned of the upgrade must not convert the show back.
-    cluster.set_version(6);
     change(&cluster.context(), |show| show.lots.push(lot(4))).await;
     assert_eq!(numbers(&read_show(&cx).await), [3, 2, 1, 4]);
     assert_eq!(cluster.records("show_lot").len(), 4);

@@ -7,8 +7,6 @@ pub use zone::{LocalTime, Zone};
 use commerce_types::ids::ShowId;
 use serde::{Deserialize, Serialize};
 
-/// The cluster version from which shows have time zones, repeat, can be saved, and are announced in advance.
-pub const SCHEDULE_VERSION: u32 = 8;
 pub(crate) const HOUR_MS: u64 = 3_600_000;
 pub(crate) const WEEK_MS: u64 = 7 * 24 * HOUR_MS;
 

@@ -12,8 +12,6 @@ use auction::{Currency, Money};
 use serde::{Deserialize, Serialize};
 use std::{fmt, sync::Arc};
 
-/// The cluster version from which rates can depend on the destination.
-pub const DESTINATIONS_VERSION: u32 = 8;
 /// The longest postal prefix. A [`Destination`] keeps no more of a postal code.
 pub const MAX_PREFIX_CHARS: usize = 5;
 

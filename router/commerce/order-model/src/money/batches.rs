@@ -180,7 +180,7 @@ pub struct BankState {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BatchState {
-    /// The payouts from before cluster version 8 have become batches.
+    /// The payouts of releases before 0.5.0 have become batches.
     pub is_imported: bool,
     /// The batch that the provider has not reported yet.
     pub requested: Option<PayoutBatch>,
@@ -444,7 +444,7 @@ impl BatchState {
         }
     }
 
-    /// Turns all payouts from before cluster version 8 into batches. The totals have only their sum, and the call with
+    /// Turns all payouts of releases before 0.5.0 into batches. The totals have only their sum, and the call with
     /// `paying_key`. What has been reversed since that sum was stored is cancelled.
     pub fn import(
         &mut self,

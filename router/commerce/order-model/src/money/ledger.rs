@@ -268,7 +268,7 @@ pub struct SellerTotals {
     pub credit_paying: Money,
     /// The credit that the provider has paid the seller.
     pub credit_paid: Money,
-    /// The credit that the operator has paid the seller outside the provider, also by bank file. Since cluster version 8.
+    /// The credit that the operator has paid the seller outside the provider, also by bank file.
     #[serde(default, skip_serializing_if = "crate::state::is_default")]
     pub paid_by_hand: Money,
 }

@@ -128,8 +128,8 @@ impl Order {
         earlier.filter(move |other| (other.kind, other.line, &other.hold) == (own.kind, own.line, &own.hold))
     }
 
-    /// Whether the order accounts for all the money that has left a charge. From cluster version 7 it always does once
-    /// it has recorded `activity`.
+    /// Whether the order accounts for all the money that has left a charge. It always does once it has recorded
+    /// `activity`.
     #[must_use]
     pub fn explains(&self, payment: PaymentIndex, activity: &ChargeActivity) -> bool {
         let flows = self.flows_of_payment(payment);

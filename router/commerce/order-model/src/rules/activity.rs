@@ -21,7 +21,7 @@ use crate::{
     },
 };
 use commerce_types::{
-    activity::{ChargeActivity, Chargeback, DisputeRecord, PayoutRecord, RefundRecord, RefundStatus, ReversalRecord},
+    activity::{ChargeActivity, Chargeback, PayoutRecord, RefundRecord, RefundStatus, ReversalRecord},
     error::{Error, Result},
     ids::short_hash,
 };
@@ -39,7 +39,10 @@ impl Order {
         let actor = Actor::system();
         let revision = self.payments.get(payment.0).map(|own| own.facts.revision);
         let mut draft = Draft::new(self.clone(), &actor, PaymentMode::Provider, 0);
-        revision.is_some_and(|revision| record(&mut draft, payment, revision, activity).is_ok()) && draft.order == *self
+        // The rules apply only to the newest format, and recording anything raises an order to it.
+        self.is_v3()
+            && revision.is_some_and(|revision| record(&mut draft, payment, revision, activity).is_ok())
+            && draft.order == *self
     }
 }
 
@@ -59,16 +62,14 @@ pub(crate) fn record(draft: &mut Draft<'_>, payment: PaymentIndex, revision: u32
             break;
         }
     }
-    if draft.order.is_v3() {
-        bank_grants::record(&before, &mut draft.order, payment);
-        if !seen.card_fingerprint.is_empty() {
-            draft.order.payments[payment].facts.card_tag = before.card_tag(&seen.card_fingerprint);
-        }
-        if seen.card.is_some() && before.personal_data_ms.is_some() {
-            draft.order.payments[payment].facts.card.clone_from(&seen.card);
-        }
+    bank_grants::record(&before, &mut draft.order, payment);
+    if !seen.card_fingerprint.is_empty() {
+        draft.order.payments[payment].facts.card_tag = before.card_tag(&seen.card_fingerprint);
     }
-    if draft.order != before && !draft.order.is_v1() {
+    if seen.card.is_some() && before.personal_data_ms.is_some() {
+        draft.order.payments[payment].facts.card.clone_from(&seen.card);
+    }
+    if draft.order != before {
         draft.order.payments[payment].facts.revision += 1;
     }
     Ok(())
@@ -81,21 +82,16 @@ fn adopt(draft: &mut Draft<'_>, payment: PaymentIndex, hold: &str, seen: &Charge
             outside.push(refund);
         }
     }
-    if draft.order.is_v1() {
-        record_chargeback(draft, payment, v1_chargeback(&draft.order, payment, seen));
-        return Ok(());
-    }
     for payout in &seen.payouts {
         adopt_payout(draft, payment, hold, payout)?;
     }
-    let disputes = storable_disputes(&draft.order, seen);
     let lost_before = draft.order.payments[payment].withdrawn(Chargeback::Lost);
     let facts = &mut draft.order.payments[payment].facts;
     let is_warned = seen.has_fraud_warning && !facts.has_fraud_warning;
     facts.has_fraud_warning |= is_warned;
     facts.fee = seen.fee.map(Money::new).or(facts.fee);
-    facts.disputes = disputes;
-    if draft.order.is_v3() && draft.order.payments[payment].withdrawn(Chargeback::Lost) < lost_before {
+    facts.disputes.clone_from(&seen.disputes);
+    if draft.order.payments[payment].withdrawn(Chargeback::Lost) < lost_before {
         bank_grants::follow_late_win(draft, payment);
     }
     record_chargeback(draft, payment, seen.chargeback());
@@ -107,17 +103,6 @@ fn adopt(draft: &mut Draft<'_>, payment: PaymentIndex, hold: &str, seen: &Charge
     }
     adopt_outside_refunds(draft, payment, &outside);
     Ok(())
-}
-
-/// Release 0.4.0 knows nothing of a dispute's reason or evidence.
-fn storable_disputes(order: &Order, seen: &ChargeActivity) -> Vec<DisputeRecord> {
-    let mut disputes = seen.disputes.clone();
-    for record in disputes.iter_mut().filter(|_| !order.is_v3()) {
-        record.reason.clear();
-        record.evidence_due_ms = None;
-        record.has_evidence = false;
-    }
-    disputes
 }
 
 /// Takes the new refunds one at a time, so that each one that a restore has lost goes to its own line.
@@ -135,18 +120,6 @@ fn adopt_outside_refunds(draft: &mut Draft<'_>, payment: PaymentIndex, seen: &[&
         }
     }
     account_for_outside_returns(draft, payment, None);
-}
-
-/// Release 0.3.0 has only whole chargebacks, and a lost one is final. A partial one stays open until the upgrade.
-fn v1_chargeback(order: &Order, payment: PaymentIndex, seen: &ChargeActivity) -> Option<Chargeback> {
-    let charged = &order.payments[payment];
-    match seen.chargeback() {
-        _ if charged.chargeback == Some(Chargeback::Lost) => charged.chargeback,
-        Some(Chargeback::Lost) if seen.withdrawn().saturating_add(seen.refunded()) < charged.amount.get() => {
-            Some(Chargeback::Open)
-        }
-        state => state,
-    }
 }
 
 /// A chargeback disputes the payment's lines until the bank decides. An inquiry only holds their payouts.
@@ -197,9 +170,7 @@ fn find(order: &Order, kind: TransferKind, hold: &str, (id, key, amount): (&str,
 /// Finishes a transfer, or adds the id that release 0.3.0 did not store.
 fn confirm(draft: &mut Draft<'_>, at: TransferIndex, id: &str) -> Result<()> {
     transfers::finish(draft, at, id)?;
-    if !draft.order.is_v1() {
-        draft.order.transfers[at].reference = id.into();
-    }
+    draft.order.transfers[at].reference = id.into();
     Ok(())
 }
 
@@ -216,7 +187,7 @@ fn match_refund(draft: &mut Draft<'_>, hold: &str, seen: &RefundRecord) -> Resul
         && seen.key == order.key_of_attempt(at, refund.refusals.saturating_sub(1));
     match seen.status {
         RefundStatus::Succeeded => confirm(draft, at, &seen.id)?,
-        RefundStatus::Failed if !order.is_v1() && (is_current || was_refused || refund.reference == seen.id) => {
+        RefundStatus::Failed if is_current || was_refused || refund.reference == seen.id => {
             let refund = &mut draft.order.transfers[at];
             refund.refusals += u32::from(is_current);
             refund.refusal_reason = "the buyer's bank did not accept the refund".into();
@@ -271,7 +242,7 @@ fn adopt_reversal(draft: &mut Draft<'_>, line: LineIndex, hold: &str, seen: &Rev
     });
     confirm(draft, at, &seen.id)?;
     // Its call was in flight when a late win made it unnecessary. A hold has only one payout, so the balance returns it.
-    if was_withdrawn && draft.order.is_v3() {
+    if was_withdrawn {
         let flows = draft.order.flows(line);
         let own = flows
             .iter()

@@ -67,7 +67,7 @@ pub(super) fn pass_on_base_fee(order: &mut Order, from: LineIndex) {
 /// that must not pin the fee. A decision of a bank or of staff, and a seller's offer, rest on the line's total.
 pub(super) fn is_fee_movable(order: &Order, at: LineIndex) -> bool {
     let line = &order.lines[at];
-    let is_complaint = order.is_v3() && line.progress.dispute == Some(DisputeOpener::Party);
+    let is_complaint = line.progress.dispute == Some(DisputeOpener::Party);
     let is_total_at_stake = line.refund_offer.is_some() || line.is_replaced || order.has_open_chargeback(at);
     line.progress.dispute.is_none() || (is_complaint && !is_total_at_stake)
 }

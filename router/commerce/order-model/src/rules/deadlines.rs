@@ -90,9 +90,8 @@ pub(crate) fn expire(draft: &mut Draft<'_>) {
 
 /// Spares the buyer of an unpaid line the strike, because the platform cannot take its payment.
 pub(crate) fn excuse(draft: &mut Draft<'_>, line: LineIndex) {
-    let is_v1 = draft.order.is_v1();
     let own = &mut draft.order.lines[line];
-    own.is_excused |= own.state().is_unpaid() && !is_v1;
+    own.is_excused |= own.state().is_unpaid();
 }
 
 pub(crate) fn end_overdue(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {

@@ -12,8 +12,6 @@ use commerce_types::error::{Error, Result};
 
 /// Opens a dispute. Staff also take over a party's, so that the buyer can no longer withdraw it.
 pub(crate) fn dispute(draft: &mut Draft<'_>, at: LineIndex, opener: DisputeOpener) {
-    let is_storable = opener != DisputeOpener::Staff || !draft.order.is_v1();
-    let opener = if is_storable { opener } else { DisputeOpener::Party };
     let current = &mut draft.order.lines[at].progress.dispute;
     match *current {
         None => {

@@ -8,10 +8,7 @@ use crate::{
     draft::{Draft, wrong_state},
     state::{LineIndex, LineState, Money, Order, PaymentMethod, Stage, TransferKind, TransferStatus},
 };
-use commerce_types::{
-    BALANCES_VERSION,
-    error::{Error, Result},
-};
+use commerce_types::error::{Error, Result};
 
 /// Partial refunds of one lot through the provider. It bounds the order's size.
 const MAX_PARTIAL_REFUNDS: usize = 10;
@@ -138,9 +135,6 @@ fn fund(draft: &mut Draft<'_>, line: LineIndex) {
 pub(crate) fn advance_refund(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
     let order = &draft.order;
     let own = &draft.order.lines[line];
-    if order.is_v1() {
-        return Err(Error::NeedsVersion(BALANCES_VERSION));
-    }
     if order.has_unfunded_refund(line) {
         fund(draft, line);
     } else if own.funding.iter().all(|part| part.advance.is_zero()) {
@@ -153,8 +147,7 @@ pub(crate) fn advance_refund(draft: &mut Draft<'_>, line: LineIndex) -> Result<(
 /// includes these amounts.
 pub(crate) fn fund_refunds(draft: &mut Draft<'_>) {
     for line in draft.order.line_indexes() {
-        let order = &draft.order;
-        if !order.is_v1() && order.needs_funds(line) {
+        if draft.order.needs_funds(line) {
             fund(draft, line);
         }
     }

@@ -108,9 +108,6 @@ fn adopt(draft: &mut Draft<'_>, hold: &str, lots: &[ChargedLot]) -> Result<()> {
     let order = &mut draft.order;
     let mismatch = || Error::WrongState(format!("the charge {hold} does not match the order"));
     let lines = order.lines_to_adopt(lots).ok_or_else(mismatch)?;
-    if !order.is_v3() && lots.iter().any(|lot| lot.tax.is_some()) {
-        return Err(Error::NeedsVersion(commerce_types::EARNINGS_VERSION));
-    }
     let amount = lots.iter().map(|lot| Money::new(lot.total())).sum();
     let payment = order.add_payment(Payment {
         is_adopted: true,

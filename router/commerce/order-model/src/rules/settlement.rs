@@ -107,7 +107,7 @@ fn complete_payout(draft: &mut Draft<'_>, line: LineIndex) {
         draft.record(EventKind::PaidOut, &[line]);
     }
     // A payout from before a restore was smaller if it repaid a debt.
-    for flow in flows.iter().filter(|_| !draft.order.is_v1()).collect::<Vec<_>>() {
+    for flow in &flows {
         let hold = draft.order.payments[flow.payment].reference().to_owned();
         transfers::repay(draft, line, &hold, flow.entitlement().excess_over(flow.credited()));
     }

@@ -10,20 +10,13 @@ use crate::{
         Earning, Line, LineIndex, LineState, Money, PayoutState, Transfer, TransferIndex, TransferKind, TransferStatus,
     },
 };
-use commerce_types::{
-    BALANCES_VERSION,
-    error::{Error, Result},
-};
+use commerce_types::error::{Error, Result};
 
 /// It bounds the order's size.
 const MAX_REASON_CHARS: usize = 300;
 
 /// Requests the payouts that are due, less the seller's debt.
 pub(crate) fn release_payouts(draft: &mut Draft<'_>, destination: &str, mut debt: Money) {
-    // A V1 order cannot repay a debt. Debts exist only from cluster version 7, so this node will soon see that version.
-    if draft.order.is_v1() && !debt.is_zero() {
-        return;
-    }
     let is_due = |line: &Line| line.payout.due_ms().is_some_and(|due_ms| due_ms <= draft.now_ms);
     for line in draft.order.lines_where(is_due) {
         match draft.order.lines[line].terms.earnings {
@@ -120,11 +113,11 @@ pub(crate) fn repay(draft: &mut Draft<'_>, line: LineIndex, hold: &str, amount: 
     }
 }
 
-/// Makes a line's payout wait again. Release 0.3.0 allows one payout for each hold, so it can only drop one for good.
+/// Makes a line's payout wait again.
 pub(crate) fn withdraw_payout(draft: &mut Draft<'_>, transfer: TransferIndex) -> Result<()> {
     let &mut Transfer { kind, line, status, .. } = draft.transfer(transfer)?;
     let is_ended = draft.order.lines[line].undisputed_state().is_ended();
-    if kind == TransferKind::Payout && status.is_active() && (is_ended || !draft.order.is_v1()) {
+    if kind == TransferKind::Payout && status.is_active() {
         draft.order.transfers[transfer].status = TransferStatus::Skipped;
         if !is_ended {
             draft.order.lines[line].payout = PayoutState::Due(draft.now_ms);
@@ -136,7 +129,6 @@ pub(crate) fn withdraw_payout(draft: &mut Draft<'_>, transfer: TransferIndex) ->
 /// A refused reversal is not repeated, because the seller's account gains money only from payouts, and those repay
 /// the debt anyway. A refused payout that a refund waits for is withdrawn.
 pub(crate) fn record_refusal(draft: &mut Draft<'_>, transfer: TransferIndex, attempt: u32, reason: &str) -> Result<()> {
-    let is_v1 = draft.order.is_v1();
     let refused = draft.transfer(transfer)?;
     let kind = refused.kind;
     let line = refused.line;
@@ -144,13 +136,10 @@ pub(crate) fn record_refusal(draft: &mut Draft<'_>, transfer: TransferIndex, att
     if !refused.status.is_active() || refused.refusals != attempt {
         return Ok(());
     }
-    if !is_v1 {
-        refused.refusals += 1;
-        refused.refusal_reason = reason.chars().take(MAX_REASON_CHARS).collect();
-    }
+    refused.refusals += 1;
+    refused.refusal_reason = reason.chars().take(MAX_REASON_CHARS).collect();
     refused.status = match kind {
         TransferKind::Refund => TransferStatus::Refused,
-        _ if is_v1 => TransferStatus::Pending,
         TransferKind::Reversal => TransferStatus::Failed,
         _ => TransferStatus::Refused,
     };
@@ -165,9 +154,8 @@ pub(crate) fn record_refusal(draft: &mut Draft<'_>, transfer: TransferIndex, att
 
 /// Records that the provider has accepted a refund. One that it had refused can then no longer be made by hand.
 pub(crate) fn record_pending(draft: &mut Draft<'_>, transfer: TransferIndex, attempt: u32, reason: &str) -> Result<()> {
-    let is_v3 = draft.order.is_v3();
     let refund = draft.transfer(transfer)?;
-    if is_v3 && refund.kind == TransferKind::Refund && refund.status.is_active() && refund.refusals == attempt {
+    if refund.kind == TransferKind::Refund && refund.status.is_active() && refund.refusals == attempt {
         refund.status = TransferStatus::Pending;
         refund.pending_reason = Some(reason.chars().take(MAX_REASON_CHARS).collect());
     }
@@ -176,15 +164,12 @@ pub(crate) fn record_pending(draft: &mut Draft<'_>, transfer: TransferIndex, att
 
 /// Records that the provider has made a transfer. `settlement` derives what that completes.
 pub(crate) fn finish(draft: &mut Draft<'_>, transfer: TransferIndex, reference: &str) -> Result<()> {
-    let is_v1 = draft.order.is_v1();
     let made = draft.transfer(transfer)?;
     if !made.status.is_unfinished() {
         return Ok(());
     }
     made.status = TransferStatus::Done;
-    if !is_v1 {
-        made.reference = reference.into();
-    }
+    made.reference = reference.into();
     let kind = made.kind;
     let line = made.line;
     let amount = made.amount;
@@ -215,9 +200,6 @@ pub(crate) fn is_fully_refunded(draft: &Draft<'_>, line: LineIndex) -> bool {
 }
 
 pub(crate) fn retry(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
-    if draft.order.is_v1() {
-        return Err(Error::NeedsVersion(BALANCES_VERSION));
-    }
     let is_stuck = |made: &Transfer| matches!(made.status, TransferStatus::Refused | TransferStatus::Failed);
     let stuck = draft.order.transfers_where(|made| made.line == line && is_stuck(made));
     for at in &stuck {
@@ -237,9 +219,7 @@ pub(crate) fn confirm_payout(draft: &mut Draft<'_>, line: LineIndex) -> Result<(
     let order = &draft.order;
     let own = &order.lines[line];
     let payouts = |status| order.transfers_of(line, TransferKind::Payout, move |own| own == status);
-    if order.is_v1() {
-        return Err(Error::NeedsVersion(BALANCES_VERSION));
-    } else if own.is_paid_out() && !payouts(TransferStatus::ByHand).is_empty() {
+    if own.is_paid_out() && !payouts(TransferStatus::ByHand).is_empty() {
         return Ok(());
     } else if own.state() != LineState::Delivered || order.is_payout_held(line) {
         return Err(wrong_state(own));

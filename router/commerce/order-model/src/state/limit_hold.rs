@@ -23,7 +23,7 @@ impl Party {
     }
 }
 
-/// A charge that was withdrawn before it reached the provider. Since cluster version 8.
+/// A charge that was withdrawn before it reached the provider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LimitHold {
     /// Whose limit it would exceed.

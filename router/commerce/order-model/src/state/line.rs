@@ -91,7 +91,7 @@ pub struct Line {
     pub closing_hash: String,
     /// The lot's title.
     pub title: String,
-    /// The lot's number in its show. Since cluster version 7.
+    /// The lot's number in its show.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lot_number: Option<u32>,
     /// The seller's own lot number, which people see instead of `lot_number`.

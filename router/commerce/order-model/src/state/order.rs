@@ -23,9 +23,9 @@ pub enum OrderFormat {
     /// Release 0.3.0 can, so the order uses only that release's fields, events and ledger accounts.
     #[default]
     V1,
-    /// The format of cluster version 7.
+    /// The format of release 0.4.0.
     V2,
-    /// The format of cluster version 8.
+    /// The format since release 0.5.0.
     V3,
 }
 
@@ -63,7 +63,7 @@ pub struct Order {
     /// The ids of the latest requests that changed the order.
     #[serde(default, skip_serializing_if = "is_default")]
     pub requests: Vec<String>,
-    /// Its format, which the first change at a newer cluster version raises.
+    /// Its format, which its next change raises to the newest.
     #[serde(default, skip_serializing_if = "is_default")]
     pub format: OrderFormat,
 }
@@ -110,13 +110,13 @@ impl Order {
         }
     }
 
-    /// Whether nodes of release 0.3.0 may write it.
+    /// Whether it still has the format of release 0.3.0.
     #[must_use]
     pub fn is_v1(&self) -> bool {
         self.format == OrderFormat::V1
     }
 
-    /// Whether it may use the fields, events and states that nodes of release 0.4.0 do not know.
+    /// Whether it has the newest format, as every order does after a change.
     #[must_use]
     pub fn is_v3(&self) -> bool {
         self.format >= OrderFormat::V3

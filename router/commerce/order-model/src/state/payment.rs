@@ -47,7 +47,7 @@ pub struct Charge {
     pub source: ChargeSource,
     /// The only object at the processor that may be collected for it. It is set once.
     pub prepared: Option<PreparedCharge>,
-    /// When it began. `None` below cluster version 7.
+    /// When it began. `None` if that was before release 0.4.0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub started_ms: Option<u64>,
 }
@@ -173,10 +173,10 @@ pub struct Payment {
     /// It was made before a restore, possibly for an order with another id.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_adopted: bool,
-    /// What the card processor has reported. Empty below cluster version 7.
+    /// What the card processor has reported. Empty in the first format.
     #[serde(default, skip_serializing_if = "is_default")]
     pub facts: ProviderFacts,
-    /// `Payments::name` of the provider that takes it. Empty if it began below cluster version 8.
+    /// `Payments::name` of the provider that takes it. Empty if it began before release 0.5.0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub provider: String,
     /// Its records at the tax service.

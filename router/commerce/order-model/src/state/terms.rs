@@ -36,7 +36,7 @@ pub struct SaleTerms {
     /// `None` if the site collected no identities, or the seller had given none.
     #[serde(default, skip_serializing_if = "is_default")]
     pub identity: Option<IdentityTerms>,
-    /// `None` if the lot opened below cluster version 7.
+    /// `None` if the lot opened before release 0.4.0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deadlines: Option<Deadlines>,
     /// `None` if the buyer cannot withdraw from the sale.
@@ -47,7 +47,7 @@ pub struct SaleTerms {
     pub earnings: Option<EarningTerms>,
 }
 
-/// How a lot's earnings reach the seller's balance. Since cluster version 8.
+/// How a lot's earnings reach the seller's balance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EarningTerms {
     /// The least time from the delivery until they are credited.
@@ -80,9 +80,9 @@ impl SaleTerms {
         self.identity.is_none_or(|identity| identity.kind == SellerKind::Trader)
     }
 
-    /// Whether nodes of release 0.3.0 would drop some of these terms.
+    /// Whether the first format lacks some of these terms.
     #[must_use]
-    pub fn needs_version_7(&self) -> bool {
+    pub fn needs_format_2(&self) -> bool {
         let has_fees = !self.min_commission.is_zero() || self.processing_bps > 0 || !self.processing_fixed.is_zero();
         has_fees || self.deadlines.is_some()
     }

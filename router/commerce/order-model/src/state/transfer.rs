@@ -131,7 +131,7 @@ pub struct Transfer {
     /// The provider's id of it, once it is made.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reference: String,
-    /// When it was requested or retried. `None` below cluster version 7.
+    /// When it was requested or retried. `None` in the first format.
     #[serde(default, skip_serializing_if = "is_default")]
     pub requested_ms: Option<u64>,
     /// How often the provider has refused it. Each retry has a new idempotency key.

@@ -28,7 +28,7 @@ pub enum ReturnStage {
     Settled,
 }
 
-/// A withdrawal from one line. Since cluster version 8.
+/// A withdrawal from one line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Withdrawal {
     /// When it was declared.

@@ -9,7 +9,7 @@ use order_model::{
 };
 
 fn available() -> Shop {
-    let mut shop = Shop::charged(1, OrderFormat::V3, BALANCE_TERMS);
+    let mut shop = Shop::charged(1, BALANCE_TERMS);
     shop.ok(Seller, 0, ship("1", None));
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     shop.now_ms = 48 * HOUR_MS - 1;
@@ -200,7 +200,7 @@ fn marked_and_delivered(covers_marked_payments: bool) -> Shop {
         covers_marked_payments,
         ..earnings
     });
-    let mut shop = Shop::with(1, PaymentMode::Direct, OrderFormat::V3, terms);
+    let mut shop = Shop::with(1, PaymentMode::Direct, terms);
     shop.ok(Buyer, 0, checkout(&[]));
     shop.ok(
         Role::Operator,

@@ -16,13 +16,13 @@ fn claim(shop: &Shop, party: Party) -> Claim {
 }
 
 fn won() -> Shop {
-    let mut shop = Shop::with(1, PaymentMode::Provider, OrderFormat::V3, BALANCE_TERMS);
+    let mut shop = Shop::with(1, PaymentMode::Provider, BALANCE_TERMS);
     shop.ok(System, 0, win());
     shop
 }
 
 fn delivered(terms: SaleTerms) -> Shop {
-    let mut shop = Shop::charged(1, OrderFormat::V3, terms);
+    let mut shop = Shop::charged(1, terms);
     shop.ok(Seller, 0, ship("1", None));
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     shop
@@ -64,7 +64,7 @@ fn a_charge_counts_in_full_before_the_provider_has_made_it() {
 
 #[test]
 fn a_refunded_sale_keeps_its_fee_and_adds_no_volume() {
-    let mut shop = Shop::charged(1, OrderFormat::V3, BALANCE_TERMS);
+    let mut shop = Shop::charged(1, BALANCE_TERMS);
     shop.ok(Seller, 0, Action::Cancel);
     shop.transfer();
     for (party, at_risk) in [(Party::Seller, 1_400), (Party::Buyer, 16_400)] {

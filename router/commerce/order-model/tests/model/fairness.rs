@@ -4,24 +4,23 @@ use super::*;
 
 const WHOLE: u64 = 13_000;
 
-fn shipped(format: OrderFormat) -> Shop {
-    let mut shop = Shop::charged(1, format, NEW_TERMS);
+fn shipped() -> Shop {
+    let mut shop = Shop::charged(1, NEW_TERMS);
     shop.ok(Seller, 0, ship("1", None));
     shop
 }
 
 fn win_late(shop: &mut Shop) -> Vec<EventKind> {
-    shop.format = OrderFormat::V3;
     shop.observe(&disputed(Chargeback::Won, 0))
 }
 
 #[test]
 fn a_late_win_restores_the_sale_in_whichever_format_the_loss_was_stored() {
-    for format in [OrderFormat::V2, OrderFormat::V3] {
-        for amount in [700, WHOLE] {
-            let mut shop = shipped(format);
-            let before = shop.ledger.clone();
-            shop.observe(&disputed(Chargeback::Lost, amount));
+    for amount in [700, WHOLE] {
+        let mut current = shipped();
+        let before = current.ledger.clone();
+        current.observe(&disputed(Chargeback::Lost, amount));
+        for mut shop in [Shop::stored(&format!("lost-{amount}")), current] {
             assert_eq!(
                 win_late(&mut shop),
                 [EventKind::SaleRestored, EventKind::ChargebackClosed]
@@ -36,14 +35,7 @@ fn a_late_win_restores_the_sale_in_whichever_format_the_loss_was_stored() {
 
 #[test]
 fn a_late_win_that_was_stored_as_a_failed_refund_is_never_paid_to_the_buyer() {
-    let mut shop = shipped(OrderFormat::V2);
-    shop.observe(&disputed(Chargeback::Lost, WHOLE));
-    shop.observe(&disputed(Chargeback::Won, 0));
-    assert!(matches!(
-        shop.act(Operator, 0, Action::RetryTransfers),
-        Err(Error::NeedsVersion(8))
-    ));
-    shop.format = OrderFormat::V3;
+    let mut shop = Shop::stored("won-late");
     assert_eq!(shop.ok(Operator, 0, Action::RetryTransfers), [EventKind::SaleRestored]);
     assert_eq!(shop.transfer(), []);
     assert_eq!(shop.states(), [LineState::Shipped]);
@@ -51,21 +43,23 @@ fn a_late_win_that_was_stored_as_a_failed_refund_is_never_paid_to_the_buyer() {
 
 #[test]
 fn a_late_win_returns_a_reversed_payout_through_the_balance() {
-    let mut shop = Shop::paid_out();
-    shop.observe(&disputed(Chargeback::Lost, WHOLE));
-    assert_eq!(shop.transfer(), [(Reversal, WHOLE, 1_000)]);
-    win_late(&mut shop);
-    assert_eq!(shop.transfer(), []);
-    assert_eq!(shop.money(), [0, 0, 12_000, 13_000]);
+    let mut current = Shop::paid_out();
+    current.observe(&disputed(Chargeback::Lost, WHOLE));
+    assert_eq!(current.transfer(), [(Reversal, WHOLE, 1_000)]);
+    for mut shop in [Shop::stored("lost-and-reversed"), current] {
+        win_late(&mut shop);
+        assert_eq!(shop.transfer(), []);
+        assert_eq!(shop.money(), [0, 0, 12_000, 13_000]);
+    }
 }
 
 #[test]
 fn a_late_win_keeps_what_the_seller_had_granted() {
-    for format in [OrderFormat::V2, OrderFormat::V3] {
-        for amount in [700, 2_000, WHOLE] {
-            let mut shop = shipped(format);
-            shop.ok(Seller, 0, Action::RefundPart { amount: 2_000 });
-            shop.observe(&disputed(Chargeback::Lost, amount));
+    for amount in [700, 2_000, WHOLE] {
+        let mut current = shipped();
+        current.ok(Seller, 0, Action::RefundPart { amount: 2_000 });
+        current.observe(&disputed(Chargeback::Lost, amount));
+        for mut shop in [Shop::stored(&format!("granted-and-lost-{amount}")), current] {
             win_late(&mut shop);
             assert_eq!(shop.states(), [LineState::Shipped]);
             shop.transfer();
@@ -86,7 +80,7 @@ fn a_chargeback_is_not_the_fault_of_a_buyer_who_lacks_a_lot_or_a_refund() {
             },
         )
     };
-    let mut shop = Shop::charged(2, OrderFormat::V3, NEW_TERMS);
+    let mut shop = Shop::charged(2, NEW_TERMS);
     assert_eq!(fault(&shop, 0, false), Fault::Buyer);
     assert_eq!(fault(&shop, 0, true), Fault::Other);
     assert_eq!(fault(&shop, DEADLINES.ship_ms + 1, false), Fault::Other);
@@ -100,7 +94,7 @@ fn a_chargeback_is_not_the_fault_of_a_buyer_who_lacks_a_lot_or_a_refund() {
 fn an_offer_binds_only_at_its_amount_and_until_staff_step_in() {
     let offer = |amount| Action::OfferRefund { amount };
     let accept = |amount| Action::AcceptRefund { amount: Some(amount) };
-    let mut shop = shipped(OrderFormat::V3);
+    let mut shop = shipped();
     assert!(shop.act(Seller, 0, offer(500)).is_err());
     shop.ok(Buyer, 0, Action::OpenDispute);
     for amount in [0, WHOLE] {
@@ -127,7 +121,7 @@ fn an_offer_binds_only_at_its_amount_and_until_staff_step_in() {
 
 #[test]
 fn a_released_payout_is_held_again_when_the_inquiry_becomes_a_chargeback() {
-    let mut shop = shipped(OrderFormat::V3);
+    let mut shop = shipped();
     shop.observe(&inquiry());
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     shop.ok(Operator, 0, Action::ReleasePayout);
@@ -138,7 +132,7 @@ fn a_released_payout_is_held_again_when_the_inquiry_becomes_a_chargeback() {
 }
 
 fn with_second_lot() -> Shop {
-    let mut shop = Shop::charged(1, OrderFormat::V3, NEW_TERMS);
+    let mut shop = Shop::charged(1, NEW_TERMS);
     shop.add_lot();
     shop
 }

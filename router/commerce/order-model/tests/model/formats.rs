@@ -26,22 +26,18 @@ fn stored() -> Value {
 
 #[test]
 fn an_old_order_keeps_its_json_and_its_upgrade_reveals_the_debt() {
-    let mut shop = Shop::with(0, PaymentMode::Provider, OrderFormat::V1, TERMS);
-    shop.order = serde_json::from_value(stored()).unwrap();
-    shop.ledger = ledger::position(&shop.order);
-    shop.refuse(Reversal);
+    let mut shop = Shop::of(serde_json::from_value(stored()).unwrap());
     assert_eq!(
         (serde_json::to_value(&shop.order).unwrap(), shop.money()),
         (stored(), [0; 4])
     );
-    shop.format = OrderFormat::V2;
     shop.ok(System, 0, Action::Upgrade);
     assert_eq!(shop.money(), [0, 12_000, -12_000, -12_000]);
 }
 
 #[test]
-fn below_version_7_a_dashboard_refund_stops_the_transfers_and_a_partial_chargeback_stays_open() {
-    let mut shop = Shop::charged(1, OrderFormat::V1, TERMS);
+fn an_old_order_adopts_a_dashboard_refund_and_closes_a_partial_chargeback() {
+    let mut shop = Shop::stored("partly-charged-back");
     let mut activity = disputed(Chargeback::Lost, 700);
     activity.refunds.push(RefundRecord {
         id: "refund".into(),
@@ -50,12 +46,11 @@ fn below_version_7_a_dashboard_refund_stops_the_transfers_and_a_partial_chargeba
         amount: 2_000,
         status: RefundStatus::Succeeded,
     });
-    shop.observe(&activity);
+    assert!(!shop.order.has_recorded(FIRST, &activity));
     assert_eq!(
         (shop.order.explains(FIRST, &activity), shop.states()),
         (false, vec![LineState::Disputed])
     );
-    shop.format = OrderFormat::V2;
     shop.observe(&activity);
     assert_eq!(
         (shop.order.explains(FIRST, &activity), shop.states()),

@@ -11,8 +11,7 @@ fn step(shop: &mut Shop, action: FundingAction) -> Vec<EventKind> {
 
 /// The seller was paid on the per-order terms, and has granted a refund of 1,000 that is due at the time 50.
 fn partly_refunded() -> Shop {
-    let mut shop = Shop::paid_out();
-    shop.format = OrderFormat::V3;
+    let mut shop = Shop::stored("paid-out");
     shop.ok(Seller, 0, Action::RefundPart { amount: 1_000 });
     assert!(shop.order.has_outdated_refund_deadline());
     step(&mut shop, FundingAction::SetDeadlines { due_ms: 50 });
@@ -60,16 +59,6 @@ fn a_late_reversal_does_not_stop_a_refund_that_was_advanced() {
     step(&mut shop, FundingAction::Fund);
     step(&mut shop, FundingAction::Withhold);
     assert!(!shop.order.has_unfunded_refund(LINE));
-}
-
-#[test]
-fn an_order_that_an_older_release_writes_gets_no_deadline() {
-    let mut shop = Shop::paid_out();
-    shop.ok(Seller, 0, Action::RefundInFull);
-    let before = shop.order.clone();
-    step(&mut shop, FundingAction::SetDeadlines { due_ms: 50 });
-    step(&mut shop, FundingAction::Withhold);
-    assert_eq!(shop.order, before);
 }
 
 #[test]

@@ -51,7 +51,7 @@ const DEADLINES: Deadlines = Deadlines {
     complete_ms: 200 * HOUR_MS,
     min_payout_delay_ms: 0,
 };
-/// The terms of a lot that opened at cluster version 7.
+/// The terms of a lot that opened under release 0.4.0.
 const NEW_TERMS: SaleTerms = SaleTerms {
     deadlines: Some(DEADLINES),
     ..TERMS
@@ -166,27 +166,40 @@ struct Shop {
     order: Order,
     ledger: Balances,
     mode: PaymentMode,
-    format: OrderFormat,
     terms: SaleTerms,
     now_ms: u64,
 }
 
 impl Shop {
     fn new(lots: usize, mode: PaymentMode) -> Shop {
-        Shop::with(lots, mode, OrderFormat::V2, TERMS)
+        Shop::with(lots, mode, TERMS)
     }
 
-    fn with(lots: usize, mode: PaymentMode, format: OrderFormat, terms: SaleTerms) -> Shop {
+    fn with(lots: usize, mode: PaymentMode, terms: SaleTerms) -> Shop {
         let mut shop = Shop {
             order: Order::new(1, fixed_id("seller"), Currency::parse("KRW").unwrap(), None),
             ledger: Balances::default(),
             mode,
-            format,
             terms,
             now_ms: 0,
         };
         (0..lots).for_each(|_| shop.add_lot());
         shop
+    }
+
+    /// A card order as release 0.3.0 or 0.4.0 stored it, by its name in `older-orders.golden`.
+    fn stored(name: &str) -> Shop {
+        let mut lines = include_str!("older-orders.golden").lines();
+        let json = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Shop::of(serde_json::from_str(json.unwrap()).unwrap())
+    }
+
+    fn of(order: Order) -> Shop {
+        Shop {
+            ledger: ledger::position(&order),
+            order,
+            ..Shop::new(0, PaymentMode::Provider)
+        }
     }
 
     fn add_lot(&mut self) {
@@ -200,12 +213,12 @@ impl Shop {
                 self.terms,
             )
         };
-        self.commit(add_line(&self.order, line, &Actor::system(), self.format, 0).unwrap());
+        self.commit(add_line(&self.order, line, &Actor::system(), 0).unwrap());
     }
 
     /// Lots in one parcel, and one charge for them.
-    fn charged(lots: usize, format: OrderFormat, terms: SaleTerms) -> Shop {
-        let mut shop = Shop::with(lots, PaymentMode::Provider, format, terms);
+    fn charged(lots: usize, terms: SaleTerms) -> Shop {
+        let mut shop = Shop::with(lots, PaymentMode::Provider, terms);
         shop.ok(System, 0, win());
         shop.finish_charge(0, ChargeOutcome::Paid("hold".into()));
         shop
@@ -213,7 +226,7 @@ impl Shop {
 
     /// One lot, charged and shipped.
     fn shipped() -> Shop {
-        let mut shop = Shop::charged(1, OrderFormat::V2, TERMS);
+        let mut shop = Shop::charged(1, TERMS);
         shop.ok(Seller, 0, ship("1", None));
         shop
     }
@@ -295,7 +308,7 @@ impl Shop {
 
     fn actions(&self, role: Role) -> Vec<ActionName> {
         let actor = self.request(role, 0, Action::Cancel).actor;
-        available_actions(&self.order, LineIndex(0), &actor, self.mode, self.format, self.now_ms)
+        available_actions(&self.order, LineIndex(0), &actor, self.mode, self.now_ms)
     }
 
     /// All lots are in one parcel, and paid directly.
@@ -313,7 +326,6 @@ impl Shop {
                 role,
             },
             line: LineIndex(line),
-            format: self.format,
             action,
             id: None,
             mode: self.mode,

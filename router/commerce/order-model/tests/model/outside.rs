@@ -145,7 +145,7 @@ fn a_refund_that_fails_at_the_bank_is_due_again() {
 
 #[test]
 fn a_payout_that_a_restore_has_lost_is_neither_repeated_nor_forgotten() {
-    let mut shop = Shop::charged(1, OrderFormat::V2, TERMS);
+    let mut shop = Shop::charged(1, TERMS);
     // It had repaid a debt of 2,000.
     shop.observe(&ChargeActivity {
         payouts: paid(10_000, 0),
@@ -185,7 +185,7 @@ fn a_refund_that_a_restore_has_lost_and_that_then_fails_is_retried_under_a_new_k
 
 #[test]
 fn refunds_that_a_restore_has_lost_return_to_their_own_lots() {
-    let (mut shop, mut activity) = (Shop::charged(3, OrderFormat::V2, TERMS), ChargeActivity::default());
+    let (mut shop, mut activity) = (Shop::charged(3, TERMS), ChargeActivity::default());
     shop.ok(Seller, 0, Action::RefundPart { amount: 700 });
     for (line, amount) in [("lot1.1", 700), ("lot2.1", 900)] {
         let lost = refunded("lost", amount, RefundStatus::Succeeded).refunds.remove(0);
@@ -202,8 +202,7 @@ fn refunds_that_a_restore_has_lost_return_to_their_own_lots() {
 
 #[test]
 fn a_reversal_that_crosses_a_late_win_returns_through_the_balance() {
-    let mut shop = Shop::paid_out();
-    shop.format = OrderFormat::V3;
+    let mut shop = Shop::stored("paid-out");
     shop.observe(&disputed(Chargeback::Lost, 13_000));
     let key = shop.order.transfer_key(shop.order.ready_transfers()[0]);
     let mut won = disputed(Chargeback::Won, 0);

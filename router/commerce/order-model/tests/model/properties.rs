@@ -329,7 +329,7 @@ fn run_steps(start: usize, steps: &[(usize, Step)]) -> World {
         ..NEW_TERMS
     };
     let mut world = World {
-        shop: Shop::with(LOTS, mode, OrderFormat::V2, if start == 1 { TERMS } else { terms }),
+        shop: Shop::with(LOTS, mode, if start == 1 { TERMS } else { terms }),
         backup: None,
         charges: BTreeMap::new(),
         shares: BTreeMap::new(),

@@ -4,8 +4,8 @@ use super::{outside::refunded, *};
 
 const REFUND: TransferIndex = TransferIndex(0);
 
-fn refunding(format: OrderFormat) -> Shop {
-    let mut shop = Shop::charged(1, format, TERMS);
+fn refunding() -> Shop {
+    let mut shop = Shop::charged(1, TERMS);
     shop.ok(Seller, 0, Action::RefundInFull);
     shop
 }
@@ -24,7 +24,7 @@ fn a_pending_refund_keeps_its_key_until_the_provider_reports_its_end() {
         (RefundStatus::Succeeded, TransferStatus::Done),
         (RefundStatus::Failed, TransferStatus::Failed),
     ] {
-        let mut shop = refunding(OrderFormat::V3);
+        let mut shop = refunding();
         shop.refuse(Refund);
         let key = shop.order.transfer_key(REFUND);
         shop.ok(System, 0, pending(1));
@@ -41,7 +41,7 @@ fn a_pending_refund_keeps_its_key_until_the_provider_reports_its_end() {
 
 #[test]
 fn a_late_response_does_not_make_the_next_attempt_wait() {
-    let mut shop = refunding(OrderFormat::V3);
+    let mut shop = refunding();
     let key = shop.order.transfer_key(REFUND);
     shop.observe(&refunded(&key, 13_000, RefundStatus::Failed));
     shop.ok(Operator, 0, Action::RetryTransfers);
@@ -50,20 +50,16 @@ fn a_late_response_does_not_make_the_next_attempt_wait() {
 }
 
 #[test]
-fn pending_refunds_and_evidence_deadlines_need_the_third_format() {
-    for format in [OrderFormat::V2, OrderFormat::V3] {
-        let mut shop = refunding(format);
-        shop.ok(System, 0, pending(0));
-        assert_eq!(shop.order.transfers[REFUND].is_accepted(), shop.order.is_v3());
-        let plain = disputed(Chargeback::Open, 13_000);
-        let mut detailed = plain.clone();
-        detailed.disputes[0].reason = "fraudulent".into();
-        detailed.disputes[0].evidence_due_ms = Some(HOUR_MS);
-        detailed.disputes[0].has_evidence = true;
-        shop.observe(&detailed);
-        let expected = if shop.order.is_v3() { detailed } else { plain };
-        assert_eq!(shop.order.payments[0].facts.disputes, expected.disputes);
-    }
+fn an_order_stores_a_pending_refund_and_the_details_of_a_dispute() {
+    let mut shop = refunding();
+    shop.ok(System, 0, pending(0));
+    assert!(shop.order.transfers[REFUND].is_accepted());
+    let mut detailed = disputed(Chargeback::Open, 13_000);
+    detailed.disputes[0].reason = "fraudulent".into();
+    detailed.disputes[0].evidence_due_ms = Some(HOUR_MS);
+    detailed.disputes[0].has_evidence = true;
+    shop.observe(&detailed);
+    assert_eq!(shop.order.payments[0].facts.disputes, detailed.disputes);
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn a_new_sellers_payout_waits_although_the_buyer_confirms() {
         min_payout_delay_ms: 72 * HOUR_MS,
         ..DEADLINES
     });
-    let mut shop = Shop::charged(1, OrderFormat::V2, SaleTerms { deadlines, ..TERMS });
+    let mut shop = Shop::charged(1, SaleTerms { deadlines, ..TERMS });
     shop.ok(Seller, 0, ship("1", None));
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     assert_eq!(shop.ok(Buyer, 0, Action::ConfirmDelivery), []);
@@ -102,7 +102,7 @@ fn the_minimum_commission_and_the_processing_fee_come_out_of_the_payout() {
         processing_fixed: 30.into(),
         ..NEW_TERMS
     };
-    let mut shop = Shop::charged(2, OrderFormat::V2, terms);
+    let mut shop = Shop::charged(2, terms);
     shop.ok(Seller, 0, ship("1", None));
     shop.ok(Buyer, 0, Action::ConfirmDelivery);
     assert_eq!(
@@ -119,13 +119,8 @@ fn the_minimum_commission_and_the_processing_fee_come_out_of_the_payout() {
 }
 
 #[test]
-fn a_node_that_has_not_seen_the_upgrade_pays_no_seller_who_is_in_debt() {
-    let mut shop = Shop::charged(1, OrderFormat::V1, TERMS);
-    shop.ok(Seller, 0, ship("1", None));
-    shop.ok(Buyer, 0, Action::ConfirmDelivery);
-    shop.ok(System, 0, release_with_debt(5_000));
-    assert_eq!(shop.order.ready_transfers(), []);
-    shop.format = OrderFormat::V2;
+fn the_payout_of_an_order_of_release_0_3_0_repays_a_debt() {
+    let mut shop = Shop::stored("delivered");
     assert_eq!(shop.ok(System, 0, release_with_debt(5_000)), [EventKind::DebtRepaid]);
     assert_eq!(shop.transfer(), [(Payout, 8_000, 1_000)]);
 }

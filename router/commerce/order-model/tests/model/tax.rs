@@ -63,11 +63,11 @@ fn refuse_address(shop: &mut Shop) {
 }
 
 fn unpaid(lots: usize, mode: PaymentMode) -> Shop {
-    Shop::with(lots, mode, OrderFormat::V3, taxed(false, Liability::Site))
+    Shop::with(lots, mode, taxed(false, Liability::Site))
 }
 
 fn charged(lots: usize, terms: SaleTerms) -> Shop {
-    let mut shop = Shop::with(lots, PaymentMode::Provider, OrderFormat::V3, terms);
+    let mut shop = Shop::with(lots, PaymentMode::Provider, terms);
     shop.ok(System, 0, win());
     assert!(shop.order.payments.is_empty());
     quote(&mut shop);
@@ -238,7 +238,7 @@ fn the_least_commission_leaves_enough_for_the_tax() {
 #[test]
 fn an_adopted_charge_brings_its_tax() {
     let lost = charged(2, taxed(false, Liability::Site));
-    let mut restored = Shop::with(2, PaymentMode::Provider, OrderFormat::V3, NEW_TERMS);
+    let mut restored = Shop::with(2, PaymentMode::Provider, NEW_TERMS);
     let adopt = RestoreAction::Adopt {
         hold: "hold".into(),
         lots: lost.order.charged_lots(FIRST),

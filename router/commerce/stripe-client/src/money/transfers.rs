@@ -75,7 +75,7 @@ pub(crate) async fn reverse_payout(client: &Client, reversal: &TransferRequest<'
     if let Some(existing) = reversals.into_iter().find(|it| has(&it.metadata, KEY, reversal.key)) {
         return check_amount(&existing.id, existing.amount, amount).map(|()| Outcome::Done(existing.id));
     }
-    // The caller can limit a seller to one reversal at a time only from cluster version 8.
+    // The caller limits a seller to one reversal at a time only under a balance policy.
     let _turn = client.lock_account(&payout.destination).await;
     let can_pay = seller_can_pay(client, &payout, amount).await?;
     // With connected reserves, Stripe would let the seller's balance go negative, at the operator's cost. Yet a refusal

@@ -17,7 +17,6 @@ use commerce::{
     bank::{self, BankAccount, BankDetails, BankFile, Outcome, TransferResult},
     orders::{Caller, OrderRef, actions, balances::WaitReason, model::Action, staff::BalanceChange},
 };
-use commerce_types::EARNINGS_VERSION;
 use std::sync::Arc;
 
 const SELLERS: [&str; 3] = ["m-sua", "m-sub", "m-suc"];
@@ -30,7 +29,6 @@ fn config(seed: u64) -> Config {
         seed,
         has_policy: true,
         has_bank_files: true,
-        version: EARNINGS_VERSION,
         hop_ms: 2..=40,
         ..Config::scripted(0)
     }

@@ -10,6 +10,7 @@ use commerce_types::{
     activity::{ChargeActivity, Chargeback, DisputeRecord, PayoutRecord, RefundRecord, RefundStatus, ReversalRecord},
     payouts::PayoutReport,
 };
+use serde::Deserialize;
 use std::collections::BTreeMap;
 
 pub(crate) const DISPUTE_FEE: Money = 1_500;
@@ -17,7 +18,7 @@ pub(crate) const DISPUTE_FEE: Money = 1_500;
 const KEY_LIFETIME_MS: u64 = 1_800_000;
 
 /// A prepared charge.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(crate) struct Intent {
     pub(crate) payment: PaymentRef,
     pub(crate) lots: Vec<ChargedLot>,
@@ -33,7 +34,7 @@ pub(crate) struct Intent {
 }
 
 /// Why the operator's balance has changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub(crate) enum Cause {
     Charge,
     Fee,
@@ -49,7 +50,7 @@ pub(crate) enum Cause {
 }
 
 /// One change of the operator's balance.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(crate) struct Movement {
     pub(crate) cause: Cause,
     pub(crate) seller: Id,
@@ -60,7 +61,7 @@ pub(crate) struct Movement {
 }
 
 /// A seller's account.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 pub(crate) struct Account {
     pub(crate) onboarded_ms: u64,
     /// Negative only with connected reserves.
@@ -73,8 +74,9 @@ pub(crate) struct Account {
     pub(crate) is_restricted: bool,
 }
 
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 pub(crate) struct Processor {
+    #[serde(skip)]
     profile: Profile,
     /// The site has another name than that in its charges.
     pub(crate) is_site_renamed: bool,
@@ -90,6 +92,7 @@ pub(crate) struct Processor {
     refusals: BTreeMap<String, (u64, String)>,
     /// How many pages of its intents it has listed.
     pub(crate) list_calls: u64,
+    #[serde(skip)]
     pub(crate) tax: super::tax::TaxService,
     /// It fails every call.
     pub(crate) is_down: bool,

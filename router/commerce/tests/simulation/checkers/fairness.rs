@@ -1,6 +1,6 @@
 //! No saved card is charged for a sale that cannot be paid out, and nobody gets a strike for another's fault.
 //!
-//! Both apply to the lots that opened at cluster version 7.
+//! Both apply to the lots that have deadlines.
 
 use super::decode;
 use crate::world::State;

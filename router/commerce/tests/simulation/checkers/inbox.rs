@@ -23,12 +23,12 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
             }
         }
     }
-    // A sale from before version 7 has no entry, and a restore can lose one.
+    // A sale of a release before 0.4.0 has no entry, and a restore can lose one.
     let writes = state.log.iter().flat_map(|applied| &applied.commit.writes);
     let mut written = writes
         .filter(|write| write.kind == "order")
         .filter_map(decode_put::<Order>);
-    if written.any(|order| order.is_v1()) || state.started_without_outbox || !state.restores.is_empty() {
+    if written.any(|order| order.is_v1()) || !state.stored_states.is_empty() || !state.restores.is_empty() {
         return;
     }
     for order in orders {
@@ -63,7 +63,7 @@ fn check_receipts(state: &State, order: &Order, found: &mut Vec<String>) {
     if buyers.any(|buyer| state.erased.contains(&buyer) || state.departed.contains(&buyer)) {
         return;
     }
-    // Only a payment that began at cluster version 8 names its provider.
+    // A payment of a release before 0.5.0 names no provider, and has no receipt.
     let charges = order.payments.iter().filter(|payment| !payment.provider.is_empty());
     let Some(charged_ms) = charges.filter_map(|payment| payment.received_ms).max() else {
         return;

@@ -187,7 +187,7 @@ fn earns_payout(order: &Order, line: &Line) -> bool {
     line.delivered_ms.is_some() && !has_ended(line) && (has_shipped || line.payout != PayoutState::AwaitsConfirmation)
 }
 
-/// From cluster version 7, the ledger also has what is left of each hold.
+/// Except in the first format, the ledger also has what is left of each hold.
 fn add_provider_balance(order: &Order, add: &mut impl FnMut(&str, i64)) {
     let mut holds = BTreeMap::new();
     add_holds(order, &mut holds);

@@ -78,8 +78,7 @@ pub(super) fn check(state: &State, _: &[Order], found: &mut Vec<String>) {
         if account.is_some_and(|account| account.ban_reason.is_some()) {
             report("goes on although its seller is banned".into());
         }
-        // Below cluster version 6, announcements are best effort.
-        if has("announcement", &show.seller) || (show.live_at_ms.is_some() && !state.started_without_outbox) {
+        if has("announcement", &show.seller) || show.live_at_ms.is_some() {
             let is_notified = |follower: &&str| state.announced.contains(&(id(follower), show.seller.clone()));
             FOLLOWERS
                 .iter()

@@ -10,14 +10,6 @@ use crate::{
 };
 use auction::Id;
 use commerce::check::{Code, Cursor, Report};
-use marketplace::outbox::CUT_VERSION;
-
-fn scripted() -> Config {
-    Config {
-        version: CUT_VERSION,
-        ..Config::scripted(5)
-    }
-}
 
 /// Opens a lot outside its seller's shard.
 async fn open_remote_lot(world: &World) -> Id {
@@ -46,7 +38,6 @@ fn any_moment_of_a_busy_site_gets_all_its_orders_without_a_scan() {
     for seed in crate::seeds() {
         let config = Config {
             has_provider: false,
-            version: CUT_VERSION,
             ..config(seed)
         };
         simulate(config, async |world| {
@@ -67,7 +58,7 @@ fn any_moment_of_a_busy_site_gets_all_its_orders_without_a_scan() {
 
 #[test]
 fn a_handover_that_the_moment_interrupts_is_finished_by_its_job() {
-    simulate(scripted(), async |world| {
+    simulate(Config::scripted(5), async |world| {
         let lot = open_remote_lot(world).await;
         world.state().has_stopped_jobs = true;
         buy(world, &lot, "m-ann").await;
@@ -85,7 +76,7 @@ fn a_handover_that_the_moment_interrupts_is_finished_by_its_job() {
 #[test]
 fn a_shard_that_wrong_timestamps_left_behind_causes_the_full_scan() {
     for is_seller_behind in [true, false] {
-        simulate(scripted(), async |world| {
+        simulate(Config::scripted(5), async |world| {
             let lot = open_remote_lot(world).await;
             let earlier = back_up(world);
             buy(world, &lot, "m-ann").await;
@@ -102,7 +93,7 @@ fn a_shard_that_wrong_timestamps_left_behind_causes_the_full_scan() {
 
 #[test]
 fn a_buyers_shard_that_was_left_behind_causes_the_full_scan() {
-    simulate(scripted(), async |world| {
+    simulate(Config::scripted(5), async |world| {
         let lot = open_remote_lot(world).await;
         let behind = shard_of(&id("m-ann"));
         assert!(![shard_of(&lot), shard_of(&id(SELLER))].contains(&behind));
@@ -119,7 +110,7 @@ fn a_buyers_shard_that_was_left_behind_causes_the_full_scan() {
 #[test]
 fn a_shard_from_another_restore_causes_the_full_scan() {
     for (shard, other_cut) in (0..SHARDS).flat_map(|shard| [(shard, None), (shard, Some(2))]) {
-        simulate(scripted(), async |world| {
+        simulate(Config::scripted(5), async |world| {
             open_remote_lot(world).await;
             let backup = back_up(world);
             restore_cut(world, &backup, 1);
@@ -131,7 +122,7 @@ fn a_shard_from_another_restore_causes_the_full_scan() {
 
 #[test]
 fn a_scan_that_was_due_at_the_moment_still_runs() {
-    simulate(scripted(), async |world| {
+    simulate(Config::scripted(5), async |world| {
         open_remote_lot(world).await;
         world.restore(0, back_up(world).remove(0));
         let backup = back_up(world);

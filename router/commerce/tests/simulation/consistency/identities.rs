@@ -19,10 +19,7 @@ use commerce::{
 use std::sync::Arc;
 
 fn config() -> Config {
-    Config {
-        version: commerce_types::EARNINGS_VERSION,
-        ..Config::scripted(0)
-    }
+    Config::scripted(0)
 }
 
 /// Turns identities on, without a retention period, and returns the new revision.

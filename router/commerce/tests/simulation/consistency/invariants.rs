@@ -298,10 +298,7 @@ fn accounts_are_repaired() {
 
 #[test]
 fn a_saved_show_is_indexed_again() {
-    let config = Config {
-        version: commerce::shows::timing::SCHEDULE_VERSION,
-        ..Config::scripted(5)
-    };
+    let config = Config::scripted(5);
     simulate(config, async |world| {
         healthy_cluster(world).await;
         let show = ShowId::from_name("0scheduled").unwrap().to_string();

@@ -337,10 +337,7 @@ fn a_check_survives_failovers_and_names_an_unavailable_shard() {
 
 #[test]
 fn the_moderation_lists_of_an_erased_seller_are_reported_and_deleted() {
-    let config = Config {
-        version: commerce_types::EARNINGS_VERSION,
-        ..Config::scripted(0)
-    };
+    let config = Config::scripted(0);
     simulate(config, async |world| {
         let lists = json!({"barred": ["m-eve"], "words": [], "moderators": []});
         world.register_seller(&id(SELLER)).await;

@@ -300,10 +300,7 @@ fn shards_from_different_moments_are_repaired() {
 
 #[test]
 fn a_rehearsals_win_makes_no_order_or_webhook_also_after_a_restore() {
-    let config = Config {
-        version: commerce_types::EARNINGS_VERSION,
-        ..Config::scripted(5)
-    };
+    let config = Config::scripted(5);
     simulate(config, async |world| {
         let (real, _) = show_with_remote_lot(world).await;
         let rehearse = |cx: Arc<Commerce>| async move {

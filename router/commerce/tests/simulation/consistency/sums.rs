@@ -15,7 +15,6 @@ use commerce::{
     check::Code,
     orders::{model::Action, records::sortable},
 };
-use commerce_types::EARNINGS_VERSION;
 use serde_json::{Value, json};
 
 const BUYER: &str = "m-ann";
@@ -26,7 +25,6 @@ fn after_sales(script: impl AsyncFnOnce(&World)) {
         has_provider: true,
         has_cards: true,
         has_policy: true,
-        version: EARNINGS_VERSION,
         ..Config::scripted(5)
     };
     simulate(config, async |world| {

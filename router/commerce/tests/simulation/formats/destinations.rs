@@ -10,7 +10,7 @@ use commerce::{
     address::Address,
     orders::terms::CapFees,
     processor::wallets::set_address,
-    shipping::{DESTINATIONS_VERSION, ShippingSettings, Zone},
+    shipping::{ShippingSettings, Zone},
     site::{self, SiteEdit},
 };
 use std::sync::Arc;
@@ -57,11 +57,7 @@ async fn change_zones_and_address(commerce: Arc<Commerce>) -> commerce::Result<(
 }
 
 pub(super) fn run() -> Arc<World> {
-    let config = Config {
-        version: DESTINATIONS_VERSION,
-        upgrades: false,
-        ..Config::scripted(0)
-    };
+    let config = Config::scripted(0);
     simulate(config, async |world| {
         // Each node's edit also updates its copy of the settings.
         for node in 0..NODES {

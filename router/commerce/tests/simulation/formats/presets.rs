@@ -5,7 +5,6 @@ use commerce::{
     Commerce,
     site::{self, AppliedPreset, MarketRules, SiteEdit},
 };
-use commerce_types::EARNINGS_VERSION;
 use std::sync::Arc;
 
 async fn apply(commerce: Arc<Commerce>) -> commerce::Result<()> {
@@ -23,11 +22,7 @@ async fn apply(commerce: Arc<Commerce>) -> commerce::Result<()> {
 }
 
 pub(super) fn run() -> Arc<World> {
-    let config = Config {
-        version: EARNINGS_VERSION,
-        upgrades: false,
-        ..Config::scripted(0)
-    };
+    let config = Config::scripted(0);
     simulate(config, async |world| {
         world.spawn_on(0, None, apply).await.unwrap().unwrap();
     })

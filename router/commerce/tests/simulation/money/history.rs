@@ -75,7 +75,7 @@ fn timeline(state: &State, seller: &Id) -> Vec<(u64, String)> {
     let mut steps = vec![
         (decisions.lost_ms.start, "backup".to_owned()),
         (decisions.lost_ms.end, "restore".to_owned()),
-        (decisions.upgraded_ms, "upgrade".to_owned()),
+        (decisions.policy_since_ms, "policy".to_owned()),
     ];
     steps.retain(|(at_ms, _)| *at_ms > 0);
     for applied in state.log.iter().filter(|applied| applied.commit.partition == *seller) {

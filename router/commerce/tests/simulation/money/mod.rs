@@ -26,7 +26,6 @@ use commerce::{
     reconcile::Finding,
     site::{self, Settings, SiteEdit},
 };
-use commerce_types::BALANCES_VERSION;
 use marketplace::account::AccountOp;
 use schemes::{HONEST, SCHEMES};
 use serde_json::json;
@@ -73,8 +72,8 @@ pub(crate) struct Decisions {
     is_restore_pending: bool,
     /// The period that a restore has discarded.
     pub(crate) lost_ms: Range<u64>,
-    /// When the last node learned of cluster version 8. 0 without such an upgrade.
-    pub(crate) upgraded_ms: u64,
+    /// When the nodes got their policy. 0 if they started with it.
+    pub(crate) policy_since_ms: u64,
 }
 
 pub(crate) fn config(seed: u64) -> Config {
@@ -104,9 +103,7 @@ fn plan_sales(world: &Arc<World>) -> Plan {
     let mut plan = Plan::new(world);
     open_lots(world, &mut plan);
     change_accounts(world, &mut plan);
-    if world.config.version >= BALANCES_VERSION {
-        plan.at(LEAD_MS..=LEAD_MS + 30_000, adjust_balances);
-    }
+    plan.at(LEAD_MS..=LEAD_MS + 30_000, adjust_balances);
     plan.at(LEAD_MS..=LEAD_MS, visit_pages);
     plan
 }
@@ -123,7 +120,7 @@ async fn set_up(world: &World) {
         world.register(&id(buyer));
         world.save_wallet(&id(buyer), if buyer == CARDLESS_BUYER { "declined" } else { "good" });
     }
-    if world.config.version >= BALANCES_VERSION && world.one_in(2) {
+    if world.one_in(2) {
         let amounts = json!({"currency": "KRW", "min_commission": 200, "processing_fixed": 30, "max_shipping": 9_000});
         let rules = json!({"processing_bps": 290, "currencies": [amounts]});
         let set_fees = |commerce: Arc<Commerce>| {
@@ -222,7 +219,7 @@ async fn adjust_balances(world: Arc<World>) {
 
 /// Bans a seller, or holds their payouts, for a while.
 async fn stop_payouts(world: Arc<World>) {
-    let is_ban = world.config.version < BALANCES_VERSION || world.config.seed & 2 == 2;
+    let is_ban = world.config.seed & 2 == 2;
     let set = async |is_stopped: bool| {
         let (reason, change) = match is_stopped {
             true => (Some("fraud".into()), BalanceChange::Hold),

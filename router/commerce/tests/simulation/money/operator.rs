@@ -52,7 +52,7 @@ async fn act_once(world: &Arc<World>, round: usize) {
     let (operator, orders) = (Actor { id, role }, world.state().orders());
     for order in orders.iter().filter(|order| order.is_open()) {
         for at in order.line_indexes() {
-            let offered = available_actions(order, at, &operator, mode, order.format, world.now_ms());
+            let offered = available_actions(order, at, &operator, mode, world.now_ms());
             let mut actions = candidates(world, order, at, round);
             actions.retain(|action| offered.contains(&action.name()));
             if !actions.is_empty() {

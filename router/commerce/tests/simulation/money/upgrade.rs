@@ -1,23 +1,30 @@
-//! The upgrade from cluster version 6 to 7, which moves the ledgers to new accounts.
+//! The migration of the card orders that releases 0.3.0 and 0.4.0 have stored.
+//!
+//! Each file in `stored` has the elapsed milliseconds, the processor's books, and then one line for each record: its
+//! kind, partition, name and value, separated by tabs. A job's value starts with its due time. Never change these files.
 
-use super::{LEAD_MS, assert_no_failures, operator, run_with, scripts};
+use super::{Decisions, assert_no_failures, operator, scripts, survives_restore};
 use crate::{
-    checkers::violations,
-    clients::{pay, ship},
-    formats::assert_release_0_3_0_reads,
-    restores::{HOUR_MS, act, assert_settled, deliver, line},
+    restores::{HOUR_MS, assert_books_agree, assert_settled, line},
     scripts::{BUYER, SELLER},
-    workload::Plan,
-    world::{Config, NODES, World, id, simulate, sleep_ms},
+    world::{Config, NODES, START_MS, World, id, simulate, sleep_ms},
 };
-use auction::{Id, Money};
-use commerce::{
-    orders::model::{Action, LineState},
-    ports::cards::Chargeback,
+use auction::Id;
+use commerce::{orders::model::LineState, ports::cards::Chargeback};
+use marketplace::{
+    outbox::{JOB_KIND, job_value},
+    record::{Change, RecordCommit, RecordTable},
 };
-use commerce_types::BALANCES_VERSION;
-use marketplace::account::AccountOp;
+use std::sync::Arc;
 
+const STATES_OF_0_3_0: &str = include_str!("stored/states-0.3.0.golden");
+/// The seller has also been paid a credit.
+const STATES_OF_0_4_0: &str = include_str!("stored/states-0.4.0.golden");
+const CREDIT: i64 = 3_000;
+/// A payout is due, and a later order has lost a chargeback after its refund.
+const LOSS_OF_0_3_0: &str = include_str!("stored/loss-0.3.0.golden");
+/// When the first auction of each file opened. An order has the hash of its auction's history, which includes that time.
+const OPENED_MS: u64 = 1_000;
 const CARDLESS_BUYER: &str = "m-cat";
 /// Each lot is named after what has happened to it. Its state is the one before and after the upgrade.
 const LOTS: [(&str, LineState); 17] = {
@@ -53,149 +60,142 @@ fn hold_of(world: &World, lot: &Id) -> String {
         .clone()
 }
 
-async fn charge_back(world: &World, lot: &Id, status: Chargeback) {
-    let hold = hold_of(world, lot);
-    world.with_processor(|processor| {
-        processor.open_dispute(&hold, Money::MAX);
-        processor.decide_dispute(&hold, status);
-    });
-    world.send_payment_event(&hold).await;
-    sleep_ms(10_000).await;
+/// Waits until the first auction opens, and keeps this release from handing over any sale.
+async fn begin_auctions(world: &World) {
+    world.state().has_stopped_jobs = true;
+    world.register(&id(SELLER));
+    sleep_ms(OPENED_MS).await;
 }
 
-async fn advance(world: &World, name: &str) {
-    let lot = &id(name);
-    let by = async |user, action| act(world, user, lot, action).await.unwrap();
-    if ["paid-out", "reversal-refused"].contains(&name) || name.contains("reversed") || name.contains("chargeback") {
-        deliver(world, lot).await;
+/// Replaces all records and the processor's books by those of a file, and starts the nodes on them.
+async fn start_on(world: &Arc<World>, stored: &str) {
+    let mut lines = stored.lines();
+    sleep_ms(lines.next().unwrap().parse::<u64>().unwrap() - world.elapsed_ms()).await;
+    world.state().processor = serde_json::from_str(lines.next().unwrap()).unwrap();
+    world.state().log.clear();
+    for shard in &mut world.state().shards {
+        shard.replica.records = RecordTable::default();
     }
-    match name {
-        "on-page" => by(CARDLESS_BUYER, pay("page")).await,
-        "canceled" => by(CARDLESS_BUYER, Action::Cancel).await,
-        "shipped" => by(SELLER, ship(1, None)).await,
-        "disputed" => by(BUYER, Action::OpenDispute).await,
-        "payout-due" => by(SELLER, Action::Settle).await,
-        "refunded" | "reversed" => by(SELLER, Action::RefundInFull).await,
-        "partly-reversed" => by(SELLER, Action::RefundPart { amount: 1_000 }).await,
-        "chargeback-open" => charge_back(world, lot, Chargeback::Open).await,
-        "chargeback-won" => charge_back(world, lot, Chargeback::Won).await,
-        "chargeback-lost" => charge_back(world, lot, Chargeback::Lost).await,
-        "lost-after-refund" => {
-            by(SELLER, Action::Refund).await;
-            charge_back(world, lot, Chargeback::Lost).await;
+    for record in lines {
+        let [kind, partition, name, value] = Vec::from_iter(record.split('\t'))[..] else {
+            panic!("not a record: {record}")
+        };
+        let value = match value.split_once(' ').filter(|_| kind == JOB_KIND) {
+            Some((due_ms, body)) => job_value(due_ms.parse().unwrap(), body.as_bytes()),
+            None => value.as_bytes().into(),
+        };
+        let writes = vec![commerce::records::write(kind, name, None, Change::Put(value))];
+        let partition = id(partition);
+        assert!(world.commit(RecordCommit { partition, writes }, None));
+    }
+    world.state().has_stopped_jobs = false;
+    (0..NODES).for_each(|node| world.restart(node));
+}
+
+async fn start_with_every_state(world: &Arc<World>, stored: &str) {
+    begin_auctions(world).await;
+    for (buyer, lots) in [(CARDLESS_BUYER, &LOTS[..3]), (BUYER, &LOTS[3..])] {
+        for (lot, _) in lots {
+            world.open_lot(&id(lot), &id(SELLER), &[id(buyer)], 5_000);
         }
-        "dashboard-refund" => {
-            let hold = hold_of(world, lot);
-            world.with_processor(|processor| processor.refund_in_dashboard(&hold, 2_000));
-        }
-        "reversal-refused" => {
-            world.with_processor(|processor| processor.withdraw(&id(SELLER)));
-            by(SELLER, Action::RefundInFull).await;
-        }
-        _ => {}
+    }
+    world.close_lots().await;
+    start_on(world, stored).await;
+    if stored == STATES_OF_0_4_0 {
+        world.state().decisions = Decisions {
+            grants: vec![(id(SELLER), START_MS, CREDIT)],
+            totals: [(id(SELLER), (CREDIT, 0))].into(),
+            ..Decisions::default()
+        };
     }
 }
 
-#[test]
-fn card_orders_in_every_state_migrate_and_still_balance() {
-    let config = Config {
-        version: BALANCES_VERSION - 1,
+fn config(seed: u64) -> Config {
+    Config {
+        seed,
         payout_delay_ms: HOUR_MS,
         ship_within_ms: HOUR_MS,
         complete_after_ms: HOUR_MS,
         ..scripts::config()
-    };
-    let world = simulate(config, async |world| {
-        world.register_seller(&id(SELLER)).await;
-        world.onboard(SELLER);
-        for (buyer, card, lots) in [(CARDLESS_BUYER, "declined", &LOTS[..3]), (BUYER, "good", &LOTS[3..])] {
-            world.save_wallet(&id(buyer), card);
-            (lots.iter()).for_each(|(lot, _)| world.open_lot(&id(lot), &id(SELLER), &[id(buyer)], 5_000));
-        }
-        world.close_lots().await;
-        sleep_ms(30_000).await;
-        for (lot, _) in LOTS {
-            advance(world, lot).await;
-        }
+    }
+}
+
+fn migrate_every_state(config: Config, stored: &str, has_faults: bool) -> Arc<World> {
+    simulate(config, async |world| {
+        start_with_every_state(world, stored).await;
         let states = || LOTS.map(|(lot, _)| (lot, line(world, &id(lot)).state()));
         assert_eq!(states(), LOTS);
-        assert_release_0_3_0_reads(&world.state());
         let movements = world.state().processor.movements.clone();
 
-        (0..NODES).for_each(|node| world.state().nodes[node].version = BALANCES_VERSION);
-        sleep_ms(600_000).await;
+        world.state().has_faults = has_faults;
+        sleep_ms(90_000).await;
+        world.state().has_faults = false;
+        sleep_ms(510_000).await;
         assert_eq!(states(), LOTS);
         assert_eq!(
             world.state().processor.movements,
             movements,
             "the migration has moved money"
         );
-        assert_eq!(line(world, &id("dashboard-refund")).refunded(), 2_000);
-        let orders = world.state().orders();
-        for order in &orders {
-            // The accounts of an order that was never paid do not change.
-            let first = &order.lines[0];
-            assert_eq!(order.is_v1(), first.buyer == id(CARDLESS_BUYER), "{}", first.auction);
+        if stored == STATES_OF_0_3_0 {
+            assert_eq!(line(world, &id("dashboard-refund")).refunded(), 2_000);
+            for order in world.state().orders() {
+                // The accounts of an order that was never paid do not change.
+                let first = &order.lines[0];
+                assert_eq!(order.is_v1(), first.buyer == id(CARDLESS_BUYER), "{}", first.auction);
+                assert_eq!(first.terms.deadlines, None);
+            }
+            assert_books_agree(world);
         }
-        assert!(orders.iter().all(|order| order.lines[0].terms.deadlines.is_none()));
-        crate::restores::assert_books_agree(world);
 
         let open = hold_of(world, &id("chargeback-open"));
         world.with_processor(|processor| processor.decide_dispute(&open, Chargeback::Lost));
         sleep_ms(2 * HOUR_MS).await;
         operator::wind_down(world).await;
         assert_settled(world).await;
-    });
-    assert_eq!(violations(&world), []);
-}
-
-/// The nodes learn the new version one by one, while the sales go on or after they have ended.
-fn upgrade(plan: &mut Plan) {
-    plan.at(LEAD_MS + 58_000..=LEAD_MS + 120_000, async |world| {
-        assert_release_0_3_0_reads(&world.state());
-        for node in 0..NODES {
-            world.state().nodes[node].version = BALANCES_VERSION;
-            sleep_ms(world.random(0..=5_000)).await;
-        }
-    });
+    })
 }
 
 #[test]
-fn dishonest_sales_of_version_6_migrate_under_faults() {
-    let config = |seed| Config {
-        version: BALANCES_VERSION - 1,
-        ..super::config(seed)
-    };
+fn card_orders_in_every_state_migrate_and_still_balance() {
+    let worlds = [STATES_OF_0_3_0, STATES_OF_0_4_0].map(|stored| migrate_every_state(config(0), stored, false));
+    assert_no_failures(&worlds, survives_restore);
+}
+
+#[test]
+fn card_orders_migrate_under_faults() {
     let seeds = crate::seeds().step_by(4);
-    assert_no_failures(
-        &Vec::from_iter(seeds.map(|seed| run_with(config(seed), upgrade))),
-        |_| true,
-    );
+    let worlds = seeds.map(|seed| migrate_every_state(config(seed), STATES_OF_0_3_0, true));
+    assert_no_failures(&Vec::from_iter(worlds), survives_restore);
+}
+
+#[test]
+fn a_refund_that_an_older_release_left_waiting_gets_its_deadline() {
+    for stored in [STATES_OF_0_3_0, STATES_OF_0_4_0] {
+        let config = Config {
+            has_policy: true,
+            ..config(0)
+        };
+        simulate(config, async |world| {
+            start_with_every_state(world, stored).await;
+            sleep_ms(2 * super::policy::small_limits().refund_deadline_ms).await;
+            assert_eq!(line(world, &id("reversal-refused")).state(), LineState::Refunded);
+        });
+    }
 }
 
 #[test]
 fn the_migration_posts_a_later_orders_loss_before_it_requests_a_payout() {
     let config = Config {
-        version: BALANCES_VERSION - 1,
         payout_delay_ms: 60_000,
         ..scripts::config()
     };
     simulate(config, async |world| {
-        world.register_seller(&id(SELLER)).await;
-        world.onboard(SELLER);
-        world.save_wallet(&id(BUYER), "good");
+        begin_auctions(world).await;
         let due = scripts::sell(world, "due").await;
-        advance(world, scripts::sell(world, "lost-after-refund").await.as_str()).await;
-        // The payout's job finds a ban, and does not run again before the upgrade.
-        let set_ban = |reason| world.account(&id(SELLER), AccountOp::Ban { reason }).unwrap();
-        set_ban(Some("fraud".into()));
-        deliver(world, &due).await;
-        sleep_ms(120_000).await;
-        set_ban(None);
-        sleep_ms(3_000).await;
+        scripts::sell(world, "lost-after-refund").await;
+        start_on(world, LOSS_OF_0_3_0).await;
         assert!(!line(world, &due).is_paid_out());
-
-        (0..NODES).for_each(|node| world.state().nodes[node].version = BALANCES_VERSION);
         sleep_ms(600_000).await;
         assert!(line(world, &due).is_paid_out());
         assert_eq!(world.state().processor.accounts[&id(SELLER)].balance, 0);

@@ -68,9 +68,8 @@ pub(crate) fn restore(world: &World, backup: &[Replica], shards: &[usize]) {
 
 /// Restores all shards as `admin restore --all` does.
 pub(crate) fn restore_cut(world: &World, backup: &[Replica], id: u64) {
-    let cut = Some(id).filter(|_| world.config.version >= marketplace::outbox::CUT_VERSION);
     for shard in ALL {
-        world.restore_as_part_of(cut, shard, backup[shard].clone());
+        world.restore_as_part_of(Some(id), shard, backup[shard].clone());
     }
 }
 
@@ -191,7 +190,6 @@ fn a_restore_to_one_moment_still_finds_the_lost_charges() {
     let config = Config {
         has_provider: true,
         has_cards: true,
-        version: marketplace::outbox::CUT_VERSION,
         ..Config::scripted(20)
     };
     simulate(config, async |world| {

@@ -8,18 +8,17 @@ use crate::{
 };
 use auction::{AuctionId, AuctionView, Command, Event, Id, Reason, Verdict};
 use bytes::Bytes;
-use commerce_core::ports::{Cluster, Consistency};
+use commerce_core::ports::{Cluster, Consistency, EncodeRequest};
 use commerce_types::error::{Error, Result};
 use marketplace::{
     account::{AccountOp, AccountResult},
     moderation::{ModerationCommand, ModerationResult},
     order::OrderResult,
-    outbox::{MARKER_KIND, queue_and_type, shard_partition},
-    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordRequest, ScanKey, Selection},
+    outbox::queue_and_type,
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordRequest, ScanKey},
 };
-use parking_lot::Mutex;
 use placement::{ClusterMap, ShardId};
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 use tokio::sync::watch;
 
 pub struct RoutedCluster {
@@ -28,8 +27,6 @@ pub struct RoutedCluster {
     pub orders: Arc<dyn Orders>,
     pub accounts: Arc<dyn Accounts>,
     pub chats: Arc<dyn Chats>,
-    /// The shards whose outbox marker has been seen.
-    pub marked_shards: Mutex<BTreeSet<ShardId>>,
 }
 
 fn to_error(error: RouteError) -> Error {
@@ -71,10 +68,6 @@ impl RoutedCluster {
 
 #[erased::boxed]
 impl Cluster for RoutedCluster {
-    fn version(&self) -> u32 {
-        self.routes.map().cluster_version()
-    }
-
     fn now_ms(&self) -> u64 {
         self.records.wall_ms()
     }
@@ -127,9 +120,17 @@ impl Cluster for RoutedCluster {
         Ok(reply.committed)
     }
 
-    async fn forward(&self, partition: &Id, request: Bytes) -> Result<Option<Bytes>> {
+    async fn forward(&self, partition: &Id, encode: &EncodeRequest<'_>) -> Result<Option<Bytes>> {
         let shard = self.shard_of(partition);
-        let call = |node| self.records.forward_operation(node, shard, request.clone());
+        let call = |node| {
+            // This node only confirms that it leads, for which it needs no request.
+            let request = if node == self.routes.me() {
+                Bytes::new()
+            } else {
+                encode()
+            };
+            self.records.forward_operation(node, shard, request)
+        };
         // Without a response, this node leads and has yet to run the operation.
         let response = self.routes.call_leader(shard, Some(Option::is_some), call);
         response.await.map_err(to_error)
@@ -150,26 +151,6 @@ impl Cluster for RoutedCluster {
 
     fn led_records(&self, kind: &str) -> Vec<Record> {
         self.records.led_records(kind)
-    }
-
-    async fn is_outbox_on(&self, id: &Id) -> Result<bool> {
-        let shard = self.shard_of(id);
-        if self.marked_shards.lock().contains(&shard) {
-            return Ok(true);
-        }
-        let Some(partition) = shard_partition(shard.0) else {
-            return Ok(false);
-        };
-        let marker = RecordQuery {
-            kind: MARKER_KIND.into(),
-            partition,
-            select: Selection::Name(String::new()),
-        };
-        let is_on = !self.query(marker, Consistency::Linearizable).await?.records.is_empty();
-        if is_on {
-            self.marked_shards.lock().insert(shard);
-        }
-        Ok(is_on)
     }
 
     async fn seller_of(&self, auction: &AuctionId) -> Result<Option<Id>> {

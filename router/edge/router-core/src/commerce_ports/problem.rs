@@ -22,7 +22,6 @@ impl From<Error> for Problem {
             Error::Show(ShowRefusal::Full(_)) => Problem::edge(EdgeCode::ShowFull),
             Error::Show(ShowRefusal::TooMany(_)) => Problem::edge(EdgeCode::TooManyShows),
             Error::Show(ShowRefusal::LabelTaken(_)) => Problem::edge(EdgeCode::LabelTaken),
-            Error::Show(ShowRefusal::LabelsUnavailable(_)) => Problem::edge(EdgeCode::LabelsUnavailable),
             Error::NotFound(_) => Problem::reason(Reason::NotFound),
             Error::Forbidden(_) => Problem::reason(Reason::Auth),
             Error::WrongState(_) | Error::PaymentPageOpen => Problem::reason(Reason::WrongPhase),

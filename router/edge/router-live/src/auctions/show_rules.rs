@@ -39,11 +39,6 @@ pub(super) async fn check(cx: &Context, auction: &AuctionId, action: &Action) ->
             }
             Ok(())
         }
-        Action::Edit { definition, .. } => match shows::show_of(cx, auction).await? {
-            // A dry run, so that an edit is not applied if its show has no room for it.
-            Some(mut show) => Ok(show.edit_lot(auction, LotSummary::from(&**definition), shows::limits(cx))?),
-            None => Ok(()),
-        },
         _ => Ok(()),
     }
 }
@@ -85,7 +80,10 @@ pub(super) async fn refresh_lot(cx: &Context, id: &AuctionId, auction: &api::Auc
         duration_ms: auction.duration_ms,
         buy_now: auction.buy_now,
     };
-    let edit = |show: &mut Show| show.edit_lot(id, summary.clone(), shows::limits(cx));
+    let edit = |show: &mut Show| {
+        show.edit_lot(id, summary.clone());
+        Ok(())
+    };
     shows::update(cx, &show.id, edit).await?;
     Ok(())
 }

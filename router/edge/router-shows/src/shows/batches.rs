@@ -66,24 +66,20 @@ pub(crate) async fn add(
             sources.insert(auction.clone(), auction_id("media_of", source)?);
         }
         if let Some(label) = &lot.label {
-            labels.insert(
-                auction.clone(),
-                shows::parse_label(label, state.commerce.ports.cluster.version())?,
-            );
+            labels.insert(auction.clone(), shows::parse_label(label)?);
         }
         if !auctions.contains(&auction) {
             auctions.push(auction);
         }
     }
     let stored = state.authorize(&id, &user, "add lots to").await?;
-    let limits = shows::limits(&state.commerce);
     let append = |show: &mut Show, drafts: &[ClaimedDraft]| {
         for draft in drafts {
             let lot = new_lot(show, draft, sources.get(&draft.view.id))?;
             show.lots.push(lot);
             show.set_label(&draft.view.id, labels.get(&draft.view.id).cloned())?;
         }
-        show.check_additions(limits)
+        show.check_additions()
     };
     let show = Box::pin(shows::add_lots(&state.commerce, stored, &auctions, append)).await?;
     state.respond(show).await

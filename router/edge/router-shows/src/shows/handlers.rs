@@ -225,7 +225,7 @@ pub(crate) async fn edit(
             details.time_zone.clone_from(&show.details.time_zone);
         }
         details.repeats_weekly |= keeps_repeat && show.details.repeats_weekly;
-        show.edit(details, shows::limits(&state.commerce))
+        show.edit(details)
     };
     state.respond(shows::update(&state.commerce, &id, edit).await?).await
 }

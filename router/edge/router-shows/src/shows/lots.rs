@@ -100,7 +100,7 @@ pub(crate) async fn add(
     let draft = draft?;
     check_draft(&stored.value, &draft.view)?;
     let (lot, before) = (draft.lot(), stored.value.clone());
-    let add = |show: &mut Show| show.add(lot.clone(), input.position.map(usize::from), shows::limits(cx));
+    let add = |show: &mut Show| show.add(lot.clone(), input.position.map(usize::from));
     // The running lot is read for the response meanwhile, which saves a sequential request.
     let running = state.show_directory.read_running(&before);
     let (added, running) = Box::pin(join(shows::add_lot(cx, stored, draft, add), running)).await;
@@ -202,8 +202,7 @@ pub(crate) async fn set_label(
     AuthUser(user): AuthUser,
     Json(input): Json<LotLabel>,
 ) -> ShowResponse {
-    let version = state.commerce.ports.cluster.version();
-    let label = input.label.map(|text| shows::parse_label(&text, version)).transpose()?;
+    let label = input.label.map(|text| shows::parse_label(&text)).transpose()?;
     let set = |show: &mut Show| show.set_label(&lot, label.clone());
     state.change(&id, &user, "label a lot of", set).await
 }
@@ -263,7 +262,7 @@ pub(crate) async fn relist(
             media_of: Some(media_of.clone().unwrap_or_else(|| String::from(&lot))),
             ..Lot::queued(copy.clone(), &definition)
         };
-        show.add(queued, input.position.map(usize::from), shows::limits(&state.commerce))
+        show.add(queued, input.position.map(usize::from))
     };
     if show.lot(&copy).is_none() {
         commerce_core::chargeable::check_terms(&state.commerce, &definition.terms)?;

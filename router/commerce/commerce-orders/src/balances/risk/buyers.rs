@@ -1,13 +1,13 @@
 //! A buyer's exposure, which spans sellers. A charge is admitted in the buyer's partition before it is prepared.
 
 use super::{
-    claims::{CountedClaim, check_upgraded, count, risk_terms},
+    claims::{CountedClaim, count, risk_terms},
     jobs::SyncBuyerClaim,
 };
-use crate::{balances::has_batches, records::sortable};
+use crate::records::sortable;
 use auction::Id;
 use commerce_core::{
-    context::{Context, Operation, Transaction, upgrade_pending},
+    context::{Context, Operation, Transaction},
     jobs::{JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
@@ -24,7 +24,6 @@ pub(super) fn register(registry: &mut Registry) {
 
 /// Reserves room for a pending charge within its buyer's limit. Returns `false` if there is none. Idempotent.
 pub(crate) async fn admit_for_buyer(cx: &Context, order: &Order, payment: PaymentIndex) -> Result<bool> {
-    check_upgraded(cx, order)?;
     if cx.balance_policy().is_none() || !order.has_limits() {
         return Ok(true);
     }
@@ -93,9 +92,6 @@ impl Operation for CountForBuyer {
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<bool> {
         let cx = tx.context();
         let key = &self.sync.exposure;
-        if !has_batches(cx) {
-            return Err(upgrade_pending());
-        }
         let Some(terms) = risk_terms(cx, key.currency) else {
             return Ok(true);
         };

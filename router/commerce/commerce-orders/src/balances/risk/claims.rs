@@ -1,11 +1,11 @@
 //! Counts each change of an order in the exposures of its seller and its buyer.
 
 use super::{book::ExposureKey, jobs::SyncBuyerClaim};
-use crate::{balances::has_batches, records::sortable};
+use crate::records::sortable;
 use auction::Currency;
 use commerce_core::{
     bidders::history::OrderKey,
-    context::{Context, Transaction, upgrade_pending},
+    context::{Context, Transaction},
     records::{Erasure, Export, RecordKind, Retention},
 };
 use commerce_types::error::Result;
@@ -66,14 +66,6 @@ pub(crate) fn risk_terms(cx: &Context, currency: Currency) -> Option<RiskTerms> 
     })
 }
 
-/// A node that has not heard of the upgrade has no policy yet, and would let an order bypass its limits.
-pub(crate) fn check_upgraded(cx: &Context, order: &Order) -> Result<()> {
-    if order.has_limits() && !has_batches(cx) {
-        return Err(upgrade_pending());
-    }
-    Ok(())
-}
-
 /// Replaces an order's claim in the transaction's partition. Returns whether the sums have changed.
 pub(crate) async fn count(
     tx: &mut Transaction<'_>,
@@ -123,7 +115,6 @@ pub(crate) async fn count_for_seller(tx: &mut Transaction<'_>, order: &Order) ->
 /// sums have changed, which the caller notes once the ledger agrees with them. With `is_buyer_synced`, another job of
 /// this transaction updates the buyer's.
 pub(crate) async fn track(tx: &mut Transaction<'_>, order: &Order, is_buyer_synced: bool) -> Result<bool> {
-    check_upgraded(tx.context(), order)?;
     let Some(terms) = risk_terms(tx.context(), order.currency).filter(|_| !order.payments.is_empty()) else {
         return Ok(false);
     };

@@ -17,7 +17,6 @@ use commerce_core::{
     registry::Registry,
 };
 use commerce_types::{
-    EARNINGS_VERSION,
     cards::{ChargeRequest, ChargeSource, PaymentRef, PreparedCharge},
     error::{Error, Result},
 };
@@ -50,9 +49,6 @@ impl DebtPage {
 /// Returns the open page if it is for the current debt, and otherwise replaces it.
 #[erased::boxed]
 pub async fn open_debt_page(cx: &Context, seller: &Id, currency: Currency, return_path: &str) -> Result<DebtPage> {
-    if !balances::has_batches(cx) {
-        return Err(Error::NeedsVersion(EARNINGS_VERSION));
-    }
     if cx.balance_policy().is_none() {
         return Err(ask_staff("this site takes no card payments of a debt"));
     }

@@ -79,7 +79,7 @@ pub(super) async fn record(tx: &mut Transaction<'_>, reading: &AccountReading) -
     Ok(())
 }
 
-/// Schedules a reading of each account from which the order has reversed a payout. Below cluster version 8, nothing
+/// Schedules a reading of each account from which the order has reversed a payout. No release before 0.5.0
 /// has checked whether that overdrew the account.
 pub(crate) async fn check_earlier_reversals(tx: &mut Transaction<'_>, order: &Order) -> Result<()> {
     let currency = order.currency;

@@ -15,18 +15,7 @@ use crate::{
 };
 use commerce_types::activity::Chargeback;
 
-impl Order {
-    /// Whether a late win shows as a failed refund, because the order's format cannot restore the sale. Nobody owes
-    /// that refund. The order's first change at cluster version 8 withdraws it.
-    #[must_use]
-    pub fn has_unapplied_late_win(&self, line: LineIndex) -> bool {
-        !self.is_v3()
-            && self.lines[line].progress.stage == Stage::RefundDue(Some(CancelReason::Chargeback))
-            && self
-                .payment_of(line)
-                .is_some_and(|payment| payment.chargeback == Some(Chargeback::Won))
-    }
-}
+impl Order {}
 
 fn update_funding(order: &mut Order, flow: &Flow, update: impl FnMut(&mut Funding)) {
     let funding = order.lines[flow.line].funding.iter_mut();

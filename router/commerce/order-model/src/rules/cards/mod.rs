@@ -32,7 +32,7 @@ pub(crate) fn begin(draft: &mut Draft<'_>, line: LineIndex, source: &ChargeSourc
         draft.order.payments[payment].state = PaymentState::Pending(Attempt::Charge(Charge {
             source: source.clone(),
             prepared: None,
-            started_ms: (!draft.order.is_v1()).then_some(draft.now_ms),
+            started_ms: Some(draft.now_ms),
         }));
     }
     Ok(())

@@ -12,10 +12,7 @@ use crate::{
     },
     state::{CancelReason, DisputeOpener, LineIndex, LineState, Money, Order, ReturnStage},
 };
-use commerce_types::{
-    EARNINGS_VERSION,
-    error::{Error, Result},
-};
+use commerce_types::error::{Error, Result};
 
 impl Order {
     /// Whether this role can have a paid lot refunded, given that its seller will not ship it.
@@ -40,13 +37,8 @@ pub(crate) fn abandon(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
     Ok(())
 }
 
-fn check_format(order: &Order) -> Result<()> {
-    order.is_v3().then_some(()).ok_or(Error::NeedsVersion(EARNINGS_VERSION))
-}
-
 /// Fails unless the line has a dispute that is the parties' to settle.
 pub(crate) fn check_negotiable(order: &Order, line: LineIndex) -> Result<()> {
-    check_format(order)?;
     check_no_chargeback(order, line)?;
     let own = &order.lines[line];
     match own.progress.dispute {
@@ -101,7 +93,6 @@ pub(crate) fn decline_refund(draft: &mut Draft<'_>, line: LineIndex) -> Result<(
 
 /// Lets a payout go ahead during an inquiry. If that becomes a chargeback, it holds the payout again.
 pub(crate) fn release_payout(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
-    check_format(&draft.order)?;
     check_no_chargeback(&draft.order, line)?;
     let own = &draft.order.lines[line];
     if own.is_inquiry_waived {

@@ -57,9 +57,6 @@ impl Order {
 }
 
 pub(crate) fn apply(draft: &mut Draft<'_>, line: LineIndex, action: FundingAction) {
-    if !draft.order.is_v3() {
-        return;
-    }
     let is_waiting = draft.order.has_unfunded_refund(line);
     match action {
         FundingAction::SetDeadlines { due_ms } => set_deadlines(&mut draft.order, due_ms),

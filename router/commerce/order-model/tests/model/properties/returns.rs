@@ -24,7 +24,7 @@ fn return_step() -> impl Strategy<Value = Step> {
 /// Two lots have shipped, and the third is paid.
 fn shipped_world(mode: PaymentMode) -> World {
     let mut world = run_steps(0, &[]);
-    world.shop = Shop::with(LOTS, mode, OrderFormat::V3, RETURN_TERMS);
+    world.shop = Shop::with(LOTS, mode, RETURN_TERMS);
     if mode == PaymentMode::Direct {
         world.shop.ok(Buyer, 0, checkout(&[1, 2]));
         world.shop.ok(Seller, 0, confirm(None));

@@ -40,7 +40,7 @@ proptest! {
         let terms = taxed(is_inclusive, if is_sites { Liability::Site } else { Liability::Seller });
         let mode = if is_direct && !starts_paid { PaymentMode::Direct } else { PaymentMode::Provider };
         let mut world = run_steps(0, &[]);
-        world.shop = Shop::with(LOTS, mode, OrderFormat::V3, terms);
+        world.shop = Shop::with(LOTS, mode, terms);
         if starts_paid {
             world.act(System, 0, &win());
             answer_quotes(&mut world, rate_ppm);

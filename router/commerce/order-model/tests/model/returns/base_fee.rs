@@ -19,7 +19,7 @@ fn a_withdrawal_that_is_never_sent_does_not_refund_the_base_fee() {
 
 #[test]
 fn a_complaint_about_an_unshipped_lot_does_not_refund_the_base_fee() {
-    let mut shop = Shop::charged(2, OrderFormat::V3, RETURN_TERMS);
+    let mut shop = Shop::charged(2, RETURN_TERMS);
     shop.ok(Buyer, 1, Action::OpenDispute);
     shop.ok(Buyer, 0, withdraw());
     assert_eq!(shop.transfer(), [(Refund, 10_500, 0)]);
@@ -51,7 +51,7 @@ fn a_sellers_offer_stays_acceptable_after_a_withdrawal() {
 
 /// The first lot is paid, and a charge for the second, with only the additional fee, is pending.
 fn paying_for_a_second_lot(source: ChargeSource) -> Shop {
-    let mut shop = Shop::charged(1, OrderFormat::V3, RETURN_TERMS);
+    let mut shop = Shop::charged(1, RETURN_TERMS);
     shop.add_lot();
     shop.ok(Buyer, 1, checkout(&[0]));
     let amount = Some(10_500);

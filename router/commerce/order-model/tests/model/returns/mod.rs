@@ -37,7 +37,7 @@ pub(super) fn send_back(number: &str) -> Action {
 }
 
 fn delivered(lots: usize, by: Role) -> Shop {
-    let mut shop = Shop::charged(lots, OrderFormat::V3, RETURN_TERMS);
+    let mut shop = Shop::charged(lots, RETURN_TERMS);
     shop.ok(Seller, 0, ship("1", None));
     shop.ok(by, 0, Action::ConfirmDelivery);
     shop
@@ -64,7 +64,7 @@ pub(super) fn wait(shop: &mut Shop) -> Option<u64> {
 #[test]
 fn a_cancelled_lot_is_refunded_and_cannot_ship() {
     for (hour, fault) in [(0, Fault::Buyer), (100, Fault::Other)] {
-        let mut shop = Shop::charged(2, OrderFormat::V3, RETURN_TERMS);
+        let mut shop = Shop::charged(2, RETURN_TERMS);
         shop.now_ms = hour * HOUR_MS;
         shop.ok(Buyer, 0, withdraw());
         assert!(shop.act(Seller, 0, ship("1", None)).is_err());
@@ -180,7 +180,7 @@ fn a_complaint_suspends_no_deadline_and_outlasts_an_unsent_return() {
     assert_eq!(wait(&mut sent), Some(30));
     assert_eq!(sent.transfer(), [(Refund, 13_000, 0)]);
 
-    let mut undelivered = Shop::charged(1, OrderFormat::V3, RETURN_TERMS);
+    let mut undelivered = Shop::charged(1, RETURN_TERMS);
     undelivered.ok(Seller, 0, ship("1", None));
     undelivered.ok(Buyer, 0, withdraw());
     undelivered.ok(Buyer, 0, Action::OpenDispute);
@@ -220,7 +220,7 @@ fn only_a_decision_refunds_a_return_that_was_never_sent() {
 
 #[test]
 fn a_buyer_can_dispute_a_direct_refund_that_the_seller_only_claims() {
-    let mut shop = Shop::with(1, PaymentMode::Direct, OrderFormat::V3, RETURN_TERMS);
+    let mut shop = Shop::with(1, PaymentMode::Direct, RETURN_TERMS);
     shop.ok(Buyer, 0, checkout(&[]));
     shop.ok(Seller, 0, confirm(None));
     shop.ok(Buyer, 0, withdraw());
@@ -239,7 +239,7 @@ fn a_buyer_can_dispute_a_direct_refund_that_the_seller_only_claims() {
 
 #[test]
 fn a_withdrawal_names_the_chargeback_on_the_charge_that_paid_its_base_fee() {
-    let mut shop = Shop::charged(1, OrderFormat::V3, RETURN_TERMS);
+    let mut shop = Shop::charged(1, RETURN_TERMS);
     shop.add_lot();
     shop.ok(System, 1, win());
     shop.finish_charge(1, ChargeOutcome::Paid("second".into()));

@@ -54,7 +54,7 @@ fn check_grant(state: &State, hold: &str, granted: i64, granted_ms: u64) -> Opti
     } else {
         SWEEP_MS
     };
-    let owed_ms = granted_ms.max(state.decisions.upgraded_ms);
+    let owed_ms = granted_ms.max(state.decisions.policy_since_ms);
     let due_ms = owed_ms + small_limits().refund_deadline_ms + blocked_ms + GRACE_MS;
     let journal = state
         .processor

@@ -1,6 +1,6 @@
-//! The schemes and the scenarios together, under faults, across an upgrade and across a restore.
+//! The schemes and the scenarios together, under faults, across the introduction of the policy, and across a restore.
 
-use super::{PROCESSOR_LATENCY_MS, config, scenarios::Scenario, small_limits, upgrade, wind_down};
+use super::{PROCESSOR_LATENCY_MS, config, enable, scenarios::Scenario, small_limits, wind_down};
 use crate::{
     cards::{processor::Cause, profile::Profile},
     checkers::decode,
@@ -12,14 +12,14 @@ use crate::{
     world::{Config, START_MS, World, id, simulate, sleep_ms},
 };
 use commerce::orders::model::Event;
-use commerce_types::{BALANCES_VERSION, EARNINGS_VERSION, payouts::PayoutStatus};
+use commerce_types::payouts::PayoutStatus;
 use std::{collections::BTreeSet, sync::Arc};
 
 const BANK_POLL_MS: u64 = 5_000;
 /// It stands for the day after which the processor sends each account's balance to its bank.
 const BANK_DAY_MS: u64 = 60_000;
-/// By then every node has the new version.
-const UPGRADED_MS: u64 = LEAD_MS + 40_000;
+/// By then every node has a deferred policy.
+const ENABLED_MS: u64 = LEAD_MS + 40_000;
 /// The scenarios of the even seeds and of the odd ones.
 const SCENARIOS: [&[Scenario]; 2] = {
     use Scenario::*;
@@ -54,20 +54,16 @@ async fn run_banks(world: Arc<World>) {
 }
 
 /// Gives one seller lots with both kinds of terms.
-async fn sell_after_upgrade(world: Arc<World>) {
+async fn sell_under_policy(world: Arc<World>) {
     let lot = id("upgraded");
     world.open_lot(&lot, &id(CROOK), &[id(BUYERS[0])], 9_000);
     world.close_lots().await;
     schemes::run(&world, &lot, schemes::HONEST).await;
 }
 
-/// On a cluster that starts at version 7, the schemes have the per-order terms, and most scenarios the new ones.
+/// With a deferred policy, the schemes have the per-order terms, and most scenarios the new ones.
 fn run(config: Config, scenarios: &[Scenario], disrupt: impl FnOnce(&mut Plan)) -> Arc<World> {
-    let policy_ms = if config.version < EARNINGS_VERSION {
-        UPGRADED_MS
-    } else {
-        0
-    };
+    let policy_ms = if config.defers_policy { ENABLED_MS } else { 0 };
     simulate(config, async |world| {
         set_up(world).await;
         for scenario in scenarios {
@@ -153,14 +149,14 @@ fn losses_are_bounded_and_everybody_is_paid_under_faults() {
 }
 
 #[test]
-fn open_orders_of_version_7_keep_their_terms_and_get_their_refunds_under_faults() {
+fn open_orders_from_before_the_policy_keep_their_terms_and_get_their_refunds_under_faults() {
     let scenarios = [Scenario::EightReversals, Scenario::StolenCard];
     let disrupt = |plan: &mut Plan| {
-        plan.at(LEAD_MS + 10_000..=LEAD_MS + 30_000, upgrade);
-        plan.at(UPGRADED_MS..=UPGRADED_MS, sell_after_upgrade);
+        plan.at(LEAD_MS + 10_000..=LEAD_MS + 30_000, enable);
+        plan.at(ENABLED_MS..=ENABLED_MS, sell_under_policy);
     };
     let old = |seed| Config {
-        version: BALANCES_VERSION,
+        defers_policy: true,
         ..config(seed)
     };
     let worlds = Vec::from_iter(
@@ -184,7 +180,7 @@ fn open_orders_of_version_7_keep_their_terms_and_get_their_refunds_under_faults(
             .iter()
             .filter(|line| line.auction.as_str().starts_with("lot"))
         {
-            assert_eq!(line.terms.earnings, None, "{} opened before the upgrade", line.auction);
+            assert_eq!(line.terms.earnings, None, "{} opened before the policy", line.auction);
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Scripts that write the records, jobs and fields of cluster version 8, for `crate::formats`.
+//! Scripts that write the records, jobs and fields that release 0.5.0 added, for `crate::formats`.
 
-use super::{PROCESSOR_LATENCY_MS, config, scenarios::Scenario, small_limits, upgrade};
+use super::{PROCESSOR_LATENCY_MS, config, enable, scenarios::Scenario, small_limits};
 use crate::{
     cards::processor::Cause,
     clients::ship,
@@ -26,20 +26,19 @@ use commerce::{
     },
     ports::cards::Chargeback,
 };
-use commerce_types::BALANCES_VERSION;
 use std::sync::Arc;
 
 const PAUSE_MS: u64 = 30_000;
 
 pub(crate) fn runs() -> Vec<Arc<World>> {
     let old = Config {
-        version: BALANCES_VERSION,
+        defers_policy: true,
         ..config(0)
     };
     let mut worlds = vec![
         simulate(config(0), async |world| drop(super::tax::invoice_late_win(world).await)),
         simulate(config(0), async |world| super::identity::write_formats(world).await),
-        simulate(old, async |world| overdraw_after_upgrade(world).await),
+        simulate(old, async |world| overdraw(world).await),
         simulate(config(0), async |world| {
             rate_and_charge_back(world).await;
             pay_debt_and_reserve_bid(world).await;
@@ -68,14 +67,14 @@ pub(crate) fn runs() -> Vec<Arc<World>> {
 }
 
 /// A seller's account falls below zero while the response to a reversal is on its way.
-async fn overdraw_after_upgrade(world: &Arc<World>) {
+async fn overdraw(world: &Arc<World>) {
     let scenario = Scenario::EightReversals;
     let seller = scenario.seller(0);
     scenario.set_up(world).await;
     world.state().processor.latency_ms = PROCESSOR_LATENCY_MS;
     let running = tokio::spawn(scenario.run(world.clone()));
     sleep_ms(LEAD_MS + PAUSE_MS).await;
-    upgrade(world.clone()).await;
+    enable(world.clone()).await;
     while world.with_processor(|processor| processor.sum(|own| own.cause == Cause::Reversal)) == 0 {
         assert!(world.elapsed_ms() < HOUR_MS, "no payout was reversed");
         sleep_ms(PROCESSOR_LATENCY_MS / 4).await;

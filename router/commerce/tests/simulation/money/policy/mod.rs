@@ -21,7 +21,6 @@ use crate::{
 };
 use commerce::check::Code;
 use commerce_core::balance_policy::{BalancePolicy, CurrencyLimits};
-use commerce_types::{BALANCES_VERSION, EARNINGS_VERSION};
 use scenarios::Scenario;
 use std::sync::Arc;
 
@@ -58,7 +57,6 @@ pub(crate) fn small_limits() -> BalancePolicy {
 pub(crate) fn config(seed: u64) -> Config {
     Config {
         has_policy: true,
-        version: EARNINGS_VERSION,
         ..super::config(seed)
     }
 }
@@ -84,16 +82,14 @@ pub(crate) fn run_mutant(config: Config) -> Arc<World> {
 
 /// Runs one scenario with a slow processor, and without faults.
 fn run_alone(scenario: Scenario, mut config: Config) -> Arc<World> {
-    if scenario == Scenario::EightReversals {
-        config.version = BALANCES_VERSION;
-    }
+    config.defers_policy = scenario == Scenario::EightReversals;
     simulate(config, async |world| {
         scenario.set_up(world).await;
         world.state().processor.latency_ms = PROCESSOR_LATENCY_MS;
         let running = tokio::spawn(scenario.run(world.clone()));
-        if world.config.version < EARNINGS_VERSION {
+        if world.config.defers_policy {
             sleep_ms(super::LEAD_MS + 30_000).await;
-            upgrade(world.clone()).await;
+            enable(world.clone()).await;
         }
         running.await.unwrap();
         wind_down(world).await;
@@ -107,13 +103,11 @@ fn run_alone(scenario: Scenario, mut config: Config) -> Arc<World> {
     })
 }
 
-/// The nodes learn of version 8 one by one. Connected reserves follow, because version 7 is not safe with them.
-async fn upgrade(world: Arc<World>) {
-    for node in 0..NODES {
-        sleep_ms(world.random(0..=2_000)).await;
-        world.state().nodes[node].version = EARNINGS_VERSION;
-    }
-    world.state().decisions.upgraded_ms = world.now_ms();
+/// Restarts the nodes with the policy. Connected reserves follow, because they are not safe without one.
+async fn enable(world: Arc<World>) {
+    world.state().has_policy = true;
+    world.state().decisions.policy_since_ms = world.now_ms();
+    (0..NODES).for_each(|node| world.restart(node));
     sleep_ms(DRAIN_MS).await;
     world.state().processor.has_connected_reserves = true;
 }

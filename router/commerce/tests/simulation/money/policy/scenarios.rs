@@ -32,7 +32,7 @@ const PAUSE_MS: u64 = 10_000;
 pub(crate) enum Scenario {
     /// A seller withdraws all but one lot's earnings, and refunds eight lots at once.
     EightRefunds,
-    /// The same after an upgrade, with lots that had payouts of their own.
+    /// The same with lots from before the policy, which had payouts of their own.
     EightReversals,
     /// A seller cancels expensive sales to accomplices, and the processor keeps its fees.
     CanceledSales,

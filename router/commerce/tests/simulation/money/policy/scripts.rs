@@ -1,9 +1,9 @@
 //! Each scenario alone, with exact amounts. These are the runs that the mutants must fail.
 
 use super::{
-    config, run_alone,
+    config, enable, run_alone,
     scenarios::{EARNED, Scenario},
-    small_limits, upgrade, wind_down,
+    small_limits, wind_down,
 };
 use crate::{
     cards::processor::{Cause, DISPUTE_FEE},
@@ -11,9 +11,7 @@ use crate::{
     restores::{HOUR_MS, charges},
     world::{Config, START_MS, World, simulate, sleep_ms},
 };
-use commerce_types::BALANCES_VERSION;
-use marketplace::outbox::{JOB_KIND, queue_and_type};
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 fn checked(scenario: Scenario) -> Arc<World> {
     let world = run_alone(scenario, config(0));
@@ -57,9 +55,9 @@ fn eight_reversals_at_once_take_only_what_the_seller_has() {
 }
 
 #[test]
-fn refunds_that_have_long_stalled_get_their_deadline_at_the_upgrade() {
+fn refunds_that_have_long_stalled_get_their_deadline_with_the_policy() {
     let old = Config {
-        version: BALANCES_VERSION,
+        defers_policy: true,
         ..config(0)
     };
     let world = simulate(old, async |world| {
@@ -67,7 +65,7 @@ fn refunds_that_have_long_stalled_get_their_deadline_at_the_upgrade() {
         Scenario::EightRefunds.run(world.clone()).await;
         sleep_ms(2 * HOUR_MS).await;
         assert!(amounts(world, Cause::Refund).len() < 8, "no refund has stalled");
-        upgrade(world.clone()).await;
+        enable(world.clone()).await;
         wind_down(world).await;
     });
     assert_no_failures(&[world], |_| true);
@@ -135,29 +133,4 @@ fn following_the_advice_completes_a_failed_and_a_pending_refund() {
     for advice in ["open_order", "retry_transfers", "add_funds"] {
         assert!(followed.contains(&advice), "the advice was only {followed:?}");
     }
-}
-
-#[test]
-fn a_policy_adds_no_record_kind_or_job_below_version_8() {
-    let written = |has_policy| {
-        let old = Config {
-            has_policy,
-            version: BALANCES_VERSION,
-            ..config(0)
-        };
-        let world = simulate(old, async |world| {
-            Scenario::StolenCard.set_up(world).await;
-            Scenario::StolenCard.run(world.clone()).await;
-            sleep_ms(2 * small_limits().refund_deadline_ms).await;
-        });
-        assert_eq!(amounts(&world, Cause::Payout).len(), 2);
-        let state = world.state();
-        assert!(state.orders().iter().all(|order| !order.is_v3()));
-        let writes = state.log.iter().flat_map(|applied| &applied.commit.writes);
-        BTreeSet::from_iter(writes.map(|write| match write.kind.as_str() {
-            JOB_KIND => queue_and_type(&write.name).1.to_owned(),
-            kind => kind.to_owned(),
-        }))
-    };
-    assert_eq!(written(true), written(false));
 }

@@ -25,10 +25,7 @@ use commerce::{
     records::Page,
     site::{self, SiteEdit},
 };
-use commerce_types::{
-    EARNINGS_VERSION,
-    tax::{CommissionTax, TaxEntryKind, TaxSettings, TaxSource},
-};
+use commerce_types::tax::{CommissionTax, TaxEntryKind, TaxSettings, TaxSource};
 use std::sync::Arc;
 
 /// Odd seeds have inclusive prices.
@@ -180,7 +177,6 @@ fn a_late_win_undoes_its_tax_reversal_and_the_checker_notices_otherwise() {
 fn a_buyer_is_asked_to_pay_and_gets_no_strike_if_their_parcel_ships_during_a_quote() {
     let config = Config {
         has_policy: true,
-        version: EARNINGS_VERSION,
         ..scripts::config()
     };
     simulate(config, async |world| {

@@ -13,10 +13,8 @@ use super::{
 use crate::returns;
 use auction::Id;
 use commerce::orders::{
-    Caller, OrderRef, OrderView,
-    balances::order_format,
-    first_api_status,
-    model::{self, ActionName, Line, LineIndex, LineState, Order, OrderFormat, Payment, PaymentStatus, Role},
+    Caller, OrderRef, OrderView, first_api_status,
+    model::{self, ActionName, Line, LineIndex, LineState, Order, Payment, PaymentStatus, Role},
     order_number,
     pages::CombinedPayment,
 };
@@ -239,7 +237,7 @@ impl OrdersState {
         let mut others = order.parcel_lines(at, |other| !other.undisputed_state().is_ended());
         others.retain(|other| *other != at);
         others.sort_by_key(|other| &order.lines[*other].auction);
-        let (actions, available_actions) = actions(view, order_format(&self.commerce), self.commerce.now_ms());
+        let (actions, available_actions) = actions(view, self.commerce.now_ms());
         let seller_identity = self
             .identities
             .of_order(&self.commerce, &order.seller, line.terms.identity)
@@ -266,9 +264,9 @@ impl OrdersState {
     }
 }
 
-fn actions(view: &OrderView, format: OrderFormat, now_ms: u64) -> (Vec<OrderActionName>, Vec<AvailableAction>) {
+fn actions(view: &OrderView, now_ms: u64) -> (Vec<OrderActionName>, Vec<AvailableAction>) {
     let (line, is_buyer) = (&view.order.lines[view.line], view.actor.role == Role::Buyer);
-    let mut names = model::available_actions(&view.order, view.line, &view.actor, view.mode, format, now_ms);
+    let mut names = model::available_actions(&view.order, view.line, &view.actor, view.mode, now_ms);
     if !view.is_seller_active {
         if is_buyer && view.order.can_abandon(view.line, Role::Buyer) && !names.contains(&ActionName::Cancel) {
             names.insert(0, ActionName::Cancel);

@@ -1,17 +1,22 @@
-//! The job by which orders reach the push channel below cluster version 8, where the inbox cannot schedule its own.
+//! The jobs by which releases 0.3.0 and 0.4.0 sent push messages. None is scheduled, but stored ones still run.
 
+use crate::{aftersale::unread::unread_thread, guests::same_person, records::LotLink, related::unread::job_key};
 use auction::{AuctionId, Currency, Id, Money};
 use commerce_core::{
-    context::{Context, Transaction},
+    context::Context,
     inbox::{self, Activity, ActivityKind, OrderLink},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
+    registry::Registry,
 };
 use commerce_types::error::Result;
-use order_model::{Event, EventKind, Order, Role};
+use order_model::Role;
 use serde::{Deserialize, Serialize};
 
-/// The format of releases 0.3.0 and 0.4.0.
+pub(super) fn register(registry: &mut Registry) {
+    registry.job::<NotifyBuyer>().job::<NotifyParticipant>();
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Payload {
@@ -32,41 +37,10 @@ enum Payload {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct NotifyBuyer {
+struct NotifyBuyer {
     line: String,
     buyer: Id,
     notification: Payload,
-}
-
-pub(crate) fn schedule(tx: &mut Transaction<'_>, order: &Order, event: &Event) -> Result<()> {
-    let Some(at) = event.lines.last().filter(|_| !inbox::has_channels(tx.context())) else {
-        return Ok(());
-    };
-    let line = &order.lines[*at];
-    let auction = line.auction.clone();
-    let has_cards = tx.context().ports.payments.charges().is_some();
-    let notification = match event.kind {
-        EventKind::Created if line.offer > 1 => Payload::Offered {
-            auction,
-            amount: line.price.get(),
-            currency: order.currency,
-        },
-        EventKind::PaymentDeclined if has_cards => Payload::PaymentDeclined {
-            auction,
-            amount: event.amount.get(),
-        },
-        EventKind::Delivered if event.actor.role == Role::Seller => Payload::DeliveryReported {
-            auction,
-            offer: line.offer,
-            title: line.title.clone(),
-        },
-        _ => return Ok(()),
-    };
-    tx.schedule(&NotifyBuyer {
-        line: line.key(),
-        buyer: line.buyer.clone(),
-        notification,
-    })
 }
 
 impl NotifyBuyer {
@@ -109,6 +83,48 @@ impl RunJob for NotifyBuyer {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         if let Some(activity) = self.activity(cx, attempt.partition).await? {
             inbox::push::send(cx, &self.buyer, &activity).await?;
+        }
+        Ok(JobOutcome::Done)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct NotifyParticipant {
+    order: u64,
+    role: Role,
+}
+
+impl Job for NotifyParticipant {
+    const TYPE: &'static str = "thread.notify";
+
+    fn queue(&self) -> String {
+        "notifications".into()
+    }
+
+    fn key(&self) -> String {
+        job_key(self.order, self.role)
+    }
+}
+
+#[erased::boxed]
+impl RunJob for NotifyParticipant {
+    async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
+        if let Some(thread) = unread_thread(cx, attempt.partition, self.order, self.role).await?
+            && let Some(recipient) = thread.participant(self.role)
+        {
+            let LotLink { auction, offer, title } = thread.lot.clone();
+            let mut activity = Activity::new(ActivityKind::Message, "", cx.now_ms()).titled(&title);
+            activity.order = Some(OrderLink {
+                seller: attempt.partition.clone(),
+                id: self.order,
+                auction,
+                offer,
+                more_lots: 0,
+            });
+            // Only an account has devices, and it may have claimed the guest who is the participant.
+            for id in same_person(cx, &recipient.id).await? {
+                inbox::push::send(cx, &id, &activity).await?;
+            }
         }
         Ok(JobOutcome::Done)
     }
