@@ -45,8 +45,9 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("portone-client", &["auction", "commerce-types", "egress", "erased"]),
     ("stripe-client", &["auction", "commerce-types", "egress", "erased"]),
     ("fake-login", &["client"]),
-    ("fake-portone", &[]),
-    ("fake-stripe", &[]),
+    ("fake-provider", &[]),
+    ("fake-portone", &["fake-provider"]),
+    ("fake-stripe", &["fake-provider"]),
     ("router-testkit", &["api", "archive", "auction", "erased", "marketplace", "placement", "router", "testkit"]),
     // Features register their topics in `router-watch`, so the socket imports none but live auctions.
     ("router-socket", &[

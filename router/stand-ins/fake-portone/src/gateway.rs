@@ -6,14 +6,17 @@
 use crate::api::{self, Call, Endpoint};
 use crate::books::{self, Books};
 use crate::error::{ApiError, ApiResult};
-use crate::faults::{Fault, Injector};
+use crate::faults::Fault;
 use crate::idempotency::{Claim, KEY_TTL_MS, Keys, Response};
 use crate::model::settings::check_store_id;
 use crate::model::store::Store;
-use crate::webhooks::{Delivery, WebhookQueue};
+use crate::webhooks::{RETRY_DELAYS_MS, SignedWebhook, sign};
 use crate::wire::without_nulls;
+use fake_provider::{Delivery, Injector, Provider, WebhookQueue};
+use ring::hmac;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 pub(crate) struct Request {
     pub(crate) method: String,
@@ -42,13 +45,15 @@ pub(crate) struct Gateway {
     api_secret: String,
     errors: BTreeMap<String, u64>,
     pub(crate) requests: BTreeMap<String, u64>,
-    pub(crate) keys: Keys,
-    pub(crate) injector: Injector,
-    pub(crate) webhooks: WebhookQueue,
+    keys: Keys,
+    pub(crate) injector: Injector<Fault>,
+    webhooks: WebhookQueue,
+    webhook_key: hmac::Key,
+    pub(crate) webhook_urls: Vec<String>,
 }
 
 impl Gateway {
-    pub(crate) fn new(store: Store, api_secret: String, webhooks: WebhookQueue) -> Gateway {
+    pub(crate) fn new(store: Store, api_secret: String, webhook_key: hmac::Key, webhook_urls: Vec<String>) -> Gateway {
         Gateway {
             injector: Injector::new(store.seed),
             store,
@@ -56,7 +61,9 @@ impl Gateway {
             errors: BTreeMap::new(),
             requests: BTreeMap::new(),
             keys: Keys::default(),
-            webhooks,
+            webhooks: WebhookQueue::new(&RETRY_DELAYS_MS),
+            webhook_key,
+            webhook_urls,
         }
     }
 
@@ -155,14 +162,11 @@ impl Gateway {
         self.set_time(wall_ms);
         let result = change(&mut self.store);
         for body in std::mem::take(&mut self.store.outbox) {
-            let delivery = Delivery {
-                id: self.store.new_id("webhook"),
-                event_type: body["type"].as_str().unwrap_or_default().to_owned(),
-                body: body.to_string(),
-                retries: 0,
-            };
-            for delay_ms in self.injector.webhook_delays_ms(&delivery.event_type) {
-                self.webhooks.push(delivery.clone(), wall_ms.saturating_add(delay_ms));
+            let id = self.store.new_id("webhook");
+            let event_type = body["type"].as_str().unwrap_or_default();
+            for delay_ms in self.injector.webhook_delays_ms(event_type) {
+                self.webhooks
+                    .push(&id, event_type, body.to_string(), wall_ms.saturating_add(delay_ms));
             }
         }
         result
@@ -172,6 +176,14 @@ impl Gateway {
         self.store.now_ms = self.store.now_ms.max(wall_ms + self.store.clock_offset_ms);
     }
 
+    pub(crate) fn take_webhooks(&mut self, wall_ms: u64) -> Vec<SignedWebhook> {
+        let queued = self.webhooks.take_all();
+        queued
+            .iter()
+            .map(|delivery| sign(delivery, &self.webhook_key, wall_ms))
+            .collect()
+    }
+
     pub(crate) fn books(&self) -> Books {
         Books {
             faults: self.injector.counts.clone(),
@@ -179,5 +191,37 @@ impl Gateway {
             requests: self.requests.clone(),
             ..books::export(&self.store)
         }
+    }
+}
+
+impl Provider for Gateway {
+    type Fault = Fault;
+
+    /// As at PortOne.
+    const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(30);
+
+    fn injector(&mut self) -> &mut Injector<Fault> {
+        &mut self.injector
+    }
+
+    fn webhooks(&mut self) -> &mut WebhookQueue {
+        &mut self.webhooks
+    }
+
+    fn webhook_urls(&mut self) -> &mut Vec<String> {
+        &mut self.webhook_urls
+    }
+
+    fn webhook_headers(&self, delivery: &Delivery, wall_ms: u64) -> Vec<(&'static str, String)> {
+        let webhook = sign(delivery, &self.webhook_key, wall_ms);
+        let headers = webhook
+            .headers()
+            .into_iter()
+            .chain([("content-type", "application/json")]);
+        headers.map(|(name, value)| (name, value.to_owned())).collect()
+    }
+
+    fn expire_keys(&mut self) {
+        self.keys.expire_all();
     }
 }

@@ -1,9 +1,7 @@
-//! The faults that the stand-in can inject, and the seeded choice among them.
+//! The faults of one API request, and the seeded choice among them.
 
-use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{RngCore as _, SeedableRng as _};
+use fake_provider::{FaultRng, Faults, RequestFault};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// A fault of one API request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +21,9 @@ pub enum Fault {
     Slow(u64),
 }
 
-impl Fault {
+impl RequestFault for Fault {
+    const HAS_AUTHENTICATION: bool = true;
+
     fn name(self) -> &'static str {
         match self {
             Fault::Decline => "decline",
@@ -34,73 +34,10 @@ impl Fault {
             Fault::Slow(_) => "slow",
         }
     }
-}
 
-/// Standing faults. A rate is a probability from 0 to 1. The default has none.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Faults {
-    /// The rate of [`Fault::Decline`] among confirmations.
-    pub decline: f64,
-    /// The rate of [`Fault::RequireAuthentication`] among confirmations.
-    pub require_authentication: f64,
-    /// The rate of [`Fault::LoseResponse`].
-    pub lose_response: f64,
-    /// The rate of [`Fault::ErrorWithoutEffect`].
-    pub error_without_effect: f64,
-    /// The rate of [`Fault::ErrorAfterEffect`] among POST requests.
-    pub error_after_effect: f64,
-    /// The rate of [`Fault::Slow`].
-    pub slow: f64,
-    /// The longest delay of a slow request.
-    pub slow_ms: u64,
-    /// Every API request gets a 503, and has no effect.
-    pub outage: bool,
-    /// How long an idempotency key is kept, in place of 24 hours.
-    pub key_ttl_ms: Option<u64>,
-    /// The rate of events that are never sent.
-    pub webhook_drop: f64,
-    /// The types of events that are exempt from `webhook_drop`.
-    pub webhook_never_drop: Vec<String>,
-    /// The rate of events that are sent twice.
-    pub webhook_repeat: f64,
-    /// The longest delay of a webhook. Each has its own delay, which reorders them.
-    pub webhook_delay_ms: u64,
-}
-
-/// Chooses faults, and counts those that happened.
-pub(crate) struct Injector {
-    pub(crate) faults: Faults,
-    /// Each applies once, to the next POST whose path ends with the string.
-    pub(crate) scripted: Vec<(Fault, String)>,
-    pub(crate) counts: BTreeMap<String, u64>,
-    rng: SplitMix64,
-}
-
-impl Injector {
-    pub(crate) fn new(seed: u64) -> Injector {
-        Injector {
-            faults: Faults::default(),
-            scripted: Vec::new(),
-            counts: BTreeMap::new(),
-            rng: SplitMix64::seed_from_u64(seed),
-        }
-    }
-
-    /// The fault of a request that is about to run.
-    pub(crate) fn choose(&mut self, is_post: bool, path: &str) -> Option<Fault> {
-        let scripted = self.scripted.iter().position(|(_, end)| is_post && path.ends_with(end));
-        let fault = match scripted {
-            Some(index) => self.scripted.remove(index).0,
-            None => self.draw(is_post, path.ends_with("/confirm"))?,
-        };
-        self.count(fault.name());
-        Some(fault)
-    }
-
-    fn draw(&mut self, is_post: bool, is_confirmation: bool) -> Option<Fault> {
-        let slow = Fault::Slow(self.up_to(self.faults.slow_ms));
-        let rates = &self.faults;
+    fn draw(rates: &Faults, rng: &mut FaultRng, is_write: bool, path: &str) -> Option<Fault> {
+        let slow = Fault::Slow(rng.up_to(rates.slow_ms));
+        let is_confirmation = path.ends_with("/confirm");
         let candidates = [
             (is_confirmation, rates.decline, Fault::Decline),
             (
@@ -110,37 +47,10 @@ impl Injector {
             ),
             (true, rates.lose_response, Fault::LoseResponse),
             (true, rates.error_without_effect, Fault::ErrorWithoutEffect),
-            (is_post, rates.error_after_effect, Fault::ErrorAfterEffect),
+            (is_write, rates.error_after_effect, Fault::ErrorAfterEffect),
             (true, rates.slow, slow),
         ];
         let mut candidates = candidates.into_iter();
-        candidates.find_map(|(applies, rate, fault)| (applies && self.chance(rate)).then_some(fault))
-    }
-
-    /// The delay of each copy of an event: none if it is dropped, and two if it is repeated.
-    pub(crate) fn webhook_delays_ms(&mut self, event_type: &str) -> Vec<u64> {
-        let is_exempt = self.faults.webhook_never_drop.iter().any(|name| name == event_type);
-        let copies = if !is_exempt && self.chance(self.faults.webhook_drop) {
-            self.count("webhook_drop");
-            0
-        } else if self.chance(self.faults.webhook_repeat) {
-            self.count("webhook_repeat");
-            2
-        } else {
-            1
-        };
-        (0..copies).map(|_| self.up_to(self.faults.webhook_delay_ms)).collect()
-    }
-
-    pub(crate) fn count(&mut self, name: &str) {
-        *self.counts.entry(name.to_owned()).or_default() += 1;
-    }
-
-    fn chance(&mut self, rate: f64) -> bool {
-        f64::from(self.rng.next_u32()) < rate * 2f64.powi(32)
-    }
-
-    fn up_to(&mut self, max: u64) -> u64 {
-        self.rng.next_u64() % max.saturating_add(1)
+        candidates.find_map(|(applies, rate, fault)| (applies && rng.chance(rate)).then_some(fault))
     }
 }

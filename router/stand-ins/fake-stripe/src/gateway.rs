@@ -4,16 +4,18 @@
 //! other requests can overtake it or collide with its key.
 
 use crate::error::{ApiError, ApiResult};
-use crate::faults::{Fault, Injector};
+use crate::faults::Fault;
 use crate::idempotency::{Claim, KEY_TTL_MS, Keys, Response};
 use crate::params::Params;
 use crate::platform::books::Books;
 use crate::platform::endpoints::{self, Endpoint};
 use crate::platform::{API_VERSION, Call, Card, Platform};
 use crate::traffic::Meter;
-use crate::webhooks::{Delivery, WebhookQueue};
+use crate::webhooks::{RETRY_DELAYS_MS, SignedWebhook, sign};
+use fake_provider::{Delivery, Injector, Provider, WebhookQueue};
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 #[derive(Clone, Default)]
 pub(crate) struct Request {
@@ -44,23 +46,25 @@ pub(crate) struct Gateway {
     platform: Platform,
     /// The only key that is accepted. `None` accepts every test key.
     secret_key: Option<String>,
+    webhook_secret: String,
     errors: BTreeMap<String, u64>,
     pub(crate) keys: Keys,
     pub(crate) meter: Meter,
-    pub(crate) injector: Injector,
-    pub(crate) webhooks: WebhookQueue,
+    pub(crate) injector: Injector<Fault>,
+    webhooks: WebhookQueue,
 }
 
 impl Gateway {
-    pub(crate) fn new(platform: Platform, seed: u64, secret_key: Option<String>) -> Gateway {
+    pub(crate) fn new(platform: Platform, seed: u64, secret_key: Option<String>, webhook_secret: String) -> Gateway {
         Gateway {
             platform,
             secret_key,
+            webhook_secret,
             errors: BTreeMap::new(),
             keys: Keys::default(),
             meter: Meter::default(),
             injector: Injector::new(seed),
-            webhooks: WebhookQueue::default(),
+            webhooks: WebhookQueue::new(&RETRY_DELAYS_MS),
         }
     }
 
@@ -179,12 +183,11 @@ impl Gateway {
         let result = change(&mut self.platform);
         self.platform.settle();
         for event in self.platform.take_events() {
-            for delay_ms in self
-                .injector
-                .webhook_delays_ms(event["type"].as_str().unwrap_or_default())
-            {
+            let id = event["id"].as_str().unwrap_or_default();
+            let event_type = event["type"].as_str().unwrap_or_default();
+            for delay_ms in self.injector.webhook_delays_ms(event_type) {
                 self.webhooks
-                    .push(Delivery::new(&event), now_ms.saturating_add(delay_ms));
+                    .push(id, event_type, event.to_string(), now_ms.saturating_add(delay_ms));
             }
         }
         result
@@ -194,6 +197,14 @@ impl Gateway {
         &self.platform
     }
 
+    pub(crate) fn take_webhooks(&mut self, wall_ms: u64) -> Vec<SignedWebhook> {
+        let queued = self.webhooks.take_all();
+        queued
+            .iter()
+            .map(|delivery| sign(delivery, &self.webhook_secret, wall_ms))
+            .collect()
+    }
+
     pub(crate) fn books(&self) -> Books {
         Books {
             faults: self.injector.counts.clone(),
@@ -201,5 +212,35 @@ impl Gateway {
             requests: self.meter.counts.clone(),
             ..self.platform.books()
         }
+    }
+}
+
+impl Provider for Gateway {
+    type Fault = Fault;
+
+    const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(10);
+
+    fn injector(&mut self) -> &mut Injector<Fault> {
+        &mut self.injector
+    }
+
+    fn webhooks(&mut self) -> &mut WebhookQueue {
+        &mut self.webhooks
+    }
+
+    fn webhook_urls(&mut self) -> &mut Vec<String> {
+        &mut self.platform.webhook_urls
+    }
+
+    fn webhook_headers(&self, delivery: &Delivery, wall_ms: u64) -> Vec<(&'static str, String)> {
+        let signature = sign(delivery, &self.webhook_secret, wall_ms).signature;
+        vec![
+            ("content-type", "application/json; charset=utf-8".into()),
+            ("stripe-signature", signature),
+        ]
+    }
+
+    fn expire_keys(&mut self) {
+        self.keys.expire_all();
     }
 }

@@ -35,7 +35,8 @@ mod traffic;
 mod webhooks;
 
 pub use error::ApiError;
-pub use faults::{Fault, Faults};
+pub use fake_provider::Faults;
+pub use faults::Fault;
 pub use platform::books::{BookedCharge, BookedDispute, BookedTransfer, Books, Movement};
 pub use platform::{
     API_VERSION, AccountSettings, AccountsApi, Action, BalanceTransaction, BookedTax, Card, DisputeStatus,

@@ -117,20 +117,7 @@ impl Provider for PortOneProvider {
     }
 
     fn set_faults(&self, faults: Faults) {
-        self.fake.set_faults(fake_portone::Faults {
-            decline: faults.decline,
-            lose_response: faults.lose_response,
-            error_without_effect: faults.error_without_effect,
-            error_after_effect: faults.error_after_effect,
-            slow: faults.slow,
-            slow_ms: faults.slow_ms,
-            outage: faults.outage,
-            key_ttl_ms: faults.key_ttl_ms,
-            webhook_drop: faults.webhook_drop,
-            webhook_never_drop: faults.webhook_never_drop,
-            webhook_repeat: faults.webhook_repeat,
-            webhook_delay_ms: faults.webhook_delay_ms,
-        });
+        self.fake.set_faults(faults);
     }
 
     fn expire_keys(&self) {

@@ -1,11 +1,12 @@
 //! The control endpoint, which gives another process what `FakePortOne` gives its owner. Faults do not apply to it.
+//!
+//! `fake-provider` has the routes for faults, idempotency keys and webhook URLs.
 
-use super::shared::{Shared, wall_ms};
+use super::shared::Shared;
 use crate::actions::{self, Action};
 use crate::books::Books;
 use crate::browser::{self, WindowKind};
 use crate::error::ApiResult;
-use crate::faults::{Fault, Faults};
 use crate::model::channel::Method;
 use crate::model::payment::DisputeStatus;
 use crate::model::settings::StoreSettings;
@@ -13,6 +14,7 @@ use crate::webhooks::SignedWebhook;
 use axum::extract::State;
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
+use fake_provider::wall_ms;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -20,13 +22,9 @@ use std::collections::BTreeMap;
 pub(super) fn routes() -> Router<Shared> {
     Router::new()
         .route("/control/books", get(read_books))
-        .route("/control/faults", put(set_faults))
         .route("/control/store", put(set_store))
-        .route("/control/webhook-urls", put(set_webhook_urls))
         .route("/control/take-webhooks", post(take_webhooks))
-        .route("/control/inject", post(inject))
         .route("/control/release-held", post(release_held))
-        .route("/control/expire-keys", post(expire_keys))
         .route("/control/advance-clock", post(advance_clock))
         .route("/control/actions", post(perform))
         .route("/control/disputes", post(set_dispute))
@@ -39,38 +37,16 @@ async fn read_books(State(shared): State<Shared>) -> Json<Books> {
     Json(shared.lock().books())
 }
 
-async fn set_faults(State(shared): State<Shared>, Json(faults): Json<Faults>) {
-    shared.lock().injector.faults = faults;
-}
-
 async fn set_store(State(shared): State<Shared>, Json(settings): Json<StoreSettings>) {
     shared.update(|store| store.settings = settings);
 }
 
-async fn set_webhook_urls(State(shared): State<Shared>, Json(urls): Json<Vec<String>>) {
-    shared.lock().webhooks.urls = urls;
-}
-
 async fn take_webhooks(State(shared): State<Shared>) -> Json<Vec<SignedWebhook>> {
-    Json(shared.lock().webhooks.take_all(wall_ms()))
-}
-
-#[derive(Deserialize)]
-struct Injection {
-    fault: Fault,
-    path: String,
-}
-
-async fn inject(State(shared): State<Shared>, Json(injection): Json<Injection>) {
-    shared.lock().injector.scripted.push((injection.fault, injection.path));
+    Json(shared.lock().take_webhooks(wall_ms()))
 }
 
 async fn release_held(State(shared): State<Shared>) {
     shared.release_held();
-}
-
-async fn expire_keys(State(shared): State<Shared>) {
-    shared.lock().keys.expire_all();
 }
 
 #[derive(Deserialize)]

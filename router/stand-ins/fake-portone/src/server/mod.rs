@@ -1,7 +1,6 @@
 //! The stand-in as a running HTTP server, and the handle that controls it in process.
 
 mod control;
-mod delivery;
 mod rest;
 mod shared;
 mod window;
@@ -12,21 +11,21 @@ use crate::actions::{self, Action};
 use crate::books::Books;
 use crate::browser::{self, WindowKind};
 use crate::error::ApiError;
-use crate::faults::{Fault, Faults};
+use crate::faults::Fault;
 use crate::gateway::Gateway;
 use crate::model::channel::Method;
 use crate::model::payment::DisputeStatus;
 use crate::model::settings::StoreSettings;
 use crate::model::store::Store;
-use crate::webhooks::{SignedWebhook, WEBHOOK_SECRET, WebhookQueue};
+use crate::webhooks::{SignedWebhook, WEBHOOK_SECRET, signing_key};
 use anyhow::Context as _;
-use axum::serve::ListenerExt as _;
+use fake_provider::{Faults, Provider as _, serve, wall_ms};
 use serde_json::Value;
-use shared::{Shared, wall_ms};
+use shared::Shared;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::DropGuard;
 
 /// The default API secret.
 pub const API_SECRET: &str = "portone_simulated";
@@ -83,24 +82,19 @@ impl FakePortOne {
         };
         store.seed = options.seed;
         store.settings = options.store;
-        let webhooks = WebhookQueue::new(&options.webhook_secret, options.webhook_urls)?;
-        let shared = Shared::new(Gateway::new(store, options.api_secret, webhooks));
-
-        let stop = CancellationToken::new();
-        let sender = delivery::run(shared.clone(), delivery::http_client()?);
-        tokio::spawn(stop.clone().run_until_cancelled_owned(sender));
+        let webhook_key = signing_key(&options.webhook_secret)?;
+        let shared = Shared::new(Gateway::new(
+            store,
+            options.api_secret,
+            webhook_key,
+            options.webhook_urls,
+        ));
         let routes = window::routes().merge(control::routes()).fallback(rest::handle);
-        let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
-        let server = axum::serve(listener, routes.with_state(shared.clone()));
-        tokio::spawn(
-            server
-                .with_graceful_shutdown(stop.clone().cancelled_owned())
-                .into_future(),
-        );
+        let stop = serve(listener, routes.with_state(shared.clone()), shared.gateway.clone())?;
         Ok(FakePortOne {
             url,
             shared,
-            _stop: stop.drop_guard(),
+            _stop: stop,
         })
     }
 
@@ -116,12 +110,12 @@ impl FakePortOne {
 
     /// Sets where webhooks go. Several URLs take turns, as behind a load balancer. With none, webhooks stay queued.
     pub fn set_webhook_urls(&self, urls: Vec<String>) {
-        self.shared.lock().webhooks.urls = urls;
+        self.shared.lock().webhook_urls = urls;
     }
 
     /// Removes the queued webhooks, in the order in which they would be sent.
     pub fn take_webhooks(&self) -> Vec<SignedWebhook> {
-        self.shared.lock().webhooks.take_all(wall_ms())
+        self.shared.lock().take_webhooks(wall_ms())
     }
 
     /// Replaces the standing faults.
@@ -131,7 +125,7 @@ impl FakePortOne {
 
     /// Applies a fault once, to the next POST or DELETE that runs and whose path ends with `path`.
     pub fn inject(&self, fault: Fault, path: &str) {
-        self.shared.lock().injector.scripted.push((fault, path.to_owned()));
+        self.shared.lock().injector.script(fault, path);
     }
 
     /// The number of requests that wait because of [`Fault::Hold`].
@@ -146,7 +140,7 @@ impl FakePortOne {
 
     /// Expires all idempotency keys, without moving the clock.
     pub fn expire_keys(&self) {
-        self.shared.lock().keys.expire_all();
+        self.shared.lock().expire_keys();
     }
 
     /// Moves the clock of idempotency keys, payment tokens and objects. Webhooks are still signed with the real time.

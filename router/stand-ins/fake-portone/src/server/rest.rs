@@ -1,15 +1,16 @@
 //! PortOne's API over HTTP: parses a request for the gateway, and performs the faults that concern the connection.
 
-use super::shared::{Shared, wall_ms};
+use super::shared::Shared;
 use crate::error::{ApiError, ApiResult};
 use crate::faults::Fault;
 use crate::gateway::{Admission, Request};
 use crate::wire::merged;
 use axum::Json;
-use axum::body::{Body, Bytes};
+use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use fake_provider::{broken_connection, wall_ms};
 use serde_json::{Map, Value};
 use std::time::Duration;
 
@@ -80,10 +81,4 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         render(self.status, self.to_json())
     }
-}
-
-/// hyper closes the connection when a body fails.
-fn broken_connection() -> Response {
-    let failure = Err::<Bytes, _>(std::io::Error::from(std::io::ErrorKind::ConnectionReset));
-    Response::new(Body::from_stream(futures_util::stream::iter([failure])))
 }

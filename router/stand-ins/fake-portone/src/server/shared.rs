@@ -1,15 +1,15 @@
-//! The state that the server's tasks share, and their clock.
+//! The state that the server's tasks share.
 
 use crate::gateway::Gateway;
 use crate::model::store::Store;
+use fake_provider::wall_ms;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::oneshot;
 
 #[derive(Clone)]
 pub(super) struct Shared {
-    gateway: Arc<Mutex<Gateway>>,
+    pub(super) gateway: Arc<Mutex<Gateway>>,
     /// Dropping a sender releases its request.
     held: Arc<Mutex<Vec<oneshot::Sender<()>>>>,
 }
@@ -43,9 +43,4 @@ impl Shared {
     pub(super) fn release_held(&self) {
         self.held.lock().clear();
     }
-}
-
-pub(super) fn wall_ms() -> u64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
-    elapsed.unwrap_or_default().as_millis() as u64
 }

@@ -5,6 +5,7 @@ use axum::http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use testkit::polling::wait_until;
 
 const KEY: &str = "\"0123456789abcdef\"";
 
@@ -46,12 +47,6 @@ fn refund_count(portone: &FakePortOne) -> usize {
     portone.books().charges[0].refunds.len()
 }
 
-async fn wait_until(condition: impl Fn() -> bool) {
-    while !condition() {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
 #[tokio::test]
 async fn a_key_replays_its_response_for_three_hours() {
     let portone = start_paid().await;
@@ -83,7 +78,7 @@ async fn a_request_outlives_its_connection_and_holds_its_key() {
     portone.inject(Fault::Hold, "/cancel");
     tokio::select! {
         response = refund(&portone, KEY, 100) => panic!("the request was not held: {response:?}"),
-        () = wait_until(|| portone.held_requests() == 1) => {}
+        () = wait_until("the request is held", async || portone.held_requests() == 1) => {}
     }
     let (status, body) = refund(&portone, KEY, 100).await.unwrap();
     assert_eq!(status, 409);
@@ -91,7 +86,7 @@ async fn a_request_outlives_its_connection_and_holds_its_key() {
     assert_eq!(refund_count(&portone), 0);
 
     portone.release_held();
-    wait_until(|| refund_count(&portone) == 1).await;
+    wait_until("the refund is made", async || refund_count(&portone) == 1).await;
     assert_eq!(refund(&portone, KEY, 100).await.unwrap().0, 200);
     assert_eq!(refund_count(&portone), 1);
 }

@@ -1,16 +1,17 @@
 //! Stripe's API over HTTP: parses a request for the gateway, and performs the faults that concern the connection.
 
-use super::shared::{Shared, now_ms};
+use super::shared::Shared;
 use crate::faults::Fault;
 use crate::gateway::{Admission, Request};
 use crate::idempotency;
 use crate::params::Params;
 use axum::Json;
-use axum::body::{Body, Bytes};
+use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
+use fake_provider::{broken_connection, wall_ms};
 use std::time::Duration;
 
 pub(super) async fn handle(
@@ -35,7 +36,7 @@ pub(super) async fn handle(
         version: header("stripe-version"),
         idempotency_key: header("idempotency-key"),
     };
-    let admission = shared.lock().admit(request, now_ms());
+    let admission = shared.lock().admit(request, wall_ms());
     let admitted = match admission {
         Admission::Admitted(admitted) => admitted,
         Admission::Answered(response) => return render(response),
@@ -48,7 +49,7 @@ pub(super) async fn handle(
         }
         let latency_ms = shared.lock().meter.traffic.latency_ms;
         wait(latency_ms / 2).await;
-        let response = shared.lock().execute(admitted, now_ms());
+        let response = shared.lock().execute(admitted, wall_ms());
         wait(latency_ms / 2).await;
         response
     });
@@ -82,10 +83,4 @@ fn render(response: idempotency::Response) -> Response {
         headers.insert("idempotent-replayed", HeaderValue::from_static("true"));
     }
     rendered
-}
-
-/// hyper closes the connection when a body fails.
-fn broken_connection() -> Response {
-    let failure = Err::<Bytes, _>(std::io::Error::from(std::io::ErrorKind::ConnectionReset));
-    Response::new(Body::from_stream(futures_util::stream::iter([failure])))
 }

@@ -2,23 +2,22 @@
 
 mod api;
 mod control;
-mod delivery;
 mod pages;
 mod shared;
 
 use crate::error::ApiError;
-use crate::faults::{Fault, Faults};
+use crate::faults::Fault;
 use crate::gateway::Gateway;
 use crate::platform::books::Books;
 use crate::platform::{AccountSettings, Action, Card, DisputeStatus, Platform};
 use crate::traffic::Traffic;
 use crate::webhooks::SignedWebhook;
 use anyhow::Context as _;
-use axum::serve::ListenerExt as _;
-use shared::{Shared, now_ms};
+use fake_provider::{Faults, Provider as _, serve, wall_ms};
+use shared::Shared;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::DropGuard;
 
 /// How to start the stand-in.
 #[derive(Clone, Debug)]
@@ -56,7 +55,6 @@ impl Default for Options {
 /// A running stand-in. Dropping it stops the server.
 pub struct FakeStripe {
     url: String,
-    webhook_secret: String,
     shared: Shared,
     _stop: DropGuard,
 }
@@ -75,24 +73,18 @@ impl FakeStripe {
         platform.settings = options.account;
         platform.base_url.clone_from(&url);
         platform.webhook_urls = options.webhook_urls;
-        let shared = Shared::new(Gateway::new(platform, options.seed, options.secret_key));
-
-        let stop = CancellationToken::new();
-        let sender = delivery::run(shared.clone(), delivery::http_client()?, options.webhook_secret.clone());
-        tokio::spawn(stop.clone().run_until_cancelled_owned(sender));
+        let shared = Shared::new(Gateway::new(
+            platform,
+            options.seed,
+            options.secret_key,
+            options.webhook_secret,
+        ));
         let routes = pages::routes().merge(control::routes()).fallback(api::handle);
-        let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
-        let server = axum::serve(listener, routes.with_state(shared.clone()));
-        tokio::spawn(
-            server
-                .with_graceful_shutdown(stop.clone().cancelled_owned())
-                .into_future(),
-        );
+        let stop = serve(listener, routes.with_state(shared.clone()), shared.gateway.clone())?;
         Ok(FakeStripe {
             url,
-            webhook_secret: options.webhook_secret,
             shared,
-            _stop: stop.drop_guard(),
+            _stop: stop,
         })
     }
 
@@ -108,9 +100,7 @@ impl FakeStripe {
 
     /// Removes the queued webhooks, in the order in which they would be sent.
     pub fn take_webhooks(&self) -> Vec<SignedWebhook> {
-        let mut gateway = self.shared.lock();
-        let queued = std::iter::from_fn(|| gateway.webhooks.pop_due(u64::MAX));
-        queued.map(|it| it.sign(&self.webhook_secret, now_ms())).collect()
+        self.shared.lock().take_webhooks(wall_ms())
     }
 
     /// Replaces the standing faults.
@@ -130,12 +120,12 @@ impl FakeStripe {
 
     /// Applies a fault once, to the next POST that runs and whose path ends with `path`.
     pub fn inject(&self, fault: Fault, path: &str) {
-        self.shared.lock().injector.scripted.push((fault, path.to_owned()));
+        self.shared.lock().injector.script(fault, path);
     }
 
     /// Expires all idempotency keys, as if a day had passed.
     pub fn expire_keys(&self) {
-        self.shared.lock().keys.expire_all();
+        self.shared.lock().expire_keys();
     }
 
     /// Enters a card on a Checkout page. Returns the URL to which the browser would go.

@@ -1,29 +1,28 @@
-//! The state that the server's tasks share, and their clock.
+//! The state that the server's tasks share.
 
 use crate::gateway::Gateway;
 use crate::platform::Platform;
+use fake_provider::wall_ms;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 #[derive(Clone)]
-pub(super) struct Shared(Arc<Mutex<Gateway>>);
+pub(super) struct Shared {
+    pub(super) gateway: Arc<Mutex<Gateway>>,
+}
 
 impl Shared {
     pub(super) fn new(gateway: Gateway) -> Shared {
-        Shared(Arc::new(Mutex::new(gateway)))
+        Shared {
+            gateway: Arc::new(Mutex::new(gateway)),
+        }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Gateway> {
-        self.0.lock()
+        self.gateway.lock()
     }
 
     pub(super) fn update<T>(&self, change: impl FnOnce(&mut Platform) -> T) -> T {
-        self.lock().update(now_ms(), change)
+        self.lock().update(wall_ms(), change)
     }
-}
-
-pub(super) fn now_ms() -> u64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
-    elapsed.unwrap_or_default().as_millis() as u64
 }

@@ -47,7 +47,7 @@ fn a_500_is_replayed_whether_or_not_it_had_an_effect() {
     for (fault, effects) in [(Fault::ErrorWithoutEffect, 0), (Fault::ErrorAfterEffect, 1)] {
         let mut stripe = Fixture::new();
         let refund = partial_refund(&mut stripe);
-        stripe.gateway.injector.scripted.push((fault, "/refunds".into()));
+        stripe.gateway.injector.script(fault, "/refunds");
         assert_eq!([(); 2].map(|()| stripe.keyed(&refund, "k").status), [500, 500]);
         assert_eq!(refunds(&stripe), effects);
     }
@@ -78,8 +78,8 @@ fn a_seed_gives_the_same_declines_and_webhooks() {
             let confirm = format!("POST /v1/payment_intents/{}/confirm", stripe.intent("pm_card_visa"));
             stripe.send(request(&confirm, None));
         }
-        let queued = std::iter::from_fn(|| stripe.gateway.webhooks.pop_due(u64::MAX));
-        let bodies: Vec<String> = queued.map(|delivery| delivery.sign("", 0).body).collect();
+        let queued = stripe.gateway.take_webhooks(0);
+        let bodies: Vec<String> = queued.into_iter().map(|webhook| webhook.body).collect();
         (stripe.gateway.books(), bodies)
     };
     let (books, webhooks) = run();

@@ -44,7 +44,7 @@ fn text(value: &Value) -> String {
 impl Fixture {
     fn new() -> Fixture {
         Fixture {
-            gateway: Gateway::new(Platform::default(), 1, None),
+            gateway: Gateway::new(Platform::default(), 1, None, String::new()),
             now_ms: 1_800_000_000_000,
         }
     }
