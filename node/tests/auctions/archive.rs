@@ -1,6 +1,5 @@
 //! The archive: search and history on every node, after restarts, and with a shared Cassandra that hangs and crashes.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{
     Cluster, SECRET, SHARDS, TIMEOUT, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
@@ -14,6 +13,7 @@ use client::{Api, Session, Socket, SocketEvent, SocketOptions, wire::ChatMessage
 use placement::shard_of;
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, process::Command, time::Instant};
+use testkit::polling::{Poller, retry, wait_for};
 use testkit::timing;
 
 /// Polls `/api/v1/{path}` until it lists exactly the auctions `wanted`, and returns the page.
@@ -153,15 +153,14 @@ async fn search_works_on_every_node_and_after_restarts() {
 
 /// Polls `/api/v1/{path}` with `token` until the items satisfy `wanted`.
 async fn wait_for_items(cluster: &Cluster, index: usize, path: &str, token: &str, wanted: impl Fn(&[Value]) -> bool) {
-    let poller = Poller::every_ms(50);
-    loop {
+    let page = async || {
         let request = http::client().get(format!("{}/api/v1/{path}", cluster.nodes[index].http));
-        let page: Value = request.bearer_auth(token).send().await.unwrap().json().await.unwrap();
-        if page["items"].as_array().is_some_and(|items| wanted(items)) {
-            return;
-        }
-        retry!(poller, "{path} at {index}: {page:#}").await;
-    }
+        request.bearer_auth(token).send().await.unwrap().json().await.unwrap()
+    };
+    wait_for(page, |page: &Value| {
+        page["items"].as_array().is_some_and(|items| wanted(items))
+    })
+    .await;
 }
 
 fn texts(lines: &[Value]) -> Vec<&str> {
@@ -564,16 +563,10 @@ pub(crate) async fn an_account_export_contains_orders_bids_and_chat(cluster: &Cl
     for (amount, key) in [(2_000, "k1"), (5_000, "k2")] {
         assert!(bidding.bid("jar", amount, key).await.unwrap().ok, "{amount}");
     }
-    let poller = Poller::every_ms(50);
     let (node, token) = (&cluster.nodes[2].http, json!(dan.token));
-    let all = loop {
-        let (_, all) = call_api(node, "GET", "/api/v1/me/export", &token, json!({})).await;
-        let count = |list: &str| all[list].as_array().map_or(0, Vec::len);
-        if ["orders", "said", "bids"].map(count) == [1, 1, 2] {
-            break all;
-        }
-        retry!(poller, "{all:#}").await;
-    };
+    let export = async || call_api(node, "GET", "/api/v1/me/export", &token, json!({})).await.1;
+    let counts = |all: &Value| ["orders", "said", "bids"].map(|list| all[list].as_array().map_or(0, Vec::len));
+    let all = wait_for(export, |all| counts(all) == [1, 1, 2]).await;
     let (order, line) = (&all["orders"][0], &all["said"][0]);
     assert_eq!((&order["auction"], &order["amount"]), (&json!("jar"), &json!(5_000)));
     assert_eq!((&line["auction"], &line["text"]), (&json!("jar"), &json!("lovely")));

@@ -8,7 +8,6 @@
 //! Only the leader's clock decides whether a bid is late. So bidders keep bidding until they get `closed`, and each
 //! verdict is checked against its own timestamp.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http};
 use client::Api;
 use futures_util::{SinkExt as _, StreamExt as _};
@@ -18,6 +17,7 @@ use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use testkit::polling::{Poller, retry};
 use testkit::timing;
 use tokio_tungstenite::tungstenite::Message;
 

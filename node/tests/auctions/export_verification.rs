@@ -4,7 +4,6 @@
 //!   three nodes --GET export--> text --(unchanged, or one change)--> rushroom verify --> exit code, error code
 //! ```
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, auction, create_users};
 use client::{
     Api,
@@ -12,6 +11,7 @@ use client::{
 };
 use serde_json::{Value, json};
 use std::process::Command;
+use testkit::polling::wait_for;
 use testkit::timing;
 
 const YEAR_2100_MS: u64 = 4_102_444_800_000;
@@ -87,14 +87,8 @@ async fn exports(cluster: &Cluster) -> Exports {
 
 /// Waits for the local replica, which may apply the close later than the leader.
 async fn closed_export(api: &Api, id: &str) -> String {
-    let poller = Poller::every_ms(50);
-    loop {
-        let export = api.export(id, true).await.unwrap();
-        if export.contains("\"ty\":\"close\"") {
-            return export;
-        }
-        retry!(poller, "auction {id} did not close").await;
-    }
+    let export = async || api.export(id, true).await.unwrap();
+    wait_for(export, |export| export.contains("\"ty\":\"close\"")).await
 }
 
 /// Runs `rushroom verify`. Returns the last line of stdout on success, and stderr on failure.

@@ -1,7 +1,6 @@
 //! The order flow on a real cluster: a declined payment, a second-chance offer, and payment and settlement after a node
 //! crash.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{
     Cluster, NO_CA_CERTIFICATES, SHARDS, TIMEOUT, admin_json, auction, browser::call_api, create_users, http,
     poll_json, run_admin,
@@ -12,6 +11,7 @@ use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
 };
+use testkit::polling::{Poller, retry, wait_for};
 use tokio::sync::mpsc;
 
 /// Posts an order action, or reads the order if `step` is null. Returns the status and body.
@@ -227,14 +227,8 @@ async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
 
 /// Waits until `admin webhooks failed` lists this many events, and returns them.
 async fn wait_for_failed_webhooks(cluster: &Cluster, count: usize) -> Value {
-    let poller = Poller::every_ms(500);
-    loop {
-        let failed = admin_json(&cluster.nodes[0], &["webhooks", "failed"]);
-        if failed["items"].as_array().unwrap().len() == count {
-            return failed["items"].clone();
-        }
-        retry!(poller, "{failed:#}").await;
-    }
+    let failed = async || admin_json(&cluster.nodes[0], &["webhooks", "failed"])["items"].take();
+    wait_for(failed, |items| items.as_array().unwrap().len() == count).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

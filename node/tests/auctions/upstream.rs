@@ -1,9 +1,9 @@
 //! What edges without a replica send to a shard's leader, and what they still receive after that leader fails.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, poll_json};
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
+use testkit::polling::{Poller, retry};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, tungstenite::Message};
 
 /// The indexes of the two edge-only nodes.

@@ -1,8 +1,8 @@
 //! Writes and reads a test cluster's audit log.
 
-use super::polling::{Poller, retry};
 use super::{Node, SECRET, admin_json, http};
 use serde_json::Value;
+use testkit::polling::{Poller, retry};
 
 /// The entries that [`take_audited_actions`] leaves.
 pub(crate) const AUDITED_ACTIONS: usize = 8;

@@ -9,7 +9,6 @@ pub(crate) mod certificates;
 pub(crate) mod http;
 pub(crate) mod oidc;
 pub(crate) mod photos;
-pub(crate) mod polling;
 pub(crate) mod s3;
 pub(crate) mod s3_proxy;
 #[path = "../../../.ci/services/service.rs"]
@@ -17,19 +16,18 @@ pub(crate) mod service;
 pub(crate) mod tampering_proxy;
 
 pub(crate) use local_cluster::Node;
+pub(crate) use testkit::polling::TIMEOUT;
 
 use client::media::{HttpSignaling, Publisher, PublisherOptions};
 use client::{Api, ApiOptions, Role, Session, wire::NewAuction};
 use local_cluster::{INITIAL_MEMBERS, Member, NodeConfig, PortBlock, Ports, Signal};
-use polling::{Poller, retry};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use testkit::polling::{Poller, retry, wait_for};
 
-/// Timeout for any event that must happen.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The environment of a machine without a system CA store.
 pub(crate) const NO_CA_CERTIFICATES: [(&str, &str); 2] =
     [("SSL_CERT_FILE", "/dev/null"), ("SSL_CERT_DIR", "/nonexistent")];
@@ -64,14 +62,6 @@ pub(crate) struct Cluster {
 fn owned(environment: &[(&str, &str)]) -> Vec<(String, String)> {
     let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
     environment.iter().map(owned).collect()
-}
-
-/// Polls `condition` until it holds, and panics after `TIMEOUT`.
-pub(crate) async fn wait_until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let poller = Poller::every_ms(100);
-    while !condition().await {
-        retry!(poller, "timed out waiting: {what}").await;
-    }
 }
 
 /// Waits until the `/readyz` body mentions `what` (or, if `wanted` is false, no longer does). The node must stay ready.
@@ -413,18 +403,12 @@ pub(crate) async fn poll_json(
     wanted: impl Fn(&Value) -> bool,
 ) -> serde_json::Value {
     let url = format!("{}/api/v1/auctions/{path}", cluster.nodes[index].http);
-    let poller = Poller::every_ms(100);
-    loop {
-        // A restarting node may not be listening yet.
-        let response = match http::get(&url).await {
-            Ok(response) => response.json().await.unwrap_or_default(),
-            Err(_) => serde_json::Value::Null,
-        };
-        if wanted(&response) {
-            return response;
-        }
-        retry!(poller, "{path}: {response:#}").await;
-    }
+    // A restarting node may not be listening yet.
+    let fetch = async || match http::get(&url).await {
+        Ok(response) => response.json().await.unwrap_or_default(),
+        Err(_) => Value::Null,
+    };
+    wait_for(fetch, wanted).await
 }
 
 /// Runs `rushroom admin` through `node`, and returns its exit code, stdout and stderr.

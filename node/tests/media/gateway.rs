@@ -1,8 +1,9 @@
 //! The RTMP gateway inside a node and in the demo, with ffmpeg as the encoder.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, wait_until};
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
 use serde_json::{Value, json};
 use std::process::Stdio;
+use testkit::polling::wait_until;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 

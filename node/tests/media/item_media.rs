@@ -1,13 +1,13 @@
 //! Item media on a real cluster: resumable (tus) uploads across nodes, transcoding failover, direct uploads to S3,
 //! deletion and signed URLs.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, s3::S3, wait_for_warning};
 use client::Session;
 use object_store::{ObjectStoreExt as _, path::Path as ObjectPath};
 use reqwest::Response;
 use serde_json::{Value, json};
 use std::{process::Command, time::Instant};
+use testkit::polling::{Poller, retry};
 
 struct Seller<'a> {
     cluster: &'a Cluster,

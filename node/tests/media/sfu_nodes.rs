@@ -1,11 +1,11 @@
 //! Video through nodes that run one role each: a shard node, SFU-only nodes and an edge-only node.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SHARDS, TIMEOUT, admin_json, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, MediaClientError, Publisher, Signaling, Viewer, ViewerOptions};
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use testkit::polling::{Poller, retry};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;

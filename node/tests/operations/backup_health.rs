@@ -1,8 +1,8 @@
 //! What an operator sees of continuous backup: `admin status`, `/readyz` and `/metrics`, while it fails and afterwards.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, NO_ELECTIONS, Node, admin_json, http, run_admin, wait_for_warning};
 use serde_json::Value;
+use testkit::polling::wait_for;
 
 async fn metric(node: &Node, name: &str) -> f64 {
     let response = http::get(format!("{}/metrics", node.http)).await.unwrap();
@@ -13,14 +13,7 @@ async fn metric(node: &Node, name: &str) -> f64 {
 
 /// Polls the `backup` object of `admin status` until it satisfies `is_wanted`.
 async fn wait_for_backup(node: &Node, is_wanted: impl Fn(&Value) -> bool) -> Value {
-    let poller = Poller::every_ms(200);
-    loop {
-        let backup = admin_json(node, &["status"])["backup"].take();
-        if is_wanted(&backup) {
-            return backup;
-        }
-        retry!(poller, "{backup:#}").await;
-    }
+    wait_for(async || admin_json(node, &["status"])["backup"].take(), is_wanted).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,13 +2,13 @@
 
 use super::reload::reload;
 use crate::common::photos::{add_photo, serves_photo};
-use crate::common::polling::{Poller, retry};
 use crate::common::s3_proxy::{Refusal, Refusal::*, S3Proxy};
 use crate::common::{Cluster, admin_json, auction, create_users, s3::S3, service::Service, wait_for_warning};
 use futures_util::StreamExt as _;
 use object_store::{Error, PutMode};
 use rushroom_storage::{backup::BackupLocation, s3::S3Settings, wall_clock::wall_ms};
 use std::process::Command;
+use testkit::polling::{Poller, retry};
 
 fn backup_section(s3: &S3, proxy: &S3Proxy) -> String {
     let (bucket, endpoint, key, secret) = (s3.bucket(), &proxy.endpoint, s3.0.variable("S3_KEY"), s3.secret());

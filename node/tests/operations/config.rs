@@ -1,11 +1,11 @@
 //! Mistaken settings get an error or a warning that names the fix, and data on disk is private.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, Node, SECRET, admin_json, run_admin, wait_for_readyz};
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use testkit::polling::wait_for;
 
 const RUSHROOM: &str = env!("CARGO_BIN_EXE_rushroom");
 const OTHER_SECRET: &str = "c3a95e17f0b24d686b1f7d2b19e8c635a40f3e8d52c7019bf6a4d81e0735bc92";
@@ -20,14 +20,8 @@ fn config_check(settings: &[&str], variables: &[&str]) -> (bool, String) {
 }
 
 async fn wait_for_status_warnings(node: &Node, wanted: impl Fn(&str) -> bool) {
-    let poller = Poller::every_ms(200);
-    loop {
-        let warnings = admin_json(node, &["status"])["warnings"].to_string();
-        if wanted(&warnings) {
-            return;
-        }
-        retry!(poller, "{warnings}").await;
-    }
+    let warnings = async || admin_json(node, &["status"])["warnings"].to_string();
+    wait_for(warnings, |warnings| wanted(warnings)).await;
 }
 
 #[test]

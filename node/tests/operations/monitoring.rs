@@ -7,10 +7,10 @@
 //!
 //! `promtool` checks the rules' syntax and runs their unit tests (`.ci/stages lint`).
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, auction, create_users, http};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use testkit::polling::{Poller, retry};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()

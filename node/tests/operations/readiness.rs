@@ -1,9 +1,10 @@
 //! `/readyz` across leadership transfers, quorum loss and decommissioning.
 
-use crate::common::{Cluster, NO_ELECTIONS, SHARDS, TIMEOUT, admin_json, http, run_admin, wait_for_readyz, wait_until};
+use crate::common::{Cluster, NO_ELECTIONS, SHARDS, TIMEOUT, admin_json, http, run_admin, wait_for_readyz};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use testkit::polling::wait_until;
 use tokio::{net::TcpListener, time::timeout};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,10 +1,10 @@
 //! State shared through Redis (chat history, viewer counts, rate limits), and the fallbacks while Redis is down.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, service::Service, wait_for_warning};
 use client::{Api, Session, Socket, SocketEvent, SocketEvents, SocketOptions};
 use serde_json::json;
 use std::{process::Command, time::Duration};
+use testkit::polling::{Poller, retry};
 use testkit::timing;
 
 async fn start(more: &str) -> (Cluster, tempfile::TempDir, Service) {

@@ -2,7 +2,7 @@
 
 use crate::common::browser::{Browser, whep_response};
 use crate::common::{
-    Cluster, SECRET, TIMEOUT, auction, create_users, http, oidc::Oidc, service::Service, wait_for_warning, wait_until,
+    Cluster, SECRET, TIMEOUT, auction, create_users, http, oidc::Oidc, service::Service, wait_for_warning,
 };
 use axum::{Router, http::HeaderMap};
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
@@ -10,6 +10,7 @@ use local_cluster::{Signal, issue_certificates, issue_node_certificate, tls_sect
 use ring::hmac;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use testkit::polling::wait_until;
 use tokio::{net::TcpListener, sync::mpsc, time::timeout};
 
 const RUSHROOM: &str = env!("CARGO_BIN_EXE_rushroom");

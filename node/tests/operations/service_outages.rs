@@ -1,8 +1,8 @@
 //! Each optional service hangs and then crashes during an auction. Bids succeed throughout, and nodes stay ready and
 //! warn about the service until it is back.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, NO_ELECTIONS, Node, auction, create_users, http, oidc::Oidc, s3::S3, service::Service};
+use testkit::polling::{Poller, retry};
 
 /// Waits until some node's health endpoints mention `what` (or, if `wanted` is false, none does). All nodes must stay
 /// live and ready.

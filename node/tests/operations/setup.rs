@@ -1,10 +1,10 @@
 //! `rushroom cluster`, `doctor` and `--version`. `node/deploy/tests` runs the same commands on separate hosts.
 
-use crate::common::{TIMEOUT, certificates::shorten};
+use crate::common::certificates::shorten;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::time::{Duration, Instant};
+use testkit::polling::block_until;
 
 const RUSHROOM: &str = env!("CARGO_BIN_EXE_rushroom");
 
@@ -23,14 +23,6 @@ fn rushroom(dir: &Path, args: &str) -> (bool, String) {
 fn expect(dir: &Path, args: &str, succeeds: bool, text: &str) {
     let (succeeded, output) = rushroom(dir, args);
     assert!(succeeded == succeeds && output.contains(text), "{args}: {output}");
-}
-
-fn wait_until(what: &str, is_done: impl Fn() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !is_done() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }
 
 struct RunningNode {
@@ -58,7 +50,7 @@ impl RunningNode {
     }
 
     fn wait_for_lines(&self, text: &str, count: usize) {
-        wait_until(text, || {
+        block_until(text, || {
             std::fs::read_to_string(&self.log).unwrap().matches(text).count() >= count
         });
     }
@@ -231,7 +223,7 @@ fn renew_online(dir: &Path, a: RunningNode, b: &RunningNode) {
         "operator admin, node 1, HTTPS on a"
     );
 
-    wait_until("node 2's expiry", || rushroom(dir, RENEW).1.contains("[tls_expired]"));
+    block_until("node 2's expiry", || rushroom(dir, RENEW).1.contains("[tls_expired]"));
     assert_eq!(
         renewed_holders(false, "could not check or renew the certificates of b."),
         ""

@@ -1,7 +1,7 @@
 //! A single-node cluster.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SHARDS, auction, create_users, http};
+use testkit::polling::{Poller, retry};
 
 /// A quiesced shard with one replica sends no Raft message that would wake it. Its clock must still be reported as
 /// running once an auction starts.

@@ -1,12 +1,12 @@
 //! A node serves and exits whatever the reader of its stdout and stderr does.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, SHARDS, TIMEOUT, http, wait_for_readyz};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, ExitStatus};
+use testkit::polling::{Poller, retry};
 
 /// A node whose output goes to a socket, as with journald.
 struct Process(Child);

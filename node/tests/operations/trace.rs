@@ -4,7 +4,6 @@
 //! `RUSHROOM_TEST_OTLP_GRPC` and `RUSHROOM_TEST_OTLP_QUERY` select a running `.ci/services/otel`. Without them the test
 //! starts its own, which requires `.ci/services/otel install`.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, TIMEOUT, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, Viewer, ViewerOptions};
 use serde_json::Value;
@@ -12,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use testkit::polling::{Poller, retry};
 
 /// The spans of a bid, from the edge to the feed.
 const BID_SPANS: &[&str] = &[

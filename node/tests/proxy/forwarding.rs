@@ -1,11 +1,11 @@
 //! Requests for media sessions and recordings that arrive at a node other than their owner.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, NO_ELECTIONS, TIMEOUT, auction, create_users, http, poll_json, publish};
 use client::media::{HttpSignaling, MediaClientError, Publisher, Signaling, Viewer, ViewerOptions};
 use reqwest::Client;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use testkit::polling::{Poller, retry};
 use tokio::sync::watch;
 
 /// Signalling that reports the URL of each session.

@@ -1,10 +1,11 @@
 //! HTTPS on the public listener: serving, WebSockets, certificate rotation and `config check`.
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, wait_until};
+use crate::common::{Cluster, TIMEOUT, auction, create_users};
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
+use testkit::polling::wait_until;
 use tokio_tungstenite::{WebSocketStream, tungstenite::protocol::Role};
 
 /// A self-signed certificate for 127.0.0.1 and its key, in PEM.

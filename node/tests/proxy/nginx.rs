@@ -1,13 +1,13 @@
 //! Three nodes behind a real nginx: round robin, no session affinity, and the default 1 MB limit on request bodies.
 
 use super::forwarding::{assert_file_served_through, assert_session_works_through, finish_recording, go_live};
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, NO_ELECTIONS, PORT_RANGE, auction, http};
 use local_cluster::PortBlock;
 use reqwest::RequestBuilder;
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Child, Command};
+use testkit::polling::{Poller, retry};
 
 const CHUNK_BYTES: usize = 512 << 10;
 

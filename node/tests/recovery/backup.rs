@@ -1,10 +1,10 @@
 //! `rushroom admin backup` and `restore` against a live cluster and a real S3 server, including the detection of
 //! tampered objects.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{ClockSample, Cluster, SHARDS, assert_clock_continuous, auction, create_users, s3::S3, sample_bid};
 use object_store::ObjectStoreExt as _;
 use std::{path::Path, process::Command};
+use testkit::polling::{Poller, retry};
 
 /// Runs `rushroom admin backup`. Returns the exit code and the combined output.
 fn backup(s3: &S3, node: &str, args: &[&str]) -> (i32, String) {

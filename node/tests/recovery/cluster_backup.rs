@@ -2,12 +2,12 @@
 
 use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, http, run_admin};
 use serde_json::json;
 use std::io::{PipeReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+use testkit::polling::{Poller, retry};
 
 fn url(dir: &Path) -> String {
     format!("file://{}", dir.display())

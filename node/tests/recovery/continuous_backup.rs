@@ -1,7 +1,6 @@
 //! Continuous backup of real nodes to a directory, and `restore --all` from it into a new cluster.
 
 use crate::auctions::archive::found;
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, run_admin};
 use age::secrecy::ExposeSecret as _;
 use client::Session;
@@ -9,6 +8,7 @@ use rushroom_storage::wall_clock::wall_ms;
 use serde_json::Value;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
+use testkit::polling::{Poller, retry};
 
 fn rfc3339(ms: u64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms)).to_string()

@@ -10,14 +10,14 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::common::polling::{Poller, retry};
-use crate::common::{Cluster, TIMEOUT, auction, create_users, http, wait_for_readyz, wait_until};
+use crate::common::{Cluster, TIMEOUT, auction, create_users, http, wait_for_readyz};
 use client::{Api, wire::NewAuction};
 use serde_json::Value;
 use std::{
     path::{Path, PathBuf},
     time::Instant,
 };
+use testkit::polling::{wait_for, wait_until};
 
 /// Demo mode makes `/api/v1/cluster`, which reports the leaders, public.
 const DEMO: &str = "[demo]\nenabled = true";
@@ -313,15 +313,9 @@ async fn a_node_restarts_on_a_full_disk() {
     cluster.spawn(2);
     wait_for_readyz(&cluster.nodes[2], 503, "its reserve in use").await;
     // Its replicas need both peers until they have leaders again.
-    let poller = Poller::every_ms(50);
-    loop {
-        let response = http::get(format!("{}/readyz", cluster.nodes[2].http)).await.unwrap();
-        let body = response.text().await.unwrap();
-        if !body.contains("has no leader") {
-            break;
-        }
-        retry!(poller, "{body}").await;
-    }
+    let url = format!("{}/readyz", cluster.nodes[2].http);
+    let readiness = async || http::get(&url).await.unwrap().text().await.unwrap();
+    wait_for(readiness, |body| !body.contains("has no leader")).await;
     // The bid commits only if the node with the full disk acknowledges it.
     cluster.kill(&[1]);
     let bidder = api_as(&cluster, 0, &bidders[0]).pinned(0);

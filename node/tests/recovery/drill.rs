@@ -2,7 +2,7 @@
 
 use crate::common::browser::call_api;
 use crate::common::photos::{add_photo, serves_photo, wait_for_photos};
-use crate::common::{Cluster, Node, admin_json, auction, create_users, http, poll_json, run_admin, wait_until};
+use crate::common::{Cluster, Node, admin_json, auction, create_users, http, poll_json, run_admin};
 use client::wire::NewAuction;
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use testkit::polling::wait_until;
 
 pub(super) const WEBHOOK_SECRET: &str = "whsec_Y29weS1vZi1hLXJ1bm5pbmctY2x1c3Rlci0wMTIzNDU=";
 

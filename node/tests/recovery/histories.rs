@@ -1,12 +1,12 @@
 //! Continuous backup of real nodes through a disk rollback, a clock step and restarts.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, Node, admin_json, auction, create_users, run_admin, wait_for_warning};
 use client::{Session, wire::NewAuction};
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::SystemTime;
+use testkit::polling::wait_for;
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -21,16 +21,12 @@ pub(super) fn backup_in(dir: &Path) -> (String, String) {
 /// Returns the history.
 pub(super) async fn wait_until_backed_up(node: &Node, ahead_ms: u64) -> String {
     let wanted_ms = wall_ms() + ahead_ms + 200;
-    let poller = Poller::every_ms(200);
-    loop {
-        let backup = admin_json(node, &["status"])["backup"].take();
+    let is_current = |backup: &Value| {
         let until_ms = backup["restorable_until_ms"].as_u64().unwrap_or(0);
-        if (wanted_ms..wanted_ms + HOUR_MS).contains(&until_ms) && backup["stale"] == false && backup["error"].is_null()
-        {
-            return backup["cluster"].as_str().unwrap().to_owned();
-        }
-        retry!(poller, "{backup:#}").await;
-    }
+        (wanted_ms..wanted_ms + HOUR_MS).contains(&until_ms) && backup["stale"] == false && backup["error"].is_null()
+    };
+    let backup = wait_for(async || admin_json(node, &["status"])["backup"].take(), is_current).await;
+    backup["cluster"].as_str().unwrap().to_owned()
 }
 
 struct Traders {

@@ -3,13 +3,13 @@
 mod bad_sector;
 
 use crate::common::audit::{AUDITED_ACTIONS, take_audited_actions, wait_for_audit_entries};
-use crate::common::polling::{Poller, retry};
-use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, http, wait_for_readyz, wait_until};
+use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, http, wait_for_readyz};
 use client::{Api, Session};
 use local_cluster::Signal;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Output};
+use testkit::polling::{Poller, retry, wait_for, wait_until};
 
 /// One live auction on each of three shards, and the bids that were acknowledged in each.
 struct Bidding {
@@ -85,14 +85,8 @@ async fn assert_stays_unready(node: &Node, reason: &str) {
 /// Waits until the node has taken over all its replicas, and nothing moves any more.
 async fn wait_until_rebuilt(cluster: &mut Cluster) {
     cluster.start_all().await;
-    let poller = Poller::every_ms(100);
-    loop {
-        let status = admin_json(&cluster.nodes[0], &["status"]);
-        if status["moves"].as_array().unwrap().is_empty() {
-            return;
-        }
-        retry!(poller, "the rebuild does not finish: {status:#}").await;
-    }
+    let status = async || admin_json(&cluster.nodes[0], &["status"]);
+    wait_for(status, |status| status["moves"].as_array().unwrap().is_empty()).await;
 }
 
 fn reset(node: &Node) -> Output {

@@ -1,8 +1,9 @@
 //! A restore of all shards to one moment: it reads no past sales, and the site serves before search is rebuilt.
 
 use crate::auctions::archive::found;
-use crate::common::{Cluster, admin_json, auction, create_users, http, wait_until};
+use crate::common::{Cluster, admin_json, auction, create_users, http};
 use client::Api;
+use testkit::polling::wait_until;
 
 const PRICE: u64 = 500_000;
 

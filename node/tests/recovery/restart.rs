@@ -8,11 +8,11 @@
 //! An edge extrapolates the time it displays, so a time displayed before the kill is not checked. One displayed after
 //! the restart must have reached the last acknowledged timestamp.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, auction, create_users};
 use client::wire::{Auction, Verdict};
 use client::{Api, Session};
 use std::time::{Duration, Instant};
+use testkit::polling::{Poller, retry};
 
 /// Much longer than any tolerance of the clock.
 const OUTAGE: Duration = Duration::from_secs(3);

@@ -1,6 +1,5 @@
 //! A restore to an earlier backup keeps the erasures, bans and revoked tokens of a later one, and can pause auctions.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{
     Cluster, admin_json, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
@@ -10,6 +9,7 @@ use crate::common::{
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
+use testkit::polling::{Poller, retry};
 
 const DIRECTORY: &str = "/api/v1/admin/users?q=alice";
 

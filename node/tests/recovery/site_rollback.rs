@@ -3,7 +3,7 @@
 use super::drill::{WEBHOOK_SECRET, buy_now};
 use super::histories::{backup_in, wait_until_backed_up};
 use crate::common::browser::call_api;
-use crate::common::{Cluster, Node, admin_json, run_admin, wait_for_warning, wait_until};
+use crate::common::{Cluster, Node, admin_json, run_admin, wait_for_warning};
 use client::Session;
 use fake_login::FakeLogin;
 use fake_stripe::{Card, FakeStripe, SECRET_KEY};
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
+use testkit::polling::wait_until;
 
 /// The `sequence` of each order webhook.
 type Sequences = Arc<Mutex<BTreeSet<u64>>>;

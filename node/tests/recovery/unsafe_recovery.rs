@@ -1,12 +1,12 @@
 //! Unsafe recovery after two of three nodes are lost with their disks. The survivor recovers the meta shard and the
 //! auction shards, bidding continues, and new nodes replace the lost ones.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{
-    Cluster, SHARDS, admin_json, assert_clock_continuous, auction, create_users, poll_json, sample_bid, wait_until,
+    Cluster, SHARDS, admin_json, assert_clock_continuous, auction, create_users, poll_json, sample_bid,
 };
 use serde_json::Value;
 use std::process::Command;
+use testkit::polling::{Poller, retry, wait_until};
 
 /// Runs `rushroom admin`. Returns the exit code and the combined output.
 fn admin(node: &str, args: &[&str]) -> (i32, String) {

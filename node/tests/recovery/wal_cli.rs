@@ -5,6 +5,7 @@ use raft_store::{Host, Options, storage::wal};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use testkit::polling::wait_until;
 
 /// Opens a single-node host with two shards in this process.
 async fn node(dir: &Path) -> Host {
@@ -32,9 +33,7 @@ async fn node(dir: &Path) -> Host {
     let host = Host::open(options).await.unwrap();
     let mut map = host.map();
     map.wait_for(|map| map.epoch > 0).await.unwrap();
-    while !host.ready() {
-        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
-    }
+    wait_until("the host is ready", async || host.ready()).await;
     host
 }
 

@@ -1,13 +1,10 @@
-//! Which stateless nodes a cluster admits: node ids, releases, certificates and secrets.
+//! Which stateless nodes a cluster admits: node ids, certificates and secrets.
 
-use super::{EDGE_ID, add_stateless, api_of, call, operator_token, poll, wait_for_entry};
+use super::{add_stateless, api_of, call, operator_token, wait_for_entry};
 use crate::common::{Cluster, SECRET, SHARDS, auction, create_users, wait_for_warning};
-use proto::cluster::v1::{self as pb, cluster_server::ClusterServer};
 use serde_json::{Value, json};
 use std::path::Path;
-use tokio::net::TcpListener;
-use tokio_stream::wrappers::TcpListenerStream;
-use tonic::{Request, Response, Status};
+use testkit::polling::wait_for;
 
 /// Starts the last node, which must exit with an error that contains `text`.
 async fn assert_refused(cluster: &mut Cluster, text: &str) {
@@ -44,32 +41,6 @@ async fn an_id_that_is_in_use_is_refused() {
     assert!(cluster.wait_for_exit(2).await.0.success());
 }
 
-/// Responds as release 0.1.0 does: its status has no settings report, and it has no roster service.
-struct OldRelease;
-
-#[erased::boxed]
-impl pb::cluster_server::Cluster for OldRelease {
-    async fn status(&self, _: Request<pb::StatusRequest>) -> Result<Response<pb::StatusReply>, Status> {
-        Ok(Response::new(pb::StatusReply::default()))
-    }
-
-    async fn stop(&self, _: Request<pb::StopRequest>) -> Result<Response<pb::StopReply>, Status> {
-        Err(Status::invalid_argument("allowed only in demo mode"))
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_of_the_first_release_is_reported_as_too_old() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let join = format!("join = '{}'", listener.local_addr().unwrap());
-    let server = tonic::transport::Server::builder().add_service(ClusterServer::new(OldRelease));
-    tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-    let mut cluster = Cluster::empty();
-    cluster.add(EDGE_ID, "a", &join, "");
-    cluster.edit_config(0, "[node]", "[node]\nroles = ['edge']");
-    assert_refused(&mut cluster, "runs release 0.1.0").await;
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_edge_needs_a_stateless_certificate_and_reloads_its_secrets() {
     let (dir, binary) = (tempfile::tempdir().unwrap(), Path::new(env!("CARGO_BIN_EXE_rushroom")));
@@ -100,7 +71,7 @@ async fn an_edge_needs_a_stateless_certificate_and_reloads_its_secrets() {
     let status = async || json!(call(edge, &operator_token(next), "cluster", Value::Null).await.0);
     assert_eq!(status().await, 401);
     cluster.edit_config(1, SECRET, next);
-    poll(status, |status| *status == 200).await;
+    wait_for(status, |status| *status == 200).await;
     wait_for_warning(edge, "cluster.secret: differs from that of node 1", true).await;
     assert!(!cluster.logs().contains("unauthorized"), "{}", cluster.logs());
 }

@@ -1,7 +1,7 @@
 //! Stateless nodes through crashes, restarts and drains, none of which changes the cluster map.
 
 use super::{
-    EDGE, EDGE_ID, SFU, SFU_ID, api_of, call_as_operator, entry, join_room, poll, start_cluster, wait_for_entry,
+    EDGE, EDGE_ID, SFU, SFU_ID, api_of, call_as_operator, entry, join_room, start_cluster, wait_for_entry,
     wait_for_event,
 };
 use crate::common::{
@@ -12,6 +12,7 @@ use client::{Api, SocketEvent, SocketEvents};
 use local_cluster::Signal;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use testkit::polling::wait_for;
 
 /// The epoch and version of the cluster map, and its number of nodes.
 fn map_state(via: &Node) -> Value {
@@ -71,7 +72,7 @@ async fn an_edge_keeps_serving_through_crashes_and_restarts_with_an_empty_direct
     let attached = attached_to(&cluster.nodes[EDGE]);
     cluster.kill(&[attached]);
     bid_and_watch(&bob, &mut events, 3_000).await;
-    poll(
+    wait_for(
         async || json!(attached_to(&cluster.nodes[EDGE])),
         |via| *via != attached,
     )
@@ -82,7 +83,7 @@ async fn an_edge_keeps_serving_through_crashes_and_restarts_with_an_empty_direct
 
     let shard = placement::shard_of("lamp", SHARDS).0 as usize;
     let leader = async || admin_json(&cluster.nodes[0], &["status"])["shards"][shard]["leader"].clone();
-    let leader = poll(leader, Value::is_u64).await.as_u64().unwrap();
+    let leader = wait_for(leader, Value::is_u64).await.as_u64().unwrap();
     cluster.kill(&[leader as usize - 1]);
     bid_and_watch(&ann, &mut events, 4_000).await;
     cluster.start_all().await;

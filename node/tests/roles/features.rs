@@ -1,7 +1,7 @@
 //! The API of an edge-only node, whose data is all on other nodes, and the endpoints of nodes without an edge.
 
 use super::{
-    EDGE, EDGE_ID, SFU, SFU_ID, add_stateless, api_of, call, call_as_operator, entry, join_room, poll, start_cluster,
+    EDGE, EDGE_ID, SFU, SFU_ID, add_stateless, api_of, call, call_as_operator, entry, join_room, start_cluster,
     wait_for_event,
 };
 use crate::common::{Cluster, NO_ELECTIONS, Node, admin_json, auction, create_users, http};
@@ -9,11 +9,12 @@ use client::SocketEvent;
 use local_cluster::Signal;
 use serde_json::{Value, json};
 use std::process::Command;
+use testkit::polling::wait_for;
 
 /// Polls a list until its first item satisfies `is_wanted`.
 async fn wait_for_item(node: &Node, token: &str, path: &str, is_wanted: impl Fn(&Value) -> bool) {
     let page = async || call(node, token, path, Value::Null).await.1;
-    poll(page, |page| is_wanted(&page["items"][0])).await;
+    wait_for(page, |page| is_wanted(&page["items"][0])).await;
 }
 
 /// Requests an upload of `bytes` for the auction "jar".
@@ -89,7 +90,7 @@ async fn an_edge_forwards_the_admin_api_and_other_nodes_serve_only_health() {
     let (code, paused) = call_as_operator(edge, "admin/changes", json!({"change": {"kind": "pause"}})).await;
     assert_eq!(code, 200, "{paused}");
     let is_paused = |status: &Value| status["paused"] == true;
-    let status = poll(async || admin_json(&cluster.nodes[1], &["status"]), is_paused).await;
+    let status = wait_for(async || admin_json(&cluster.nodes[1], &["status"]), is_paused).await;
     assert_eq!(status["audit"].as_array().unwrap().last().unwrap()["who"], "olga");
 
     for node in [&cluster.nodes[0], &cluster.nodes[SFU]] {

@@ -6,10 +6,10 @@ mod features;
 mod readiness;
 mod warnings;
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{Cluster, Node, SECRET, TIMEOUT, admin_json, http};
 use client::{Api, ApiOptions, Socket, SocketEvent, SocketEvents, SocketOptions};
 use serde_json::Value;
+use testkit::polling::wait_for;
 
 /// The indexes of the stateless nodes in `Cluster::nodes`. Their ids are above the limit of 256 shard nodes.
 const EDGE: usize = 3;
@@ -65,21 +65,9 @@ async fn wait_for_event(events: &mut SocketEvents, is_wanted: impl Fn(&SocketEve
     found.expect("the socket did not receive the event");
 }
 
-/// Polls until `fetch` returns a value that satisfies `is_wanted`.
-async fn poll(mut fetch: impl AsyncFnMut() -> Value, is_wanted: impl Fn(&Value) -> bool) -> Value {
-    let poller = Poller::every_ms(100);
-    loop {
-        let value = fetch().await;
-        if is_wanted(&value) {
-            return value;
-        }
-        retry!(poller, "{value:#}").await;
-    }
-}
-
 /// Polls `admin status` through `via` until the roster entry of `id`, or `null` if it has none, satisfies `is_wanted`.
 async fn wait_for_entry(via: &Node, id: u64, is_wanted: impl Fn(&Value) -> bool) -> Value {
-    poll(async || entry(&admin_json(via, &["status"]), id), is_wanted).await
+    wait_for(async || entry(&admin_json(via, &["status"]), id), is_wanted).await
 }
 
 fn entry(status: &Value, id: u64) -> Value {

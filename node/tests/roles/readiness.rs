@@ -1,11 +1,12 @@
 //! `/readyz` of every role in an idle cluster, whose heartbeats are slowest. A frozen node stands in for a partition:
 //! it goes silent without closing its connections. `chaos/plans/readiness.toml` drops packets in a busy cluster.
 
-use super::{EDGE, SFU, poll, start_cluster};
+use super::{EDGE, SFU, start_cluster};
 use crate::common::{Cluster, SHARDS, http, wait_for_readyz};
 use local_cluster::Signal;
 use serde_json::json;
 use std::time::{Duration, Instant};
+use testkit::polling::wait_for;
 
 /// The documented 3 s, and time for the probe that notices it.
 const UNREADY_WITHIN: Duration = Duration::from_millis(3_500);
@@ -23,7 +24,7 @@ async fn wait_until_idle(cluster: &Cluster) {
             )
         };
         let all = (SHARDS + 1).to_string();
-        poll(quiesced_groups, |count| *count == all).await;
+        wait_for(quiesced_groups, |count| *count == all).await;
     }
     tokio::time::sleep(Duration::from_millis(500)).await;
 }

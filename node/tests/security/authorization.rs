@@ -1,6 +1,5 @@
 //! Role changes against a real node and identity provider. `router/tests/access` has the rule of every operation.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{
     Cluster, SECRET, auction,
     browser::{Browser, call_api, refresh, refresh_token_of},
@@ -11,6 +10,7 @@ use crate::common::{
 use auction::{Id, Rights};
 use router::auth::Tokens;
 use serde_json::{Value, json};
+use testkit::polling::{Poller, retry};
 
 /// A token issuer with the cluster's secret.
 fn tokens() -> Tokens {

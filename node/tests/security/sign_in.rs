@@ -1,6 +1,5 @@
 //! Sign-in with a real OpenID Connect provider: sessions, account management, linked identities, bans and key rotation.
 
-use crate::common::polling::{Poller, retry};
 use crate::common::{
     Cluster, SECRET, auction,
     browser::{Browser, call_api, link_proof, link_ticket, me, post, refresh, refresh_token_of, whip_offer},
@@ -17,6 +16,7 @@ use std::{
     sync::{Arc, Mutex},
     time::Duration,
 };
+use testkit::polling::{Poller, retry};
 use tokio::task::JoinSet;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,11 +1,12 @@
 //! A cluster with mutual TLS: certificate rotation under load, refusal of missing or wrong certificates, and auditing
 //! under the certificate's identity.
 
-use crate::common::{Cluster, auction, certificates::shorten, create_users, http, wait_for_readyz, wait_until};
+use crate::common::{Cluster, auction, certificates::shorten, create_users, http, wait_for_readyz};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use testkit::polling::wait_until;
 
 fn rushroom(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_rushroom"))

@@ -141,7 +141,6 @@ mod tests {
         let control = Arc::new(TonicControl::plain());
         let media = Media::start(Options::default(), peers, events, control).await.unwrap();
         let child = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        // An older node sends no height.
         for (max_height, expect) in [(360, 360), (0, u16::MAX)] {
             let request = SubscribeRequest {
                 auction: "lamp".into(),

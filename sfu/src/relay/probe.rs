@@ -21,7 +21,7 @@ pub(crate) fn response_to(datagram: &[u8]) -> Option<Vec<u8>> {
     (nonce.len() == NONCE_LEN).then(|| [RESPONSE, nonce].concat())
 }
 
-/// Whether the SFU with this trunk address responds to a probe. Release 0.1.0 does not.
+/// Whether the SFU with this trunk address responds to a probe.
 ///
 /// # Errors
 /// If the probe cannot be sent.

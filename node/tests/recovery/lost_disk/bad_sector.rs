@@ -3,11 +3,12 @@
 #![cfg(target_os = "linux")]
 
 use super::{Bidding, set_aside, wait_until_rebuilt};
-use crate::common::{Cluster, wait_until};
+use crate::common::Cluster;
 use crate::recovery::disk_faults::build_shim;
 use local_cluster::Signal;
 use raft_store::storage::wal::inspect;
 use std::{fs, ops::Range, path::PathBuf};
+use testkit::polling::wait_until;
 
 const SECTOR_BYTES: usize = 4096;
 

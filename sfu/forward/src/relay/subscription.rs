@@ -76,8 +76,8 @@ impl Demand {
         }
     }
 
-    /// Records the greatest frame height wanted in a child's subtree. A child that reports 0 wants every layer, because
-    /// older nodes do not send the field.
+    /// Records the greatest frame height wanted in a child's subtree. The protocol's default, 0, means unknown, and
+    /// keeps every layer.
     pub fn set_child_height(&mut self, node: u64, reported: u32) {
         if let Some(lease) = self.leases.get_mut(&node) {
             let height = u16::try_from(reported).ok().filter(|height| *height > 0);

@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::ThreadId;
 use std::time::Duration;
+use testkit::polling::wait_until;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -90,9 +91,10 @@ impl TestGateway {
     }
 
     async fn wait_for_connections(&self, count: usize) {
-        while self.ingest.connections.len() != count {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        wait_until("the number of connections", async || {
+            self.ingest.connections.len() == count
+        })
+        .await;
     }
 }
 

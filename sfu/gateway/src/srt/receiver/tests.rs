@@ -7,8 +7,8 @@ use super::*;
 use std::net::UdpSocket;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::time::{Duration, Instant};
 use std::{fs, thread};
+use testkit::polling::block_until;
 
 const CONFINEMENT_CHECK: &str = "srt-confinement-check";
 /// Not 0, with which the test harness would exit.
@@ -71,11 +71,7 @@ fn a_receiver_has_no_environment_and_a_filter_on_every_thread_and_is_reaped() {
 #[test]
 fn a_receiver_dies_with_its_parent() {
     let mut receiver = thread::spawn(start).join().unwrap();
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while receiver.next_report().is_ok() {
-        assert!(Instant::now() < deadline, "the receiver is still running");
-        thread::sleep(TICK);
-    }
+    block_until("the receiver exits", || receiver.next_report().is_err());
 }
 
 #[test]
