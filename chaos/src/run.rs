@@ -191,11 +191,14 @@ impl Services {
 
 /// Executes a plan, appends the report to `out` and returns the verdict.
 pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
-    let plan = options.load_plan()?;
+    let mut plan = options.load_plan()?;
     let seed = options.seed.or(plan.seed).unwrap_or(1);
     let default_dir = || format!("out/chaos-{}-{seed}", plan.name).into();
     let dir = std::path::absolute(options.out.clone().unwrap_or_else(default_dir))?;
     let binary = cluster::binary()?;
+    if plan.has_migration() && cluster::is_first_release(&binary)? {
+        plan.nodes.remove_stateless();
+    }
     if !sandbox::is_inside() {
         testbed::clear_output(&dir)?;
         Environment::install_services(&plan, &dir);
@@ -333,6 +336,9 @@ async fn execute(
     errors.extend(sales.and_then(Result::err));
     errors.extend(trade.record_orders(testbed, &services.webhooks, recorder).await.err());
     errors.extend(testbed.wait_for_equal_digests().await.err());
+    if plan.has_migration() {
+        errors.extend(testbed.wait_for_heads().await.err());
+    }
     if let Some(rules_probe) = rules_probe {
         rules_probe.finish(&shard_api).await?;
     }

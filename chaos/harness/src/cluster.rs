@@ -276,14 +276,19 @@ impl Cluster {
     }
 }
 
-/// Adapts bootstrap lines to `binary`. Release 0.1.0 knows `initial_members` only by its old name.
-pub fn for_binary(binary: &Path, bootstrap: String) -> Result<String> {
+/// Whether `binary` is release 0.1.0, which knows `initial_members` only by its old name.
+pub fn is_first_release(binary: &Path) -> Result<bool> {
     let output = Command::new(binary).args(["config", "default"]).output();
     let output = output.with_context(|| format!("starting {}", binary.display()))?;
-    Ok(if String::from_utf8_lossy(&output.stdout).contains("initial_members") {
-        bootstrap
-    } else {
+    Ok(!String::from_utf8_lossy(&output.stdout).contains("initial_members"))
+}
+
+/// Adapts bootstrap lines to `binary`.
+pub fn for_binary(binary: &Path, bootstrap: String) -> Result<String> {
+    Ok(if is_first_release(binary)? {
         bootstrap.replace("initial_members", "founders")
+    } else {
+        bootstrap
     })
 }
 

@@ -31,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 /// The cluster version from which the guarantees of C20 hold.
 pub(crate) const ORDER_GUARANTEES_VERSION: u32 = 6;
 const PRE_BIDS_VERSION: u32 = 6;
+const SHOWS_VERSION: u32 = 5;
 const LOTS_PER_SHOW: usize = 3;
 const LOT_DURATION_MS: u64 = 5_000;
 const BIDDERS: usize = 3;
@@ -143,6 +144,12 @@ impl ShowHost {
 
     /// Fulfils the orders of each show during the next one.
     async fn run_shows(&self, mut rng: SeededRng, stop: &CancellationToken) -> Result<Vec<FinishedParcel>> {
+        // A site on release 0.1.0 has shows only after its upgrade.
+        let mut cluster_version = self.cluster_version.clone();
+        let has_shows = async { cluster_version.wait_for(|it| *it >= SHOWS_VERSION).await.is_ok() };
+        if stop.run_until_cancelled(has_shows).await != Some(true) {
+            return Ok(Vec::new());
+        }
         self.set_shipping_rates().await?;
         let (mut finished, mut sales) = (Vec::new(), Vec::new());
         while !stop.is_cancelled() {

@@ -11,6 +11,7 @@ mod environment;
 mod histories;
 mod lagging;
 mod leadership;
+mod migration;
 mod network;
 mod operations;
 mod process;
@@ -148,7 +149,7 @@ impl Nemesis<'_> {
 
     async fn apply(&self, id: u64, step: &Step, targets: &[u64]) -> Result<Effect> {
         use FaultKind as Kind;
-        let (testbed, upgrade_to) = (self.testbed, self.plan.upgrade_to);
+        let testbed = self.testbed;
         let first = || targets.first().copied().context("the step has no target");
         let faulty = || first().map(|id| self.faulty_node(step, id));
         match step.kind {
@@ -194,16 +195,26 @@ impl Nemesis<'_> {
             Kind::RestoreBeside => Box::pin(copy::restore_beside(testbed, self.recorder, id, step)).await,
             Kind::RollingRestart => operations::rolling_restart(testbed).await,
             Kind::TransferLeaders => leadership::transfer(testbed, self.auctions, step, first()?).await,
-            Kind::Roll => {
-                let restarted = rolling_upgrade::restart(testbed, targets, step.length, upgrade_to).await?;
-                let evidence = format!("restarted nodes {restarted:?} on the next build");
-                Ok(Effect::new(!restarted.is_empty(), evidence))
-            }
-            Kind::Upgrade => {
+            Kind::Migrate => Box::pin(migration::migrate(testbed, self.recorder, step)).await,
+            Kind::AbandonMigration => Box::pin(migration::abandon(testbed, self.recorder, step)).await,
+            Kind::Roll | Kind::Downgrade | Kind::Upgrade => self.change_builds(step, targets).await,
+        }
+    }
+
+    /// Runs one step of a rolling upgrade.
+    async fn change_builds(&self, step: &Step, targets: &[u64]) -> Result<Effect> {
+        let testbed = self.testbed;
+        let upgrade_to = self.plan.upgrade_to;
+        let restarted = match step.kind {
+            FaultKind::Roll => rolling_upgrade::restart(testbed, targets, step.length, upgrade_to).await?,
+            FaultKind::Downgrade => rolling_upgrade::downgrade(testbed, targets, step.length).await?,
+            _ => {
                 let target = upgrade_to.context("the plan has no `upgrade_to`")?;
                 let version = rolling_upgrade::upgrade(target, testbed, step.length).await?;
-                Ok(Effect::Observed(format!("all nodes report version {version}")))
+                return Ok(Effect::Observed(format!("all nodes report version {version}")));
             }
-        }
+        };
+        let evidence = format!("restarted nodes {restarted:?} on the other build");
+        Ok(Effect::new(!restarted.is_empty(), evidence))
     }
 }

@@ -9,62 +9,76 @@
 //! ```
 //!
 //! In the `roll` plan the two builds are one tree, with and without the `next` feature of `node`. Their rules differ in
-//! one thing: under the next rules, a bid of more than a thousand times the minimum is rejected. The `from-release` plans
-//! start from a build of a release. If that already has the target version, nothing is raised and nothing is refused.
+//! one thing: under the next rules, a bid of more than a thousand times the minimum is rejected. `from-release-mixed`
+//! starts from the previous release. If that already has the target version, nothing is raised and nothing is refused.
 //!
 //! What clients observe meanwhile is recorded in the history and left to the checkers.
 
-use super::{plan::UpgradeTarget, testbed::Testbed};
-use anyhow::{Context as _, Result, bail, ensure};
+use super::{
+    plan::UpgradeTarget,
+    testbed::{Testbed, retry},
+};
+use anyhow::{Context as _, Result, ensure};
 use client::{Api, ApiError, Role, wire::NewAuction};
 use judge::history::{History, Record};
 use std::{
     collections::BTreeMap,
     fmt,
-    path::{Path, PathBuf},
+    path::Path,
     process::{Command, Stdio},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// How long replicas may take to converge.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The error code of every version mismatch.
 const VERSION_ERROR: &str = "[version_newer]";
-/// The cluster version at which nodes convert their snapshots.
-const BLOCK_TREE_VERSION: u32 = 8;
 /// The cluster version of the `next` feature, which changes the rules.
 pub(super) const NEXT_RULES_VERSION: u32 = 9;
 
-fn next_binary() -> Result<PathBuf> {
-    let path = std::env::var_os("RUSHROOM_NEXT_BIN")
-        .context("RUSHROOM_NEXT_BIN must name the `rushroom` binary to upgrade to (see `make roll`)")?;
-    Ok(path.into())
-}
-
 /// Restarts those of `targets` that run the old build with the next one, one after the other, and returns them.
-/// If all members are targets, the stateless nodes follow.
 pub(super) async fn restart(
     testbed: &Testbed,
     targets: &[u64],
     settle: Duration,
     upgrade_to: Option<UpgradeTarget>,
 ) -> Result<Vec<u64>> {
-    let mut ids = targets.to_vec();
-    if ids == testbed.member_ids() {
-        ids.extend(testbed.stateless_ids());
-    }
+    let mut ids = with_stateless(testbed, targets);
     ids.retain(|id| !testbed.upgraded.borrow().contains_key(id));
     for &id in &ids {
         if let Some(target) = upgrade_to {
             check_upgrade_refused(target, testbed, id).await?;
         }
         testbed.stop(id).await?;
-        testbed.upgraded.borrow_mut().insert(id, next_binary()?);
+        testbed.install_next(id)?;
         testbed.restart(id).await?;
         tracing::info!(node = id, "restarted on the next build");
         tokio::time::sleep(settle).await;
     }
     Ok(ids)
+}
+
+/// Restarts those of `targets` that run the next build with the old one, one after the other, and returns them.
+pub(super) async fn downgrade(testbed: &Testbed, targets: &[u64], settle: Duration) -> Result<Vec<u64>> {
+    let mut ids = with_stateless(testbed, targets);
+    ids.retain(|id| testbed.upgraded.borrow().contains_key(id));
+    for &id in &ids {
+        testbed.stop(id).await?;
+        testbed.upgraded.borrow_mut().remove(&id);
+        testbed.restart(id).await?;
+        tracing::info!(node = id, "restarted on the old build");
+        tokio::time::sleep(settle).await;
+    }
+    Ok(ids)
+}
+
+/// If all members are targets, the stateless nodes follow.
+fn with_stateless(testbed: &Testbed, targets: &[u64]) -> Vec<u64> {
+    let mut ids = targets.to_vec();
+    if ids == testbed.member_ids() {
+        ids.extend(testbed.stateless_ids());
+    }
+    ids
 }
 
 fn upgraded_member(testbed: &Testbed) -> Option<u64> {
@@ -100,23 +114,17 @@ async fn check_upgrade_refused(target: UpgradeTarget, testbed: &Testbed, old_id:
     Ok(())
 }
 
-/// Raises the cluster's version unless it is at `target`, and returns the version that every member then reports.
+/// Raises the cluster's version to `target`, which it may have already, and returns what every member then reports.
 pub(super) async fn upgrade(target: UpgradeTarget, testbed: &Testbed, settle: Duration) -> Result<u32> {
     let upgraded_id = upgraded_member(testbed).context("no shard node runs the next build")?;
     let to = resolve(target, testbed, upgraded_id).await?;
-    let current = *testbed.cluster_version.borrow();
-    if to != current {
-        testbed.admin(&["cluster", "upgrade", "--to", &to.to_string()]).await?;
-    }
+    testbed.admin(&["cluster", "upgrade", "--to", &to.to_string()]).await?;
     tokio::time::sleep(settle).await;
     for id in testbed.member_ids() {
         let version = testbed.read_cluster_version(id).await?;
         ensure!(version == to, "node {id} reports cluster version {version}, not {to}");
     }
     testbed.cluster_version.send_replace(to);
-    if current < BLOCK_TREE_VERSION && to >= BLOCK_TREE_VERSION {
-        testbed.wait_for_heads().await?;
-    }
     Ok(to)
 }
 
@@ -193,8 +201,7 @@ impl RulesProbe {
 
 /// Waits until all replicas export the same events, hashes included.
 async fn wait_for_convergence(api: &Api, id: &str) -> Result<()> {
-    let until = Instant::now() + CONVERGENCE_TIMEOUT;
-    loop {
+    let are_equal = async || {
         let mut logs = Vec::new();
         for node in 0..api.nodes().len() {
             let text = api.pinned(node).export(id, true).await?;
@@ -207,14 +214,11 @@ async fn wait_for_convergence(api: &Api, id: &str) -> Result<()> {
                     .unwrap_or_default(),
             );
         }
-        if logs.iter().all(|log| !log.is_empty() && *log == logs[0]) {
-            return Ok(());
-        }
-        if Instant::now() > until {
-            bail!("replicas of {id} differ: {logs:#?}");
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        let is_equal = logs.iter().all(|log| !log.is_empty() && *log == logs[0]);
+        ensure!(is_equal, "replicas of {id} differ: {logs:#?}");
+        Ok(())
+    };
+    retry(CONVERGENCE_TIMEOUT, Duration::from_millis(100), are_equal).await
 }
 
 /// Checks that the old build can neither open an upgraded data directory, nor attach as a stateless node, nor join.
@@ -231,7 +235,7 @@ pub(super) async fn check_downgrade_refused(testbed: &Testbed) -> Result<()> {
             !status.success() && testbed.read_log(id)?[log_offset..].contains(VERSION_ERROR),
             "the old build of node {id} exited ({status}) without reporting the version mismatch"
         );
-        testbed.upgraded.borrow_mut().insert(id, next_binary()?);
+        testbed.install_next(id)?;
         testbed.restart(id).await?;
     }
     if testbed.options.tls {

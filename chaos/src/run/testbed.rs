@@ -154,6 +154,14 @@ impl Testbed {
         Node::create_on(ip, dir, &config, &node.role_names())
     }
 
+    /// Makes a node run `RUSHROOM_NEXT_BIN` from its next start.
+    pub(crate) fn install_next(&self, id: u64) -> Result<()> {
+        let path = std::env::var_os("RUSHROOM_NEXT_BIN")
+            .context("RUSHROOM_NEXT_BIN must name the `rushroom` binary to upgrade to (see `make roll`)")?;
+        self.upgraded.borrow_mut().insert(id, path.into());
+        Ok(())
+    }
+
     fn binary(&self, id: u64) -> PathBuf {
         self.upgraded.borrow().get(&id).unwrap_or(&self.options.binary).clone()
     }

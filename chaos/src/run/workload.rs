@@ -2,7 +2,7 @@
 //!
 //! Each client is sequential, and records every operation just before sending it and just after parsing the response.
 //! After an unknown outcome it continues under a new process id, and a bidder retries with the same idempotency key.
-//! A `busy` refusal is a definite failure, after which a bidder waits and also retries.
+//! A `busy` refusal, or that of a site in maintenance, is a definite failure, after which a bidder waits and retries.
 //! A refused connection is one too, after which a bidder tries the next node.
 //! In a plan with regions, each bidder keeps one WebSocket to the edge of its region.
 
@@ -26,6 +26,8 @@ use tokio_util::sync::CancellationToken;
 /// Attempts per bid before the bidder gives up.
 const MAX_ATTEMPTS: u32 = 4;
 const BUSY: &str = "busy";
+/// The codes of refusals that an edge sends before it handles a request. The history has all of them as `busy`.
+const EARLY_REFUSALS: [&str; 2] = [BUSY, "awaiting_restore"];
 /// Minimum and maximum pause after a `busy` refusal.
 const BUSY_PAUSE_MS: [u64; 2] = [200, 1_000];
 /// The same before trying the next node, as in the client library. Without it, an outage would fill the history.
@@ -338,10 +340,10 @@ fn verdict_completion(verdict: &Verdict) -> Completion {
     }
 }
 
-/// Whether a pinned client's single attempt was refused as `busy`. The client reports every retryable problem as an
-/// unknown outcome, with the problem's code first.
+/// Whether a pinned client's single attempt got one of `EARLY_REFUSALS`. The client reports every retryable problem
+/// as an unknown outcome, with the problem's code first.
 fn is_busy(error: &ApiError) -> bool {
-    matches!(error, ApiError::Unknown(why) if why.split(' ').next() == Some(BUSY))
+    matches!(error, ApiError::Unknown(why) if why.split(' ').next().is_some_and(|code| EARLY_REFUSALS.contains(&code)))
 }
 
 /// Whether the connection for a pinned client's single attempt was refused. The client reports a transport error by its
@@ -398,19 +400,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_busy_refusal_is_a_definite_failure() {
+    async fn only_an_early_refusal_is_a_definite_failure() {
         let refuse = async |Path(code): Path<String>| (StatusCode::SERVICE_UNAVAILABLE, Json(json!({ "code": code })));
         let routes = Router::new().route("/api/v1/auctions/{code}", get(refuse));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let nodes = vec![format!("http://{}", listener.local_addr().unwrap())];
         tokio::spawn(axum::serve(listener, routes).into_future());
-        for code in ["busy", "unavailable", "timeout"] {
+        for (code, is_definite) in [
+            ("busy", true),
+            ("awaiting_restore", true),
+            ("unavailable", false),
+            ("timeout", false),
+        ] {
             let options = ApiOptions {
                 nodes: nodes.clone(),
                 ..ApiOptions::default()
             };
             let error = Api::new(options).unwrap().pinned(0).auction(code).await.unwrap_err();
-            assert_eq!(is_busy(&error), code == "busy", "{error}");
+            assert_eq!(is_busy(&error), is_definite, "{error}");
         }
     }
 }

@@ -47,6 +47,7 @@ fn every_record_type_keeps_its_tag() {
         "repair",
         "ready",
         "cut",
+        "maintenance",
         "end",
         "overload",
         "crowd",

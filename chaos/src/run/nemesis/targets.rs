@@ -48,7 +48,8 @@ impl Nemesis<'_> {
             _ if kind.starts_another_cluster() => return Ok(None),
             Kind::KillLeader | Kind::PauseLeader | Kind::Rebalance => Target::Leader,
             Kind::KillFollower => Target::Follower,
-            Kind::KillAll | Kind::PowerLoss | Kind::RollingRestart | Kind::Roll | Kind::Upgrade => Target::All,
+            Kind::KillAll | Kind::PowerLoss | Kind::RollingRestart => Target::All,
+            Kind::Roll | Kind::Downgrade | Kind::Upgrade | Kind::Migrate | Kind::AbandonMigration => Target::All,
             Kind::RollBackWithLag
             | Kind::BadSectorWithLag
             | Kind::EioWithLag

@@ -1,4 +1,4 @@
-//! Checks after an upgrade that the nodes have converted their snapshots to heads and packs.
+//! Checks after a migration that the nodes have converted their snapshots to heads and packs.
 
 use super::{Testbed, retry};
 use anyhow::{Context as _, Result, ensure};
@@ -6,7 +6,6 @@ use std::{fs, time::Duration};
 
 /// A snapshot's magic number, and version 4.
 const HEAD_PREFIX: &[u8] = b"RUSHSNAP\x04\0\0\0";
-/// Every upgrade plan keeps bidding for at least this long afterwards.
 const CONVERSION_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
