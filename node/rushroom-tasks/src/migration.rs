@@ -90,10 +90,10 @@ impl Migrator {
 
     async fn step(&self) {
         // Read first: a restore that begins after this makes the result below outdated, and changes the version.
-        let map_version = self.host.map().borrow().rebalance.version;
+        let map = self.host.map().borrow().clone();
         let (obstacle, change) = if self.host.serves_cluster_version() {
             (
-                (self.migrate_data)().await,
+                self.remaining_data(&map).await,
                 MapChange::Mode(ModeChange::FinishMigration),
             )
         } else {
@@ -103,7 +103,7 @@ impl Migrator {
             change,
             requester: format!("node {}", self.host.node().0),
             force: None,
-            version: Some(map_version),
+            version: Some(map.rebalance.version),
             dry_run: false,
             max_cluster_version: MAX_CLUSTER_VERSION,
         };
@@ -115,6 +115,13 @@ impl Migrator {
             },
         };
         *self.status.0.lock() = Some(obstacle);
+    }
+
+    async fn remaining_data(&self, map: &ClusterMap) -> Option<String> {
+        match map.rebalance.fenced.keys().next() {
+            Some(shard) => Some(format!("that begins when shard {} is restored", shard.0)),
+            None => (self.migrate_data)().await,
+        }
     }
 
     /// Describes the nodes that do not run this build yet.

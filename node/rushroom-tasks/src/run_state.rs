@@ -95,7 +95,7 @@ pub fn notices(state: &RunState, url: &str) -> Vec<String> {
         ),
     };
     let paused = "jobs, payments, messages and scheduled starts are paused until `rushroom admin cluster resume`";
-    let is_unverified = state.is_unverified && state.mode == ClusterMode::Live;
+    let is_unverified = state.is_unverified && state.mode == ClusterMode::Live && !state.is_migrating;
     mode.into_iter()
         .chain(is_unverified.then(|| UNVERIFIED_NOTICE.to_owned()))
         .chain(state.newer_history.map(ClusterId).map(rollback_notice))

@@ -421,8 +421,9 @@ async fn apply_map(inner: &Arc<HostInner>, map: Arc<ClusterMap>) -> bool {
     context
         .holds_clocks
         .send_if_modified(|holds| std::mem::replace(holds, state.is_migrating) != state.is_migrating);
-    // Publish the map first: opening a replica can be slow, and bids for other shards already use the new map.
-    if inner.map.borrow().epoch > 0 {
+    // Publish the map first: opening a replica can be slow, and bids for other shards already use the new map. The
+    // first one that this node serves waits for its replicas, so that no task takes them for missing.
+    if !migration::is_waiting(&inner.map.borrow()) {
         inner.publish_map(map.clone());
     }
     let reconciled = reconcile_replicas(inner, &map).await;

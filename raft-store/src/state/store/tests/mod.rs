@@ -323,7 +323,8 @@ fn a_prepared_install_excludes_other_writers_and_leaves_nothing_if_it_is_dropped
     let prepared = replica.prepare_install(&sender).unwrap();
     replica.store.close();
     assert!(prepared.commit(|| (), drop).is_err());
-    assert!(!replica.has_canary());
+    // A closed store changes no file, so its packs stay until the replica is opened or deleted.
+    assert!(!replica.restarted().has_canary());
 }
 
 #[test]
