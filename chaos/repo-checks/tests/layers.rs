@@ -7,6 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Directories that are checked at every depth too. In these, a file may not use an item that its parent defines.
 const LAYERED_DIRECTORIES: &[&str] = &["node/rushroom-cli/src/admin/"];
+/// The readers and converters of older releases' commerce data.
+const MIGRATION: &str = "router/commerce/commerce-orders/src/migration/";
+/// The files that assemble an edge, and so may import it. Other code calls the hook in `commerce_orders::old_data`.
+const MIGRATION_USERS: &[&str] = &[
+    "router/commerce/commerce-orders/src/lib.rs",
+    "router/commerce/src/service.rs",
+    "router/src/edge.rs",
+    "router/src/leftovers.rs",
+    "router/src/lib.rs",
+];
 /// The parent's name in the graph of a nested module.
 const PARENT: &str = "mod";
 
@@ -151,6 +161,21 @@ fn modules_have_no_import_cycle() {
         }
     }
     assert!(report.is_empty(), "import cycles:\n{}", report.join("\n"));
+}
+
+#[test]
+fn only_the_assembly_of_an_edge_imports_the_migration() {
+    let sources = sources();
+    assert!(sources.iter().any(|source| source.path.starts_with(MIGRATION)));
+    let is_ordinary =
+        |path: &str| path.starts_with("router/") && path.contains("/src/") && !path.starts_with(MIGRATION);
+    let imports = |line: &String| line.contains("migration::");
+    let users = sources
+        .iter()
+        .filter(|source| is_ordinary(&source.path) && source.code.iter().any(imports));
+    let mut users: Vec<&str> = users.map(|source| source.path.as_str()).collect();
+    users.sort_unstable();
+    assert_eq!(users, MIGRATION_USERS);
 }
 
 #[test]

@@ -132,6 +132,8 @@ impl Access {
     /// `None` if the sale has not been handed over.
     pub(super) async fn view(&self, tx: &mut Transaction<'_>) -> Result<Option<OrderView>> {
         let Some(mut sale) = tx.get::<Sale>(self.target.auction.as_str()).await? else {
+            // The handover checks this again. A repeat would queue behind the imports, and could be shed there.
+            tx.accept_stale_reads();
             return Ok(None);
         };
         let (at, role) = self.select(&sale).map(|(offer, role)| (offer.at, role))?;
@@ -177,17 +179,18 @@ impl Access {
     }
 
     /// Runs an operation on the order, after the handover if its job has not run yet.
-    pub(super) async fn call<O>(&self, cx: &Context, operation: &O) -> Result<OrderView>
+    pub(super) async fn call<T, O>(&self, cx: &Context, operation: &O) -> Result<T>
     where
-        O: Operation<Output = Option<OrderView>>,
+        O: Operation<Output = Option<T>>,
     {
-        if let Some(view) = cx.call(operation).await? {
-            return Ok(view);
+        if let Some(output) = cx.call(operation).await? {
+            return Ok(output);
         }
         if !await_handover(cx, &self.target.auction).await? {
             return Err(Error::NotSold);
         }
-        cx.call(operation).await?.ok_or(Error::NotSold)
+        let is_behind = || Error::Unavailable("the seller's shard does not have the order yet".into());
+        cx.call(operation).await?.ok_or_else(is_behind)
     }
 }
 

@@ -9,6 +9,7 @@ use super::{
     records::{LineRef, Offer, Sale},
     store,
 };
+use admission::work;
 use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     context::{Context, Operation, Procedure, Transaction},
@@ -59,7 +60,12 @@ pub async fn hand_over_view(cx: &Context, view: &AuctionView) -> Result<bool> {
 
 /// Like [`hand_over`], for a request that has found no sale. It joins the job's handover if that is running.
 pub(super) async fn await_handover(cx: &Context, auction: &AuctionId) -> Result<bool> {
-    cx.delegate(&AwaitHandover(auction.clone())).await
+    let is_sold = cx.delegate(&AwaitHandover(auction.clone())).await?;
+    if is_sold {
+        // A request that has only joined another's handover must not be refused behind the rest of the scan either.
+        work::stop_shedding();
+    }
+    Ok(is_sold)
 }
 
 #[derive(Serialize, Deserialize)]

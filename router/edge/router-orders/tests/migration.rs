@@ -82,6 +82,7 @@ async fn start(fake: Fake, options: Options, wire: impl FnOnce(Ports) -> Ports) 
 fn impatient() -> Options {
     Options {
         deadline_ms: 50,
+        node_timeout_ms: 50,
         ..options()
     }
 }

@@ -257,12 +257,13 @@ impl Context {
             let has_succeeded = matches!(outcome, Ok(Ok(_)));
             // A deletion can cause a conflict, so a repeat takes none.
             let deletions = (attempt == 0 && has_succeeded).then(|| tx.delete_finished_jobs());
+            let is_hint = is_read_only && has_succeeded && tx.accepts_stale_reads;
             let prepared = tx.prepare(has_succeeded)?;
             let is_current = match turn {
                 Some(turn) => turn.commit(prepared).await?,
                 None => prepared.send(self, partition).await?,
             };
-            if is_current {
+            if is_current || is_hint {
                 for deletion in deletions.into_iter().flatten() {
                     let _ = deletion.committed.send(());
                 }

@@ -45,6 +45,44 @@ impl Operation for Sign {
     }
 }
 
+/// Counts the names. If there is none, another client signs before the read is confirmed.
+#[derive(Serialize, Deserialize)]
+struct CountDuringWrite {
+    partition: Id,
+    is_hint: bool,
+}
+
+#[erased::boxed]
+impl Operation for CountDuringWrite {
+    const NAME: &'static str = "test.count_during_write";
+    const IS_READ_ONLY: bool = true;
+    type Output = usize;
+
+    fn partition(&self) -> &Id {
+        &self.partition
+    }
+
+    async fn apply(&self, tx: &mut Transaction<'_>) -> Result<usize> {
+        let book = tx.get::<Guestbook<1>>("").await?.unwrap_or_default();
+        if book.names.is_empty() {
+            tx.context().call(&Sign(self.partition.clone(), 1)).await?;
+        }
+        if self.is_hint {
+            tx.accept_stale_reads();
+        }
+        Ok(book.names.len())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_is_repeated_after_a_conflict_unless_it_is_a_hint() {
+    let cx = MemoryCluster::new().context();
+    for (partition, is_hint, expected) in [("ann", false, 1), ("bob", true, 0)] {
+        let partition = fixed_id(partition);
+        assert_eq!(cx.call(&CountDuringWrite { partition, is_hint }).await, Ok(expected));
+    }
+}
+
 fn sign(name: u32) -> Sign {
     Sign(fixed_id("ann"), name)
 }

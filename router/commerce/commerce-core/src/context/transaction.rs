@@ -51,6 +51,7 @@ pub struct Transaction<'a> {
     /// Writes to other partitions of the shard, in order.
     foreign_writes: Vec<RecordWrite>,
     is_forced: bool,
+    pub(super) accepts_stale_reads: bool,
 }
 
 impl<'a> Transaction<'a> {
@@ -79,6 +80,7 @@ impl<'a> Transaction<'a> {
             writes: BTreeMap::new(),
             foreign_writes: Vec::new(),
             is_forced: false,
+            accepts_stale_reads: false,
         })
     }
 
@@ -210,6 +212,11 @@ impl<'a> Transaction<'a> {
     /// Rewrites the head even if nothing else is written, so that every transaction that began earlier must run again.
     pub fn force_commit(&mut self) {
         self.is_forced = true;
+    }
+
+    /// Lets a read-only operation return its result even after a conflict, because its caller takes it only as a hint.
+    pub fn accept_stale_reads(&mut self) {
+        self.accepts_stale_reads = true;
     }
 
     /// Adds a write that needs no format check.

@@ -2,7 +2,6 @@
 //!
 //! The caller may be an API token, so nothing here touches a payment that the seller or the card processor holds.
 
-use super::call;
 use crate::{
     access::{Access, Caller, OrderRef, OrderView},
     records::sortable,
@@ -60,7 +59,7 @@ pub async fn record(cx: &Context, target: &OrderRef, caller: &Caller, refund: Ex
     }
     let access = Access::new(cx, target, caller).await?;
     let operation = RecordRefund { access, refund };
-    call(cx, &operation.access, &operation).await
+    operation.access.call(cx, &operation).await
 }
 
 /// The actions that record a refund of `amount`.

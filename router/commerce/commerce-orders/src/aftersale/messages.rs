@@ -1,7 +1,7 @@
 //! Sending and reading an order's messages, and reporting a problem, which is a message and a dispute in one commit.
 
 use super::{
-    call, disputes,
+    disputes,
     photos::Photo,
     privacy,
     thread::{Message, ProblemReason, Thread},
@@ -61,7 +61,7 @@ pub async fn send(
         message,
         request_id: short_hash(&request, 8),
     };
-    call(cx, &operation.access, &operation).await
+    operation.access.call(cx, &operation).await
 }
 
 #[derive(Serialize, Deserialize)]
@@ -181,7 +181,7 @@ pub struct MessagePage {
 pub async fn list(cx: &Context, target: &OrderRef, caller: &Caller, before: u32, limit: u32) -> Result<MessagePage> {
     let access = Access::new(cx, target, caller).await?;
     let operation = ListMessages { access, before, limit };
-    call(cx, &operation.access, &operation).await
+    operation.access.call(cx, &operation).await
 }
 
 #[derive(Serialize, Deserialize)]
@@ -217,7 +217,7 @@ impl Operation for ListMessages {
 pub async fn mark_read(cx: &Context, target: &OrderRef, caller: &Caller, up_to: u32) -> Result<()> {
     let access = Access::new(cx, target, caller).await?;
     let operation = MarkRead { access, up_to };
-    call(cx, &operation.access, &operation).await.map(drop)
+    operation.access.call(cx, &operation).await.map(drop)
 }
 
 #[derive(Serialize, Deserialize)]

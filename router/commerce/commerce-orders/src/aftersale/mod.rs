@@ -26,13 +26,12 @@ pub mod unread;
 
 pub use crate::{records::LotLink, related::thread};
 
-use super::{access::Access, handover::await_handover};
 use commerce_core::{
     context::{Context, Operation, Transaction},
     records::RecordKind,
     registry::Registry,
 };
-use commerce_types::error::{Error, Result};
+use commerce_types::error::Result;
 use std::time::Duration;
 
 /// How long a list waits for a seller's shard to confirm an index entry.
@@ -48,20 +47,6 @@ pub(super) fn register(registry: &mut Registry) {
     ratings::register(registry);
     summary::register(registry);
     unread::register(registry);
-}
-
-/// Runs an operation that returns `None` before the handover, after that handover if its job has not run yet.
-async fn call<T, O>(cx: &Context, access: &Access, operation: &O) -> Result<T>
-where
-    O: Operation<Output = Option<T>>,
-{
-    if let Some(output) = cx.call(operation).await? {
-        return Ok(output);
-    }
-    if !await_handover(cx, &access.target.auction).await? {
-        return Err(Error::NotSold);
-    }
-    cx.call(operation).await?.ok_or(Error::NotSold)
 }
 
 /// Writes or deletes an index entry whose source, in another partition, was read during this transaction.

@@ -3,7 +3,6 @@
 
 pub use crate::related::thread::Photo;
 
-use super::call;
 use crate::access::{Access, Caller, OrderRef};
 use auction::Id;
 use commerce_core::{
@@ -23,7 +22,7 @@ pub(super) fn register(registry: &mut Registry) {
 pub async fn read(cx: &Context, target: &OrderRef, caller: &Caller, number: usize) -> Result<(Role, Option<Photo>)> {
     let access = Access::new(cx, target, caller).await?;
     let operation = ReadPhoto { access, number };
-    call(cx, &operation.access, &operation).await
+    operation.access.call(cx, &operation).await
 }
 
 #[derive(Serialize, Deserialize)]

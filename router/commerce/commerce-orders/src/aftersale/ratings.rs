@@ -3,7 +3,6 @@
 
 pub use crate::related::ratings::{OrderRating, Rating, Reputation};
 
-use super::call;
 use crate::{
     access::{Access, Caller, OrderRef, OrderView},
     records::sortable,
@@ -119,7 +118,7 @@ pub async fn rate(
     }
     let access = Access::new(cx, target, caller).await?;
     let operation = RateOrder { access, stars, comment };
-    let rating = call(cx, &operation.access, &operation).await?;
+    let rating = operation.access.call(cx, &operation).await?;
     Ok((operation.access.seller, rating))
 }
 
@@ -162,7 +161,7 @@ impl Operation for RateOrder {
 #[erased::boxed]
 pub async fn remove(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Id> {
     let operation = RemoveRating(Access::new(cx, target, caller).await?);
-    call(cx, &operation.0, &operation).await
+    operation.0.call(cx, &operation).await
 }
 
 #[derive(Serialize, Deserialize)]

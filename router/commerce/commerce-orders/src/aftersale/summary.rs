@@ -1,6 +1,6 @@
 //! One read of an order's thread, dispute and rating. It includes no private text, so an open page can poll it.
 
-use super::{call, ratings::check_can_rate, thread::Thread};
+use super::{ratings::check_can_rate, thread::Thread};
 use crate::{
     access::{Access, Caller, OrderRef},
     records::{LineRef, sortable},
@@ -42,7 +42,7 @@ pub struct Summary {
 #[erased::boxed]
 pub async fn read(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Summary> {
     let operation = ReadSummary(Access::new(cx, target, caller).await?);
-    call(cx, &operation.0, &operation).await
+    operation.0.call(cx, &operation).await
 }
 
 #[derive(Serialize, Deserialize)]

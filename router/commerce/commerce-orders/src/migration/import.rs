@@ -13,6 +13,7 @@ use crate::{
     records::{LineRef, Offer, Sale},
     store,
 };
+use admission::work;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -36,20 +37,34 @@ pub(super) fn register(registry: &mut Registry) {
 
 /// Imports a sale, and the other sales of its show.
 pub(super) async fn import(cx: &Context, own: Close) -> Result<()> {
+    // The scan can fill the seller's queue for longer than a client's write may wait, and the request may be a mere read.
+    work::stop_shedding();
+    let (seller, auction) = (own.lot.seller.clone(), own.lot.auction.clone());
+    let Some(show) = own.win.as_ref().and_then(|win| win.show.clone()) else {
+        let closes = vec![own];
+        return cx.call(&ImportSales { seller, closes }).await;
+    };
+    // A list or a page of the scan meets many lots of one show at once.
+    let key = format!("import {show}");
+    cx.single_flight(&key, Box::pin(import_show(cx, &own))).await?;
+    // The import that this one has joined may have read the show before the lot needed it.
+    match cx.records.get::<Sale>(&seller, auction.as_str()).await? {
+        Some(_) => Ok(()),
+        None => import_show(cx, &own).await,
+    }
+}
+
+async fn import_show(cx: &Context, own: &Close) -> Result<()> {
     let seller = own.lot.seller.clone();
-    let show = commerce_shows::show_of(cx, &own.lot.auction).await?;
-    let closes = match show {
+    let closes = match commerce_shows::show_of(cx, &own.lot.auction).await? {
         Some(show) => {
-            let reads: Vec<_> = show
-                .lots
-                .into_iter()
-                .map(|lot| read_unannounced(cx, lot.auction))
-                .collect();
+            let lots = show.lots.into_iter();
+            let reads: Vec<_> = lots.map(|lot| read_unannounced(cx, lot.auction)).collect();
             let closes: Vec<Option<Close>> = stream::iter(reads).buffered(MAX_CONCURRENT_READS).try_collect().await?;
             let closes = closes.into_iter().flatten();
             closes.filter(|close| close.lot.seller == seller).collect()
         }
-        None => vec![own],
+        None => vec![own.clone()],
     };
     cx.call(&ImportSales { seller, closes }).await
 }
@@ -143,9 +158,10 @@ async fn take_stored_sale(tx: &mut Transaction<'_>, close: &Close) -> Result<Sto
     }
     let terms = match tx.get::<SaleTerms>(auction.as_str()).await? {
         Some(terms) => terms,
-        // The seller listed the lot when there was no commission.
+        // The lot sold without these terms. A deadline would refund a payment from long ago at once.
         None => SaleTerms {
             commission_bps: 0,
+            deadlines: None,
             earnings: None,
             ..close.lot.apply(tx).await?
         },
