@@ -80,7 +80,7 @@ pub(super) struct Confirmations {
     pub(super) opening: Mutex<BTreeMap<ShardId, u64>>,
     /// When each node last reported that it has lost its data.
     data_losses: Mutex<BTreeMap<NodeId, Instant>>,
-    /// The nodes that an operator has given up on. This counts for the replicas that open with the first map.
+    /// The nodes that an operator gave up on while the cluster waited for its migration, with only shard 0 open.
     given_up: Mutex<BTreeSet<NodeId>>,
     wake: Notify,
 }
@@ -107,7 +107,6 @@ impl HostInner {
             return;
         }
         let voters = initial_members.keys().copied().collect();
-        // Those replicas can open long after shard 0, as in a cluster that waits for its migration.
         let is_first_map = self.reconciled_version.load(Ordering::Acquire) == u64::MAX;
         let mut given_up = Vec::from_iter(self.confirmations.given_up.lock().iter().copied());
         given_up.retain(|node| is_first_map && !self.liveness.is_alive(*node));
@@ -165,7 +164,10 @@ impl Host {
                 shards.insert(*shard);
             }
         }
-        self.inner.confirmations.given_up.lock().extend(nodes);
+        let opens_shards_later = !self.serves_cluster_version() && self.inner.map.borrow().run_state.is_migrating;
+        if opens_shards_later && !shards.is_empty() {
+            self.inner.confirmations.given_up.lock().extend(nodes);
+        }
         self.inner.confirmations.wake.notify_one();
         shards.into_iter().collect()
     }
