@@ -16,19 +16,21 @@ use auction::Id;
 use commerce_core::{
     context::Context,
     jobs::{FAILURES_TO_REPORT, Job, stored_failures},
-    records::Page,
+    records::{Page, write},
 };
 use commerce_types::error::{Error, Result};
 use futures_util::future::try_join_all;
 use marketplace::{
-    outbox::{JOB_KIND, MARKER_KIND, MIGRATION_QUEUE, queue_and_type},
-    record::Record,
+    outbox::{JOB_KIND, MARKER_KIND, MIGRATION_QUEUE, due_and_body, job_value, queue_and_type},
+    record::{Change, Record},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 /// The failures in a row after which the site opens without a job. They take about 15 s, and the runner has logged it.
 const FAILURES_TO_SKIP: u32 = FAILURES_TO_REPORT + 2;
+/// Longer than the runner waits after a failure.
+const MAX_BACKOFF_MS: u64 = 60_000;
 const START_RETRY: Duration = Duration::from_secs(1);
 
 /// How far the migration of a cluster's data has come.
@@ -125,10 +127,10 @@ pub async fn advance(cx: &Context) -> Result<MigrationProgress> {
     if shards.is_empty() || advance_shards(cx, &shards).await?.contains(&Step::Prepare) {
         return Ok(progress);
     }
-    if first_step(cx, &scan::cluster_partition()).await? == Step::Prepare {
-        return scan::skip_delay(cx).await.map(|()| progress);
+    if advance_jobs(cx, &scan::cluster_partition()).await? == Step::Prepare {
+        return Ok(progress);
     }
-    let reads: Vec<_> = shards.iter().map(|shard| first_step(cx, shard)).collect();
+    let reads: Vec<_> = shards.iter().map(|shard| advance_jobs(cx, shard)).collect();
     let steps = try_join_all(reads).await?;
     progress.migrated_shards = steps.iter().map(|step| u32::from(*step == Step::Done)).sum();
     progress.step = steps.into_iter().min().unwrap_or(Step::Done).phrase();
@@ -152,11 +154,24 @@ async fn advance_shard(cx: &Context, shard: &Id) -> Result<Step> {
         return Ok(Step::Prepare);
     }
     start_shard(cx, shard).await?;
-    first_step(cx, shard).await
+    advance_jobs(cx, shard).await
 }
 
-async fn first_step(cx: &Context, partition: &Id) -> Result<Step> {
-    let all = Page::first(usize::MAX);
-    let jobs = cx.records.list_raw(JOB_KIND, partition, all).await?;
+/// Returns the first step that has a job in the partition, and makes those jobs due. The scan's delay is for a restore
+/// that is still installing shards, and any other comes from a clock that was ahead.
+async fn advance_jobs(cx: &Context, partition: &Id) -> Result<Step> {
+    let mut jobs = cx
+        .records
+        .list_raw(JOB_KIND, partition, Page::first(usize::MAX))
+        .await?;
+    jobs.retain(|job| Step::of_job(job) != Step::Done);
+    for job in &jobs {
+        let (due_ms, body) = due_and_body(&job.value);
+        let backoff_ms = if stored_failures(job) > 0 { MAX_BACKOFF_MS } else { 0 };
+        if due_ms > cx.now_ms() + backoff_ms {
+            let due_now = write(JOB_KIND, &job.name, Some(job.version), Change::Put(job_value(0, body)));
+            cx.records.commit(partition, vec![due_now]).await?;
+        }
+    }
     Ok(jobs.iter().map(Step::of_job).min().unwrap_or(Step::Done))
 }

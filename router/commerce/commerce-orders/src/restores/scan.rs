@@ -15,15 +15,13 @@ use crate::{
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    jobs::{FAILURES_TO_REPORT, Job, JobAttempt, JobOutcome, RunJob, scheduling_write, stored_failures},
+    jobs::{FAILURES_TO_REPORT, Job, JobAttempt, JobOutcome, RunJob},
     records::Page,
     registry::Registry,
 };
 use commerce_types::{error::Result, ids::fixed_id};
 use futures_util::{StreamExt as _, future::try_join_all, stream};
-use marketplace::outbox::{
-    JOB_KIND, MIGRATION_QUEUE, SHARD_UPGRADED, due_and_body, job_name, queue_and_type, shard_of_partition,
-};
+use marketplace::outbox::{JOB_KIND, MIGRATION_QUEUE, SHARD_UPGRADED, job_name, queue_and_type, shard_of_partition};
 use serde::{Deserialize, Serialize};
 
 const SCAN_DELAY_MS: u64 = 5_000;
@@ -99,18 +97,6 @@ impl RunJob for ShardUpgraded {
 pub(super) async fn request_full_scan(cx: &Context) -> Result<()> {
     let partition = cluster_partition();
     cx.call(&ScheduleScan { partition, shard: None }).await
-}
-
-/// Starts a requested scan without its delay, for a caller who knows that no shard is about to be installed.
-pub(crate) async fn skip_delay(cx: &Context) -> Result<()> {
-    let partition = cluster_partition();
-    let mut write = scheduling_write(&ScanCluster {}, cx.now_ms())?;
-    let stored = cx.records.get_raw(JOB_KIND, &partition, &write.name).await?;
-    let Some(job) = stored.filter(|job| due_and_body(&job.value).0 > cx.now_ms() && stored_failures(job) == 0) else {
-        return Ok(());
-    };
-    write.if_version = Some(job.version);
-    cx.records.commit(&partition, vec![write]).await.map(drop)
 }
 
 /// Starts the jobs whose work a restore may have undone, which includes the migrations.
