@@ -48,7 +48,9 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("fake-provider", &[]),
     ("fake-portone", &["fake-provider"]),
     ("fake-stripe", &["fake-provider"]),
-    ("router-testkit", &["api", "archive", "auction", "erased", "marketplace", "placement", "router", "testkit"]),
+    ("router-testkit", &[
+        "api", "archive", "auction", "commerce-core", "erased", "marketplace", "placement", "router", "testkit",
+    ]),
     // Features register their topics in `router-watch`, so the socket imports none but live auctions.
     ("router-socket", &[
         "admission", "api", "auction", "commerce-core", "commerce-shows", "commerce-types", "erased", "marketplace",

@@ -81,7 +81,8 @@ fn a_buyers_wallet_addresses_and_messages_are_erased_by_the_job_alone() {
             assert_eq!(kinds_with(world, text), [""; 0], "{text}");
         }
         assert_eq!(world.state().of_kind("pending_erasure").count(), 0);
-        assert_eq!(line_states(world)[1], ("running".into(), LineState::AwaitingCheckout));
+        // The lead in the running auction is removed, so it has no order.
+        assert_eq!(line_states(world), [("lot0".into(), LineState::Canceled)]);
     });
 }
 
@@ -113,20 +114,28 @@ fn a_running_auction_and_unfinished_sales_do_not_stop_a_sellers_erasure() {
     });
 }
 
+/// The erasure cancels the order moments after it has erased it, so only a checkout between the two stores an address.
 #[test]
 fn a_checkout_that_commits_after_its_buyers_erasure_is_erased_too() {
-    simulate(Config::scripted(53), async |world| {
-        let (lot, buyer) = (sell(world, 1).await.remove(0), id(BUYER));
-        sleep_ms(1_000).await;
-        erase(world, &buyer).await;
-        sleep_ms(5_000).await;
-        let action = Intent::Act(checkout(&buyer, 1, Vec::new()));
-        send(world, BUYER, &lot, action, "").await.unwrap();
-        let street = format!("{BUYER} Street");
-        assert_eq!(kinds_with(world, &street), ["order"]);
-        sleep_ms(70_000).await;
-        assert_eq!(kinds_with(world, &street), [""; 0]);
-    });
+    let mut late_checkouts = 0;
+    for delay_ms in (0..3_000).step_by(100) {
+        simulate(Config::scripted(53), async |world| {
+            let (lot, buyer) = (sell(world, 1).await.remove(0), id(BUYER));
+            sleep_ms(1_000).await;
+            let check_out = async {
+                sleep_ms(delay_ms).await;
+                let action = Intent::Act(checkout(&buyer, 1, Vec::new()));
+                send(world, BUYER, &lot, action, "").await
+            };
+            let ((), _) = tokio::join!(erase(world, &buyer), check_out);
+            sleep_ms(5_000).await;
+            let street = format!("{BUYER} Street");
+            late_checkouts += usize::from(kinds_with(world, &street) == ["order"]);
+            sleep_ms(70_000).await;
+            assert_eq!(kinds_with(world, &street), [""; 0], "after {delay_ms} ms");
+        });
+    }
+    assert!(late_checkouts > 0, "no checkout came after the erasure");
 }
 
 const LATE_WRITES_DELAY_MS: u64 = 300_000;

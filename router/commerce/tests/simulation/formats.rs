@@ -212,7 +212,11 @@ async fn write_balance_formats(world: &World) {
     ] {
         change_balance(world, SELLER, change).await.unwrap();
     }
-    sleep_ms(2 * 3_600_000).await;
+    // The next day's first entry stores a checkpoint of the balances.
+    sleep_ms(24 * 3_600_000).await;
+    change_balance(world, SELLER, BalanceChange::Adjust(KRW, -1))
+        .await
+        .unwrap();
 }
 
 /// Takes a show live for its followers, and claims a draft for a direct start.
@@ -368,7 +372,12 @@ const SAMPLES_OF_0_4_0: &str = include_str!("formats-7.golden");
 const SAMPLES_OF_0_5_0: &str = include_str!("formats-8.golden");
 
 /// The fields of the samples that only older releases wrote, each with all that it contains.
-const RETIRED_PATHS: [&str; 2] = ["job:order.notify", "job:thread.notify"];
+const RETIRED_PATHS: [&str; 4] = [
+    "job:order.notify",
+    "job:thread.notify",
+    "job:bidder.record_outcome/data/is_chargeback",
+    "seller_book/payout/",
+];
 
 /// The paths of all fields of the samples, each of which must be rewritten unchanged.
 fn pinned_paths(samples: &str) -> BTreeSet<String> {

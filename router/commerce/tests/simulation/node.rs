@@ -1,12 +1,13 @@
 //! One incarnation of a node, as the `Cluster` port: latency and faults around every request to a shard.
 
-use crate::world::{Replica, SHARDS, World, current_request, shard_of, sleep_ms};
+use crate::world::{SHARDS, World, current_request, shard_of, sleep_ms};
 use auction::{AuctionId, AuctionView, Command, Event, Id, Verdict};
 use bytes::Bytes;
 use commerce::{
     Error, Result,
     ports::{Cluster, Consistency, EncodeRequest},
 };
+use commerce_core::testing::MemoryShard;
 use marketplace::{
     account::{AccountOp, AccountResult},
     order::OrderResult,
@@ -54,7 +55,7 @@ impl Node {
     }
 
     /// Reads the replica of a shard that this node believes it leads.
-    fn read_led<T>(&self, shard: usize, read: impl FnOnce(&Replica) -> T) -> Option<T> {
+    fn read_led<T>(&self, shard: usize, read: impl FnOnce(&MemoryShard) -> T) -> Option<T> {
         let shard = &self.world.state().shards[shard];
         match &shard.deposed {
             Some((node, stale)) if *node == self.index => Some(read(stale)),
@@ -97,7 +98,7 @@ impl Node {
         self.exchange(is_remote, replicated).await
     }
 
-    async fn read<T>(&self, shard: usize, consistency: Consistency, read: impl Fn(&Replica) -> T) -> Result<T> {
+    async fn read<T>(&self, shard: usize, consistency: Consistency, read: impl Fn(&MemoryShard) -> T) -> Result<T> {
         let current = || read(&self.world.state().shards[shard].replica);
         if consistency == Consistency::Linearizable {
             return self.with_quorum(shard, current).await;
@@ -163,7 +164,7 @@ impl Cluster for Node {
     }
 
     async fn query(&self, query: RecordQuery, consistency: Consistency) -> Result<RecordReply> {
-        let read = |replica: &Replica| replica.records.query(&query);
+        let read = |replica: &MemoryShard| replica.records.query(&query);
         self.read(shard_of(&query.partition), consistency, read).await
     }
 
@@ -202,7 +203,7 @@ impl Cluster for Node {
         if self.world.state().has_stopped_jobs {
             return all;
         }
-        let read = |replica: &Replica| replica.records.due_jobs(now_ms, limit);
+        let read = |replica: &MemoryShard| replica.records.due_jobs(now_ms, limit);
         for due in (0..SHARDS).filter_map(|shard| self.read_led(shard, read)) {
             all.jobs.extend(due.jobs);
             all.next_due_ms = all.next_due_ms.into_iter().chain(due.next_due_ms).min();
@@ -215,7 +216,7 @@ impl Cluster for Node {
     }
 
     fn led_records(&self, kind: &str) -> Vec<Record> {
-        let read = |replica: &Replica| Vec::from_iter(replica.records.of_kind(kind).cloned());
+        let read = |replica: &MemoryShard| Vec::from_iter(replica.records.of_kind(kind).cloned());
         let led = (0..SHARDS).filter_map(|shard| self.read_led(shard, read));
         led.flatten().collect()
     }
@@ -226,7 +227,7 @@ impl Cluster for Node {
     }
 
     async fn stored_order(&self, auction: &AuctionId) -> Result<OrderResult> {
-        let read = |replica: &Replica| replica.stored_order(auction);
+        let read = |replica: &MemoryShard| replica.stored_order(auction);
         self.read(shard_of(auction), Consistency::Linearizable, read).await
     }
 
@@ -239,32 +240,32 @@ impl Cluster for Node {
     }
 
     async fn closed_auctions(&self, shard: u32, after: Option<&AuctionId>, limit: usize) -> Result<Vec<AuctionId>> {
-        let read = |replica: &Replica| replica.auctions.closed_ids(after, limit);
+        let read = |replica: &MemoryShard| replica.auctions.closed_ids(after, limit);
         self.read(shard as usize - 1, Consistency::Leader, read).await
     }
 
     async fn unclosed_auctions(&self, shard: u32) -> Result<Vec<AuctionView>> {
-        let read = |replica: &Replica| replica.auctions.unclosed_views().collect();
+        let read = |replica: &MemoryShard| replica.auctions.unclosed_views().collect();
         self.read(shard as usize - 1, Consistency::Leader, read).await
     }
 
     async fn active_bids(&self, shard: u32, bidder: &Id) -> Result<Vec<AuctionId>> {
-        let read = |replica: &Replica| replica.auctions.active_bids(bidder);
+        let read = |replica: &MemoryShard| replica.auctions.active_bids(bidder);
         self.read(shard as usize - 1, Consistency::Linearizable, read).await
     }
 
     async fn scan_keys(&self, shard: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
-        let read = |replica: &Replica| scan.in_memory(&replica.auctions, &replica.records);
+        let read = |replica: &MemoryShard| replica.scan_keys(&scan);
         self.read_led(shard as usize - 1, read).ok_or(Error::Timeout)
     }
 
     async fn auction(&self, auction: &AuctionId, consistency: Consistency) -> Result<Option<AuctionView>> {
-        let read = |replica: &Replica| replica.view(auction);
+        let read = |replica: &MemoryShard| replica.view(auction);
         self.read(shard_of(auction), consistency, read).await
     }
 
     async fn pre_bidders(&self, auction: &AuctionId) -> Result<Vec<Id>> {
-        let read = |replica: &Replica| replica.auctions.bidder_list(auction, 0).bidders;
+        let read = |replica: &MemoryShard| replica.auctions.bidder_list(auction, 0).bidders;
         self.read(shard_of(auction), Consistency::Linearizable, read).await
     }
 

@@ -11,20 +11,17 @@ use crate::{
     node::Node,
     services::{Delivery, HoldBooks},
 };
-use auction::{
-    Action, Actor, ApplyResult, AuctionView, Command, EventKind, Id, RULES_VERSION, Reason, ShardEntry, ShardTime,
-    TimedCommand, Verdict, WallTime,
-};
+use auction::{Action, Actor, Command, EventKind, Id, Reason, ShardTime, TimedCommand, Verdict};
 use commerce::{
     Commerce, Options,
     orders::{OrderView, model},
     ports::Ports,
 };
+use commerce_core::testing::MemoryShard;
 use marketplace::{
-    account::{AccountCommand, AccountOp, AccountResult, Accounts, DEFAULT_RIGHTS},
-    order::{Order, OrderResult, Orders},
+    account::{AccountCommand, AccountOp, AccountResult, DEFAULT_RIGHTS},
     outbox,
-    record::{Record, RecordCommit, RecordTable},
+    record::{Record, RecordCommit},
 };
 use parking_lot::{Mutex, MutexGuard};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
@@ -136,38 +133,11 @@ impl Config {
     }
 }
 
-#[derive(Clone, Default)]
-pub(crate) struct Replica {
-    pub(crate) auctions: auction::Shard,
-    pub(crate) records: RecordTable,
-    pub(crate) accounts: Accounts,
-    pub(crate) orders: Orders,
-    entries: u64,
-    /// The time of the restore that this replica came from, or 0, and the auctions that were open in its backup.
-    rewound: (u64, BTreeMap<Id, u64>),
-}
-
-impl Replica {
-    pub(crate) fn view(&self, auction: &Id) -> Option<AuctionView> {
-        let (epoch, rewound) = &self.rewound;
-        let truncations = Vec::from_iter(rewound.get(auction).map(|version| (*epoch, *version)));
-        self.auctions
-            .view(auction)
-            .map(|view| AuctionView { truncations, ..view })
-    }
-
-    pub(crate) fn stored_order(&self, auction: &Id) -> OrderResult {
-        let derived = || self.auctions.sale(auction).map(|sale| Arc::new(Order::from_sale(sale)));
-        let stored = self.orders.get(auction).cloned();
-        stored.or_else(derived).ok_or(Reason::NotFound)
-    }
-}
-
 pub(crate) struct Shard {
-    pub(crate) replica: Replica,
+    pub(crate) replica: MemoryShard,
     pub(crate) leader: usize,
     /// A former leader that has not noticed yet, and its replica as it was then.
-    pub(crate) deposed: Option<(usize, Replica)>,
+    pub(crate) deposed: Option<(usize, MemoryShard)>,
     /// It has no quorum, so requests that need one time out.
     pub(crate) is_down: bool,
 }
@@ -241,7 +211,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    pub(crate) fn replica(&mut self, partition: &Id) -> &mut Replica {
+    pub(crate) fn replica(&mut self, partition: &Id) -> &mut MemoryShard {
         &mut self.shards[shard_of(partition)].replica
     }
 
@@ -263,7 +233,7 @@ impl State {
     }
 
     /// Changes a shard, and wakes its leader's runner if that writes a job.
-    fn change<T>(&mut self, shard: usize, change: impl FnOnce(&mut Replica) -> T) -> T {
+    fn change<T>(&mut self, shard: usize, change: impl FnOnce(&mut MemoryShard) -> T) -> T {
         let replica = &mut self.shards[shard].replica;
         let (job_writes, result) = (replica.records.job_writes(), change(replica));
         if replica.records.job_writes() != job_writes {
@@ -300,15 +270,11 @@ pub(crate) fn simulate(config: Config, script: impl AsyncFnOnce(&Arc<World>)) ->
 
 impl World {
     fn start(config: Config) -> Arc<World> {
-        let shard = |leader| {
-            let mut replica = Replica::default();
-            replica.auctions.raise_rules(RULES_VERSION);
-            Shard {
-                replica,
-                leader,
-                deposed: None,
-                is_down: false,
-            }
+        let shard = |leader| Shard {
+            replica: MemoryShard::new(auction::Shard::default()),
+            leader,
+            deposed: None,
+            is_down: false,
         };
         let node = |_| NodeSlot {
             incarnation: 0,
@@ -489,25 +455,13 @@ impl World {
     }
 
     /// Replaces a shard with its backup.
-    pub(crate) fn restore(&self, shard: usize, backup: Replica) {
+    pub(crate) fn restore(&self, shard: usize, backup: MemoryShard) {
         self.restore_as_part_of(None, shard, backup);
     }
 
     /// `cut` identifies a restore of all shards to one moment.
-    pub(crate) fn restore_as_part_of(&self, cut: Option<u64>, shard: usize, mut backup: Replica) {
-        let open = backup.auctions.unclosed_views().map(|view| (view.id, view.seq));
-        backup.rewound = (self.now_ms(), open.collect());
-        let number = shard as u32 + 1;
-        if let Some(id) = cut {
-            let cut = outbox::ConsistentCut {
-                id,
-                ..outbox::ConsistentCut::default()
-            };
-            outbox::record_cut(&mut backup.records, &backup.auctions, cut, number, self.now_ms());
-        } else {
-            outbox::after_recovery(&mut backup.records, number);
-            outbox::record_restore(&mut backup.records, &backup.auctions, 0, number, self.now_ms());
-        }
+    pub(crate) fn restore_as_part_of(&self, cut: Option<u64>, shard: usize, mut backup: MemoryShard) {
+        backup.mark_restored(shard as u32 + 1, cut, self.now_ms());
         let mut state = self.state();
         (state.shards[shard].replica, state.shards[shard].deposed) = (backup, None);
         let position = state.log.len();
@@ -540,9 +494,9 @@ impl World {
         }
         let writes = parts.iter().flat_map(|part| part.commit.writes.clone()).collect();
         let commit = RecordCommit { partition, writes };
-        let apply = |replica: &mut Replica| match mutant {
+        let apply = |replica: &mut MemoryShard| match mutant {
             Some(Mutant::ShowJobsDropped) => replica.records.apply(&commit),
-            _ => outbox::apply_commit(&mut replica.records, &commit),
+            _ => replica.commit(&commit),
         };
         if !state.change(shard_of(&commit.partition), apply) {
             return hides_conflict;
@@ -557,22 +511,7 @@ impl World {
         let (at, ms) = (ShardTime(self.elapsed_ms()), self.now_ms());
         let commands = Vec::from_iter(command.map(|command| TimedCommand { arrived: at, command }));
         let mut state = self.state();
-        let applied = state.change(shard, |replica| {
-            replica.entries += 1;
-            let entry = ShardEntry {
-                seq: replica.entries,
-                at,
-                commands,
-                wall: Some(WallTime { ms, error_ms: 0 }),
-                ..ShardEntry::default()
-            };
-            let applied = replica.auctions.apply(&entry);
-            outbox::after_entry(&mut replica.records, &entry, &applied);
-            applied
-        });
-        let ApplyResult::Applied(mut done) = applied else {
-            panic!("the entry is void")
-        };
+        let mut done = state.change(shard, |replica| replica.apply_entry(at, Some(ms), commands));
         if outbox::is_enabled(&state.shards[shard].replica.records) {
             let events = done.events.iter();
             let closes = events.filter(|event| matches!(event.kind, EventKind::Close { .. }) && event.seq > 1);
@@ -602,10 +541,7 @@ impl World {
             now_ms: self.now_ms(),
             op,
         };
-        self.state().change(shard_of(account), |replica| {
-            let result = replica.accounts.apply(&command);
-            outbox::after_account_command(&mut replica.records, &command, &result);
-            result
-        })
+        self.state()
+            .change(shard_of(account), |replica| replica.account(&command))
     }
 }

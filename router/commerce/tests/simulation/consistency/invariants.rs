@@ -318,6 +318,8 @@ fn an_erasure_is_completed_whichever_of_its_records_come_back() {
         (CLAIM.1, guest),
     ] {
         let world = repairs(Code::ErasureIncomplete, async |world, _| {
+            // Otherwise the erasure would cancel the unpaid orders, and their earlier states would contradict the ledger.
+            sleep_ms(world.config.payment_period_ms + SETTLE_MS).await;
             let mut earlier: Vec<_> = world.state().records().cloned().collect();
             clients::erase(world, &id(user)).await;
             sleep_ms(SETTLE_MS).await;

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     checkers::{Checker, decode, stored_shows, violations},
     clients::{CLAIM, OPERATOR, checkout, ship},
-    world::{Config, Replica, SHARDS, World, id, shard_of, simulate, sleep_ms},
+    world::{Config, SHARDS, World, id, shard_of, simulate, sleep_ms},
 };
 use api::LotStatus;
 use auction::{Actor, Command, Id, Phase, Rights};
@@ -19,10 +19,11 @@ use commerce::{
         model::{Action, LineState, Order},
     },
 };
+use commerce_core::testing::MemoryShard;
 use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc};
 
-fn back_up(world: &World, shard: usize) -> Replica {
+fn back_up(world: &World, shard: usize) -> MemoryShard {
     world.state().shards[shard].replica.clone()
 }
 

@@ -12,7 +12,7 @@ use crate::{
 use auction::Id;
 use commerce::{orders::model::LineState, ports::cards::Chargeback};
 use marketplace::{
-    outbox::{JOB_KIND, job_value},
+    outbox::{JOB_KIND, MARKER_KIND, job_value},
     record::{Change, RecordCommit, RecordTable},
 };
 use std::sync::Arc;
@@ -76,7 +76,10 @@ async fn start_on(world: &Arc<World>, stored: &str) {
     for shard in &mut world.state().shards {
         shard.replica.records = RecordTable::default();
     }
-    for record in lines {
+    // A shard with its marker refuses to store an order outside a transaction.
+    let mut records = Vec::from_iter(lines);
+    records.sort_by_key(|record| record.starts_with(MARKER_KIND));
+    for record in records {
         let [kind, partition, name, value] = Vec::from_iter(record.split('\t'))[..] else {
             panic!("not a record: {record}")
         };
@@ -150,7 +153,9 @@ fn migrate_every_state(config: Config, stored: &str, has_faults: bool) -> Arc<Wo
 
         let open = hold_of(world, &id("chargeback-open"));
         world.with_processor(|processor| processor.decide_dispute(&open, Chargeback::Lost));
-        sleep_ms(2 * HOUR_MS).await;
+        // The lots of release 0.4.0 have its default deadlines, so an unshipped one is refunded after 44 days.
+        let wait_hours = if stored == STATES_OF_0_4_0 { 45 * 24 } else { 2 };
+        sleep_ms(wait_hours * HOUR_MS).await;
         operator::wind_down(world).await;
         assert_settled(world).await;
     })

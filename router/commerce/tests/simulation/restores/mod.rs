@@ -4,13 +4,14 @@ use crate::{
     checkers::{Checker, decode, violations_of},
     clients::{Intent, OPERATOR, pay, ship},
     scripts::{BUYER, SELLER, send},
-    world::{Config, Replica, SHARDS, World, id, shard_of, simulate, sleep_ms},
+    world::{Config, SHARDS, World, id, shard_of, simulate, sleep_ms},
 };
 use auction::{Id, Money};
 use commerce::{
     orders::model::{Action, EarlierCharge, Line, LineState, Order},
     ports::cards::ChargeOutcome,
 };
+use commerce_core::testing::MemoryShard;
 use serde_json::Value;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -58,16 +59,16 @@ pub(crate) async fn open(world: &World, count: usize, leader: Option<&str>, card
     lots
 }
 
-pub(crate) fn back_up(world: &World) -> Vec<Replica> {
+pub(crate) fn back_up(world: &World) -> Vec<MemoryShard> {
     world.state().shards.iter().map(|shard| shard.replica.clone()).collect()
 }
 
-pub(crate) fn restore(world: &World, backup: &[Replica], shards: &[usize]) {
+pub(crate) fn restore(world: &World, backup: &[MemoryShard], shards: &[usize]) {
     shards.iter().for_each(|at| world.restore(*at, backup[*at].clone()));
 }
 
 /// Restores all shards as `admin restore --all` does.
-pub(crate) fn restore_cut(world: &World, backup: &[Replica], id: u64) {
+pub(crate) fn restore_cut(world: &World, backup: &[MemoryShard], id: u64) {
     for shard in ALL {
         world.restore_as_part_of(Some(id), shard, backup[shard].clone());
     }

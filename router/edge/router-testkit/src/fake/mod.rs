@@ -17,12 +17,11 @@ pub use records::Backup;
 use accounts::FakeAccounts;
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, FeedItem, Id, LeaderEpoch, Reply, Rights, Shard, ShardEntry,
-    ShardTime, TimedCommand, WallTime,
-    shard::{ApplyResult, RejectionLimits},
+    ShardTime, TimedCommand, shard::RejectionLimits,
 };
+use commerce_core::testing::MemoryShard;
 use futures_util::stream::BoxStream;
 use map::NODES;
-use marketplace::{order::Orders, outbox, record::RecordTable};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId};
 use router::{
@@ -37,9 +36,8 @@ use std::{
 use tokio::sync::{mpsc, watch};
 
 struct Inner {
-    shard: Shard,
-    orders: Orders,
-    records: RecordTable,
+    /// Both shards in one. Their accounts are in [`Fake::accounts`].
+    shard: MemoryShard,
     record_reads: usize,
     /// Whether the edge's node leads the shards for background work.
     leads_records: bool,
@@ -121,16 +119,13 @@ impl Fake {
     /// Shards as release 0.2.0 leaves them, for a test to store old data in before [`Fake::start_outbox`].
     pub fn without_outbox() -> Fake {
         let mut shard = Shard::new(RejectionLimits::default());
-        shard.raise_rules(auction::RULES_VERSION);
         let office = LeaderEpoch { term: 1, sub_epoch: 0 };
         shard.apply(&ShardEntry {
             epoch: office,
             ..ShardEntry::default()
         });
         let inner = Inner {
-            shard,
-            orders: Orders::default(),
-            records: RecordTable::default(),
+            shard: MemoryShard::new(shard),
             record_reads: 0,
             leads_records: true,
             auction_watches: BTreeMap::new(),
@@ -251,7 +246,7 @@ impl Fake {
     /// Partitions a node, which keeps the auction's current view.
     pub fn partition(&self, node: u64, auction: &str) {
         let mut inner = self.inner.lock();
-        let view = inner.shard.view(&id(auction)).unwrap();
+        let view = inner.shard.auctions.view(&id(auction)).unwrap();
         inner.stale_views.insert((node, id(auction)), view);
         inner.mute.insert(node);
     }
@@ -374,7 +369,7 @@ impl Fake {
             .and(Rights::SELLER)
             .and(Rights::MEMBER)
             .and(Rights::OPERATOR);
-        let n = inner.shard.next_entry_seq();
+        let n = inner.shard.auctions.next_entry_seq();
         let actor = Actor { id: id(who), rights };
         inner.apply_command(Command {
             auction: id(auction),
@@ -400,7 +395,7 @@ impl Fake {
     }
 
     pub fn view(&self, auction: &str) -> Option<AuctionView> {
-        self.inner.lock().shard.view(&id(auction))
+        self.inner.lock().shard.auctions.view(&id(auction))
     }
 }
 
@@ -414,29 +409,15 @@ impl Inner {
     }
 
     fn apply(&mut self, commands: Vec<TimedCommand>) -> Vec<auction::Verdict> {
-        let entry = ShardEntry {
-            epoch: self.shard.epoch(),
-            seq: self.shard.next_entry_seq(),
-            at: self.now,
-            commands,
-            wall: self.runs_jobs.then(|| WallTime {
-                ms: self.wall_ms(),
-                error_ms: 0,
-            }),
-            ..ShardEntry::default()
-        };
-        let applied = self.shard.apply(&entry);
-        outbox::after_entry(&mut self.records, &entry, &applied);
+        let wall_ms = self.runs_jobs.then(|| self.wall_ms());
+        let done = self.shard.apply_entry(self.now, wall_ms, commands);
         self.wake_job_runners();
-        let ApplyResult::Applied(done) = applied else {
-            panic!("the fake's entries follow each other")
-        };
         for event in done.events {
             let auction = event.auction.clone();
             self.publish(&auction, FeedItem::Event(event));
         }
         for auction in done.changed {
-            if let Some(view) = self.shard.view(&auction) {
+            if let Some(view) = self.shard.auctions.view(&auction) {
                 self.publish(&auction, FeedItem::Changed(Box::new(view)));
             }
         }

@@ -1,9 +1,10 @@
 //! Test controls for the fake cluster's records and jobs.
 
 use super::{Fake, id};
+use commerce_core::testing::MemoryShard;
 use marketplace::{
     outbox,
-    record::{Change, Record, RecordCommit, RecordTable, RecordWrite},
+    record::{Change, Record, RecordCommit, RecordWrite},
 };
 use serde_json::Value;
 
@@ -33,8 +34,7 @@ fn outbox_markers() -> RecordCommit {
 
 /// The auctions and records at one moment.
 pub struct Backup {
-    shard: auction::Shard,
-    records: RecordTable,
+    shard: MemoryShard,
     now: auction::ShardTime,
 }
 
@@ -43,7 +43,6 @@ impl Fake {
         let inner = self.inner.lock();
         Backup {
             shard: inner.shard.clone(),
-            records: inner.records.clone(),
             now: inner.now,
         }
     }
@@ -52,12 +51,12 @@ impl Fake {
     pub fn rewind(&self, backup: &Backup) {
         self.restore();
         let mut inner = self.inner.lock();
-        let mut records = backup.records.clone();
-        for shard in 1..=2 {
-            outbox::after_recovery(&mut records, shard);
-            outbox::record_restore(&mut records, &backup.shard, 0, shard, inner.wall_ms());
+        let mut shard = backup.shard.clone();
+        for number in 1..=2 {
+            shard.mark_restored(number, None, inner.wall_ms());
         }
-        (inner.shard, inner.records, inner.now) = (backup.shard.clone(), records, backup.now);
+        inner.shard = shard;
+        inner.now = backup.now;
         inner.wake_job_runners();
     }
 
@@ -69,7 +68,7 @@ impl Fake {
     /// Commits the shards' outbox markers, as their leaders do before any other write.
     pub fn start_outbox(&self) {
         let mut inner = self.inner.lock();
-        assert!(outbox::apply_commit(&mut inner.records, &outbox_markers()));
+        assert!(inner.shard.commit(&outbox_markers()));
         inner.wake_job_runners();
     }
 
@@ -85,7 +84,7 @@ impl Fake {
         let mut changes = self.inner.lock().job_changes.subscribe();
         let is_idle = || {
             let inner = self.inner.lock();
-            let is_idle = inner.records.due_jobs(inner.wall_ms(), 1).jobs.is_empty();
+            let is_idle = inner.shard.records.due_jobs(inner.wall_ms(), 1).jobs.is_empty();
             assert!(is_idle || inner.runs_jobs, "call `run_jobs` before `finish_jobs`");
             is_idle
         };
@@ -97,7 +96,7 @@ impl Fake {
     /// Waits until an edge has started both shards' migrations, which it does even while no job runs.
     pub async fn wait_until_migrations_started(&self) {
         let mut changes = self.inner.lock().job_changes.subscribe();
-        let has_started = |kind: &str| self.inner.lock().records.of_kind(kind).count() == 2;
+        let has_started = |kind: &str| self.inner.lock().shard.records.of_kind(kind).count() == 2;
         while !(has_started("ledger_migration") && has_started("order_key_backfill")) {
             changes.changed().await.unwrap();
         }
@@ -123,7 +122,11 @@ impl Fake {
 
     /// Writes a record as an earlier release may have left it. It schedules no job.
     pub fn put_record(&self, kind: &str, partition: &str, name: &str, value: &Value) {
-        self.inner.lock().records.apply(&put(kind, partition, name, value));
+        self.inner
+            .lock()
+            .shard
+            .records
+            .apply(&put(kind, partition, name, value));
     }
 
     /// Deletes all records of these kinds, which leaves the data of a release that did not write them.
@@ -131,7 +134,7 @@ impl Fake {
         let mut inner = self.inner.lock();
         let found: Vec<Record> = kinds
             .iter()
-            .flat_map(|kind| inner.records.of_kind(kind))
+            .flat_map(|kind| inner.shard.records.of_kind(kind))
             .cloned()
             .collect();
         for record in found {
@@ -141,7 +144,7 @@ impl Fake {
                 if_version: None,
                 change: Change::Delete,
             };
-            inner.records.apply(&RecordCommit {
+            inner.shard.records.apply(&RecordCommit {
                 partition: record.partition,
                 writes: vec![delete],
             });
@@ -151,7 +154,7 @@ impl Fake {
     /// The values of all records of one kind.
     pub fn stored(&self, kind: &str) -> Vec<Value> {
         let inner = self.inner.lock();
-        let records = inner.records.of_kind(kind);
+        let records = inner.shard.records.of_kind(kind);
         records
             .map(|record| serde_json::from_slice(&record.value).unwrap())
             .collect()
@@ -160,10 +163,7 @@ impl Fake {
     /// Writes a show, which schedules its jobs.
     pub fn put_show(&self, show: &str, value: &Value) {
         let mut inner = self.inner.lock();
-        assert!(outbox::apply_commit(
-            &mut inner.records,
-            &put("show", show, "show", value)
-        ));
+        assert!(inner.shard.commit(&put("show", show, "show", value)));
         inner.wake_job_runners();
     }
 }

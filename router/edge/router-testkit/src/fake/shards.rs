@@ -1,8 +1,8 @@
 //! The fake cluster's shard ports.
 
-use super::{Fake, Inner};
+use super::Fake;
 use auction::{
-    AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, Reason, Reply, Standing, Verdict,
+    AuctionId, AuctionView, BidderList, Command, Event, FeedItem, FeedPosition, Id, Reply, Standing, Verdict,
     rules::phase::Access,
 };
 use bytes::Bytes;
@@ -37,7 +37,7 @@ impl Auctions for Fake {
         let inner = self.inner.lock();
         inner.leads(node)?;
         self.traffic.count_quorum_read();
-        Ok(inner.shard.standing(auction, bidder))
+        Ok(inner.shard.auctions.standing(auction, bidder))
     }
 
     async fn bidder_list(
@@ -50,14 +50,14 @@ impl Auctions for Fake {
         let inner = self.inner.lock();
         inner.leads(node)?;
         self.traffic.count();
-        Ok(inner.shard.bidder_list(auction, after))
+        Ok(inner.shard.auctions.bidder_list(auction, after))
     }
 
     async fn active_bids(&self, node: NodeId, shard: ShardId, bidder: &Id) -> Result<Vec<AuctionId>, PortError> {
         let inner = self.inner.lock();
         inner.leads(node)?;
         self.traffic.count_quorum_read();
-        let (map, mut ids) = (self.cluster_map(), inner.shard.active_bids(bidder));
+        let (map, mut ids) = (self.cluster_map(), inner.shard.auctions.active_bids(bidder));
         ids.retain(|id| map.shard_of(id.as_str()) == shard);
         Ok(ids)
     }
@@ -95,7 +95,9 @@ impl Auctions for Fake {
 
     fn local_verdict(&self, _: ShardId, command: &Command) -> Option<Verdict> {
         let inner = self.inner.lock();
-        inner.replica_here.then(|| inner.shard.final_verdict(command))?
+        inner
+            .replica_here
+            .then(|| inner.shard.auctions.final_verdict(command))?
     }
 
     fn admission_credit(&self, _: ShardId) -> Option<u32> {
@@ -133,7 +135,7 @@ impl Auctions for Fake {
         {
             return Ok(old.clone());
         }
-        inner.shard.view(auction).ok_or(PortError::NotFound)
+        inner.shard.auctions.view(auction).ok_or(PortError::NotFound)
     }
 
     async fn list(&self, node: NodeId, shard: ShardId) -> Result<Vec<AuctionView>, PortError> {
@@ -143,6 +145,7 @@ impl Auctions for Fake {
         let map = self.map.borrow().clone();
         Ok(inner
             .shard
+            .auctions
             .unclosed_views()
             .filter(|v| map.shard_of(v.id.as_str()) == shard)
             .collect())
@@ -164,7 +167,11 @@ impl Auctions for Fake {
         let inner = self.inner.lock();
         inner.reach(node)?;
         let map = self.map.borrow().clone();
-        let over = inner.shard.closed_ids_of(seller, after, usize::MAX).into_iter();
+        let over = inner
+            .shard
+            .auctions
+            .closed_ids_of(seller, after, usize::MAX)
+            .into_iter();
         let own = over.filter(|id| map.shard_of(id.as_str()) == shard);
         Ok(self.traffic.count_rows(own.take(limit).collect()))
     }
@@ -179,11 +186,17 @@ impl Auctions for Fake {
         let mut inner = self.inner.lock();
         inner.reach(node)?;
         let old = inner.stale_views.get(&(node.0, auction.clone())).cloned();
-        let view = old.or_else(|| inner.shard.view(auction)).ok_or(PortError::NotFound)?;
+        let view = old
+            .or_else(|| inner.shard.auctions.view(auction))
+            .ok_or(PortError::NotFound)?;
         let epoch = inner.epoch;
         let first: Vec<FeedItem> = match from {
             Some(from) if from.epoch == epoch && from.offset <= view.seq => {
-                let events = inner.shard.events(auction, from.offset, usize::MAX).unwrap_or_default();
+                let events = inner
+                    .shard
+                    .auctions
+                    .events(auction, from.offset, usize::MAX)
+                    .unwrap_or_default();
                 events.iter().cloned().map(FeedItem::Event).collect()
             }
             _ => vec![FeedItem::Snapshot {
@@ -242,7 +255,11 @@ impl Auctions for Fake {
     ) -> Result<Vec<Arc<Event>>, PortError> {
         let inner = self.inner.lock();
         inner.reach(node)?;
-        let events = inner.shard.events(auction, after, limit).ok_or(PortError::NotFound)?;
+        let events = inner
+            .shard
+            .auctions
+            .events(auction, after, limit)
+            .ok_or(PortError::NotFound)?;
         let upto = inner.lags.get(&node.0).copied().unwrap_or(u64::MAX);
         Ok(events.iter().filter(|e| e.seq <= upto).cloned().collect())
     }
@@ -269,7 +286,11 @@ impl Accounts for Fake {
         }
         let result = self.accounts.apply(person, command.clone());
         let (account, op, mut inner) = (person.clone(), command, self.inner.lock());
-        outbox::after_account_command(&mut inner.records, &AccountCommand { account, now_ms: 1, op }, &result);
+        outbox::after_account_command(
+            &mut inner.shard.records,
+            &AccountCommand { account, now_ms: 1, op },
+            &result,
+        );
         inner.wake_job_runners();
         Ok(result)
     }
@@ -296,13 +317,13 @@ impl Records for Fake {
         Ok(match request {
             RecordRequest::Query(query) | RecordRequest::LeaderQuery(query) => {
                 inner.record_reads += 1;
-                let reply = inner.records.query(&query);
+                let reply = inner.shard.records.query(&query);
                 self.traffic.count_reply(&reply);
                 reply
             }
             RecordRequest::Commit(commit) => {
                 self.traffic.count_commit(&commit);
-                let committed = outbox::apply_commit(&mut inner.records, &commit);
+                let committed = inner.shard.commit(&commit);
                 inner.wake_job_runners();
                 self.topics.send_replace(());
                 RecordReply {
@@ -319,14 +340,14 @@ impl Records for Fake {
             limit: usize::MAX,
             ..scan
         };
-        let keys = all.in_memory(&inner.shard, &inner.records).into_iter();
+        let keys = inner.shard.scan_keys(&all).into_iter();
         let own = keys.filter(|(partition, _)| map.shard_of(partition.as_str()) == shard);
         Ok(self.traffic.count_rows(own.take(limit).collect()))
     }
 
     fn led_records(&self, kind: &str) -> Vec<Record> {
         let inner = self.inner.lock();
-        let records = inner.records.of_kind(kind).filter(|_| inner.leads_records);
+        let records = inner.shard.records.of_kind(kind).filter(|_| inner.leads_records);
         self.traffic.count_rows(records.cloned().collect())
     }
 
@@ -339,7 +360,7 @@ impl Records for Fake {
     fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs {
         let inner = self.inner.lock();
         match inner.runs_jobs && inner.leads_records {
-            true => inner.records.due_jobs(now_ms, limit),
+            true => inner.shard.records.due_jobs(now_ms, limit),
             false => DueJobs::default(),
         }
     }
@@ -365,22 +386,18 @@ impl Orders for Fake {
         let mut inner = self.inner.lock();
         inner.leads(node)?;
         let now_ms = inner.now.0;
-        let Inner {
-            orders, shard, records, ..
-        } = &mut *inner;
-        if let Some(request) = request {
-            let request = order::OrderCommand { now_ms, ..request };
-            self.topics.send_replace(());
-            let allowed = outbox::check_order_command(records, &request.action);
-            return Ok(allowed.and_then(|()| orders.apply(&request, |auction| shard.sale(auction))));
-        }
-        let known = orders.get(auction).cloned();
-        let known = known.or_else(|| shard.sale(auction).map(|sale| Arc::new(Order::from_sale(sale))));
-        Ok(known.ok_or(Reason::NotFound))
+        let Some(request) = request else {
+            return Ok(inner.shard.stored_order(auction));
+        };
+        let request = order::OrderCommand { now_ms, ..request };
+        self.topics.send_replace(());
+        let shard = &mut inner.shard;
+        let allowed = outbox::check_order_command(&shard.records, &request.action);
+        Ok(allowed.and_then(|()| shard.orders.apply(&request, |auction| shard.auctions.sale(auction))))
     }
 
     fn uncleared_orders(&self) -> Vec<(AuctionId, Arc<Order>)> {
-        self.inner.lock().orders.uncleared().collect()
+        self.inner.lock().shard.orders.uncleared().collect()
     }
 }
 
@@ -401,9 +418,9 @@ impl MediaJobs for Fake {
         };
         inner.leads(node)?;
         self.topics.send_replace(());
-        Ok(self
-            .media
-            .apply(request, |auction| inner.shard.seller(auction, Access::ItemMedia)))
+        Ok(self.media.apply(request, |auction| {
+            inner.shard.auctions.seller(auction, Access::ItemMedia)
+        }))
     }
 
     fn local_galleries(&self, shard: ShardId) -> Vec<(AuctionId, item_media::Gallery)> {

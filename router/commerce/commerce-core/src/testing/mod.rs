@@ -1,4 +1,8 @@
-//! An in-memory cluster for unit tests: one real record table, virtual time, and faults at chosen commits.
+//! An in-memory cluster for unit tests: one shard, virtual time, and faults at chosen commits.
+
+mod shard;
+
+pub use shard::MemoryShard;
 
 use crate::{
     activity::Activity,
@@ -13,9 +17,9 @@ use commerce_types::{
     payments::Direct,
 };
 use marketplace::{
-    account::{AccountCommand, AccountOp, AccountResult, Accounts},
+    account::{AccountCommand, AccountOp, AccountResult},
     order::OrderResult,
-    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordTable, ScanKey},
+    record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, ScanKey},
 };
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -37,8 +41,7 @@ pub enum CommitFault {
 
 #[derive(Default)]
 struct MemoryState {
-    records: RecordTable,
-    accounts: Accounts,
+    shard: MemoryShard,
     requests: u64,
     pushed: Vec<Id>,
     /// The number of commits that succeed before the fault.
@@ -90,7 +93,7 @@ impl MemoryCluster {
 
     /// All records of a kind, in every partition.
     pub fn records(&self, kind: &str) -> Vec<Record> {
-        self.state.lock().records.of_kind(kind).cloned().collect()
+        self.state.lock().shard.records.of_kind(kind).cloned().collect()
     }
 
     fn request<T>(&self, serve: impl FnOnce(&mut MemoryState) -> T) -> T {
@@ -107,18 +110,18 @@ impl Cluster for MemoryCluster {
     }
 
     async fn query(&self, query: RecordQuery, _: Consistency) -> Result<RecordReply> {
-        Ok(self.request(|state| state.records.query(&query)))
+        Ok(self.request(|state| state.shard.records.query(&query)))
     }
 
     async fn commit(&self, commit: RecordCommit) -> Result<bool> {
         let result = self.request(|state| {
             let fault = state.fault.take_if(|(after, _)| *after == 0).map(|(_, fault)| fault);
             state.fault = state.fault.map(|(after, fault)| (after - 1, fault));
-            let is_applied = fault != Some(CommitFault::Lost) && state.records.apply(&commit);
+            let is_applied = fault != Some(CommitFault::Lost) && state.shard.commit(&commit);
             match fault {
                 None => Ok(is_applied),
                 Some(CommitFault::Lost | CommitFault::ResponseLost) => Err(Error::Timeout),
-                Some(CommitFault::Repeated) => Ok(state.records.apply(&commit)),
+                Some(CommitFault::Repeated) => Ok(state.shard.commit(&commit)),
             }
         });
         self.job_changes.send_modify(|count| *count += 1);
@@ -130,7 +133,7 @@ impl Cluster for MemoryCluster {
     }
 
     fn due_jobs(&self, now_ms: u64, limit: usize) -> DueJobs {
-        self.state.lock().records.due_jobs(now_ms, limit)
+        self.state.lock().shard.records.due_jobs(now_ms, limit)
     }
 
     fn job_changes(&self) -> watch::Receiver<u64> {
@@ -166,11 +169,11 @@ impl Cluster for MemoryCluster {
     }
 
     async fn scan_keys(&self, _: u32, scan: KeyScan) -> Result<Vec<ScanKey>> {
-        Ok(scan.in_memory(&auction::Shard::default(), &self.state.lock().records))
+        Ok(self.state.lock().shard.scan_keys(&scan))
     }
 
-    async fn stored_order(&self, _: &AuctionId) -> Result<OrderResult> {
-        Ok(Err(auction::Reason::NotFound))
+    async fn stored_order(&self, auction: &AuctionId) -> Result<OrderResult> {
+        Ok(self.state.lock().shard.stored_order(auction))
     }
 
     async fn auction(&self, _: &AuctionId, _: Consistency) -> Result<Option<AuctionView>> {
@@ -191,7 +194,7 @@ impl Cluster for MemoryCluster {
 
     async fn account(&self, account: &Id, op: AccountOp) -> Result<AccountResult> {
         let (account, now_ms) = (account.clone(), self.now_ms());
-        Ok(self.request(|state| state.accounts.apply(&AccountCommand { account, now_ms, op })))
+        Ok(self.request(|state| state.shard.account(&AccountCommand { account, now_ms, op })))
     }
 }
 
