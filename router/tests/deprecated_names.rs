@@ -140,7 +140,15 @@ async fn responses_have_both_names_but_exports_only_the_old_ones() {
 
     let mut socket = kit.socket().await;
     socket.send(json!({"t": "hello", "token": bidder.token})).await;
-    let capabilities = json!(["capture", "latency", "seen", "react", "watch", "viewer-state"]);
+    let capabilities = json!([
+        "capture",
+        "latency",
+        "seen",
+        "react",
+        "watch",
+        "viewer-state",
+        "summary"
+    ]);
     assert_both(&socket.next().await, ["capabilities", "hears"], capabilities);
 
     let (_, export) = kit.get("/api/v1/auctions/tea/export").await;

@@ -33,7 +33,7 @@ async fn each_step_of_a_sale_reaches_the_other_party() {
     for (who, action, status, expected) in [
         (ann, "report_payment", "payment_reported", ["", "payment_reported"]),
         (sue, "reject_payment", "awaiting_payment", ["payment_rejected", ""]),
-        (sue, "confirm_payment", "paid", ["payment_confirmed", ""]),
+        (sue, "confirm_payment", "paid", ["payment_confirmed receipt", ""]),
         (sue, "ship", "shipped", ["shipped", ""]),
     ] {
         shop.act("jar", who, action, status).await;

@@ -63,12 +63,13 @@ async fn a_win_is_mailed_in_the_buyers_language_with_its_title_as_text() {
     assert_eq!(mail["recipients"], "ann@example.com");
     assert_eq!(mail["From"], "Rushroom <orders@shop.example>");
     assert_eq!(mail["Subject"], format!("낙찰 상품을 결제해 주세요: {title}"));
-    for part in ["₩1,000", "(UTC+9)", "https://shop.example/orders/jar?offer=1"] {
+    for part in ["(UTC+9)", "https://shop.example/orders/jar?offer=1"] {
         assert!(
             mail["plain"].contains(part) && mail["html"].contains(part),
             "{part}: {mail:?}"
         );
     }
+    assert!(!mail["plain"].contains('₩'), "the amount is unknown until the checkout");
     assert!(mail["plain"].contains(title) && !mail["html"].contains("<a href=x"));
     shop.skip(HOUR_MS).await;
     server.take::<0>();

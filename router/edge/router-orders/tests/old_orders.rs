@@ -1,6 +1,7 @@
 //! The sales that release 0.2.0 has left, as the API shows them after the migration.
 
 use auction::{Action, Actor, Id, Rights};
+use commerce::ids::ShowId;
 use marketplace::order::{OrderAction, OrderCommand};
 use placement::{NodeId, ShardId};
 use reqwest::Method;
@@ -28,6 +29,21 @@ async fn old_shop(options: Options, lots: &[&str]) -> (Shop, TestUser) {
     }
     fake.advance(60_000);
     (shop, ann)
+}
+
+/// Stores the show in which these lots were sold.
+fn store_show(shop: &Shop, lots: &[&str]) {
+    let show = ShowId::from_name("abcdefghjk").unwrap();
+    let (fake, id) = (&shop.edge.fake, show.as_id().as_str());
+    let summary = json!({"title": "A teapot", "currency": "KRW", "start_price": 1_000, "duration_ms": 60_000});
+    let mut stored = Vec::new();
+    for lot in lots {
+        fake.put_record("lot_claim", lot, "show", &json!({"show": id, "nonce": 1}));
+        stored.push(json!({"auction": lot, "status": "closed", "summary": summary}));
+    }
+    let show = json!({"id": id, "seller": shop.seller.id, "revision": 9, "created_at_ms": 1, "active_at_ms": 1,
+        "is_announced": true, "details": {"title": "Pottery", "description": ""}, "lots": stored});
+    fake.put_record("show", id, "show", &show);
 }
 
 /// Stores a checkout with the base fee. `fields` replace those of its fulfillment record.
@@ -74,6 +90,7 @@ async fn migrate(shop: &Shop) {
 async fn orders_keep_their_state_across_the_upgrade() {
     let (shop, ann) = &old_shop(options(), &["a", "b", "untouched"]).await;
     let seller = &shop.seller;
+    store_show(shop, &["a", "b"]);
     let reported_ms = shop.edge.fake.wall_ms();
     store_checkout(
         shop,
@@ -88,7 +105,7 @@ async fn orders_keep_their_state_across_the_upgrade() {
     migrate(shop).await;
     let order = shop.get("orders/b", seller).await;
     let expected = json!({"status": "payment_reported", "reported_ms": reported_ms, "address": address(),
-        "combined": ["a", "b"], "shipping_fee": 500, "total": 1_500, "amount_due": 5_500});
+        "combined": ["a", "b"], "shipping_fee": 500, "total": 1_500, "amount_due": 5_500, "lot_number": 2});
     for (field, value) in expected.as_object().unwrap() {
         assert_eq!(order[field], *value, "{field}");
     }

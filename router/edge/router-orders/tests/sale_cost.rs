@@ -93,7 +93,10 @@ async fn lots_share_a_shard_and_a_retry_creates_no_second_one_even_after_the_upg
         // Release 0.4.0 took the key's first id, on any shard.
         let [owner, key] = [&seller.id, &format!("old{number}")].map(|id| Id::parse(id).unwrap());
         let old = new_id(&edge.fake.cluster_map(), IdKind::Auction, &owner, Some(&key), None).unwrap();
-        edge.draft(&seller, old.as_str()).await;
+        let request = edge
+            .request(Method::POST, "auctions", &seller)
+            .json(&item(old.as_str()));
+        assert_eq!(send_json(request.header("idempotency-key", key.as_str())).await.0, 201);
         assert_eq!(create(&edge, &seller, key.as_str()).await["id"], old.as_str());
     }
     shards.dedup();

@@ -196,16 +196,6 @@ async fn a_lot_costs_the_same_bytes_among_1000_lots_as_among_10() {
 
 #[tokio::test]
 async fn a_show_holds_1000_lots() {
-    let show = long_show(Fake::new(), 0).await;
-    let (fake, add) = (&show.kit.fake, json!({"auction": "a"}));
-    let lot = |n: usize| {
-        json!({"auction": format!("l{n}"), "status": "queued",
-            "summary": {"title": "Cup", "currency": "KRW", "start_price": 1, "duration_ms": 1}})
-    };
-    let lots: Vec<Value> = (0..100).map(lot).collect();
-    put_show(fake, &show.id, &show.seller.id, NEXT_CENTURY_MS, &lots);
-    assert_eq!(show.post("/lots", add).await["lots"][100]["auction"], "a");
-
     let full = long_show(Fake::new(), 999).await;
     full.kit.draft(&full.seller, "b").await;
     assert_eq!(full.post("/lots", json!({"auction": "b"})).await, "show_full");

@@ -1,5 +1,4 @@
-//! A disk-backed outbox for records that are in no Raft log: chat records, and audit entries below cluster
-//! version 6.
+//! A disk-backed outbox for records that are in no Raft log: chat messages and the moderation log.
 //!
 //! ```text
 //!   record --channel--> writer thread appends a JSON line to notes/0000000007

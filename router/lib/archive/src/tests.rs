@@ -98,10 +98,6 @@ async fn check(archive: &Archive) {
     assert_eq!(names(archive, "live", None, 9).await, ["a007"]);
     assert_eq!(names(archive, "closed", None, 3).await, ["a119", "a118", "a117"]);
     assert_eq!(names(archive, "bidder/bob1", None, 2).await, ["a118", "a115"]);
-    archive.update_index().await.unwrap();
-    assert_eq!(names(archive, &hundreds_list(archive), None, 2).await, ["a119", "a118"]);
-    assert_eq!(names(archive, &word_list(archive, "a04"), None, 99).await.len(), 10);
-    assert_eq!(names(archive, &word_list(archive, "none"), None, 9).await.len(), 0);
     // Pagination across months returns each auction once.
     let (mut all, mut after) = (Vec::new(), None);
     loop {
@@ -124,6 +120,11 @@ async fn check(archive: &Archive) {
 
     check_many_events(archive).await;
     check_records(archive).await;
+    // Last, because an embedded archive's indexer deletes the events.
+    archive.update_index().await.unwrap();
+    assert_eq!(names(archive, &hundreds_list(archive), None, 2).await, ["a119", "a118"]);
+    assert_eq!(names(archive, &word_list(archive, "a04"), None, 99).await.len(), 10);
+    assert_eq!(names(archive, &word_list(archive, "none"), None, 9).await.len(), 0);
     assert_eq!(archive.checkpoint(3).await.unwrap(), Checkpoint::default());
     let checkpoint = Checkpoint {
         index_version: INDEX_VERSION,

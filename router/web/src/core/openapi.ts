@@ -386,7 +386,7 @@ export interface paths {
         put?: never;
         /**
          * Report a bounce or a complaint. For operators, and API tokens with the scope `email:report`. It is safe to repeat.
-         *     Recorded in the audit log. Needs cluster version 8.
+         *     Recorded in the audit log.
          */
         post: operations["postAdminEmailFeedback"];
         delete?: never;
@@ -1129,10 +1129,7 @@ export interface paths {
         };
         /** Get the operator's details and the rules for sellers' identities. For operators and auditors. */
         get: operations["getAdminSiteIdentity"];
-        /**
-         * Replace the operator's details and the rules for sellers' identities. Needs cluster version 8. For operators.
-         *     Recorded in the audit log.
-         */
+        /** Replace the operator's details and the rules for sellers' identities. For operators. Recorded in the audit log. */
         put: operations["putAdminSiteIdentity"];
         post?: never;
         delete?: never;
@@ -1170,7 +1167,7 @@ export interface paths {
         put?: never;
         /**
          * Preview or apply a preset, which sets identity, returns, shipping and tax in one edit. It keeps the operator's
-         *     business details and tax rates. For operators. Applying is recorded in the audit log, and needs cluster version 8.
+         *     business details and tax rates. For operators. Applying is recorded in the audit log.
          */
         post: operations["postAdminSitePreset"];
         delete?: never;
@@ -1190,7 +1187,7 @@ export interface paths {
         get: operations["getAdminSiteReturns"];
         /**
          * Replace the rules for withdrawals and returns. Lots that have opened keep their terms. For operators. Recorded in
-         *     the audit log. Needs cluster version 8.
+         *     the audit log.
          */
         put: operations["putAdminSiteReturns"];
         post?: never;
@@ -1211,7 +1208,7 @@ export interface paths {
         get: operations["getAdminSiteShipping"];
         /**
          * Replace the site's settings for shipping by destination. Lots that have opened keep their rates. For operators.
-         *     Recorded in the audit log. Needs cluster version 8.
+         *     Recorded in the audit log.
          */
         put: operations["putAdminSiteShipping"];
         post?: never;
@@ -1232,7 +1229,7 @@ export interface paths {
         get: operations["getAdminSiteTax"];
         /**
          * Replace the tax settings. Lots that have opened keep their terms, but are quoted at the new rates. For operators.
-         *     Recorded in the audit log. Needs cluster version 8.
+         *     Recorded in the audit log.
          */
         put: operations["putAdminSiteTax"];
         post?: never;
@@ -1412,7 +1409,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Search the accounts that have signed in since cluster version 5. For operators and auditors. */
+        /** Search the accounts. For operators and auditors. An account of release 0.1.0 is found from its next sign-in. */
         get: operations["getAdminUsers"];
         put?: never;
         post?: never;
@@ -2455,7 +2452,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get a seller's balance: what is pending, held, available and owed, and why payouts wait. It needs cluster version 7. */
+        /** Get a seller's balance: what is pending, held, available and owed, and why payouts wait. */
         get: operations["getBalance"];
         put?: never;
         post?: never;
@@ -3181,10 +3178,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /**
-         * List the caller's pre-bids on the waiting lots of shows, including those placed as a guest. Empty below cluster
-         *     version 7.
-         */
+        /** List the caller's pre-bids on the waiting lots of shows, including those placed as a guest. */
         get: operations["getMePreBids"];
         put?: never;
         post?: never;
@@ -3921,7 +3915,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the payouts of a seller's balance. It needs cluster version 8. */
+        /** List the payouts of a seller's balance. */
         get: operations["getPayouts"];
         put?: never;
         post?: never;
@@ -4396,7 +4390,7 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Set or clear the label of a waiting lot. Its pre-bids stand. Needs cluster version 8. */
+        /** Set or clear the label of a waiting lot. Its pre-bids stand. */
         put: operations["putShowLotLabel"];
         post?: never;
         delete?: never;
@@ -4552,7 +4546,7 @@ export interface paths {
         put?: never;
         /**
          * Rehearse a show. Returns its open rehearsal, or else a new one with copies of the first 50 queued lots. A rehearsal
-         *     is a show that only its link leads to, and in which nothing is sold. Needs cluster version 8.
+         *     is a show that only its link leads to, and in which nothing is sold.
          */
         post: operations["postShowRehearsal"];
         delete?: never;
@@ -6502,7 +6496,7 @@ export interface components {
         BatchLot: {
             /** @description The id of one of the seller's drafts. */
             auction: string;
-            /** @description The seller's own lot number, such as `1a`. It must be unique in the show. Needs cluster version 8. */
+            /** @description The seller's own lot number, such as `1a`. It must be unique in the show. */
             label?: string | null;
             /** @description A lot of the show, or an earlier one of this batch, whose images and videos this lot shares. */
             media_of?: string | null;
@@ -6839,7 +6833,7 @@ export interface components {
         };
         /** @description The result of removing a user's messages. */
         ChatRemoval: {
-            /** @description False until the cluster's upgrade is finished. Only the chat's last 200 messages were covered then. */
+            /** @description Always `true`. */
             complete: boolean;
         };
         /** @description Whose messages to remove. */
@@ -8449,7 +8443,7 @@ export interface components {
             media_of?: string | null;
             /**
              * Format: int32
-             * @description The lot's number in its show, which reordering does not change. Absent below cluster version 7.
+             * @description The lot's number in its show, which reordering does not change.
              */
             number?: number | null;
             /**
@@ -9132,7 +9126,7 @@ export interface components {
         };
         /** @description A message to the other party. */
         NewOrderMessage: {
-            /** @description JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. They need cluster version 7. */
+            /** @description JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. */
             photos?: [
             ] | [
                 string
@@ -9155,9 +9149,9 @@ export interface components {
         NewOrderProblem: {
             /** @description What happened. It is added to the order's messages, so the other party reads it too. */
             description: string;
-            /** @description Further lots of the same parcel that have the problem. Each gets a dispute. They need cluster version 8. */
+            /** @description Further lots of the same parcel that have the problem. Each gets a dispute. */
             lots?: string[];
-            /** @description JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. They need cluster version 7. */
+            /** @description JPEG, PNG, GIF or WebP files in Base64, within a request of 4 MiB. */
             photos?: [
             ] | [
                 string
@@ -9206,13 +9200,13 @@ export interface components {
             bidder_level?: components["schemas"]["BidderLevel"] | null;
             /**
              * @description The id of one of the `categories` in `GET /api/v1/site`, or empty for none. An edit that omits it keeps the
-             *     current one. Not stored below cluster version 6.
+             *     current one.
              */
             category?: string | null;
             description?: string;
             /**
-             * @description Create next week's show, at the same local time, when this one goes live. It needs `start_at_ms`, `time_zone` and
-             *     cluster version 8. An edit that omits it keeps the current value.
+             * @description Create next week's show, at the same local time, when this one goes live. It needs `start_at_ms` and
+             *     `time_zone`. An edit that omits it keeps the current value.
              */
             repeats_weekly?: boolean | null;
             /**
@@ -9221,8 +9215,7 @@ export interface components {
              */
             start_at_ms?: number | null;
             /**
-             * @description The seller's IANA time zone, for weekly shows and link previews. An edit that omits it keeps the current one. Not
-             *     stored below cluster version 8.
+             * @description The seller's IANA time zone, for weekly shows and link previews. An edit that omits it keeps the current one.
              * @example Asia/Seoul
              */
             time_zone?: string | null;
@@ -9608,8 +9601,7 @@ export interface components {
             amount: number;
             /**
              * Format: int64
-             * @description The amount to pay, including the lots that are paid together with this one. Absent below cluster version 6, and
-             *     until their tax is known.
+             * @description The amount to pay, including the lots that are paid together with this one. Absent until their tax is known.
              */
             amount_due?: number | null;
             /** @description The auction's id. */
@@ -9634,14 +9626,14 @@ export interface components {
             offer: number;
             /**
              * Format: int64
-             * @description The refunded part of the total. Absent below cluster version 6.
+             * @description The refunded part of the total. Absent from events that release 0.2.0 queued.
              */
             refunded?: number | null;
             /** @description The seller's id. */
             seller: string;
             /**
              * Format: int64
-             * @description Orders the events of one `auction` and `offer`. It needs up to 53 bits. Absent below cluster version 6.
+             * @description Orders the events of one `auction` and `offer`. It needs up to 53 bits. Absent from events that release 0.2.0 queued.
              */
             sequence?: number | null;
             /**
@@ -11831,11 +11823,11 @@ export interface components {
             capped_shipping?: components["schemas"]["ShippingRate"][] | null;
             /** @description How to pay the seller directly, such as a bank account. Buyers see it after checkout. */
             payment_instructions: string;
-            /** @description The sender on packing slips. A request without it keeps it, and an empty one removes it. Needs cluster version 7. */
+            /** @description The sender on packing slips. A request without it keeps it, and an empty one removes it. */
             return_address?: string | null;
             /** @description At most one rate per currency. Shipping is free in other currencies. */
             shipping: components["schemas"]["ShippingRate"][];
-            /** @description The rates that differ by destination. A request without it keeps them. Needs cluster version 8. */
+            /** @description The rates that differ by destination. A request without it keeps them. */
             shipping_zones?: components["schemas"]["ShippingZone"][] | null;
             site_shipping?: components["schemas"]["SiteShipping"] | null;
         };
@@ -12636,7 +12628,7 @@ export interface components {
             documents: components["schemas"]["DocumentRef"][];
             /** @description Whether the site sends e-mail. */
             has_email: boolean;
-            /** @description Whether the cluster version has the activity inbox. */
+            /** @description Always `true`. */
             has_inbox: boolean;
             /** @description Present if the site has any tax setting, even while tax is off. */
             has_tax?: boolean | null;
@@ -12706,7 +12698,7 @@ export interface components {
             accent?: string | null;
             /**
              * @description Turns on Kakao's search for Korean addresses, on a second host name of this cluster. A request without it keeps
-             *     the setting, and an empty text turns the search off. Needs cluster version 8.
+             *     the setting, and an empty text turns the search off.
              */
             address_search_origin?: string | null;
             categories: components["schemas"]["SiteCategory"][];
@@ -15811,7 +15803,7 @@ export interface operations {
                 exact?: boolean;
                 /**
                  * @description `q` has words of the title, or their beginnings, so use the index instead of a scan. Ignored with `seller`
-                 *     or `buyer`, and below cluster version 8.
+                 *     or `buyer`.
                  */
                 by_title?: boolean;
                 /** @description The order's state. */
@@ -15902,7 +15894,7 @@ export interface operations {
                 exact?: boolean;
                 /**
                  * @description `q` has words of the title, or their beginnings, so use the index instead of a scan. Ignored with `seller`
-                 *     or `buyer`, and below cluster version 8.
+                 *     or `buyer`.
                  */
                 by_title?: boolean;
                 /** @description The order's state. */
@@ -15993,7 +15985,7 @@ export interface operations {
                 exact?: boolean;
                 /**
                  * @description `q` has words of the title, or their beginnings, so use the index instead of a scan. Ignored with `seller`
-                 *     or `buyer`, and below cluster version 8.
+                 *     or `buyer`.
                  */
                 by_title?: boolean;
                 /** @description The order's state. */

@@ -12,7 +12,10 @@ use serde_json::json;
 
 #[tokio::test]
 async fn an_address_counts_from_the_next_token_and_a_bid_reads_no_record() {
-    let shop = shop().await;
+    // With a limit, a new bidder's bid would read its reservations.
+    let mut options = strict_options();
+    options.bidders.new_bidder_limits.clear();
+    let shop = Shop::with(options).await;
     let (edge, mut ann) = (&shop.edge, Member::sign_in(&shop.edge, "ann").await);
     let mut jar = lot("jar", "address");
     jar["buy_now"] = json!(9_000);

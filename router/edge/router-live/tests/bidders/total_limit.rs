@@ -81,6 +81,8 @@ async fn unpaid_wins_that_add_up_to_the_limit_stop_a_bidder_until_one_is_paid_or
 async fn a_listed_win_without_an_unpaid_order_stops_nobody() {
     let shop = polling_shop().await;
     let (fake, ann) = (&shop.edge.fake, &shop.edge.member("ann"));
+    start(&shop, lot("a", "anyone")).await;
+    assert_eq!(bid(&shop.edge, "a", ann, json!({"amount": 1_000})).await, "ok");
     let lost = json!({"order": {"seller": "sue", "order": 1}, "auction": "lost", "amount": LIMIT, "currency": "KRW"});
     fake.put_record(
         "bidder_unpaid_wins",
@@ -88,7 +90,7 @@ async fn a_listed_win_without_an_unpaid_order_stops_nobody() {
         "",
         &json!({"wins": [lost], "is_at_limit": false}),
     );
-    win(&shop, "a", ann, 1_000).await;
+    shop.close_all().await;
     assert!(fake.led_records("bidder_restrictions").is_empty());
     shop.act("a", &shop.seller, "cancel", "canceled").await;
     fake.finish_jobs().await;
@@ -115,7 +117,11 @@ async fn a_bidder_who_stays_at_the_limit_loses_the_pre_bids_that_it_covers() {
         pre_bid(&shop, lot(id, "anyone"), guest).await;
     }
     admit(&shop, "admitted", guest).await;
-    win(&shop, "a", guest, LIMIT).await;
+    // The pre-bids have reserved a part of the limit, so only an admitted bidder can win this much.
+    start(&shop, lot("a", "anyone")).await;
+    admit(&shop, "a", guest).await;
+    assert_eq!(bid(&shop.edge, "a", guest, json!({"amount": LIMIT})).await, "ok");
+    shop.close_all().await;
     assert!(has_pre_bid(&shop, "jar", guest).await, "there is time to pay");
     shop.skip(121_000).await;
     assert!(!has_pre_bid(&shop, "jar", guest).await);

@@ -75,6 +75,8 @@ async fn the_report_covers_every_page_of_every_shard_and_keeps_currencies_apart(
             fake.put_record("ledger_hour", &seller, &format!("{currency}.{DAY_MS:016}"), &hour);
         }
     }
+    // The report reads an index of the ledgers.
+    shop.edge.migrate().await;
     let path = format!("admin/sales?from_ms={DAY_MS}&days=1");
     let report = shop.get(&path, &shop.staff(Rights::OPERATOR)).await;
     let (won, dollars) = (&report["currencies"][0], &report["currencies"][1]);
