@@ -258,15 +258,7 @@ impl Group {
         let time = context.cluster_time.clone();
         let fencer = forwarder::BackupFencer::new(shard, group.log.clone(), group.backup_progress.clone());
         erased::spawn(forward_proposals(lease_keeper, time, id, waiting, fencer));
-        let (leaders, jobs) = (context.leadership_changes.clone(), context.job_changes.clone());
-        let (corruptions, holds_clock) = (context.corruptions.clone(), context.holds_clocks.subscribe());
-        erased::spawn(publish_leadership(
-            group.clone(),
-            leaders,
-            jobs,
-            corruptions,
-            holds_clock,
-        ));
+        erased::spawn(publish_leadership(group.clone(), context.clone()));
         Ok(group)
     }
 
@@ -529,13 +521,15 @@ fn openraft_config(options: &RaftOptions) -> Result<Config, ConfigError> {
 }
 
 /// Publishes leadership changes and the leader's job writes, and reports an unexpected stop to the host.
-async fn publish_leadership(
-    group: Arc<Group>,
-    leadership_changes: watch::Sender<u64>,
-    job_changes: watch::Sender<u64>,
-    corruptions: watch::Sender<u64>,
-    mut holds_clock: watch::Receiver<bool>,
-) {
+async fn publish_leadership(group: Arc<Group>, context: GroupContext) {
+    let GroupContext {
+        leadership_changes,
+        job_changes,
+        corruptions,
+        holds_clocks,
+        ..
+    } = context;
+    let mut holds_clock = holds_clocks.subscribe();
     let mut server = group.raft.server_metrics();
     let mut data = group.raft.data_metrics();
     loop {

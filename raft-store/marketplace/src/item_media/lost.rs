@@ -6,9 +6,6 @@
 use super::{ItemMedia, JobStatus};
 use auction::{Id, Reason};
 
-/// The first cluster version in which media can be marked as lost.
-pub const LOST_MEDIA_VERSION: u32 = 6;
-
 fn find<'a>(items: &'a mut [ItemMedia], id: &Id) -> Result<&'a mut ItemMedia, Reason> {
     items.iter_mut().find(|media| media.id == *id).ok_or(Reason::NotFound)
 }

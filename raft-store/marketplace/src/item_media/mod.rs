@@ -14,8 +14,6 @@
 
 mod lost;
 
-pub use lost::LOST_MEDIA_VERSION;
-
 use crate::digest_map::{DigestMap, Digestible, FieldHasher};
 use alloc::{borrow::ToOwned, string::String, sync::Arc, vec::Vec};
 use auction::{Actor, AuctionId, Id, Reason, Rights};

@@ -20,8 +20,6 @@ use crate::{
 use alloc::{string::String, vec, vec::Vec};
 use auction::{Action, ApplyResult, EventKind, Id, Reason, ShardEntry, TimedCommand};
 
-/// The first cluster version with the outbox.
-pub const OUTBOX_VERSION: u32 = 6;
 /// The kind of the record that every transaction on a partition rewrites.
 pub const HEAD_KIND: &str = "head";
 /// The kinds that release 0.2.0 wrote without a head, and that only transactions may write after the marker.

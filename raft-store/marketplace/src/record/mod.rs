@@ -27,10 +27,6 @@ use core::ops::Bound;
 use paging::Superseded;
 use sha2::{Digest, Sha256};
 
-/// The first cluster version with records.
-pub const RECORDS_VERSION: u32 = 5;
-/// The first cluster version in which a write may name its own partition.
-pub const CROSS_PARTITION_VERSION: u32 = 8;
 /// Maximum size of a value.
 pub const MAX_VALUE_BYTES: usize = 64 * 1024;
 /// A list ends with the record that takes it past this size.
@@ -96,7 +92,7 @@ pub struct RecordWrite {
 
 impl RecordWrite {
     /// Directs the write to another partition than its commit's, which the caller must know to be in the same shard.
-    /// That partition's watchers are not notified. Needs [`CROSS_PARTITION_VERSION`].
+    /// That partition's watchers are not notified.
     #[must_use]
     pub fn in_partition(mut self, partition: &Id) -> RecordWrite {
         self.kind = alloc::format!("{}@{partition}", self.kind);

@@ -4,7 +4,10 @@
 //! different edges are thereby serialized. Losing a lead writes nothing: the edge compares the reservations with their
 //! lots only when a bid does not fit.
 
-use super::{QUEUE, unpaid_wins::UnpaidWins};
+use super::{
+    QUEUE,
+    unpaid_wins::{RequestCheck, UnpaidWins},
+};
 use crate::{
     context::{Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
@@ -156,7 +159,13 @@ impl Operation for ReserveBid {
             }
             None => lots.push(self.bid.clone()),
         }
-        if !self.fits(&lots, &unpaid, &tx.context().options.new_bidder_limits) {
+        let limits = &tx.context().options.new_bidder_limits;
+        if !self.fits(&lots, &unpaid, limits) {
+            // A restore can lose the order of a listed win. The list of a stopped bidder is checked every hour.
+            if !unpaid.is_at_limit && self.fits(&lots, &UnpaidWins::default(), limits) {
+                let buyer = self.bidder.clone();
+                tx.schedule(&RequestCheck { buyer })?;
+            }
             return Ok(Reserved::Refused(stored));
         }
         if stored.is_empty() {

@@ -7,9 +7,10 @@
 use super::history::{OrderKey, PaidOrders, Strikes};
 use crate::{
     context::Transaction,
+    jobs::Job,
     records::{Erasure, Export, RecordKind, Retention},
 };
-use auction::{AuctionId, Currency, Money};
+use auction::{AuctionId, Currency, Id, Money};
 use commerce_types::{error::Result, ids::is_guest};
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,22 @@ use serde::{Deserialize, Serialize};
 pub const MAX_WINS: usize = 200;
 /// How often the wins of a stopped bidder are compared with their orders, which a restore can lose.
 pub const RECHECK_MS: u64 = 3_600_000;
+/// The type of the job that compares a bidder's list with their orders. `commerce_orders::outcomes` runs it.
+pub const CHECK_JOB: &str = "bidder.check_unpaid_wins";
+
+/// Schedules that job.
+#[derive(Serialize, Deserialize)]
+pub(super) struct RequestCheck {
+    pub(super) buyer: Id,
+}
+
+impl Job for RequestCheck {
+    const TYPE: &'static str = CHECK_JOB;
+
+    fn queue(&self) -> String {
+        super::QUEUE.into()
+    }
+}
 
 /// A lot that its winner has yet to pay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

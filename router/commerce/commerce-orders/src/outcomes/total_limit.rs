@@ -7,7 +7,7 @@ use commerce_core::{
     bidders::{
         self,
         history::OrderKey,
-        unpaid_wins::{MAX_WINS, RECHECK_MS, UnpaidWin, UnpaidWins},
+        unpaid_wins::{CHECK_JOB, MAX_WINS, RECHECK_MS, UnpaidWin, UnpaidWins},
     },
     context::{Context, Operation, Transaction},
     inbox::Activity,
@@ -117,7 +117,7 @@ impl Operation for CheckUnpaidWins {
 }
 
 impl Job for CheckUnpaidWins {
-    const TYPE: &'static str = "bidder.check_unpaid_wins";
+    const TYPE: &'static str = CHECK_JOB;
 
     fn queue(&self) -> String {
         bidders::QUEUE.into()

@@ -81,8 +81,6 @@ async fn unpaid_wins_that_add_up_to_the_limit_stop_a_bidder_until_one_is_paid_or
 async fn a_listed_win_without_an_unpaid_order_stops_nobody() {
     let shop = polling_shop().await;
     let (fake, ann) = (&shop.edge.fake, &shop.edge.member("ann"));
-    start(&shop, lot("a", "anyone")).await;
-    assert_eq!(bid(&shop.edge, "a", ann, json!({"amount": 1_000})).await, "ok");
     let lost = json!({"order": {"seller": "sue", "order": 1}, "auction": "lost", "amount": LIMIT, "currency": "KRW"});
     fake.put_record(
         "bidder_unpaid_wins",
@@ -90,6 +88,14 @@ async fn a_listed_win_without_an_unpaid_order_stops_nobody() {
         "",
         &json!({"wins": [lost], "is_at_limit": false}),
     );
+    // The refusal has the list checked.
+    start(&shop, lot("a", "anyone")).await;
+    assert_eq!(
+        bid(&shop.edge, "a", ann, json!({"amount": 1_000})).await,
+        "new_bidder_limit"
+    );
+    fake.finish_jobs().await;
+    assert_eq!(bid(&shop.edge, "a", ann, json!({"amount": 1_000})).await, "ok");
     shop.close_all().await;
     assert!(fake.led_records("bidder_restrictions").is_empty());
     shop.act("a", &shop.seller, "cancel", "canceled").await;
