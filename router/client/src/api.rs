@@ -1,9 +1,9 @@
 //! Client for the HTTP API, with one method per endpoint and problem details as typed errors.
 //!
 //! A mutating call keeps one `Idempotency-Key` across its retries. If the response is lost or the error is retryable
-//! (`timeout`, `unavailable`, `busy`), the call is retried until [`ApiOptions::patience`] runs out. It then fails with
-//! [`ApiError::Unknown`], which means that it may have taken effect. A retry goes to the next node, except after `busy`.
-//! No node is tried again before its `Retry-After` has passed.
+//! (`timeout`, `unavailable`, `busy`, `awaiting_restore`), the call is retried until [`ApiOptions::patience`] runs out.
+//! It then fails with [`ApiError::Unknown`], which means that it may have taken effect. A retry goes to the next node,
+//! except after `busy`. No node is tried again before its `Retry-After` has passed.
 //!
 //! [`Api::pinned`] makes single attempts at one node, for a test harness that records each attempt.
 //! [`Api::with_refresh_token`] signs in with an account and refreshes its short-lived access tokens.

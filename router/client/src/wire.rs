@@ -56,7 +56,10 @@ impl Problem {
     /// Whether the outcome is still open. If so, retry with the same key instead of reporting a rejection.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        matches!(self.code.as_str(), "timeout" | "unavailable" | "busy" | "")
+        matches!(
+            self.code.as_str(),
+            "timeout" | "unavailable" | "busy" | "awaiting_restore" | ""
+        )
     }
 }
 
@@ -472,6 +475,7 @@ mod tests {
             ("timeout", true),
             ("unavailable", true),
             ("busy", true),
+            ("awaiting_restore", true),
             ("low", false),
             ("rate", false),
         ] {
