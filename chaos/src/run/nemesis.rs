@@ -196,7 +196,7 @@ impl Nemesis<'_> {
             Kind::RollingRestart => operations::rolling_restart(testbed).await,
             Kind::TransferLeaders => leadership::transfer(testbed, self.auctions, step, first()?).await,
             Kind::Migrate => Box::pin(migration::migrate(testbed, self.recorder, step)).await,
-            Kind::AbandonMigration => Box::pin(migration::abandon(testbed, self.recorder, step)).await,
+            Kind::AbandonMigration => Box::pin(migration::abandon(testbed, self.recorder, self.auctions, step)).await,
             Kind::Roll | Kind::Downgrade | Kind::Upgrade => self.change_builds(step, targets).await,
         }
     }

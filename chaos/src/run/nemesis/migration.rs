@@ -14,6 +14,7 @@ use crate::run::{
     Recorder,
     schedule::Step,
     testbed::{Testbed, retry},
+    workload::SharedAuctions,
 };
 use anyhow::{Context as _, Result, ensure};
 use client::SeededRng;
@@ -60,8 +61,13 @@ pub(super) async fn migrate(testbed: &Testbed, recorder: &Recorder, step: &Step)
     Ok(Effect::new(kills > 0, format!("{kills} kills hit the migration")))
 }
 
-/// Leaves one node on the release, so that the others wait. The release must then serve from their data again.
-pub(super) async fn abandon(testbed: &Testbed, recorder: &Recorder, step: &Step) -> Result<Effect> {
+/// Leaves one node on the release, so that the others wait. The release must then take bids with their data again.
+pub(super) async fn abandon(
+    testbed: &Testbed,
+    recorder: &Recorder,
+    auctions: &SharedAuctions,
+    step: &Step,
+) -> Result<Effect> {
     let mut site = StoppedSite::stop(testbed).await?;
     let last = site.last_member()?;
     testbed.spawn(last)?;
@@ -71,7 +77,15 @@ pub(super) async fn abandon(testbed: &Testbed, recorder: &Recorder, step: &Step)
     testbed.upgraded.borrow_mut().clear();
     restart_all(testbed, &upgraded).await?;
     testbed.wait_until_ready(last).await?;
-    Ok(Effect::Observed(format!("nodes {upgraded:?} returned to the release")))
+    let total_price = || auctions.ids().iter().map(|a| auctions.min_bid(a)).sum::<u64>();
+    let before = total_price();
+    let takes_bids = async || {
+        ensure!(total_price() > before, "the release accepts no bid");
+        Ok(format!(
+            "nodes {upgraded:?} returned to the release, which accepts bids"
+        ))
+    };
+    Ok(Effect::watch(step.length, takes_bids).await)
 }
 
 /// A site from the exit of its last node until it serves again.
