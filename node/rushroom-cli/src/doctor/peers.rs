@@ -224,7 +224,7 @@ fn judge_skew(peer: u64, skew_ms: i64, round_trip: Duration) -> Finding {
 }
 
 async fn check_trunk(peer: u64, trunk: SocketAddr) -> Finding {
-    let fix = "allow this UDP port between the nodes, or viewers get no relayed video (release 0.1.0 never responds)";
+    let fix = "allow this UDP port between the nodes, or viewers get no relayed video";
     match sfu::probe_trunk(trunk).await {
         Ok(true) => Finding::ok("video relay", format!("node {peer} responds at {trunk}/udp")),
         Ok(false) => Finding::failed(
