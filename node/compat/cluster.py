@@ -236,6 +236,14 @@ class Cluster:
         try:
             for node in self.nodes:
                 node.start(self.settings, self.clock_offset_s, self.variables)
+        except BaseException:
+            self.kill()
+            raise
+        self.await_ready()
+
+    def await_ready(self) -> None:
+        """Kills the nodes unless all become ready."""
+        try:
             wait_for("/readyz of every node", self._is_ready)
         except BaseException as error:
             self.kill()

@@ -64,10 +64,6 @@ class ReleasedHistories(StoredDataCase):
         self.continue_history(path, with_checkpoints=True)
 
     def await_checkpoints(self, source):
-        if not self.fixture.manifest.has_version(8):
-            node = source.nodes[0]
-            self.succeeds("admin", "--node", node.grpc, "cluster", "upgrade", "--to", conversion.CLUSTER_VERSION)
-
         def shards_with_checkpoint():
             manifests = set(self.continuous.rglob("manifest.json")) - self.released_manifests
             return {path.parents[1].name for path in manifests if b"rushroom-backup/5" in path.read_bytes()}

@@ -3,10 +3,8 @@
 A failure here means that the build breaks existing installations. Fix the build: never record a fixture again.
 """
 
-import dataclasses
-
 from cluster import wait_for
-from stored import conversion, webhooks
+from stored import conversion, upgrade, webhooks
 from stored.balances import CREDIT, EXTERNAL_REFUND
 from stored.commerce import (
     ADOPTED,
@@ -19,7 +17,7 @@ from stored.commerce import (
     lot,
 )
 from stored.exchange import Exchange, check
-from stored.fixtures import RELEASED, Fixture, fixture_paths
+from stored.fixtures import Fixture, fixture_paths
 from stored.marketplace import ADDRESS, RUNNER_UP_BID
 from stored.scenario import BUY_NOW
 from stored.site import LATER_S, MONTHS_LATER_S, SOON_S, Site, SiteCase
@@ -39,98 +37,57 @@ def changes_in_restore(exchange: Exchange) -> bool:
     return any(part in exchange.path for part in CHANGING + own_totals)
 
 
-def after_restore(exchange: Exchange) -> Exchange:
-    """A restore makes a cluster of the newest version, which offers actions that the release did not."""
-    # From version 8, a seller can settle a complaint.
-    if (exchange.path, exchange.user) == (f"/api/v1/orders/{lot('disputed')}", f"{PREFIX}-seller"):
-        return dataclasses.replace(exchange, value=exchange.value | {"available_actions": ["refund", "offer_refund"]})
-    # From version 7, a buyer who paid and received nothing can rate the seller.
-    undelivered = [f"/api/v1/orders/{lot(name)}/after-sale" for name in ("refunded", "refunding", "chargeback-lost")]
-    if exchange.path in undelivered and exchange.user == f"{PREFIX}-winner":
-        return dataclasses.replace(exchange, value=exchange.value | {"can_rate": True})
-    return exchange
-
-
 class ReleasedCommerce(SiteCase):
     @for_each(fixture_paths("commerce"))
     def test_data_directory(self, path):
-        self.reopen(Fixture.load(path))
+        with self.reopened(Fixture.load(path)) as (site, receiver):
+            site.stripe.submit_page(site.open_page("declined"))
+            with site.running_at(LATER_S):
+                self.assert_webhooks_arrived(site, receiver)
+                self.assert_interrupted_orders_finish(site)
+                self.assert_orders_continue(site)
+                self.assert_show_continues(site)
+                if site.manifest.has_version(7):
+                    self.assert_balances_continue(site)
+                    self.assert_queued_mail_is_sent(site)
 
-    def test_data_directory_at_version_7(self):
-        """The orders, ledgers and jobs of version 6 continue in the same way after the upgrade."""
-        self.reopen(Fixture.load(RELEASED / "0.3.0/data/commerce"), upgrade_to=7)
+            with site.running_at(MONTHS_LATER_S):
+                self.assert_deadlines_passed(site)
+                # Only now, because its stored job runs once a day.
+                self.assert_dispute_continues(site)
+                self.assert_ledgers_match_stripe(site)
 
     @for_each(conversion.unconverted(fixture_paths("commerce")))
     def test_conversion_with_crashes(self, path):
+        self.continue_after(path, conversion.convert_with_crashes)
+
+    @for_each(conversion.unconverted(fixture_paths("commerce")))
+    def test_migration_with_crashes(self, path):
+        self.continue_after(path, conversion.migrate_with_crashes)
+
+    @for_each(fixture_paths("commerce"))
+    def test_continuous_backup(self, path):
+        fixture = Fixture.load(path)
+        with self.restored(fixture, "continuous-backup") as (site, receiver):
+            unchanged = [each for each in upgrade.expected(fixture) if not changes_in_restore(each)]
+            self.assertEqual(check(unchanged, site.node.http, site.manifest.tokens), [])
+            self.assert_webhooks_arrived(site, receiver)
+            self.assert_interrupted_orders_finish(site)
+
+    def continue_after(self, path, upgrade_with_crashes):
         fixture = Fixture.load(path)
         site = Site(fixture, fixture.cluster(self.scratch()))
         with webhooks.Receiver():
             # Stripe is still down, so no order changes.
             site.set_clock(SOON_S)
-            conversion.convert_with_crashes(site.cluster, self.scratch())
+            upgrade_with_crashes(site.cluster, self.scratch())
             with site.cluster:
-                # The upgrade is audited.
-                stored = [each for each in fixture.exchanges if each.source == "shard" and "/audit" not in each.path]
-                site.await_order("disputed", {"available_actions": ["refund", "offer_refund"]})
-                stored = list(map(after_restore, stored))
-                self.assertEqual(check(stored, site.node.http, site.manifest.tokens), [])
-
-            site.set_clock(LATER_S)
-            with self.stand_in(fixture) as stand_in:
-                stand_in.set_clock(site.cluster.clock_offset_s)
+                self.assertEqual(check(upgrade.expected(fixture), site.node.http, site.manifest.tokens), [])
+            with self.provider_up(site):
                 site.stripe.submit_page(site.open_page("declined"))
-                with site.cluster:
-                    site.await_due_jobs()
+                with site.running_at(LATER_S):
                     self.assert_interrupted_orders_finish(site)
                     self.assert_orders_continue(site)
-
-    @for_each(fixture_paths("commerce"))
-    def test_continuous_backup(self, path):
-        self.restore(Fixture.load(path))
-
-    def reopen(self, fixture, upgrade_to=None):
-        site = Site(fixture, fixture.cluster(self.scratch()))
-        self.succeeds("wal", "verify", site.node.data)
-        with webhooks.Receiver() as receiver:
-            # Stripe is still down, so no order changes.
-            site.set_clock(SOON_S)
-            with site.cluster:
-                self.assertEqual(check(fixture.exchanges, site.node.http, site.manifest.tokens), [])
-                if upgrade_to:
-                    self.succeeds("admin", "--node", site.node.grpc, "cluster", "upgrade", "--to", str(upgrade_to))
-                site.note_succeeded_types()
-
-            site.set_clock(LATER_S)
-            with self.stand_in(fixture) as stand_in:
-                stand_in.set_clock(site.cluster.clock_offset_s)
-                site.stripe.submit_page(site.open_page("declined"))
-                with site.cluster:
-                    site.await_due_jobs()
-                    self.assert_webhooks_arrived(site, receiver)
-                    self.assert_interrupted_orders_finish(site)
-                    self.assert_orders_continue(site)
-                    self.assert_show_continues(site)
-                    if site.manifest.has_version(7):
-                        self.assert_balances_continue(site)
-                        self.assert_queued_mail_is_sent(site)
-
-                site.set_clock(MONTHS_LATER_S)
-                stand_in.set_clock(site.cluster.clock_offset_s)
-                with site.cluster:
-                    site.await_due_jobs()
-                    self.assert_deadlines_passed(site)
-                    # Only now, because its stored job runs once a day.
-                    self.assert_dispute_continues(site)
-                    if upgrade_to or site.manifest.has_version(7):
-                        self.assert_ledgers_match_stripe(site)
-        self.assertEqual({job.type for job in site.jobs} - site.succeeded_types, set())
-
-    def restore(self, fixture):
-        with self.restored(fixture, "continuous-backup") as (site, receiver):
-            unchanged = [each for each in fixture.exchanges if not changes_in_restore(each)]
-            self.assertEqual(check(list(map(after_restore, unchanged)), site.node.http, site.manifest.tokens), [])
-            self.assert_webhooks_arrived(site, receiver)
-            self.assert_interrupted_orders_finish(site)
 
     def assert_interrupted_orders_finish(self, site):
         """Each movement of money happens once, although the release had already requested it."""

@@ -1,38 +1,30 @@
-"""The snapshots of releases up to 0.4.0 become heads and packs, and lose nothing to crashes on the way.
+"""The snapshots of releases up to 0.4.0 become heads and packs, their data is migrated, and crashes lose nothing.
 
 `test_commerce_data.py` does the same with card orders and pending jobs.
 """
 
 from cluster import run, wait_for
 from stored import conversion, webhooks
-from stored.exchange import check
 from stored.fixtures import RELEASED, Fixture, fixture_paths
 from stored.testing import for_each
-from test_stored_data import ONE_AT_A_TIME, ReleasedDataCase, at_version_6
+from test_stored_data import ONE_AT_A_TIME, ReleasedDataCase
 
 # Longer than a pack's header, and shorter than a block.
 DAMAGE_STRIDE = 64
 
 
 class ConversionCase(ReleasedDataCase):
-    def assert_recorded(self, fixture, node):
-        stored = [at_version_6(fixture, each) for each in fixture.exchanges if each.source == "shard"]
-        self.assertEqual(check(stored, node.http, fixture.manifest.tokens), [], node.log_tail())
-
-    def convert(self, fixture):
+    def convert(self, fixture, upgrade_with_crashes):
         cluster = fixture.cluster(self.scratch())
         with webhooks.Receiver() as receiver:
-            conversion.convert_with_crashes(cluster, self.scratch())
+            upgrade_with_crashes(cluster, self.scratch())
             with cluster:
-                self.await_order_migration(fixture, cluster)
-                self.assert_recorded(fixture, cluster.nodes[0])
+                self.assert_recorded(fixture, cluster.nodes)
                 self.assert_continues(fixture, cluster, receiver)
 
     def converted(self, fixture):
         """Returns the fixture's cluster, converted without a crash and then killed."""
         with fixture.cluster(self.scratch()) as cluster:
-            node = cluster.nodes[0]
-            self.succeeds("admin", "--node", node.grpc, "cluster", "upgrade", "--to", conversion.CLUSTER_VERSION)
             conversion.await_heads(cluster)
         return cluster
 
@@ -40,7 +32,11 @@ class ConversionCase(ReleasedDataCase):
 class OneNode(ConversionCase):
     @for_each(fixture_paths("one-node"))
     def test_crashes_lose_nothing(self, path):
-        self.convert(Fixture.load(path))
+        self.convert(Fixture.load(path), conversion.convert_with_crashes)
+
+    @for_each(fixture_paths("one-node"))
+    def test_crashes_during_the_migration_lose_nothing(self, path):
+        self.convert(Fixture.load(path), conversion.migrate_with_crashes)
 
     def test_missing_packs_are_not_taken_for_empty_trees(self):
         cluster = self.converted(Fixture.load(RELEASED / "0.1.0/data/one-node"))
@@ -57,7 +53,10 @@ class OneNode(ConversionCase):
 class ThreeNodes(ConversionCase):
     @for_each(conversion.unconverted(fixture_paths("three-nodes")))
     def test_crashes_lose_nothing(self, path):
-        self.convert(Fixture.load(path))
+        self.convert(Fixture.load(path), conversion.convert_with_crashes)
+
+    def test_crashes_during_the_migration_lose_nothing(self):
+        self.convert(Fixture.load(RELEASED / "0.2.0/data/three-nodes"), conversion.migrate_with_crashes)
 
     def test_replica_with_flipped_bits_in_its_packs_is_rebuilt(self):
         fixture = Fixture.load(RELEASED / "0.4.0/data/three-nodes")
@@ -80,4 +79,4 @@ class ThreeNodes(ConversionCase):
             run("admin", "--node", reader.grpc, "backup", "--shard", "1", "--to", self.scratch().as_uri())
             wait_for("the damaged packs to go", lambda: not any(pack.exists() for pack in damaged))
             wait_for("the rebuilt replica to lead", make_victim_lead)
-            self.assert_recorded(fixture, reader)
+            self.assert_stored(fixture, reader)

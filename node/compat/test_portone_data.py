@@ -5,13 +5,12 @@ A failure here means that the build breaks existing installations. Fix the build
 
 import base64
 
-from stored import bank_files, webhooks
+from stored import bank_files
 from stored.commerce import PARTIAL_REFUND, TOTAL, lot
-from stored.exchange import check
 from stored.fixtures import Fixture, fixture_paths
 from stored.marketplace import ADDITIONAL_FEE
 from stored.scenario import BUY_NOW
-from stored.site import LATER_S, MONTHS_LATER_S, SOON_S, Site, SiteCase
+from stored.site import LATER_S, MONTHS_LATER_S, SiteCase
 from stored.testing import for_each
 from stored.won import EXPORTED, SHOW_LOTS
 
@@ -29,39 +28,21 @@ def upload(site, path, name):
 class ReleasedPortOne(SiteCase):
     @for_each(fixture_paths("portone"))
     def test_data_directory(self, path):
-        fixture = Fixture.load(path)
-        site = Site(fixture, fixture.cluster(self.scratch()))
-        self.succeeds("wal", "verify", site.node.data)
-        with webhooks.Receiver() as receiver:
-            # PortOne is still down, so no order changes.
-            site.set_clock(SOON_S)
-            with site.cluster:
-                self.assertEqual(check(fixture.exchanges, site.node.http, site.manifest.tokens), [])
-                self.assert_downloads_are_the_same(site)
-                site.note_succeeded_types()
+        with self.reopened(Fixture.load(path), self.assert_downloads_are_the_same) as (site, receiver):
+            with site.running_at(LATER_S):
+                self.assert_webhooks_arrived(site, receiver)
+                self.assert_orders_continue(site)
+                self.assert_exported_file_finishes(site)
+                self.assert_next_file_has_only(site, "unexported")
 
-            site.set_clock(LATER_S)
-            with self.stand_in(fixture) as stand_in:
-                stand_in.set_clock(site.cluster.clock_offset_s)
-                with site.cluster:
-                    site.await_due_jobs()
-                    self.assert_webhooks_arrived(site, receiver)
-                    self.assert_orders_continue(site)
-                    self.assert_exported_file_finishes(site)
-                    self.assert_next_file_has_only(site, "unexported")
-
-                site.set_clock(MONTHS_LATER_S)
-                stand_in.set_clock(site.cluster.clock_offset_s)
-                with site.cluster:
-                    site.await_due_jobs()
-                    self.assert_money_moved(site, "stray", TOTAL, [TOTAL])
-                    # Only now, because its stored job runs once a day.
-                    self.assert_chargeback_is_won(site)
-                    # The failed transfer still waits for staff.
-                    findings = [(each["kind"], each["seller"]) for each in site.reconcile()]
-                    self.assertEqual(findings, [("stuck", site.id_of("bounced"))])
-                    self.assert_consistent(site)
-        self.assertEqual({job.type for job in site.jobs} - site.succeeded_types, set())
+            with site.running_at(MONTHS_LATER_S):
+                self.assert_money_moved(site, "stray", TOTAL, [TOTAL])
+                # Only now, because its stored job runs once a day.
+                self.assert_chargeback_is_won(site)
+                # The failed transfer still waits for staff.
+                findings = [(each["kind"], each["seller"]) for each in site.reconcile()]
+                self.assertEqual(findings, [("stuck", site.id_of("bounced"))])
+                self.assert_consistent(site)
 
     @for_each(fixture_paths("portone"))
     def test_file_that_a_restore_has_lost_is_recovered(self, path):

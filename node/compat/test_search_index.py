@@ -36,10 +36,9 @@ class SearchIndex(StoredDataCase):
         fixture = Fixture.load(RELEASED / "0.4.0/data/three-nodes")
         with fixture.cluster(self.scratch()) as cluster:
             intact, damaged, emptied = cluster.nodes
+            # The archive's word lists serve these until its index is built.
             self.assert_recorded(fixture, intact)
             expected = {query: wait_for(query, lambda query=query: search(intact, query)) for query in QUERIES}
-            self.assertFalse(index_of(intact).exists())
-            self.succeeds("admin", "--node", intact.grpc, "cluster", "upgrade", "--to", "8")
             self.assert_indexed(fixture, cluster, expected)
 
             self.sell_new_lot(fixture, intact, expected)

@@ -9,11 +9,11 @@ import shutil
 
 import pytest
 from cluster import NodeExited, request, wait_for
-from stored import continuation, cql, moderation, pre_bids, webhooks
+from stored import continuation, cql, moderation, pre_bids, upgrade, webhooks
 from stored.client import Client
 from stored.exchange import EXPIRY_MARGIN_MS, check, compare, served_by
 from stored.fixtures import RELEASED, Fixture, fixture_paths, releases
-from stored.marketplace import ADDRESS, SHIPPING_FEE
+from stored.marketplace import ADDRESS
 from stored.scenario import BUY_NOW, HIDDEN_MAXIMUM, INCREMENT, PREFIXES, TERMS
 from stored.testing import StoredDataCase, for_each
 
@@ -28,56 +28,28 @@ def share_of(node, exchanges):
     return divisible[node.id - 1 :: 3] + [each for each in exchanges if id(each) not in divided]
 
 
-def is_about_orders(exchange):
-    return any(part in exchange.path for part in ("/order", "/me/sales", "/me/purchases", "/me/export", "/me/auctions"))
-
-
-def at_version_6(fixture, exchange):
-    """Applies the two results that cluster version 6 corrects to a recorded response."""
-    value, ids = exchange.value, fixture.manifest.ids
-    if fixture.manifest.cluster_version or not isinstance(value, dict):
-        return exchange
-    # A payment before checkout includes the base shipping fee.
-    if value.get("status") == "awaiting_checkout" and "amount_due" in value:
-        value = value | {"amount_due": value["amount_due"] + SHIPPING_FEE}
-    # The first order API's list and the export include the orders of a claimed guest.
-    prefix, sales_path = str(exchange.user).removesuffix("-winner"), "/api/v1/orders?limit=50"
-    field = {sales_path: "items", "/api/v1/me/export": "orders"}.get(exchange.path)
-    if field and f"{prefix}-merged-guest" in ids:
-        sales = next(e.value for e in fixture.exchanges if (e.path, e.user) == (sales_path, f"{prefix}-seller"))
-        buyers = (ids[f"{prefix}-winner"], ids[f"{prefix}-merged-guest"])
-        value = value | {field: [sale for sale in sales["items"] if sale["to"] in buyers]}
-    return dataclasses.replace(exchange, value=value)
-
-
 class ReleasedDataCase(StoredDataCase):
     def reopen(self, fixture):
         cluster = fixture.cluster(self.scratch())
         for node in cluster.nodes:
             self.succeeds("wal", "verify", node.data)
         with webhooks.Receiver() as receiver, cluster:
-            # The audit log is compared first, because an operator's read of an address adds to it.
-            audit = [exchange for exchange in fixture.exchanges if "/admin/audit" in exchange.path]
-            for group in (audit, [exchange for exchange in fixture.exchanges if exchange not in audit]):
-                for node in cluster.nodes:
-                    exchanges = served_by(node.id, share_of(node, group) if fixture.manifest.cluster_version else group)
-                    self.assertEqual(check(exchanges, node.http, fixture.manifest.tokens), [], node.log_tail())
+            self.assert_recorded(fixture, cluster.nodes)
             self.assert_continues(fixture, cluster, receiver)
 
-    def upgrade(self, fixture):
-        tokens = fixture.manifest.tokens
-        with webhooks.Receiver() as receiver, fixture.cluster(self.scratch()) as cluster:
-            node = cluster.nodes[0]
-            self.succeeds("admin", "--node", node.grpc, "cluster", "upgrade", "--to", "7")
-            self.await_order_migration(fixture, cluster)
-            exchanges = [at_version_6(fixture, each) for each in fixture.exchanges if is_about_orders(each)]
-            self.assertEqual(check(exchanges, node.http, tokens), [], node.log_tail())
-            self.assert_continues(fixture, cluster, receiver)
+    def assert_recorded(self, fixture, nodes):
+        expected = upgrade.expected(fixture)
+        # The audit log is compared first, because an operator's read of an address adds to it.
+        audit = [exchange for exchange in expected if "/admin/audit" in exchange.path]
+        for group in (audit, [exchange for exchange in expected if exchange not in audit]):
+            for node in nodes:
+                exchanges = served_by(node.id, share_of(node, group) if len(nodes) == 3 else group)
+                self.assertEqual(check(exchanges, node.http, fixture.manifest.tokens), [], node.log_tail())
 
-    def await_order_migration(self, fixture, cluster):
-        headers = {"Authorization": f"Bearer {fixture.manifest.tokens['log-seller']}"}
-        for url in (f"{each.http}/api/v1/ledger" for each in cluster.nodes):
-            wait_for(url, lambda url=url: request(url, "GET", None, headers).status == 200)
+    def assert_stored(self, fixture, node):
+        """Compares only what the shards hold, for a cluster whose nodes have changed."""
+        stored = [each for each in upgrade.expected(fixture) if each.source == "shard"]
+        self.assertEqual(check(stored, node.http, fixture.manifest.tokens), [], node.log_tail())
 
     def restore(self, fixture, backup):
         # Shard 0 is the cluster map, which a new cluster creates for itself.
@@ -96,7 +68,7 @@ class ReleasedDataCase(StoredDataCase):
                 self.succeeds(
                     "admin", "--node", node.grpc, "restore", "--from", backup.as_uri(), *shards, "--force", "test"
                 )
-            in_backup = [at_version_6(fixture, each) for each in fixture.exchanges if each.source == "shard"]
+            in_backup = [each for each in upgrade.expected(fixture) if each.source == "shard"]
             in_backup += [each for each in fixture.exchanges if each.path.startswith("/goods/")]
             self.assertEqual(check(in_backup, node.http, fixture.manifest.tokens), [], node.log_tail())
             self.assert_continues(fixture, cluster, receiver)
@@ -168,10 +140,6 @@ class ReleasedData(ReleasedDataCase):
     def test_data_directory(self, path):
         self.reopen(Fixture.load(path))
 
-    @for_each(fixture_paths("one-node"))
-    def test_orders_migrate_in_a_running_cluster(self, path):
-        self.upgrade(Fixture.load(path))
-
     @for_each(fixture_paths("three-nodes"))
     def test_backup(self, path):
         self.restore(Fixture.load(path), self.backup(path.parent))
@@ -205,26 +173,17 @@ class ReleasedCluster(ReleasedDataCase):
     def test_data_directory(self, path):
         self.reopen(Fixture.load(path))
 
-    @for_each([RELEASED / version / "data/three-nodes" for version in ("0.1.0", "0.2.0")])
-    def test_orders_migrate_in_a_running_cluster(self, path):
-        self.upgrade(Fixture.load(path))
-
 
 @ONE_AT_A_TIME
 class Upgrade(StoredDataCase):
-    def test_show_runs_after_upgrade_to_version_5(self):
+    def test_show_runs_with_a_draft_of_the_first_release(self):
         fixture = Fixture.load(releases()[0] / "three-nodes")
         tokens = fixture.manifest.tokens
         with fixture.cluster(self.scratch()) as cluster:
             nodes = cluster.nodes
             seller, buyer = Client(nodes[0].http, tokens["log-seller"]), Client(nodes[1].http, tokens["log-winner"])
-            headers = {"Authorization": f"Bearer {seller.token}"}
-            refused = request(f"{seller.url}/api/v1/shows", "POST", {"title": "Tea"}, headers)
-            self.assertIn("cluster version 5", refused.json()["detail"])
-
-            self.succeeds("admin", "--node", nodes[2].grpc, "cluster", "upgrade", "--to", "5")
-            for node in nodes:
-                self.await_records(node.http, headers)
+            for version in ("5", "8"):
+                self.succeeds("admin", "--node", nodes[2].grpc, "cluster", "upgrade", "--to", version)
             show = self.run_show(seller, buyer)
 
             cluster.kill()
@@ -233,12 +192,8 @@ class Upgrade(StoredDataCase):
             self.assertEqual(lots, [("new", "closed", BUY_NOW), ("log-draft", "live", None)])
             order = buyer.get("orders/new")
             self.assertEqual((order["status"], order["address"]), ("paid", ADDRESS))
-            untouched = [exchange for exchange in fixture.exchanges if "-sold" in exchange.path]
+            untouched = [exchange for exchange in upgrade.expected(fixture) if "-sold" in exchange.path]
             self.assertEqual(check(served_by(1, untouched), seller.url, tokens), [])
-
-    def await_records(self, url, headers):
-        """Each node learns the new version from the cluster map."""
-        wait_for(url, lambda: request(f"{url}/api/v1/me/profile", "PUT", {"bio": ""}, headers).status == 204)
 
     def run_show(self, seller, buyer):
         """Sells a new draft, and starts one that the release stored. Returns the show's path."""

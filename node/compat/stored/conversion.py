@@ -1,24 +1,24 @@
-"""Raises a stored cluster to the version with block trees, and kills it at each step of the conversion."""
+"""Kills a stored cluster at each step of its first start: the conversion to block trees, and the migration."""
 
 import contextlib
 import functools
+import itertools
 import signal
 import subprocess
 from collections import Counter
-from collections.abc import Iterator
 from pathlib import Path
 
-from cluster import Cluster, Node, NodeExited, run, wait_for
+from cluster import Cluster, Node, NodeExited, wait_for
 
 from stored.fixtures import Fixture
 
-CLUSTER_VERSION = "8"
+CLUSTER_VERSION = 8
 HEAD_PREFIX = b"RUSHSNAP\x04\0\0\0"
 
 
 def unconverted(paths: list[Path]) -> list[Path]:
     """Returns those of the fixtures that are below `CLUSTER_VERSION`."""
-    return [path for path in paths if not Fixture.load(path).manifest.has_version(int(CLUSTER_VERSION))]
+    return [path for path in paths if not Fixture.load(path).manifest.has_version(CLUSTER_VERSION)]
 
 
 def shard_count(cluster: Cluster) -> int:
@@ -59,36 +59,52 @@ def require_trees(cluster: Cluster) -> None:
             raise RuntimeError(f"node {node.id} has {head_count(node)} heads, and the packs {pack_sizes(node)}")
 
 
-@contextlib.contextmanager
-def _crashing_at(cluster: Cluster, library: Path, step: str) -> Iterator[None]:
-    """The body starts the nodes. The first to reach `step` dies there, and the others are killed wherever they are."""
+def _build_crash_library(scratch: Path) -> Path:
+    library = scratch / "crash.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("crash.c"), "-ldl"], check=True)
+    return library
+
+
+def _crash_at(cluster: Cluster, library: Path, step: str) -> None:
+    """Starts the nodes. The first to reach `step` dies there, and the others are killed wherever they are."""
     cluster.variables = {"LD_PRELOAD": str(library), "CRASH_AT": step}
     try:
         with contextlib.suppress(NodeExited):
-            yield
+            cluster.start()
         wait_for(f"a crash at {step}", lambda: any(node.exit_code() is not None for node in cluster.nodes))
     finally:
-        cluster.kill()
-        cluster.variables = {}
+        _kill(cluster)
+
+
+def _kill(cluster: Cluster) -> None:
+    cluster.kill()
+    cluster.variables = {}
     for node in cluster.nodes:
         assert node.exit_code() == -signal.SIGKILL, node.log_tail()
 
 
+def migrate_with_crashes(cluster: Cluster, scratch: Path) -> None:
+    """Takes a stopped cluster, and leaves it migrated and killed. Each start survives more writes of jobs."""
+    library = _build_crash_library(scratch)
+    for crashes in itertools.count():
+        cluster.variables = {"LD_PRELOAD": str(library), "CRASH_AT": "job-write", "CRASH_AFTER": str(2**crashes)}
+        try:
+            with contextlib.suppress(NodeExited):
+                cluster.start()
+                break
+        finally:
+            _kill(cluster)
+    assert crashes >= 2, f"the migration has finished after {crashes} crashes"
+
+
 def convert_with_crashes(cluster: Cluster, scratch: Path) -> None:
     """Takes a stopped cluster, and leaves it converted and killed."""
-    library = scratch / "crash.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("crash.c"), "-ldl"], check=True)
-
+    library = _build_crash_library(scratch)
     # A start loads the old snapshots into packs.
-    with _crashing_at(cluster, library, "inside-block"):
-        cluster.start()
-    with _crashing_at(cluster, library, "before-head"):
-        cluster.start()
-        # The node may die before it responds.
-        run("admin", "--node", cluster.nodes[0].grpc, "cluster", "upgrade", "--to", CLUSTER_VERSION)
+    _crash_at(cluster, library, "inside-block")
+    _crash_at(cluster, library, "before-head")
     assert not any(map(head_count, cluster.nodes))
-    with _crashing_at(cluster, library, "after-head"):
-        cluster.start()
+    _crash_at(cluster, library, "after-head")
     assert 0 < max(map(head_count, cluster.nodes)) < shard_count(cluster)
 
     with cluster:

@@ -1,4 +1,4 @@
-/* An LD_PRELOAD library that kills its process at the step of a conversion that CRASH_AT names. See conversion.py. */
+/* An LD_PRELOAD library that kills its process at the step of an upgrade that CRASH_AT names. See conversion.py. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -15,11 +15,18 @@ static int crashes_at(const char *step) {
     return chosen && strcmp(chosen, step) == 0;
 }
 
-static int is_pack(int fd) {
+static int has_path(int fd, const char *pattern) {
     char link[32];
     char path[PATH_MAX] = {0};
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    return readlink(link, path, sizeof path - 1) > 0 && fnmatch("*/blocks/*.pack", path, 0) == 0;
+    return readlink(link, path, sizeof path - 1) > 0 && fnmatch(pattern, path, 0) == 0;
+}
+
+/* Whether this is the write of a job to the WAL that CRASH_AFTER counts to. */
+static int is_last_job_write(int fd, const void *bytes, size_t n) {
+    static int count;
+    if (!memmem(bytes, n, "job", 3) || !has_path(fd, "*.seg")) return 0;
+    return __atomic_add_fetch(&count, 1, __ATOMIC_RELAXED) >= atoi(getenv("CRASH_AFTER"));
 }
 
 /* Whether the rename makes a head the snapshot of an auction shard. */
@@ -36,11 +43,13 @@ static int installs_head(const char *from, const char *to) {
 ssize_t pwrite64(int fd, const void *bytes, size_t n, off64_t at) {
     static ssize_t (*real)(int, const void *, size_t, off64_t);
     if (!real) real = dlsym(RTLD_NEXT, "pwrite64");
-    if (crashes_at("inside-block") && n > 128 && is_pack(fd)) {
+    if (crashes_at("inside-block") && n > 128 && has_path(fd, "*/blocks/*.pack")) {
         real(fd, bytes, n / 2, at);
         raise(SIGKILL);
     }
-    return real(fd, bytes, n, at);
+    ssize_t written = real(fd, bytes, n, at);
+    if (crashes_at("job-write") && is_last_job_write(fd, bytes, n)) raise(SIGKILL);
+    return written;
 }
 
 int rename(const char *from, const char *to) {

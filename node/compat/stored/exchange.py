@@ -22,8 +22,6 @@ Source = Literal["shard", "replica", "archive", "files", "map"]
 EVENTUALLY_CONSISTENT: set[Source] = {"replica", "archive", "map"}
 # A node omits these fields if their lookup takes over 500 ms (`best_effort.rs`). A later response must have them.
 BEST_EFFORT = tuple(f".{name} is missing" for name in ("show", "seller_name", "winner_name", "cover"))
-# A list names the rows that it could not read in `missing`, and its client retries. A later response must be whole.
-PARTIAL_PAGE = "the page reports missing rows"
 
 # The shard's clock at the time of the request.
 VOLATILE = {"now"}
@@ -32,6 +30,9 @@ VOLATILE = {"now"}
 LAST_EVENT = {"seq", "h", "ct"}
 # Lists whose entries expire by the wall clock, and the field that says when: sessions, and users muted in a chat.
 EXPIRING = {"sessions": "ends_ms", "quiet": "until_ms"}
+AUDIT_PATH = "/api/v1/admin/audit"
+# The audit entries that a node writes when it upgrades an older release's data.
+UPGRADE_ENTRIES = ("cluster version 8", "the migration has finished")
 # An entry that expires while the test runs may be present or absent.
 EXPIRY_MARGIN_MS = 3_600_000
 
@@ -55,6 +56,12 @@ class Exchange:
         if self.idempotency_key:
             headers["Idempotency-Key"] = self.idempotency_key
         response = paced_request(url + self.path, "POST" if self.body else "GET", self.body, headers)
+        if self.path.startswith(AUDIT_PATH) and response.status == 200 and response.json()["next"]:
+            # The upgrade's entries have pushed as many older ones off a full page.
+            entries = response.json()["items"]
+            limit = len(entries) + sum(map(_is_upgrade_entry, entries))
+            separator = "&" if "?" in self.path else "?"
+            response = paced_request(f"{url}{self.path}{separator}limit={limit}", "GET", None, headers)
         return dataclasses.replace(self, status=response.status, value=_decode(self.path, response))
 
     def differences(self, url: str, tokens: dict[str, str]) -> list[str]:
@@ -63,7 +70,7 @@ class Exchange:
         if actual.status != self.status:
             return [f"{label}: status was {self.status}, is {actual.status}: {actual.value}"]
         if self.path == "/api/v1/me/auctions" and actual.value.get("missing"):
-            return [f"{label}: {actual.value['missing']}: {PARTIAL_PAGE}"]
+            return [f"{label}: the page could not read {actual.value['missing']}"]
         return [f"{label}: {difference}" for difference in compare(self.value, actual.value)]
 
 
@@ -82,10 +89,17 @@ def _decode(path: str, response: Response) -> Any:
         return {"bytes": len(response.body), "sha256": hashlib.sha256(response.body).hexdigest()}
     if "/events" in path:
         return {"events": response.json()["items"]}
+    if path.startswith(AUDIT_PATH):
+        page = response.json()
+        return page | {"items": [entry for entry in page["items"] if not _is_upgrade_entry(entry)]}
     if path == "/api/v1/cluster":
         # The rest is leadership and Raft progress.
         return {"nodes": response.json()["nodes"]}
     return response.json()
+
+
+def _is_upgrade_entry(entry: dict[str, Any]) -> bool:
+    return entry["who"].startswith("node ") and entry["what"] in UPGRADE_ENTRIES
 
 
 def compare(recorded: Any, actual: Any, where: str = "$") -> Iterator[str]:
@@ -125,8 +139,7 @@ def served_by(node_id: int, exchanges: list[Exchange]) -> list[Exchange]:
 
 
 def _may_catch_up(exchange: Exchange, differences: list[str]) -> bool:
-    temporary = (*BEST_EFFORT, PARTIAL_PAGE)
-    return exchange.source in EVENTUALLY_CONSISTENT or all(each.endswith(temporary) for each in differences)
+    return exchange.source in EVENTUALLY_CONSISTENT or all(each.endswith(BEST_EFFORT) for each in differences)
 
 
 def check(exchanges: list[Exchange], url: str, tokens: dict[str, str], timeout_s: float = TIMEOUT_S) -> list[str]:

@@ -63,7 +63,7 @@ class CommerceRecorder(SiteRecorder):
         scenario.use_version_7()
 
         self.inventory.scan()
-        self.admin("cluster", "upgrade", "--to", conversion.CLUSTER_VERSION)
+        self.admin("cluster", "upgrade", "--to", str(conversion.CLUSTER_VERSION))
         conversion.await_heads(self.cluster)
         self.await_job("exposure.count_history")
         scenario.start_backfills()

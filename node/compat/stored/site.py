@@ -5,15 +5,16 @@ import json
 import re
 import shutil
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
 from cluster import Cluster, request, wait_for
 
-from stored import portone, stripe, webhooks
+from stored import portone, stripe, upgrade, webhooks
 from stored.client import Client
 from stored.commerce import PREFIX, await_order, lot
+from stored.exchange import check
 from stored.fixtures import Fixture, unpack
 from stored.record_store import Job, RecordStore
 from stored.stand_in import Call, StandIn
@@ -38,11 +39,24 @@ class Site:
         self.portone = portone.Controls(portone.PROVIDER.url)
         self.jobs = [Job(**fields) for fields in self.manifest.jobs]
         self.succeeded_types: set[str] = set()
+        # `None` while the provider is down.
+        self.stand_in: StandIn | None = None
 
     def set_clock(self, downtime_s: int) -> None:
+        """Sets the provider's clock, and the node's from its next start."""
         if self.manifest.stopped_at_s is None:
             raise ValueError(f"{self.fixture.path} does not say when it was recorded")
         self.cluster.clock_offset_s = self.manifest.stopped_at_s + downtime_s - int(time.time())
+        if self.stand_in:
+            self.stand_in.set_clock(self.cluster.clock_offset_s)
+
+    @contextlib.contextmanager
+    def running_at(self, downtime_s: int) -> Iterator[None]:
+        """Starts the node this long after the recording, and waits for the jobs that are due by then."""
+        self.set_clock(downtime_s)
+        with self.cluster:
+            self.await_due_jobs()
+            yield
 
     def user(self, role: str) -> Client:
         return Client(self.node.http, self.manifest.tokens[role if role == "operator" else f"{PREFIX}-{role}"])
@@ -113,9 +127,34 @@ class Site:
 
 
 class SiteCase(StoredDataCase):
-    def stand_in(self, fixture: Fixture) -> StandIn:
-        provider = PROVIDERS[fixture.manifest.settings["payments.provider"]]
-        return StandIn(provider, self.scratch(), [Call(**fields) for fields in fixture.manifest.provider_calls()])
+    @contextlib.contextmanager
+    def provider_up(self, site: Site) -> Iterator[None]:
+        """Runs the provider's stand-in, and sets the clocks to `LATER_S`."""
+        provider = PROVIDERS[site.manifest.settings["payments.provider"]]
+        calls = [Call(**fields) for fields in site.manifest.provider_calls()]
+        with StandIn(provider, self.scratch(), calls) as site.stand_in:
+            site.set_clock(LATER_S)
+            yield
+
+    @contextlib.contextmanager
+    def reopened(
+        self, fixture: Fixture, while_down: Callable[[Site], None] = lambda _: None
+    ) -> Iterator[tuple[Site, webhooks.Receiver]]:
+        """Compares the recorded responses while the provider is down, so that no order changes, and stops the node.
+
+        The body runs with the provider up. By its end, a job of each stored type must have succeeded.
+        """
+        site = Site(fixture, fixture.cluster(self.scratch()))
+        self.succeeds("wal", "verify", site.node.data)
+        with webhooks.Receiver() as receiver:
+            site.set_clock(SOON_S)
+            with site.cluster:
+                self.assertEqual(check(upgrade.expected(fixture), site.node.http, site.manifest.tokens), [])
+                while_down(site)
+                site.note_succeeded_types()
+            with self.provider_up(site):
+                yield site, receiver
+        self.assertEqual({job.type for job in site.jobs} - site.succeeded_types, set())
 
     def encrypted_backup(self, fixture: Fixture, name: str) -> tuple[Path, tuple[str | Path, ...]]:
         """Returns the backup's directory, and the arguments that name its key."""
@@ -136,18 +175,14 @@ class SiteCase(StoredDataCase):
         site.set_clock(LATER_S)
         self.cli_clock_offset_s = site.cluster.clock_offset_s
         self.succeeds("admin", "backup", "verify", backup.as_uri(), *key)
-        with webhooks.Receiver() as receiver, self.stand_in(fixture) as stand_in, site.cluster:
-            stand_in.set_clock(site.cluster.clock_offset_s)
-            source = ("--from", backup.as_uri(), *key)
-            report = json.loads(self.succeeds("admin", "--node", site.node.grpc, "--json", "restore", "--all", *source))
-            self.assertEqual((report["consistent"], report["check"]["violations"]), (True, []))
+        with webhooks.Receiver() as receiver, self.provider_up(site):
+            with site.cluster:
+                restore = ("--json", "restore", "--all", "--from", backup.as_uri(), *key)
+                report = json.loads(self.succeeds("admin", "--node", site.node.grpc, *restore))
+                self.assertEqual((report["consistent"], report["check"]["violations"]), (True, []))
             # Jobs fail while the shards are offline. The restart skips their backoff.
-            site.cluster.kill()
-            site.set_clock(LATER_S + BACKOFF_S)
-            site.cluster.start()
-            stand_in.set_clock(site.cluster.clock_offset_s)
-            site.await_due_jobs()
-            yield site, receiver
+            with site.running_at(LATER_S + BACKOFF_S):
+                yield site, receiver
 
     def assert_webhooks_arrived(self, site: Site, receiver: webhooks.Receiver) -> None:
         pending = site.manifest.undelivered

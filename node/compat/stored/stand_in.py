@@ -6,15 +6,16 @@ changes it, and a test replays those requests at their recorded times.
 
 import os
 import subprocess
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Self
 
 from cluster import Response, binary, environment, libfaketime, remove_faketime_files, request
+
+from stored.server import BackgroundServer, SerialServer
 
 FORWARDED_HEADERS = ("Authorization", "Content-Type", "Idempotency-Key", "Stripe-Account", "Stripe-Version")
 
@@ -116,7 +117,7 @@ class StandIn:
             raise RuntimeError(f"{name} no longer reproduces {call}: {response.status} {response.body!r}")
 
 
-class RecordingProxy:
+class RecordingProxy(BackgroundServer):
     """A context manager that forwards requests to a stand-in one at a time, and logs them. Only for recording."""
 
     def __init__(self, stand_in: StandIn) -> None:
@@ -141,18 +142,7 @@ class RecordingProxy:
 
             do_GET = do_POST = do_PUT = do_DELETE = forward
 
-        class Server(HTTPServer):
-            request_queue_size = 256
-
-        self.server = Server(("127.0.0.1", stand_in.provider.proxy_port), Handler)
-
-    def __enter__(self) -> Self:
-        threading.Thread(target=self.server.serve_forever, args=(0.05,)).start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.server.shutdown()
-        self.server.server_close()
+        super().__init__(SerialServer(("127.0.0.1", stand_in.provider.proxy_port), Handler))
 
     def forward(self, method: str, path: str, headers: dict[str, str], body: bytes) -> tuple[int, bytes]:
         if self.is_down:

@@ -4,16 +4,16 @@ import base64
 import contextlib
 import hmac
 import json
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any, Self
+from http.server import BaseHTTPRequestHandler
+from typing import Any
 
 from cluster import wait_for
 
 from stored.exchange import compare
+from stored.server import BackgroundServer, ConcurrentServer
 
 Event = dict[str, Any]
 
@@ -68,7 +68,7 @@ def differences(pending: dict[str, Event], deliveries: list[Delivery], now_s: fl
     return found
 
 
-class Receiver:
+class Receiver(BackgroundServer):
     """A context manager that listens at `ENDPOINT`. It responds with 503 to the events that `accepts` rejects."""
 
     def __init__(self, accepts: Callable[[Event], bool] = lambda _: True) -> None:
@@ -96,19 +96,7 @@ class Receiver:
                     self.send_response_only(204 if accepts(delivery.event) else 503)
                     self.end_headers()
 
-        class Server(ThreadingHTTPServer):
-            # A node sends the events of 64 auctions at once.
-            request_queue_size = 256
-
-        self.server = Server(("127.0.0.1", PORT), Handler)
-
-    def __enter__(self) -> Self:
-        threading.Thread(target=self.server.serve_forever, args=(0.05,)).start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.server.shutdown()
-        self.server.server_close()
+        super().__init__(ConcurrentServer(("127.0.0.1", PORT), Handler))
 
     def differences(self, pending: dict[str, Event], now_s: Callable[[], float]) -> list[str]:
         """Waits for the pending events, and returns what is wrong with the deliveries so far."""

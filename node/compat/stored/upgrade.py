@@ -1,0 +1,54 @@
+"""The recorded responses that change because a fixture's data upgrades itself, each with its reason."""
+
+import dataclasses
+from typing import Any
+
+from stored.commerce import PREFIX, lot
+from stored.exchange import Exchange
+from stored.fixtures import Fixture
+from stored.marketplace import SHIPPING_FEE
+
+
+def expected(fixture: Fixture) -> list[Exchange]:
+    """Returns every recorded exchange, with the response that it must have at cluster version 8."""
+    return [_upgraded(fixture, exchange) for exchange in fixture.exchanges]
+
+
+def _upgraded(fixture: Fixture, exchange: Exchange) -> Exchange:
+    if not isinstance(exchange.value, dict):
+        return exchange
+    changes: dict[str, Any] = {}
+    for version, changes_at in ((6, _at_version_6), (7, _at_version_7), (8, _at_version_8)):
+        if not fixture.manifest.has_version(version):
+            changes |= changes_at(fixture, exchange)
+    return dataclasses.replace(exchange, value=exchange.value | changes)
+
+
+def _at_version_6(fixture: Fixture, exchange: Exchange) -> dict[str, Any]:
+    value, ids = exchange.value, fixture.manifest.ids
+    # A payment before checkout includes the base shipping fee.
+    if value.get("status") == "awaiting_checkout" and "amount_due" in value:
+        return {"amount_due": value["amount_due"] + SHIPPING_FEE}
+    # The first order API's list and the export include the orders of a claimed guest.
+    prefix, sales_path = str(exchange.user).removesuffix("-winner"), "/api/v1/orders?limit=50"
+    field = {sales_path: "items", "/api/v1/me/export": "orders"}.get(exchange.path)
+    if field and f"{prefix}-merged-guest" in ids:
+        sales = next(e.value for e in fixture.exchanges if (e.path, e.user) == (sales_path, f"{prefix}-seller"))
+        buyers = (ids[f"{prefix}-winner"], ids[f"{prefix}-merged-guest"])
+        return {field: [sale for sale in sales["items"] if sale["to"] in buyers]}
+    return {}
+
+
+def _at_version_7(_: Fixture, exchange: Exchange) -> dict[str, Any]:
+    # A buyer who paid and received nothing can rate the seller.
+    undelivered = [f"/api/v1/orders/{lot(name)}/after-sale" for name in ("refunded", "refunding", "chargeback-lost")]
+    if exchange.path in undelivered and exchange.user == f"{PREFIX}-winner":
+        return {"can_rate": True}
+    return {}
+
+
+def _at_version_8(_: Fixture, exchange: Exchange) -> dict[str, Any]:
+    # A seller can settle a complaint.
+    if (exchange.path, exchange.user) == (f"/api/v1/orders/{lot('disputed')}", f"{PREFIX}-seller"):
+        return {"available_actions": ["refund", "offer_refund"]}
+    return {}
