@@ -26,6 +26,12 @@ def await_results(node, expected):
         wait_for(f"{ids} for {query} at node {node.id}", lambda query=query, ids=ids: search(node, query) == ids)
 
 
+def recorded_results(fixture):
+    recorded = {each.path: each.value for each in fixture.exchanges}
+    pages = {query: recorded[f"/api/v1/search?{query}&limit=100"] for query in QUERIES}
+    return {query: [item["auction"]["id"] for item in page["items"]] for query, page in pages.items()}
+
+
 def with_index(paths):
     return sorted(set(paths) - set(conversion.unconverted(paths)))
 
@@ -36,9 +42,11 @@ class SearchIndex(StoredDataCase):
         fixture = Fixture.load(RELEASED / "0.4.0/data/three-nodes")
         with fixture.cluster(self.scratch()) as cluster:
             intact, damaged, emptied = cluster.nodes
-            # The archive's word lists serve these until its index is built.
             self.assert_recorded(fixture, intact)
             expected = {query: wait_for(query, lambda query=query: search(intact, query)) for query in QUERIES}
+            # Release 0.5.0 has recorded these queries, for the same lots and one more.
+            for query, ids in recorded_results(Fixture.load(RELEASED / "0.5.0/data/three-nodes")).items():
+                self.assertCountEqual(expected[query], set(ids) - {"snapshot-moderated"}, query)
             self.assert_indexed(fixture, cluster, expected)
 
             self.sell_new_lot(fixture, intact, expected)
@@ -60,9 +68,7 @@ class SearchIndex(StoredDataCase):
     @for_each(with_index(fixture_paths("three-nodes")))
     def test_stored_index_takes_a_new_lot(self, path):
         fixture = Fixture.load(path)
-        recorded = {each.path: each.value for each in fixture.exchanges}
-        pages = {query: recorded[f"/api/v1/search?{query}&limit=100"] for query in QUERIES}
-        expected = {query: [item["auction"]["id"] for item in page["items"]] for query, page in pages.items()}
+        expected = recorded_results(fixture)
         self.assertTrue(all(expected.values()), expected)
         with fixture.cluster(self.scratch()) as cluster:
             self.sell_new_lot(fixture, cluster.nodes[0], expected)
