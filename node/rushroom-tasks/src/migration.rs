@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 /// The start of the notice.
 pub const NOTICE_CODE: &str = "[upgrading]";
+const SILENT: &str = "does not respond";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The shortest time between two log lines. A node that replays old cluster maps is held for less.
 const LOG_INTERVAL: Duration = Duration::from_secs(2);
@@ -129,10 +130,10 @@ impl Migrator {
         // Until shard 0 is confirmed, the local map may lack nodes.
         let waits = self.host.voter_waits();
         let voters = waits.iter().flat_map(|wait| &wait.missing);
-        let mut missing: BTreeMap<NodeId, &str> = voters.map(|node| (*node, "does not respond")).collect();
+        let mut missing: BTreeMap<NodeId, &str> = voters.map(|node| (*node, SILENT)).collect();
         for version in self.host.node_versions().await {
             match version.build {
-                None => missing.insert(version.node, "does not respond"),
+                None => missing.insert(version.node, SILENT),
                 Some((build, _)) if build != BUILD_VERSION => missing.insert(version.node, "runs another release"),
                 Some(_) => missing.remove(&version.node),
             };
@@ -148,11 +149,15 @@ impl Migrator {
             .iter()
             .map(|(node, why)| format!("node {} {why}", node.0))
             .collect();
-        Some(format!(
-            "that begins when every node runs this release, but {}. To give up a dead node, run \
-             `rushroom admin node stop-waiting ID --force REASON` and then \
-             `rushroom admin node decommission ID --force REASON`",
+        let mut text = format!(
+            "that begins when every node runs this release, but {}. Start the others with it, or this one with its \
+             old binary",
             nodes.join(" and ")
-        ))
+        );
+        if missing.values().any(|why| *why == SILENT) {
+            text += ". To give up a dead node, run `rushroom admin node stop-waiting ID --force REASON` and then \
+                     `rushroom admin node decommission ID --force REASON`";
+        }
+        Some(text)
     }
 }

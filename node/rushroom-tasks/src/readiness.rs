@@ -83,9 +83,7 @@ impl Readiness {
             None => "no shard node is reachable, or none has a quorum; check cluster.join and this node's log",
             Some(_) if corruption.is_some() => return corruption,
             // Its shards are closed on purpose.
-            Some(host) if !host.serves_cluster_version() && self.membership.map().borrow().run_state.is_migrating => {
-                return None;
-            }
+            Some(host) if host.awaits_upgrade() => return None,
             Some(host) if host.ready() => {
                 "this node cannot reach the leader or a quorum of its shards; check the network and the certificates"
             }

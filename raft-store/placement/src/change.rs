@@ -357,8 +357,8 @@ impl fmt::Display for ChangeRejection {
             ChangeRejection::BreaksPolicy(why) => write!(f, "this would violate the region policy: {why}"),
             ChangeRejection::VersionTooLow { current, required } => write!(
                 f,
-                "the cluster is at version {current}, and must first upgrade itself to {required}; \
-                 `rushroom admin status` shows what it waits for"
+                "the cluster is at version {current}, and must first upgrade itself to {required}, for which all \
+                 nodes stop and then start with this release; `rushroom admin status` shows what it waits for"
             ),
             ChangeRejection::MoveInProgress(shard) => write!(f, "a move of shard {} is in progress", shard.0),
             ChangeRejection::NothingToCancel => f.write_str("there is nothing that can still be cancelled"),

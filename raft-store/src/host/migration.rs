@@ -8,7 +8,7 @@
 //! read everything. It reports no applied map, so that an old leader of shard 0 does not take its closed replicas for
 //! lost.
 //!
-//! The write that raises the version also stores `RunState::is_migrating`, and so does the restore of an old backup. A
+//! The write that raises the version also stores `RunState::is_migrating`, and so does the restore of an old site. A
 //! **migrating** cluster opens its shards, but their leaders start no epoch, so no bidding time passes. The node's
 //! migration task takes both steps.
 
@@ -81,5 +81,12 @@ impl Host {
     #[must_use]
     pub fn serves_cluster_version(&self) -> bool {
         !is_waiting(&self.inner.map.borrow())
+    }
+
+    /// Whether this node keeps its shards closed until its cluster's version is raised.
+    #[must_use]
+    pub fn awaits_upgrade(&self) -> bool {
+        let map = self.inner.map.borrow();
+        map.run_state.is_migrating && is_waiting(&map)
     }
 }

@@ -88,6 +88,7 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
     ) {
         require_map(&client, &args.node).await?;
     }
+    check_cluster_version(&client, &args.command).await?;
     let session = AdminSession { args, client };
     match &args.command {
         AdminCommand::Status => session.show(tables::status).await,
@@ -139,6 +140,25 @@ async fn require_map(client: &NodeClient, node: &str) -> Result<()> {
             )));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Refuses a command that would meet the closed shards of a cluster that has yet to upgrade itself.
+async fn check_cluster_version(client: &NodeClient, command: &AdminCommand) -> Result<()> {
+    let starts_nodes = match command {
+        AdminCommand::RollingRestart(_) => true,
+        AdminCommand::Backup(_) => false,
+        AdminCommand::UnsafeRecover(request) if ShardId(request.shard) != ShardId::META => false,
+        _ => return Ok(()),
+    };
+    // The nodes of an older release set no flag, and can be backed up.
+    let map = client.overview().await?.map;
+    if map.epoch > 0 && raft_store::migration::is_waiting(&map) && (starts_nodes || map.run_state.is_migrating) {
+        anyhow::bail!(rejection::from_placement(&placement::ChangeRejection::VersionTooLow {
+            current: map.cluster_version(),
+            required: raft_store::state::cluster_version::MIN_CLUSTER_VERSION,
+        }));
     }
     Ok(())
 }

@@ -371,7 +371,10 @@ pub(crate) fn change(reply: &pb::ChangeReply, dry_run: bool) -> String {
         let _ = writeln!(out, "to hand over: {}", rushroom_admin::handover::describe(data));
     }
     let next = reply.base + 1;
+    let stored = reply.map.as_ref().and_then(|map| map.rebalance.as_ref());
+    let is_unchanged = stored.is_some_and(|state| state.version == reply.base);
     let _ = match (dry_run, rows.len()) {
+        _ if is_unchanged => writeln!(out, "nothing to change"),
         (true, n) => writeln!(
             out,
             "{n} replicas would move; the map is at version {}, so apply this plan with --version {}",

@@ -19,6 +19,10 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Tells an operator which of this node's replicas have a lasting wait, for which nodes, and what to do.
 pub fn notice(host: &Host) -> Option<String> {
+    // The migration's notice names the same nodes, and knows that some may only run another release.
+    if host.awaits_upgrade() {
+        return None;
+    }
     policy::describe(&host.voter_waits())
 }
 
@@ -59,7 +63,7 @@ impl VoterWaitMonitor {
             let waits = self.host.voter_waits();
             rushroom_metrics::waiting_replicas(waits.len());
             if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL)
-                && let Some(notice) = policy::describe(&waits)
+                && let Some(notice) = notice(&self.host)
             {
                 tracing::warn!("{notice}");
                 logged_at = Some(Instant::now());

@@ -164,8 +164,7 @@ impl Host {
                 shards.insert(*shard);
             }
         }
-        let opens_shards_later = !self.serves_cluster_version() && self.inner.map.borrow().run_state.is_migrating;
-        if opens_shards_later && !shards.is_empty() {
+        if self.awaits_upgrade() && !shards.is_empty() {
             self.inner.confirmations.given_up.lock().extend(nodes);
         }
         self.inner.confirmations.wake.notify_one();

@@ -171,8 +171,10 @@ impl Host {
         let fence = self
             .fence_shard(shard, origin, actor, reason.unwrap_or(EMPTY_REASON))
             .await?;
-        // After the fence, which keeps the migration from finishing without this shard.
-        if backup.as_ref().is_some_and(ShardReplay::needs_migration) {
+        // After the fence, which keeps the migration from finishing without this shard. If other shards still serve,
+        // they must not stop for this one, which is then migrated in the background.
+        let is_site_offline = self.map().borrow().rebalance.fenced.len() == map.shards as usize;
+        if is_site_offline && backup.as_ref().is_some_and(ShardReplay::needs_migration) {
             let change = MapChange::Mode(ModeChange::BeginMigration);
             self.commit_change(change, actor, None).await?;
         }

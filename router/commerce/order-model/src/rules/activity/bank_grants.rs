@@ -15,8 +15,6 @@ use crate::{
 };
 use commerce_types::activity::Chargeback;
 
-impl Order {}
-
 fn update_funding(order: &mut Order, flow: &Flow, update: impl FnMut(&mut Funding)) {
     let funding = order.lines[flow.line].funding.iter_mut();
     funding.filter(|part| part.payment == flow.payment).for_each(update);
