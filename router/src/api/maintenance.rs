@@ -13,8 +13,10 @@ use axum::{
 use router_core::http::problem::{EdgeCode, Problem};
 
 const RETRY_AFTER_S: u32 = 30;
+/// Live auctions resume as soon as a migration ends, so a client that waited longer would lose bidding time.
+const MIGRATION_RETRY_AFTER_S: u32 = 1;
 const PAGE: &str = "<!doctype html><meta charset=utf-8><meta name=viewport content=\"width=device-width\">\
-    <meta http-equiv=refresh content=30><title>Down for maintenance</title>\
+    <meta http-equiv=refresh content={retry_after_s}><title>Down for maintenance</title>\
     <p lang=en>The site is down for maintenance. This page reloads by itself.\
     <p lang=ko>사이트 점검 중입니다. 이 페이지는 자동으로 새로고침됩니다.\
     <p lang=en><small>Operators: <code>rushroom admin status</code> shows what to do.</small>";
@@ -27,14 +29,20 @@ pub(super) async fn keep_users_out(State(state): State<AppState>, request: Reque
     if state.services.routes.map().run_state.admits_users() || is_for_operators(request.uri().path()) {
         return next.run(request).await;
     }
+    let retry_after_s = if state.services.routes.map().run_state.is_migrating {
+        MIGRATION_RETRY_AFTER_S
+    } else {
+        RETRY_AFTER_S
+    };
     let problem = Problem {
-        retry_after_s: Some(RETRY_AFTER_S),
+        retry_after_s: Some(retry_after_s),
         ..Problem::edge(EdgeCode::AwaitingRestore)
     };
     if !is_navigation(&request) {
         return problem.into_response();
     }
-    let mut response = problem.into_response().map(|_| PAGE.into());
+    let page = PAGE.replace("{retry_after_s}", &retry_after_s.to_string());
+    let mut response = problem.into_response().map(|_| page.into());
     let html = HeaderValue::from_static("text/html; charset=utf-8");
     response.headers_mut().insert(header::CONTENT_TYPE, html);
     response
