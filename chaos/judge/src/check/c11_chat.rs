@@ -68,7 +68,8 @@ fn check_fifo(
     let mut sent: HashMap<(&str, &str), (Nanos, Nanos, Location)> = HashMap::new();
     for op in index.ops.iter().filter(|op| op.inv.f == "chat") {
         let Some(idem) = op.inv.idem.as_deref() else { continue };
-        let done = op.ret.map_or(Nanos::MAX, |(ret, _)| ret.t);
+        // A message with an unknown outcome is still in flight, so it is concurrent with every later one.
+        let done = op.ok().or(op.fail()).map_or(Nanos::MAX, |ret| ret.t);
         sent.entry((&op.inv.a, idem)).or_insert((op.inv.t, done, op.inv_at));
     }
     let mut newest: HashMap<(&str, u64, &str), (Nanos, Location)> = HashMap::new();
@@ -143,6 +144,22 @@ mod tests {
             ),
         ] {
             assert_eq!(failed(seen), fails, "{what}");
+        }
+    }
+
+    #[test]
+    fn only_a_message_with_an_unknown_outcome_may_be_overtaken() {
+        for (st, is_reported) in [("ok", true), ("unk", false)] {
+            let records = serde_json::json!([
+                {"k": "inv", "t": 1, "p": 1, "op": 1, "f": "chat", "a": "x", "idem": "first"},
+                {"k": "ret", "t": 2, "p": 1, "op": 1, "st": st},
+                {"k": "inv", "t": 3, "p": 2, "op": 2, "f": "chat", "a": "x", "idem": "second"},
+                {"k": "evt", "t": 4, "a": "x", "ty": "chat", "bidder": "ann", "chat_epoch": 1, "cseq": 1, "idem": "second"},
+                {"k": "evt", "t": 5, "a": "x", "ty": "chat", "bidder": "ann", "chat_epoch": 1, "cseq": 2, "idem": "first"},
+            ]);
+            let history = History::of(&serde_json::from_value::<Vec<_>>(records).unwrap());
+            let findings = check(&HistoryIndex::of(&history)).findings;
+            assert_eq!(!findings.is_empty(), is_reported, "{st}");
         }
     }
 }
