@@ -151,11 +151,11 @@ mod tests {
     fn only_a_message_with_an_unknown_outcome_may_be_overtaken() {
         for (st, is_reported) in [("ok", true), ("unk", false)] {
             let records = serde_json::json!([
-                {"k": "inv", "t": 1, "p": 1, "op": 1, "f": "chat", "a": "x", "idem": "first"},
+                {"k": "inv", "t": 1, "p": 1, "op": 1, "f": "chat", "a": "x", "idem": "m1"},
                 {"k": "ret", "t": 2, "p": 1, "op": 1, "st": st},
-                {"k": "inv", "t": 3, "p": 2, "op": 2, "f": "chat", "a": "x", "idem": "second"},
-                {"k": "evt", "t": 4, "a": "x", "ty": "chat", "bidder": "ann", "chat_epoch": 1, "cseq": 1, "idem": "second"},
-                {"k": "evt", "t": 5, "a": "x", "ty": "chat", "bidder": "ann", "chat_epoch": 1, "cseq": 2, "idem": "first"},
+                {"k": "inv", "t": 3, "p": 2, "op": 2, "f": "chat", "a": "x", "idem": "m2"},
+                {"k": "evt", "t": 4, "a": "x", "ty": "chat", "bidder": "b", "chat_epoch": 1, "cseq": 1, "idem": "m2"},
+                {"k": "evt", "t": 5, "a": "x", "ty": "chat", "bidder": "b", "chat_epoch": 1, "cseq": 2, "idem": "m1"},
             ]);
             let history = History::of(&serde_json::from_value::<Vec<_>>(records).unwrap());
             let findings = check(&HistoryIndex::of(&history)).findings;
