@@ -297,10 +297,7 @@ async fn execute(
     let cards = services.start_card_sales(plan, api.nodes(), recorder, seed).await?;
     let shard_api = testbed.api(&testbed.member_ids(), api_options(seed, 1 << 63))?;
     let initial_version = *testbed.cluster_version.borrow();
-    let rules_probe = match plan.upgrade_to {
-        Some(UpgradeTarget::Version(NEXT_RULES_VERSION)) => Some(RulesProbe::open(&shard_api, seed).await?),
-        _ => None,
-    };
+    let rules_probe = open_rules_probe(plan, &shard_api, seed).await?;
     let trade = Trade::start(plan, seed, testbed, recorder, &[], show.as_ref()).await?;
     let back_office = services.start_back_office(plan, testbed, recorder, seed).await?;
     let backups = RefCell::default();
@@ -348,6 +345,13 @@ async fn execute(
     testbed.shut_down();
     record_restores(backups.take(), testbed, &trade, recorder).await;
     Ok(())
+}
+
+async fn open_rules_probe(plan: &Plan, api: &client::Api, seed: u64) -> Result<Option<RulesProbe>> {
+    match plan.upgrade_to {
+        Some(UpgradeTarget::Version(NEXT_RULES_VERSION)) => RulesProbe::open(api, seed).await.map(Some),
+        _ => Ok(None),
+    }
 }
 
 async fn record_restores(backups: Vec<Backup>, testbed: &Testbed, trade: &FinishedTrade, recorder: &Recorder) {
