@@ -43,22 +43,29 @@ pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
     env!("CARGO_PKG_VERSION")
 };
 
-/// The log entry format of a cluster version.
-fn format_of(version: u32) -> u32 {
+/// What a leader writes at a cluster version.
+struct Formats {
+    log_entry: u32,
+    auction_rules: u32,
+}
+
+fn formats_of(version: u32) -> Formats {
     if version > MIN_CLUSTER_VERSION {
-        MAX_ENTRY_FORMAT
+        Formats {
+            log_entry: MAX_ENTRY_FORMAT,
+            auction_rules: auction::RULES_VERSION,
+        }
     } else {
-        1
+        Formats {
+            log_entry: 1,
+            auction_rules: auction::rules::RULES_V4,
+        }
     }
 }
 
 /// The auction rules version of a cluster version that this build serves.
 pub(crate) fn rules_of(version: u32) -> u32 {
-    if version > MIN_CLUSTER_VERSION {
-        auction::RULES_VERSION
-    } else {
-        auction::rules::RULES_V4
-    }
+    formats_of(version).auction_rules
 }
 
 /// The active cluster version, as this node knows it.
@@ -92,7 +99,7 @@ impl ClusterVersion {
 
     /// The format in which log entries are written.
     pub(crate) fn entry_format(&self) -> u32 {
-        format_of(self.current())
+        formats_of(self.current()).log_entry
     }
 
     /// Whether to accept a peer, given the versions in its heartbeat. Stops this node if `cluster` exceeds
@@ -111,7 +118,8 @@ impl ClusterVersion {
             return false;
         }
         let (newest, version) = (newest.max(1), self.current());
-        if newest < version && self.logged_outdated.lock().insert(node) {
+        let is_outdated = newest < version;
+        if is_outdated && self.logged_outdated.lock().insert(node) {
             tracing::error!(
                 node = node.0,
                 newest,
@@ -119,7 +127,7 @@ impl ClusterVersion {
                 "ignoring a node whose build is too old for this cluster; upgrade it"
             );
         }
-        newest >= version
+        !is_outdated
     }
 }
 
@@ -199,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_released_cluster_version_has_fixed_rules_and_a_fixed_entry_format() {
-        assert_eq!((rules_of(8), format_of(8)), (4, 1));
+        assert_eq!((rules_of(8), formats_of(8).log_entry), (4, 1));
     }
 
     #[test]

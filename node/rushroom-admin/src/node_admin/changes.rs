@@ -33,7 +33,6 @@ async fn submit_change(admin: &NodeAdmin, request: pb::ChangeRequest) -> Result<
     };
     let change = decode_change(change, &request.who).map_err(|bad| RejectionCode::Invalid.because(bad.to_string()))?;
     if let MapChange::Upgrade(to) = change
-        && to > admin.map.borrow().cluster_version()
         && let Err(why) = admin.hub.check_upgrade(to)
     {
         return Err(rejection::from_placement(&why));
