@@ -1,6 +1,7 @@
 //! Keeps users out of a new cluster until an operator has restored its site, or has chosen to start afresh.
 //!
-//! One sign-in would put an account into a shard, which a restore then refuses to overwrite.
+//! One sign-in would put an account into a shard, which a restore then refuses to overwrite. Users are also kept out
+//! while the cluster migrates the data of an older release.
 
 use super::admit::is_navigation;
 use crate::app_state::AppState;
