@@ -12,6 +12,8 @@ use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use placement::{NodeId, ShardId};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+pub use metric_table::{DamageEvent, DamageKind};
+
 metric_table::declare! {
     pub const TABLE;
 

@@ -3,7 +3,7 @@
 mod page;
 
 use anyhow::{Context as _, Result};
-use metric_table::{Metric, MetricKind};
+use metric_table::{DamageEvent, DamageKind, Metric, MetricKind};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
 metric_table::declare! {
@@ -40,6 +40,8 @@ metric_table::declare! {
         "gRPC calls refused because they were meant for another node that had this address";
     WAITING_REPLICAS: Gauge = "rushroom_node_waiting_replicas",
         "Replicas that have restarted, and do not vote until their missing voters respond";
+    DAMAGE: Counter = "rushroom_damage_total",
+        "Damage to stored data, by event (found or repaired) and kind: wal, rollback, state_file, snapshot, block, cold_record, cold_index, archive, chat_log, backup or media";
     UPTIME: Gauge = "rushroom_node_uptime_seconds", "Time since the process started";
     READY: Gauge = "rushroom_node_ready", "1 while /readyz reports ready";
     LIMIT: Gauge = "rushroom_node_limit", "Capacity limits in effect, by the name of their key in [limits]";
@@ -234,10 +236,15 @@ pub fn stream_command(result: &'static str) {
     metrics::counter!(STREAM_COMMANDS, "result" => result).increment(1);
 }
 
-/// Sets the uptime and readiness gauges.
+/// Sets the uptime and readiness gauges, and exports every series of the damage counter. Called for each scrape.
 pub fn node_status(uptime: std::time::Duration, ready: bool) {
     metrics::gauge!(UPTIME).set(uptime.as_secs_f64());
     metrics::gauge!(READY).set(f64::from(u8::from(ready)));
+    for kind in DamageKind::ALL {
+        for event in DamageEvent::ALL {
+            metrics::counter!(DAMAGE, "kind" => kind.label(), "event" => event.label()).absolute(kind.total(event));
+        }
+    }
 }
 
 /// Reports how the previous process exited.

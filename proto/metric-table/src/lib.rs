@@ -2,6 +2,10 @@
 //!
 //! `node` reads every crate's table to serve `/metrics`, and `.ci/metrics_doc.py` parses the rows for the reference.
 
+mod damage;
+
+pub use damage::{DamageEvent, DamageKind};
+
 /// A Prometheus metric type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MetricKind {
