@@ -108,7 +108,7 @@ pub(super) async fn build(
         admission,
         backup_location,
         chats: chat_adapter(config, &shards, &services, &membership),
-        settings: SettingsMonitor::new(config, membership.map(), shards.peers.clone()),
+        settings: SettingsMonitor::new(config, membership.map(), shards.peers.clone(), services.archive.clone()),
         migration: Arc::default(),
         config,
         tls,

@@ -48,8 +48,8 @@ pub struct Archiver {
     archive: Archive,
     admission: Controller,
     fanout: ChangeFanout,
-    /// The shards whose pass has finished its initial scan.
-    caught_up: Arc<Mutex<BTreeSet<ShardId>>>,
+    /// The shards whose pass has finished its initial scan, each with the archive's reopen count during that pass.
+    caught_up: Arc<Mutex<BTreeMap<ShardId, u64>>>,
 }
 
 impl Archiver {
@@ -100,12 +100,8 @@ impl Archiver {
                 }
                 stays
             });
-            {
-                let mut caught_up = self.caught_up.lock();
-                caught_up.retain(|shard| running.contains_key(shard));
-                self.archive
-                    .set_caught_up(!assigned.is_empty() && *caught_up == assigned);
-            }
+            self.caught_up.lock().retain(|shard, _| running.contains_key(shard));
+            self.report_progress(&assigned).await;
             for shard in assigned {
                 let one = self.clone();
                 running
@@ -115,6 +111,24 @@ impl Archiver {
             while tasks.try_join_next().is_some() {}
             // Also poll, because adding or removing a replica is not a leadership change.
             let _ = tokio::time::timeout(POLL_INTERVAL, changes.changed()).await;
+        }
+    }
+
+    /// Tells the archive whether it has every assigned shard.
+    async fn report_progress(&self, assigned: &BTreeSet<ShardId>) {
+        let reopen_count = *self.archive.reopened().borrow();
+        let is_complete = {
+            let caught_up = self.caught_up.lock();
+            let is_complete = assigned.iter().all(|shard| caught_up.get(shard) == Some(&reopen_count));
+            self.archive.set_caught_up(is_complete && !assigned.is_empty());
+            is_complete
+        };
+        // The replicas that the map places here may not have opened yet.
+        let map = self.host.map().borrow().clone();
+        let awaits_replicas = assigned.is_empty() && map.shards_on(self.me).any(|(shard, _)| shard != ShardId::META);
+        if is_complete && !awaits_replicas {
+            // The archive reports a failure itself, and the next poll repeats the call.
+            let _ = self.archive.fenced(reopen_count).finish_rebuild().await;
         }
     }
 
@@ -149,11 +163,12 @@ impl Archiver {
 
     async fn run_pass(
         &self,
+        archive: Archive,
         shard: ShardId,
         epoch: ShardEpoch,
         on_caught_up: impl FnOnce() + Send,
     ) -> Result<Infallible, PassError> {
-        let Some(writer) = epoch::open_writer(&self.archive, epoch).await? else {
+        let Some(writer) = epoch::open_writer(&archive, epoch).await? else {
             // An empty replica is waiting for its snapshot or its restore, which is no failure.
             while self.host.pending_changes(shard, 0, 0, 0).await?.is_empty() {
                 tokio::time::sleep(RETRY_DELAY).await;
@@ -180,14 +195,15 @@ impl Archiver {
             let Some(epoch) = epoch::of_replica(&self.host, shard) else {
                 return;
             };
+            let reopen_count = *self.archive.reopened().borrow();
             let on_caught_up = || {
-                self.caught_up.lock().insert(shard);
+                self.caught_up.lock().insert(shard, reopen_count);
                 if std::mem::take(&mut failure_logged) {
                     tracing::info!(shard = shard.0, "archiving resumed");
                 }
             };
             let Err(end) = tokio::select! {
-                end = self.run_pass(shard, epoch, on_caught_up) => end,
+                end = self.run_pass(self.archive.fenced(reopen_count), shard, epoch, on_caught_up) => end,
                 () = self.epoch_changed(shard, epoch) => Err(PassError::Replaced),
             };
             self.caught_up.lock().remove(&shard);

@@ -106,7 +106,7 @@ impl Handover for HandoverService {
         let request = request.into_inner();
         self.check_sender(request.sender)?;
         let records: Vec<Record> = request.records.into_iter().map(decode_record).collect();
-        let merged = self.stores.archive.merge_records(records).await;
+        let merged = self.stores.archive.put_records(records).await;
         merged.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(pb::Empty {}))
     }

@@ -7,6 +7,7 @@ mod removal;
 mod shared;
 mod wall_clock;
 
+use archive::Archive;
 use fingerprints::{fingerprint, mismatch};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -44,6 +45,7 @@ pub struct SettingsMonitor {
     config: Config,
     map: watch::Receiver<Arc<ClusterMap>>,
     peers: Arc<PeerPool>,
+    archive: Archive,
     fingerprints: Mutex<Vec<u64>>,
     /// Empty on a stateless node without `backup.url`, which is optional there.
     shared_settings: HashMap<String, u64>,
@@ -55,11 +57,17 @@ pub struct SettingsMonitor {
 
 impl SettingsMonitor {
     /// Call `set_secrets` before `run`.
-    pub fn new(config: &Config, map: watch::Receiver<Arc<ClusterMap>>, peers: Arc<PeerPool>) -> Arc<SettingsMonitor> {
+    pub fn new(
+        config: &Config,
+        map: watch::Receiver<Arc<ClusterMap>>,
+        peers: Arc<PeerPool>,
+        archive: Archive,
+    ) -> Arc<SettingsMonitor> {
         Arc::new(SettingsMonitor {
             config: config.clone(),
             map,
             peers,
+            archive,
             fingerprints: Mutex::default(),
             shared_settings: match config.node_roles.shard || !config.backup_url.is_empty() {
                 true => shared::fingerprints(&config.backup_url, &config.backup_recipients),
@@ -188,6 +196,7 @@ impl SettingsMonitor {
             .map(|warning| format!("{}: {}", warning.key, warning.message))
             .collect();
         warnings.extend(ignored_settings(&self.config, &map));
+        warnings.extend(self.archive.warning());
         warnings.extend(missing_peers(&self.config, &map));
         warnings.extend(removal::stale_join(&self.config.cluster_join, self.me(), &map));
         warnings.extend(removal::progress(

@@ -1,51 +1,51 @@
-//! The embedded archive backend: one redb file per node, and a search index that is derived from it (`indexer`).
+//! The embedded archive backend: two redb files per node, and a search index (`indexer`).
 //!
-//! The file shares its disk with the WAL, which bids wait for. Auction writes are therefore fsynced at most once a
+//! One file has the lists and everything else that is derived from the shards. The other has the chat logs, which have
+//! no other copy. Every read is verified (`checked_file`), and a corrupt file is repaired automatically (`recovery`).
+//!
+//! The files share their disk with the WAL, which bids wait for. Auction writes are therefore fsynced at most once a
 //! second, and whenever a shard's checkpoint is written. Whatever a crash loses is after the checkpoint and is archived
 //! again. After a failed write (a full disk), redb has to reopen the file and loses unsynced writes. Writers are then
 //! notified and restart from their checkpoints.
-//!
-//! If the file is corrupt or needs a full repair scan, the node starts without it, and the next operation tries to open
-//! it.
-//!
-//! redb verifies no checksum on a read, and may panic on a corrupt page. After a panic, the file is reopened with a
-//! check of every page, and stays closed for as long as that fails.
 
+mod chat_logs;
+mod checked_file;
 mod checksums;
+mod db_file;
 mod indexer;
 mod lists;
 mod packing;
+mod recovery;
 mod rows;
 mod segments;
+mod status;
 mod sweep;
 mod threads;
+mod upgrade;
 
-use crate::epochs::{EPOCHS_LIST, EpochTable};
+use crate::epochs::{EPOCHS_LIST, EpochTable, is_projected};
 use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, ListEntry, Record, Store, failed};
-use crate::{metrics::RowCounter, search::Search};
-use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
+use crate::{metrics::RowCounter, node_local::is_node_local, search::Search};
+use chat_logs::ChatLogs;
+use db_file::DbFile;
+use parking_lot::{MappedRwLockReadGuard, Mutex};
+use recovery::{FileKind, RecoveryState};
 use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, Value, WriteTransaction};
 use std::{
-    panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 use tokio::sync::{oneshot, watch};
 
 /// Minimum time between fsyncs of auction writes.
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum time between attempts to reopen the file.
-const REOPEN_DELAY: Duration = Duration::from_secs(1);
-/// How long an operation waits while the file is being reopened. It is short because blocking threads are limited.
-const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 /// The most events in one row.
 const EVENTS_PER_BLOCK: usize = 50;
 /// File name within the archive's directory.
-const FILE: &str = "archive.redb";
+const LISTS_FILE: &str = "lists.redb";
+/// The chat logs get this fraction of the cache.
+const CHAT_CACHE_DIVISOR: usize = 8;
 
 /// Key of a list row: list name, bitwise-inverted time (so newest first) and id.
 type Key = (&'static str, u64, &'static str);
@@ -58,7 +58,7 @@ const LISTS: TableDefinition<'_, Key, &str> = TableDefinition::new("lists");
 const BODIES: TableDefinition<'_, &str, &str> = TableDefinition::new("bodies");
 /// (auction id, first sequence number) to a block of events as JSON Lines. Release 0.1.0 wrote blocks of one.
 const EVENTS: TableDefinition<'_, (&str, u64), &str> = TableDefinition::new("events");
-/// Records, as (version, JSON).
+/// Records, as (version, JSON). Both files have this table.
 const RECORDS: TableDefinition<'_, Key, (u64, &str)> = TableDefinition::new("notes");
 /// Shard id to its checkpoint.
 const CHECKPOINTS: TableDefinition<'_, u32, (u64, u64, u64)> = TableDefinition::new("offsets");
@@ -70,29 +70,15 @@ const GENERATION: TableDefinition<'_, (), u64> = TableDefinition::new("index_gen
 /// Auction writes that wait for the next group commit.
 struct QueuedPut {
     writes: Vec<AuctionWrite>,
+    fence: Option<u64>,
     reply: oneshot::Sender<Result<(), ArchiveError>>,
-}
-
-/// Whether opening the file reads all of it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum FullScan {
-    /// Opening fails if the file needs a repair.
-    Never,
-    ForRepair,
-    /// Verifies every page's checksum.
-    Always,
 }
 
 struct Inner {
     dir: PathBuf,
-    cache_bytes: usize,
-    /// The database, or the reason why it is not open.
-    db: RwLock<Result<Database, String>>,
-    /// Earliest time of the next reopen attempt.
-    reopen_at: Mutex<Instant>,
-    reopen_count: Arc<watch::Sender<u64>>,
-    /// Set by a sign of corruption, until the file has been verified.
-    is_suspect: AtomicBool,
+    lists: DbFile,
+    chat_logs: ChatLogs,
+    recovery: RecoveryState,
     synced: Mutex<Instant>,
     /// One entry for each waiting caller.
     puts: Mutex<Vec<QueuedPut>>,
@@ -100,96 +86,101 @@ struct Inner {
     rows_read: RowCounter,
 }
 
-pub(crate) struct Embedded(Arc<Inner>, threads::Threads);
+#[derive(Clone)]
+pub(crate) struct Embedded {
+    inner: Arc<Inner>,
+    threads: Arc<threads::Threads>,
+    /// Set by [`Archive::fenced`](crate::Archive::fenced).
+    fence: Option<u64>,
+}
 
 impl Embedded {
-    pub(crate) fn open(
-        dir: &Path,
-        cache_bytes: usize,
-        reopen_count: Arc<watch::Sender<u64>>,
-    ) -> Result<Embedded, ArchiveError> {
-        let db = match open(dir, cache_bytes, FullScan::Never) {
-            Ok(db) => Ok(db),
-            // Another process uses this directory, so starting would be a mistake.
-            Err(error @ redb::Error::DatabaseAlreadyOpen) => return Err(failed(error)),
-            Err(error) => {
-                tracing::warn!(%error, "cannot open the archive; starting without it");
-                Err(error.to_string())
-            }
-        };
-        let inner = Inner {
+    pub(crate) fn open(dir: &Path, cache_bytes: usize) -> Result<Embedded, ArchiveError> {
+        let chat_cache_bytes = cache_bytes / CHAT_CACHE_DIVISOR;
+        let inner = Arc::new(Inner {
             dir: dir.to_owned(),
-            cache_bytes,
-            db: RwLock::new(db),
-            reopen_at: Mutex::new(Instant::now()),
-            reopen_count,
-            is_suspect: AtomicBool::new(false),
+            lists: DbFile::new(dir.join(LISTS_FILE), cache_bytes - chat_cache_bytes),
+            chat_logs: ChatLogs::new(dir, chat_cache_bytes),
+            recovery: RecoveryState::default(),
             synced: Mutex::new(Instant::now()),
             puts: Mutex::default(),
             index: indexer::IndexState::default(),
             rows_read: RowCounter::default(),
-        };
-        Ok(Embedded(Arc::new(inner), threads::Threads::start().map_err(failed)?))
+        });
+        if inner.lists.is_locked_elsewhere() || inner.chat_logs.file.is_locked_elsewhere() {
+            return Err(failed("another process has it open"));
+        }
+        let awaits_upgrade = !inner.lists.was_created();
+        inner.recovery.awaits_upgrade.store(awaits_upgrade, Ordering::Relaxed);
+        inner.recover(FileKind::ChatLogs);
+        inner.recover(FileKind::Lists);
+        Ok(Embedded {
+            inner,
+            threads: Arc::new(threads::Threads::start().map_err(failed)?),
+            fence: None,
+        })
     }
 
     pub(crate) fn row_counter(&self) -> RowCounter {
-        self.0.rows_read.clone()
+        self.inner.rows_read.clone()
+    }
+
+    pub(crate) fn reopen_count(&self) -> Arc<watch::Sender<u64>> {
+        self.inner.lists.close_count.clone()
     }
 
     /// Runs a read on a blocking thread.
+    async fn read<T: Send + 'static>(
+        &self,
+        kind: FileKind,
+        work: impl FnOnce(&Inner) -> Result<T, redb::Error> + Send + 'static,
+    ) -> Result<T, ArchiveError> {
+        let (inner, fence) = (self.inner.clone(), self.fence);
+        self.threads
+            .read(move || inner.with_recovery(kind, fence, work))
+            .await?
+    }
+
+    /// Runs a write on the writer thread.
+    async fn write<T: Send + 'static>(
+        &self,
+        kind: FileKind,
+        work: impl FnOnce(&Inner) -> Result<T, redb::Error> + Send + 'static,
+    ) -> Result<T, ArchiveError> {
+        let (inner, fence) = (self.inner.clone(), self.fence);
+        self.threads
+            .write(move || inner.with_recovery(kind, fence, work))
+            .await?
+    }
+
+    /// Reads the file of the lists.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Inner) -> Result<T, redb::Error> + Send + 'static,
     ) -> Result<T, ArchiveError> {
-        let inner = self.0.clone();
-        self.1.read(move || inner.with_recovery(work)).await?
+        self.read(FileKind::Lists, work).await
     }
 
-    /// Runs a write on the writer thread.
+    /// Like [`Embedded::run`], for a result that would be wrong while auctions are missing.
+    async fn run_if_complete<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Inner) -> Result<T, redb::Error> + Send + 'static,
+    ) -> Result<T, ArchiveError> {
+        let checked = |inner: &Inner| {
+            let is_complete = !inner.recovery.is_rebuilding.load(Ordering::Relaxed);
+            is_complete.then(|| work(inner)).transpose()
+        };
+        let result = self.run(checked).await?;
+        result.ok_or_else(|| failed("it is being rebuilt from the shards"))
+    }
+
+    /// Writes the file of the lists.
     async fn run_write<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Inner) -> Result<T, redb::Error> + Send + 'static,
     ) -> Result<T, ArchiveError> {
-        let inner = self.0.clone();
-        self.1.write(move || inner.with_recovery(work)).await?
+        self.write(FileKind::Lists, work).await
     }
-}
-
-fn open(dir: &Path, cache_bytes: usize, scan: FullScan) -> Result<Database, redb::Error> {
-    // redb may panic on a corrupt file.
-    let opened = catch_unwind(|| open_tables(dir, cache_bytes, scan));
-    opened.unwrap_or_else(|_| Err(redb::Error::Corrupted("its tables cannot be read".into())))
-}
-
-fn open_tables(dir: &Path, cache_bytes: usize, scan: FullScan) -> Result<Database, redb::Error> {
-    std::fs::create_dir_all(dir)?;
-    let mut builder = Database::builder();
-    builder.set_check_integrity_on_open(scan == FullScan::Always);
-    if scan == FullScan::Never {
-        builder.set_repair_callback(|repair| repair.abort());
-    }
-    let db = builder.set_cache_size(cache_bytes).create(dir.join(FILE))?;
-    // Readers need all tables to exist. Create them in one transaction and only once, so that opening works on a full
-    // disk.
-    if db.begin_read()?.open_table(CHECKPOINTS).is_err() {
-        let txn = begin(&db, Durability::Immediate)?;
-        txn.open_table(SUMMARIES)?;
-        txn.open_table(LISTS)?;
-        txn.open_table(BODIES)?;
-        txn.open_table(EVENTS)?;
-        txn.open_table(RECORDS)?;
-        txn.open_table(CHECKPOINTS)?;
-        txn.commit()?;
-    }
-    Ok(db)
-}
-
-fn begin(db: &Database, durability: Durability) -> Result<WriteTransaction, redb::Error> {
-    let mut txn = db.begin_write()?;
-    txn.set_durability(durability)?;
-    // Persist the allocator state with each sync, which avoids a full scan after a crash.
-    txn.set_quick_repair(true);
-    Ok(txn)
 }
 
 /// Reads up to `limit` rows of a list after a cursor, newest first.
@@ -218,85 +209,47 @@ fn scan_list<V: Value + 'static, T>(
 
 impl Inner {
     fn db(&self) -> Result<MappedRwLockReadGuard<'_, Database>, redb::Error> {
-        let closed = |error: &str| redb::Error::Io(std::io::Error::other(error));
-        let db = self.db.try_read_for(LOCK_TIMEOUT);
-        let db = db.ok_or_else(|| closed("the file is being opened"))?;
-        RwLockReadGuard::try_map(db, |db| db.as_ref().ok())
-            .map_err(|db| closed(db.as_ref().err().map_or("", String::as_str)))
+        self.lists.db()
     }
 
-    /// Runs `work`, and reopens the file after a failure that can leave its handle unusable.
-    fn with_recovery<T>(&self, work: impl FnOnce(&Inner) -> Result<T, redb::Error>) -> Result<T, ArchiveError> {
-        let result = catch_unwind(AssertUnwindSafe(|| work(self)))
-            .unwrap_or_else(|_| Err(redb::Error::Corrupted("an operation on the file panicked".into())));
-        match &result {
-            Err(redb::Error::Io(_) | redb::Error::PreviousIo) => self.reopen(),
-            Err(redb::Error::Corrupted(_) | redb::Error::LockPoisoned(_)) => {
-                self.is_suspect.store(true, Ordering::Relaxed);
-                self.reopen();
-            }
-            _ => {}
+    fn check_fence(&self, fence: Option<u64>) -> Result<(), ArchiveError> {
+        match fence {
+            Some(count) if count != *self.lists.close_count.borrow() => Err(failed("its file was reopened")),
+            _ => Ok(()),
         }
-        result.map_err(failed)
     }
 
-    fn reopen(&self) {
-        // Another thread is already reopening it.
-        let Some(mut reopen_at) = self.reopen_at.try_lock() else {
-            return;
-        };
-        let began = Instant::now();
-        if began < *reopen_at {
-            return;
-        }
-        let mut db = self.db.write();
-        // Close the old handle first, since it holds the file lock. Closing commits, so it can panic too.
-        let previous = std::mem::replace(&mut *db, Err(String::new()));
-        let previous_error = catch_unwind(AssertUnwindSafe(move || previous.err())).unwrap_or_default();
-        let is_suspect = self.is_suspect.load(Ordering::Relaxed);
-        let scan = if is_suspect {
-            FullScan::Always
-        } else {
-            FullScan::ForRepair
-        };
-        *db = open(&self.dir, self.cache_bytes, scan).map_err(|error| error.to_string());
-        match &*db {
-            Ok(_) => {
-                self.is_suspect.store(false, Ordering::Relaxed);
-                self.reopen_count.send_modify(|count| *count += 1);
-            }
-            Err(error) if previous_error.as_ref() == Some(error) => {}
-            Err(error) => tracing::warn!(%error, "cannot reopen the archive; will retry"),
-        }
-        let delay = if is_suspect || db.is_err() {
-            // The attempt may have scanned the whole file on the WAL's disk, so back off in proportion.
-            REOPEN_DELAY.max(began.elapsed() * 10)
-        } else {
-            REOPEN_DELAY
-        };
-        *reopen_at = Instant::now() + delay;
-    }
-
-    fn write(
-        &self,
-        durability: Durability,
-        work: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
-    ) -> Result<(), redb::Error> {
-        let db = self.db()?;
-        let txn = begin(&db, durability)?;
-        work(&txn)?;
-        Ok(txn.commit()?)
+    /// Runs `work` on a file, and recovers the file if that is due.
+    fn with_recovery<T>(
+        self: &Arc<Self>,
+        kind: FileKind,
+        fence: Option<u64>,
+        work: impl FnOnce(&Inner) -> Result<T, redb::Error>,
+    ) -> Result<T, ArchiveError> {
+        let result = self.file(kind).run(|| match self.check_fence(fence) {
+            Ok(()) => work(self).map(Ok),
+            Err(error) => Ok(Err(error)),
+        });
+        self.recover(kind);
+        result.map_err(failed)?
     }
 
     /// Commits the writes of all waiting callers in one transaction.
-    fn commit_puts(&self) {
-        let mut puts = std::mem::take(&mut *self.puts.lock());
-        // A cancelled archiver's successor may already have read the summaries.
-        puts.retain(|put| !put.reply.is_closed());
+    fn commit_puts(self: &Arc<Self>) {
+        let fence = Some(*self.lists.close_count.borrow());
+        let mut puts = Vec::new();
+        for put in std::mem::take(&mut *self.puts.lock()) {
+            match self.check_fence(put.fence) {
+                Err(error) => drop(put.reply.send(Err(error))),
+                // A cancelled archiver's successor may already have read the summaries.
+                Ok(()) if put.reply.is_closed() => {}
+                Ok(()) => puts.push(put),
+            }
+        }
         if puts.is_empty() {
             return;
         }
-        let result = self.with_recovery(|inner| inner.put(&puts));
+        let result = self.with_recovery(FileKind::Lists, fence, |inner| inner.put(&puts));
         for put in puts {
             let _ = put.reply.send(result.clone());
         }
@@ -307,7 +260,7 @@ impl Inner {
         let mut synced = self.synced.lock();
         let due = synced.elapsed() >= SYNC_INTERVAL;
         let durability = if due { Durability::Immediate } else { Durability::None };
-        self.write(durability, |txn| {
+        self.lists.write(durability, |txn| {
             puts.iter().try_for_each(|put| rows::put(txn, &put.writes))
         })?;
         if due {
@@ -322,7 +275,7 @@ impl Inner {
         work: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
     ) -> Result<(), redb::Error> {
         let mut synced = self.synced.lock();
-        self.write(Durability::Immediate, work)?;
+        self.lists.write(Durability::Immediate, work)?;
         *synced = Instant::now();
         Ok(())
     }
@@ -354,44 +307,6 @@ impl Inner {
         })
     }
 
-    fn local_records(&self, after: Option<&Record>, limit: usize) -> Result<Vec<Record>, redb::Error> {
-        let records = self.db()?.begin_read()?.open_table(RECORDS)?;
-        let start = after.map_or(("", 0, ""), |last| (last.list.as_str(), !last.at_ms, last.id.as_str()));
-        let mut found = Vec::new();
-        for row in records.range(start..)? {
-            if found.len() == limit {
-                break;
-            }
-            let (key, value) = row?;
-            let (list, at, id) = key.value();
-            if (list, at, id) != start && crate::node_local::is_node_local(list) {
-                let (order, body) = value.value();
-                found.push(Record {
-                    list: list.to_owned(),
-                    at_ms: !at,
-                    id: id.to_owned(),
-                    order,
-                    body: body.to_owned(),
-                });
-            }
-        }
-        Ok(found)
-    }
-
-    fn merge_records(&self, records: &[Record]) -> Result<(), redb::Error> {
-        self.write_durably(|txn| {
-            let mut table = txn.open_table(RECORDS)?;
-            for record in records {
-                let place = (record.list.as_str(), !record.at_ms, record.id.as_str());
-                let stored_order = table.get(place)?.map(|stored| stored.value().0);
-                if stored_order < Some(record.order) {
-                    table.insert(place, (record.order, record.body.as_str()))?;
-                }
-            }
-            Ok(())
-        })
-    }
-
     fn events(&self, auction: &str, after: u64, limit: usize) -> Result<Vec<String>, redb::Error> {
         let events = self.db()?.begin_read()?.open_table(EVENTS)?;
         let (mut found, mut last) = (Vec::new(), after);
@@ -413,17 +328,16 @@ impl Inner {
     }
 }
 
-fn put_records<'a>(txn: &WriteTransaction, records: impl Iterator<Item = &'a Record>) -> Result<(), redb::Error> {
+fn put_records(txn: &WriteTransaction, records: &[Record]) -> Result<(), redb::Error> {
     let mut table = txn.open_table(RECORDS)?;
     for record in records {
-        let place = (record.list.as_str(), !record.at_ms, record.id.as_str());
-        // An aborted archiver's write may still be running, and must not lower an epoch. Nor may a retried chat
-        // message replace its deleted or wiped version.
-        let is_versioned = record.list == EPOCHS_LIST || crate::node_local::is_node_local(&record.list);
-        if is_versioned && table.get(place)?.is_some_and(|stored| stored.value().0 > record.order) {
-            continue;
+        if record.list == EPOCHS_LIST {
+            // An aborted archiver's write may still be running, and must not lower an epoch.
+            chat_logs::merge(&mut table, record)?;
+        } else {
+            let key = (record.list.as_str(), !record.at_ms, record.id.as_str());
+            table.insert(key, (record.order, record.body.as_str()))?;
         }
-        table.insert(place, (record.order, record.body.as_str()))?;
     }
     Ok(())
 }
@@ -444,9 +358,10 @@ impl Store for Embedded {
 
     async fn put(&self, writes: Vec<AuctionWrite>) -> Result<(), ArchiveError> {
         let (reply, result) = oneshot::channel();
-        self.0.puts.lock().push(QueuedPut { writes, reply });
-        let inner = self.0.clone();
-        self.1.write(move || inner.commit_puts()).await?;
+        let fence = self.fence;
+        self.inner.puts.lock().push(QueuedPut { writes, fence, reply });
+        let inner = self.inner.clone();
+        self.threads.write(move || inner.commit_puts()).await?;
         result.await.map_err(failed)?
     }
 
@@ -459,17 +374,18 @@ impl Store for Embedded {
     }
 
     async fn maintain_index(&self) {
-        self.run_indexer().await;
+        tokio::join!(self.run_indexer(), self.run_scrubber(), self.retry_recovery());
     }
 
     async fn list(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<ListEntry>, ArchiveError> {
         if let Some(search) = Search::from_list_name(list).map_err(crate::rejected)? {
             return self
-                .run(move |inner| inner.search(&search, after.as_ref(), limit))
+                .run_if_complete(move |inner| inner.search(&search, after.as_ref(), limit))
                 .await;
         }
         let list = list.to_owned();
-        self.run(move |inner| inner.list(&list, after.as_ref(), limit)).await
+        self.run_if_complete(move |inner| inner.list(&list, after.as_ref(), limit))
+            .await
     }
 
     async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, ArchiveError> {
@@ -482,21 +398,40 @@ impl Store for Embedded {
     }
 
     async fn put_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
-        self.run_write(move |inner| inner.write_durably(|txn| put_records(txn, records.iter())))
-            .await
+        let (chat, derived): (Vec<_>, Vec<_>) = records.into_iter().partition(|record| is_node_local(&record.list));
+        if !chat.is_empty() {
+            let write = move |inner: &Inner| inner.chat_logs.put(&chat);
+            self.write(FileKind::ChatLogs, write).await?;
+        }
+        if !derived.is_empty() {
+            let write = move |inner: &Inner| inner.write_durably(|txn| put_records(txn, &derived));
+            self.run_write(write).await?;
+        }
+        Ok(())
     }
 
     async fn records(&self, list: &str, after: Option<Cursor>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
         let list = list.to_owned();
-        self.run(move |inner| inner.records(&list, after.as_ref(), limit)).await
+        if is_node_local(&list) {
+            let read = move |inner: &Inner| inner.chat_logs.records(&list, after.as_ref(), limit);
+            return match self.read(FileKind::ChatLogs, read.clone()).await {
+                // A small file has been repaired by now. The edge would leave this node's messages out of its list.
+                Err(_) if !self.inner.chat_logs.file.must_reopen() => self.read(FileKind::ChatLogs, read).await,
+                result => result,
+            };
+        }
+        let has_orders = is_projected(&list);
+        let read = move |inner: &Inner| inner.records(&list, after.as_ref(), limit);
+        if has_orders {
+            self.run_if_complete(read).await
+        } else {
+            self.run(read).await
+        }
     }
 
     async fn local_records(&self, after: Option<Record>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
-        self.run(move |inner| inner.local_records(after.as_ref(), limit)).await
-    }
-
-    async fn merge_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
-        self.run_write(move |inner| inner.merge_records(&records)).await
+        let read = move |inner: &Inner| inner.chat_logs.all_records(after.as_ref(), limit);
+        self.read(FileKind::ChatLogs, read).await
     }
 
     async fn checkpoint(&self, shard: u32) -> Result<Checkpoint, ArchiveError> {
@@ -524,11 +459,9 @@ mod tests {
     use super::*;
 
     fn embedded(dir: &Path) -> (Embedded, Arc<watch::Sender<u64>>) {
-        let reopen_count = Arc::new(watch::Sender::new(0));
-        (
-            Embedded::open(dir, crate::EMBEDDED_CACHE_BYTES, reopen_count.clone()).unwrap(),
-            reopen_count,
-        )
+        let archive = Embedded::open(dir, crate::EMBEDDED_CACHE_BYTES).unwrap();
+        let reopen_count = archive.reopen_count();
+        (archive, reopen_count)
     }
 
     #[tokio::test]
@@ -552,7 +485,7 @@ mod tests {
     async fn an_intact_file_is_usable_after_a_panic_in_a_write() {
         let dir = tempfile::tempdir().unwrap();
         let (archive, reopen_count) = embedded(dir.path());
-        put_body(&archive.0, "before").unwrap();
+        put_body(&archive.inner, "before").unwrap();
         let panics = archive.run_write(|inner| inner.write_durably(|_| panic!("injected")));
         assert!(panics.await.is_err());
         assert_eq!(*reopen_count.borrow(), 1, "writers are notified");
@@ -562,29 +495,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_flipped_bit_that_panics_a_read_takes_the_file_out_of_service() {
-        const BODY: &str = "a celadon jar";
-        let dir = tempfile::tempdir().unwrap();
-        let (archive, _) = embedded(dir.path());
-        put_body(&archive.0, BODY).unwrap();
-        drop(archive);
-        let file = dir.path().join(FILE);
-        let mut bytes = std::fs::read(&file).unwrap();
-        let offset = bytes.windows(BODY.len()).position(|window| window == BODY.as_bytes());
-        // redb panics on text that is not UTF-8.
-        bytes[offset.unwrap()] ^= 0x80;
-        std::fs::write(&file, bytes).unwrap();
-
-        let (archive, _) = embedded(dir.path());
-        assert!(archive.bodies(vec!["jar".into()]).await.is_err());
-        assert!(archive.list("live", None, 9).await.is_err());
-    }
-
-    #[tokio::test]
     async fn single_events_of_release_0_1_0_are_read_together_with_blocks() {
         let dir = tempfile::tempdir().unwrap();
         let (archive, _) = embedded(dir.path());
-        let written = archive.0.write_durably(|txn| {
+        let written = archive.inner.write_durably(|txn| {
             let mut events = txn.open_table(EVENTS)?;
             for (seq, body) in [(1_u64, "1"), (2, "2"), (3, "3\n4\n5"), (4, "4")] {
                 events.insert(("jar", seq), body)?;
@@ -596,39 +510,23 @@ mod tests {
         assert_eq!(archive.events("jar", 3, 1).await.unwrap(), ["4"]);
     }
 
-    #[tokio::test]
-    async fn a_corrupt_file_does_not_prevent_startup() {
-        // Number of leading bytes left intact.
-        for left in [0, 4_096] {
-            let dir = tempfile::tempdir().unwrap();
-            drop(embedded(dir.path()));
-            let file = dir.path().join(FILE);
-            let mut bytes = std::fs::read(&file).unwrap();
-            bytes[left..].fill(0x55);
-            std::fs::write(&file, bytes).unwrap();
-            let (archive, _) = embedded(dir.path());
-            assert!(archive.list("live", None, 9).await.is_err(), "{left}");
-            // Once the file is deleted, a new one is created.
-            std::fs::remove_file(&file).unwrap();
-            *archive.0.reopen_at.lock() = Instant::now();
-            assert!(archive.list("live", None, 9).await.is_err(), "{left}");
-            assert_eq!(archive.list("live", None, 9).await.unwrap().len(), 0, "{left}");
-        }
-    }
-
     #[test]
     fn opens_without_repair_after_a_crash() {
         let dir = tempfile::tempdir().unwrap();
         let (archive, _) = embedded(dir.path());
         for durability in [Durability::Immediate, Durability::None] {
-            let written = archive.0.write(durability, |txn| {
+            let written = archive.inner.lists.write(durability, |txn| {
                 txn.open_table(CHECKPOINTS)?.insert(1_u32, (1_u64, 1_u64, 1_u64))?;
                 Ok(())
             });
             written.unwrap();
         }
         let left = tempfile::tempdir().unwrap();
-        std::fs::copy(dir.path().join(FILE), left.path().join(FILE)).unwrap();
-        open(left.path(), crate::EMBEDDED_CACHE_BYTES, FullScan::Never).unwrap();
+        for name in [LISTS_FILE, "lists.sums"] {
+            std::fs::copy(dir.path().join(name), left.path().join(name)).unwrap();
+        }
+        DbFile::new(left.path().join(LISTS_FILE), 1 << 20)
+            .open(|_| Ok(()))
+            .unwrap();
     }
 }

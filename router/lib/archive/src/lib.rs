@@ -38,6 +38,7 @@ mod terms;
 
 pub use self::metrics::{TABLE as METRICS, report_skipped};
 pub use epochs::ShardEpoch;
+pub use node_local::WIPED_VERSION;
 pub use outbox::Outbox;
 pub use poison::write_isolating;
 pub use projection::{AuctionState, AuctionSummary, AuctionWrite, OrderRow, Phase, SearchFields, price_lists, project};
@@ -47,6 +48,7 @@ pub use sellers::{NAME_LIST_PREFIX, SellerIndex};
 pub use terms::{INDEX_VERSION, SearchText, Spelling, TextQuery, lowercase};
 
 use self::metrics::RowCounter;
+use embedded::Embedded;
 use epochs::{EpochTable, FIRST_EPOCH, is_projected, row_key};
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
@@ -187,16 +189,14 @@ trait Store: Send + Sync + 'static {
         Ok(())
     }
     async fn maintain_index(&self) {}
-    /// The default suits a backend whose writes compare versions.
-    async fn merge_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
-        self.put_records(records).await
-    }
 }
 
 /// A handle to an archive. Cheap to clone.
 #[derive(Clone)]
 pub struct Archive {
     store: Arc<dyn Store>,
+    /// The same store, if it is embedded.
+    embedded: Option<Embedded>,
     shared: bool,
     sellers: Arc<SellerIndex>,
     cached_epochs: Arc<Mutex<rewind::CachedEpochs>>,
@@ -216,7 +216,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Opens this node's embedded archive in `dir`. If the file is corrupt this still succeeds, and operations fail.
+    /// Opens this node's embedded archive in `dir`. It succeeds even if the files are corrupt, and repairs them.
     ///
     /// # Errors
     /// Fails if another process has the archive open.
@@ -229,12 +229,12 @@ impl Archive {
     /// # Errors
     /// When another process has the archive open.
     pub fn embedded_with_cache(dir: &Path, cache_bytes: usize) -> Result<Archive, ArchiveError> {
-        let reopen_count = Arc::new(watch::Sender::new(0));
-        let store = Arc::new(embedded::Embedded::open(dir, cache_bytes, reopen_count.clone())?);
-        let rows_read = store.row_counter();
+        let store = Embedded::open(dir, cache_bytes)?;
         Ok(Archive {
-            rows_read,
-            ..Archive::with_store(store, false, reopen_count)
+            embedded: Some(store.clone()),
+            rows_read: store.row_counter(),
+            reopen_count: store.reopen_count(),
+            ..Archive::with_store(Arc::new(store), false)
         })
     }
 
@@ -257,7 +257,7 @@ impl Archive {
     #[cfg(feature = "cql")]
     pub fn cql_with(url: &str, cache_bytes: usize, egress: egress::Egress) -> Result<Archive, ArchiveError> {
         let store = Arc::new(cql::Cql::new(url, cache_bytes, egress)?);
-        Ok(Archive::with_store(store, true, Arc::default()))
+        Ok(Archive::with_store(store, true))
     }
 
     /// Always fails, because this build has no CQL driver.
@@ -269,12 +269,13 @@ impl Archive {
 
     /// Creates the archive of a node without storage. It sends records to `sink`, and its reads find nothing.
     pub fn remote(sink: impl RecordSink) -> Archive {
-        Archive::with_store(Arc::new(remote::Remote(sink)), false, Arc::default())
+        Archive::with_store(Arc::new(remote::Remote(sink)), false)
     }
 
-    fn with_store(store: Arc<dyn Store>, shared: bool, reopen_count: Arc<watch::Sender<u64>>) -> Archive {
+    fn with_store(store: Arc<dyn Store>, shared: bool) -> Archive {
         Archive {
             store,
+            embedded: None,
             shared,
             sellers: Arc::default(),
             cached_epochs: Arc::default(),
@@ -285,7 +286,7 @@ impl Archive {
             is_caught_up: Arc::default(),
             rows_read: RowCounter::default(),
             last_failure: Arc::default(),
-            reopen_count,
+            reopen_count: Arc::default(),
         }
     }
 
@@ -308,7 +309,8 @@ impl Archive {
         self.store.update_index().await
     }
 
-    /// Runs [`Archive::update_index`] whenever there is work. Returns only if the backend has no index.
+    /// Runs [`Archive::update_index`] whenever there is work, and verifies the files. Returns only if the backend has
+    /// none.
     #[erased::boxed]
     pub async fn maintain_index(self) {
         self.store.maintain_index().await;
@@ -348,14 +350,20 @@ impl Archive {
         result.or_else(|error| self.track(Err(error)))
     }
 
-    /// A warning for operators while the archive is failing.
+    /// A warning for operators while the archive is failing or being repaired, or after it has lost chat messages.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
-        let failure = self.last_failure.lock();
-        let (error, _) = failure.as_ref()?;
-        Some(format!(
-            "{error}: search is unavailable, and changes will be archived when it recovers"
-        ))
+        let failure =
+            self.last_failure.lock().as_ref().map(|(error, _)| {
+                format!("{error}: search is unavailable, and changes will be archived when it recovers")
+            });
+        let outage = self.embedded.as_ref().and_then(Embedded::outage_warning);
+        let mut warnings = Vec::from_iter(outage.or(failure));
+        if let Some(index) = self.local_index().and_then(|index| index.embedded.as_ref()) {
+            warnings.extend(index.outage_warning().into_iter().chain(index.other_warnings()));
+        }
+        warnings.extend(self.embedded.iter().flat_map(Embedded::other_warnings));
+        (!warnings.is_empty()).then(|| warnings.join("; "))
     }
 
     /// Probes the archive forever. This clears a stale warning, because the caller that saw the failure may never
@@ -477,8 +485,8 @@ impl Archive {
     /// Fails if the archive is unavailable.
     #[erased::boxed]
     pub async fn bodies(&self, auctions: Vec<String>) -> Result<Vec<Option<String>>, ArchiveError> {
-        if auctions.is_empty() {
-            return Ok(Vec::new());
+        if auctions.is_empty() || self.is_recovering() {
+            return Ok(vec![None; auctions.len()]);
         }
         let epochs = self.epochs().await?;
         let keys = auctions.iter().map(|auction| epochs.current_key(auction)).collect();

@@ -2,6 +2,10 @@
 
 use crate::{Archive, ArchiveError, Record};
 
+/// The version of a chat record whose text was wiped. It is above those of a posted and of a deleted message, so that a
+/// late write cannot bring the text back.
+pub const WIPED_VERSION: u64 = 3;
+
 /// Whether a list comes from the outbox. Every replica can rebuild the other lists from its shard.
 pub(crate) fn is_node_local(list: &str) -> bool {
     list == "audit" || matches!(list.split_once('/'), Some(("chat" | "kept" | "said", _)))
@@ -16,15 +20,6 @@ impl Archive {
     #[erased::boxed]
     pub async fn local_records(&self, after: Option<Record>, limit: usize) -> Result<Vec<Record>, ArchiveError> {
         self.track_read(self.store.local_records(after, limit).await)
-    }
-
-    /// Durably stores another node's records, except those of which this archive has a later version.
-    ///
-    /// # Errors
-    /// On failure, the caller must repeat all of them.
-    #[erased::boxed]
-    pub async fn merge_records(&self, records: Vec<Record>) -> Result<(), ArchiveError> {
-        self.track(self.store.merge_records(records).await)
     }
 }
 
@@ -59,7 +54,7 @@ mod tests {
         let own = vec![record("chat/a", 2), record("chat/b", 1), record("orders", 1)];
         archive.put_records(own).await.unwrap();
         let received = vec![record("chat/a", 1), record("chat/b", 2), record("said/ann", 1)];
-        archive.merge_records(received).await.unwrap();
+        archive.put_records(received).await.unwrap();
         let mut page = archive.local_records(None, 2).await.unwrap();
         assert_eq!(page, [record("chat/a", 2), record("chat/b", 2)]);
         let rest = archive.local_records(page.pop(), 2).await.unwrap();

@@ -80,6 +80,10 @@ impl Archive {
     /// Fails if the archive is unavailable.
     #[erased::boxed]
     pub async fn history_version(&self) -> Result<u64, ArchiveError> {
+        if self.is_recovering() {
+            // The epochs are unknown, and no sum of them is this large.
+            return Ok(u64::MAX);
+        }
         Ok(self.epochs().await?.by_shard.values().sum::<u64>())
     }
 

@@ -8,11 +8,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+mod damage;
 mod index;
 mod rewind;
 #[path = "../../../../.ci/services/service.rs"]
 mod service;
 mod size;
+mod upgrade;
 
 fn state(auction: &str, phase: Phase, events: std::ops::RangeInclusive<u64>) -> AuctionState {
     let seq = *events.end();

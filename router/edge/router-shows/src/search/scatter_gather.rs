@@ -172,8 +172,9 @@ impl<'s> ListReader<'s> {
             if failed.is_empty() {
                 return Ok(RowBatch::merged(responses.into_iter().flatten().collect()));
             }
-            // Do not mask a failure of the local archive, which `/readyz` reports to operators.
-            if failed.contains(&self.me()) && (self.is_shared || self.fallback.is_none()) {
+            // Do not mask a failure of the local archive, unless it is repairing itself.
+            let has_substitute = self.archive.is_recovering() || (!self.is_shared && self.fallback.is_some());
+            if failed.contains(&self.me()) && !has_substitute {
                 return Err(archive_unavailable());
             }
             self.failed.extend(failed);

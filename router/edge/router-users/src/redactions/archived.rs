@@ -1,7 +1,7 @@
 //! Finds a chat's messages in the archive, and builds the records that wipe one.
 
 use super::service::Redactions;
-use archive::{Cursor, Record};
+use archive::{Cursor, Record, WIPED_VERSION};
 use auction::{AuctionId, Id};
 use futures_util::future::join_all;
 use placement::{NodeId, NodeState};
@@ -17,8 +17,6 @@ const PAGE_SIZE: usize = 200;
 const SEARCHED_MAX: usize = 1_000;
 /// Keeps a tombstone within a record's size limit.
 const BLANKS_MAX: usize = 100;
-/// Above the versions of a posted and of a deleted message, so that a late write cannot bring the text back.
-const WIPED_VERSION: u64 = 3;
 
 /// What the reachable archives hold, newest first.
 pub(super) struct Found<T> {

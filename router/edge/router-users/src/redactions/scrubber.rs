@@ -1,6 +1,7 @@
 //! Overwrites wiped texts in this node's archive, and removes them and erased names from Redis.
 //!
 //! Every node does so for every tombstone, and again at each start. That covers a node that was down, without a cursor.
+//! It also does so after its chat logs were salvaged.
 
 use super::{
     archived::ListRange,
@@ -8,6 +9,7 @@ use super::{
     tombstones::{LOG_LEN, Target, Tombstone, WIPE_PREFIX},
 };
 use crate::revocations::partition;
+use archive::Archive;
 use auction::{AuctionId, Id};
 use commerce_core::records::Page;
 use commerce_types::error::Result;
@@ -21,6 +23,7 @@ use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
+use tokio::sync::watch;
 
 const PAGE_SIZE: usize = 100;
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -32,9 +35,10 @@ const NAME_WINDOW_MS: u64 = 30 * 86_400_000;
 /// Runs until the edge is dropped. It makes no request while there is nothing to overwrite.
 #[erased::boxed]
 pub async fn scrub(redactions: Weak<Redactions>, cache: Option<Arc<dyn ChatCache>>) {
-    let Some(mut mirror) = redactions.upgrade().map(|redactions| redactions.mirror.subscribe()) else {
-        return;
-    };
+    let Some(current) = redactions.upgrade() else { return };
+    let mut mirror = current.mirror.subscribe();
+    let mut salvaged = current.archive.as_ref().and_then(Archive::chat_logs_salvaged);
+    drop(current);
     if let Some(cache) = &cache {
         let mirror = mirror.clone();
         cache.set_filter(Box::new(move |room: &AuctionId, message: ChatMessage| {
@@ -67,12 +71,21 @@ pub async fn scrub(redactions: Weak<Redactions>, cache: Option<Arc<dyn ChatCache
             }
         }
         drop(stores);
-        if has_gap || !pending.is_empty() {
-            let _ = tokio::time::timeout(RETRY_DELAY, mirror.changed()).await;
-        } else if mirror.changed().await.is_err() {
-            return;
+        tokio::select! {
+            changed = mirror.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(RETRY_DELAY), if has_gap || !pending.is_empty() => {}
+            () = next_salvage(salvaged.as_mut()) => has_gap = true,
         }
     }
+}
+
+async fn next_salvage(salvaged: Option<&mut watch::Receiver<u64>>) {
+    if let Some(salvaged) = salvaged
+        && salvaged.changed().await.is_ok()
+    {
+        return;
+    }
+    std::future::pending::<()>().await;
 }
 
 fn needs_scrub(tombstone: &Tombstone) -> bool {

@@ -1,9 +1,9 @@
 //! Verification of the search index's files. tantivy maps them into memory, and checks no checksum by itself.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -16,7 +16,6 @@ use tantivy::{
 
 /// The extensions of a segment's immutable files.
 const SEGMENT_FILES: [&str; 6] = ["idx", "pos", "term", "store", "fast", "fieldnorm"];
-const MARKER_FILE: &str = "unverified";
 
 /// An index with the path of its directory, which tantivy does not expose.
 #[derive(Clone, Debug)]
@@ -31,11 +30,6 @@ impl IndexFiles {
         for extension in SEGMENT_FILES {
             self.verify_file(&format!("{id}.{extension}"))?;
         }
-        self.verify_deletions(segment)
-    }
-
-    /// Any commit may copy this bitmap into a file with a new checksum.
-    pub(super) fn verify_deletions(&self, segment: &SegmentMeta) -> tantivy::Result<()> {
         let Some(opstamp) = segment.delete_opstamp() else {
             return Ok(());
         };
@@ -71,29 +65,5 @@ impl MergePolicy for VerifyingMergePolicy {
         }
         self.found_corruption.store(true, Ordering::Relaxed);
         Vec::new()
-    }
-}
-
-/// A file that exists while this process uses segments that it has not verified.
-///
-/// A crash leaves it behind, and the next start then verifies every segment. That ends a loop of `SIGBUS` crashes.
-pub(super) struct UnverifiedMarker(PathBuf);
-
-impl UnverifiedMarker {
-    /// `None` if a crash left the marker, or if it cannot be written.
-    pub(super) fn create(dir: &Path) -> Option<UnverifiedMarker> {
-        let path = dir.join(MARKER_FILE);
-        File::create_new(&path).ok().map(|_| UnverifiedMarker(path))
-    }
-
-    /// Removes a marker that a crash left. A failure only makes the next start verify more.
-    pub(super) fn clear(dir: &Path) {
-        let _ = fs::remove_file(dir.join(MARKER_FILE));
-    }
-}
-
-impl Drop for UnverifiedMarker {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
     }
 }

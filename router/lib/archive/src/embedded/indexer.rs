@@ -4,17 +4,16 @@
 //! it to readers, and only then acknowledges it, by dequeuing the keys and storing a new random generation. A crash in
 //! between repeats the batch. An index that does not name the archive's generation belongs to other data, and is rebuilt.
 
-use super::checksums::UnverifiedMarker;
 use super::rows::{self, INDEXED_LISTS};
-use super::segments::{Progress, RowChange, RowKey, SMALL_SEGMENT_DOCS, Segments};
+use super::segments::{Progress, RowChange, RowKey, Segments};
 use super::{EVENTS, Embedded, GENERATION, Inner, LISTS, UNINDEXED};
 use crate::{ArchiveError, failed, search::WORD_LIST_PREFIX};
 use erased::spawn_blocking;
+use metric_table::DamageKind;
 use parking_lot::Mutex;
 use redb::{ReadableDatabase, ReadableTableMetadata};
 use std::{
     panic::catch_unwind,
-    path::Path,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
@@ -33,9 +32,11 @@ const COMMIT_DELAY: Duration = Duration::from_secs(30);
 /// The pause after an update, because its fsyncs share the WAL's disk.
 const COMMIT_PAUSE: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_secs(10);
-/// A start verifies only the small segments. All are verified after this delay, and then weekly.
-const FIRST_SCRUB_DELAY: Duration = Duration::from_secs(3_600);
-const SCRUB_INTERVAL: Duration = Duration::from_secs(7 * 86_400);
+/// Searches read the index through a memory map, unverified. It is therefore verified again and again, for about a
+/// hundredth of the time.
+const SCRUB_PAUSE_FACTOR: u32 = 100;
+const SCRUB_INTERVAL_MIN: Duration = Duration::from_secs(60);
+const SCRUB_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 
 #[derive(Default)]
 pub(super) struct IndexState {
@@ -44,9 +45,10 @@ pub(super) struct IndexState {
     /// Held during an update. True if a scrub is due, or if the last update did not finish, so that the files may
     /// differ from `published`.
     must_verify: tokio::sync::Mutex<bool>,
-    was_opened: AtomicBool,
-    /// Held so that a clean shutdown removes the file.
-    unverified: Mutex<Option<UnverifiedMarker>>,
+    /// How long the last verification took.
+    verify_time: Mutex<Duration>,
+    /// From the discovery of a corrupt index until its replacement is complete.
+    is_damaged: AtomicBool,
     changed: Notify,
     urgent: Notify,
 }
@@ -70,6 +72,15 @@ impl IndexState {
     pub(super) fn withdraw(&self) {
         *self.published.lock() = None;
         self.wake();
+    }
+
+    pub(super) fn warning(&self) -> Option<String> {
+        let text = "the archive's search index is being rebuilt: searches are slower until it is complete";
+        self.is_damaged.load(Ordering::Relaxed).then(|| text.into())
+    }
+
+    fn scrub_interval(&self) -> Duration {
+        (*self.verify_time.lock() * SCRUB_PAUSE_FACTOR).clamp(SCRUB_INTERVAL_MIN, SCRUB_INTERVAL_MAX)
     }
 
     fn wake(&self) {
@@ -101,17 +112,29 @@ impl Inner {
         Ok(())
     }
 
-    /// A start verifies only the small segments, unless a crash left the marker. Later calls verify all of them.
+    /// Opens and verifies the index, or replaces it with an empty one.
     fn open_index(&self, generation: u64) -> tantivy::Result<Segments> {
         let dir = self.dir.join(DIRECTORY);
-        let is_start = !self.index.was_opened.swap(true, Ordering::Relaxed);
-        if is_start && let Some(marker) = UnverifiedMarker::create(&dir) {
-            *self.index.unverified.lock() = Some(marker);
-            return open_or_create(&dir, generation, SMALL_SEGMENT_DOCS);
+        let began = std::time::Instant::now();
+        let opened = catch_unwind(|| Segments::open(&dir));
+        *self.index.verify_time.lock() = began.elapsed();
+        let damage = match opened {
+            Ok(Ok(Some(segments))) if segments.progress.generations.contains(&generation) => return Ok(segments),
+            Ok(Ok(_)) => None,
+            Ok(Err(error)) => Some(error.to_string()),
+            Err(_) => Some("reading its files panicked".to_owned()),
+        };
+        if damage.is_some() {
+            self.index.is_damaged.store(true, Ordering::Relaxed);
+            DamageKind::Archive.count_found();
         }
-        let segments = open_or_create(&dir, generation, u32::MAX)?;
-        UnverifiedMarker::clear(&dir);
-        Ok(segments)
+        if dir.exists() {
+            let reason =
+                damage.unwrap_or_else(|| "it is unfinished, or belongs to another state of the archive".into());
+            tracing::warn!(%reason, "rebuilding the search index; searches are slower until it is complete");
+        }
+        *self.index.published.lock() = None;
+        Segments::create(&dir, generation)
     }
 
     /// Schedules an update if rows are queued. The index must be enabled.
@@ -221,28 +244,15 @@ impl Inner {
     }
 }
 
-fn open_or_create(dir: &Path, generation: u64, verified_docs_max: u32) -> tantivy::Result<Segments> {
-    let reason = match catch_unwind(|| Segments::open(dir, verified_docs_max)) {
-        Ok(Ok(segments)) if segments.progress.generations.contains(&generation) => return Ok(segments),
-        Ok(Ok(_)) => "it belongs to another state of the archive".to_owned(),
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => "its files are corrupt".to_owned(),
-    };
-    if dir.exists() {
-        tracing::warn!(%reason, "rebuilding the search index; searches are slower until it is complete");
-    }
-    Segments::create(dir, generation)
-}
-
 impl Embedded {
     /// Updates the index whenever rows are queued. Never returns.
     pub(super) async fn run_indexer(&self) {
         let mut is_logged = false;
-        let mut scrub_at = Instant::now() + FIRST_SCRUB_DELAY;
+        let mut scrub_at = Instant::now() + SCRUB_INTERVAL_MIN;
         loop {
             if Instant::now() >= scrub_at {
-                *self.0.index.must_verify.lock().await = true;
-                scrub_at = Instant::now() + SCRUB_INTERVAL;
+                *self.inner.index.must_verify.lock().await = true;
+                scrub_at = Instant::now() + self.inner.index.scrub_interval();
             }
             if let Err(error) = self.index_backlog().await {
                 if !std::mem::replace(&mut is_logged, true) {
@@ -253,28 +263,31 @@ impl Embedded {
             }
             is_logged = false;
             sleep(COMMIT_PAUSE).await;
-            let _ = timeout_at(scrub_at, self.0.index.changed.notified()).await;
-            let _ = timeout(COMMIT_DELAY, self.0.index.urgent.notified()).await;
+            let _ = timeout_at(scrub_at, self.inner.index.changed.notified()).await;
+            let _ = timeout(COMMIT_DELAY, self.inner.index.urgent.notified()).await;
         }
     }
 
     pub(super) async fn index_backlog(&self) -> Result<(), ArchiveError> {
-        let mut interrupted = self.0.index.must_verify.lock().await;
+        let mut interrupted = self.inner.index.must_verify.lock().await;
         let mut must_verify = std::mem::replace(&mut *interrupted, true);
         while let Some(generation) = self.run(Inner::generation).await? {
-            let published = self.0.index.of_generation(generation).filter(|_| !must_verify);
+            let published = self.inner.index.of_generation(generation).filter(|_| !must_verify);
             must_verify = false;
             let Some(segments) = published else {
-                let inner = self.0.clone();
+                let inner = self.inner.clone();
                 let opened = spawn_blocking(move || inner.open_index(generation)).await;
                 let opened = opened.map_err(failed)?.map_err(failed)?;
-                *self.0.index.published.lock() = Some(opened);
+                *self.inner.index.published.lock() = Some(opened);
                 continue;
             };
             if let Some(from) = segments.progress.rebuild_from.clone() {
                 let batch = self.run(move |inner| inner.rebuild_batch(generation, &from)).await?;
                 self.commit(segments, batch).await?;
                 continue;
+            }
+            if self.inner.index.is_damaged.swap(false, Ordering::Relaxed) {
+                DamageKind::Archive.count_repaired();
             }
             let batch = self.run(move |inner| inner.queued_batch(generation)).await?;
             let is_full = batch.changes.len() == BATCH_ROWS;
@@ -295,7 +308,7 @@ impl Embedded {
         let task = spawn_blocking(move || (segments.commit(&batch.changes, batch.progress.clone()), batch));
         let (committed, batch) = task.await.map_err(failed)?;
         let committed = committed.map_err(failed)?;
-        *self.0.index.published.lock() = Some(committed);
+        *self.inner.index.published.lock() = Some(committed);
         Ok(batch)
     }
 }

@@ -26,10 +26,11 @@ use tantivy::{
 
 /// The version of the schema and the terms. An index of another version is rebuilt.
 const FORMAT: u32 = 2;
+const META_FILE: &str = "meta.json";
 /// Larger segments are not merged again, which bounds a merge's memory and duration.
 const MERGE_DOCS_MAX: usize = 100_000;
 /// Smaller segments are merged with each other whatever their sizes, so there are only a few.
-pub(super) const SMALL_SEGMENT_DOCS: u32 = 500;
+const SMALL_SEGMENT_DOCS: u32 = 500;
 
 /// The fields, in the order in which `schema` adds them.
 const TERMS: Field = Field::from_field_id(0);
@@ -43,6 +44,17 @@ fn schema() -> Schema {
     schema.add_u64_field("time", FAST);
     schema.add_bytes_field("auction", FAST);
     schema.build()
+}
+
+fn settings() -> IndexSettings {
+    IndexSettings {
+        sort_by_field: Some(IndexSortByField {
+            field: "time".into(),
+            order: Order::Desc,
+        }),
+        docstore_compress_dedicated_thread: false,
+        ..IndexSettings::default()
+    }
 }
 
 /// Identifies a list row.
@@ -76,6 +88,7 @@ pub(super) struct RowChange {
 
 /// What the index covers. It is committed atomically with the documents.
 #[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Progress {
     /// The archive's generation before and after it acknowledges this commit.
     pub(super) generations: [u64; 2],
@@ -96,44 +109,46 @@ fn corrupt(what: &str) -> TantivyError {
 }
 
 impl Segments {
-    /// Opens an index, and verifies the checksums of the segments with at most `verified_docs_max` documents.
-    pub(super) fn open(dir: &Path, verified_docs_max: u32) -> tantivy::Result<Segments> {
+    /// Opens and verifies an index. `None` if there is no complete index of this format.
+    ///
+    /// tantivy's `meta.json` has no checksum, so each of its values that affects a result is checked against the files.
+    pub(super) fn open(dir: &Path) -> tantivy::Result<Option<Segments>> {
+        if !dir.join(META_FILE).exists() {
+            return Ok(None);
+        }
         let index = Index::open_in_dir(dir)?;
-        let payload = index.load_metas()?.payload.unwrap_or_default();
-        let Ok((FORMAT, progress)) = serde_json::from_str::<(u32, Progress)>(&payload) else {
-            return Err(corrupt("unknown index format"));
-        };
-        if index.schema() != schema() {
+        let metas = index.load_metas()?;
+        let Some(payload) = &metas.payload else { return Ok(None) };
+        let (format, progress) = serde_json::from_str::<(u32, Progress)>(payload).map_err(io::Error::other)?;
+        if format != FORMAT || progress.rebuild_from.is_some() {
+            return Ok(None);
+        }
+        if index.schema() != schema() || index.settings().sort_by_field != settings().sort_by_field {
             return Err(corrupt("wrong schema"));
         }
         let files = IndexFiles { dir: dir.into(), index };
-        for segment in files.index.searchable_segment_metas()? {
-            if segment.num_docs() <= verified_docs_max {
-                files.verify_segment(&segment)?;
-            } else {
-                files.verify_deletions(&segment)?;
+        for segment in &metas.segments {
+            files.verify_segment(segment)?;
+            let reader = SegmentReader::open(&files.index.segment(segment.clone()))?;
+            let stored_docs = reader.fast_fields().u64("time")?.num_docs();
+            if segment.max_doc() != stored_docs || segment.num_docs() != reader.num_docs() {
+                return Err(corrupt("a segment has a wrong number of documents"));
             }
         }
-        Segments::load(files.dir, &files.index, progress)
+        Segments::load(files.dir, &files.index, progress).map(Some)
     }
 
     /// Replaces the directory with an empty index whose rebuild has yet to start.
     pub(super) fn create(dir: &Path, generation: u64) -> tantivy::Result<Segments> {
         if dir.exists() {
+            // First, so that a crash leaves no index with missing segments, which would count as damage.
+            let _ = std::fs::remove_file(dir.join(META_FILE));
             std::fs::remove_dir_all(dir)?;
         }
         std::fs::create_dir(dir)?;
-        let settings = IndexSettings {
-            sort_by_field: Some(IndexSortByField {
-                field: "time".into(),
-                order: Order::Desc,
-            }),
-            docstore_compress_dedicated_thread: false,
-            ..IndexSettings::default()
-        };
         let index = Index::builder()
             .schema(schema())
-            .settings(settings)
+            .settings(settings())
             .create_in_dir(dir)?;
         let progress = Progress {
             generations: [generation; 2],
@@ -330,26 +345,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_segments_up_to_the_given_size_are_verified() {
+    fn no_flipped_bit_in_the_metadata_changes_a_result() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("search");
-        let empty = Segments::create(&dir, 1).unwrap();
-        let changes = ["a", "b"].map(|auction| RowChange {
-            key: RowKey::from_stored(("all", 0, auction)),
+        let changes = [3_u64, 2, 1].map(|at_ms| RowChange {
+            key: RowKey::from_stored(("all", !at_ms, "a")),
             search_fields: Some(r#"{"title":"bowl","seller":"sue","currency":"KRW","price":1}"#.into()),
         });
-        let segments = empty.commit(&changes, empty.progress.clone()).unwrap();
-        let id = segments.searcher.segment_reader(0).segment_id().uuid_string();
-        drop((empty, segments));
-        assert!(Segments::open(&dir, 2).is_ok());
-        let postings = dir.join(format!("{id}.idx"));
-        let mut bytes = std::fs::read(&postings).unwrap();
-        bytes[0] ^= 0xff;
-        std::fs::write(&postings, bytes).unwrap();
-        assert!(Segments::open(&dir, 1).is_ok());
-        assert!(Segments::open(&dir, 2).is_err());
-        std::fs::remove_file(dir.join(".managed.json")).unwrap();
-        assert!(Segments::open(&dir, 2).is_err());
+        let complete = Progress {
+            generations: [1; 2],
+            rebuild_from: None,
+        };
+        Segments::create(&dir, 1).unwrap().commit(&changes, complete).unwrap();
+        let intact = std::fs::read(dir.join(META_FILE)).unwrap();
+        let mut accepted = 0;
+        for (offset, bit) in (0..intact.len()).flat_map(|offset| [(offset, 0), (offset, 1 + offset % 7)]) {
+            let mut bytes = intact.clone();
+            bytes[offset] ^= 1 << bit;
+            std::fs::write(dir.join(META_FILE), bytes).unwrap();
+            let Ok(Ok(Some(segments))) = std::panic::catch_unwind(|| Segments::open(&dir)) else {
+                continue;
+            };
+            accepted += 1;
+            let mut candidates = segments.candidates(&Condition::All(Vec::new()), 9).unwrap();
+            let groups = std::iter::from_fn(|| candidates.next_group().unwrap());
+            let times: Vec<u64> = groups.flatten().map(|(at_ms, _)| at_ms).collect();
+            assert_eq!(times, [3, 2, 1], "bit {bit} of byte {offset}");
+        }
+        assert!(accepted > 0, "some bits are harmless, such as those of the generations");
     }
 
     #[test]

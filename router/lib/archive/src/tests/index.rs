@@ -180,7 +180,7 @@ async fn changes_are_found_before_and_after_their_commit() {
 async fn a_kill_before_or_after_the_index_commit_loses_nothing() {
     for is_committed in [false, true] {
         let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("archive.redb");
+        let file = dir.path().join("lists.redb");
         let archive = open(dir.path()).await;
         put_indexed(&archive, vec![sale("a", "Jar", 1_000), sale("c", "Bowl", 1_000)]).await;
         archive.put(vec![sale("b", "Jar", 2_000)]).await.unwrap();
@@ -229,8 +229,7 @@ async fn a_corrupt_or_foreign_index_is_rebuilt_while_searches_scan() {
 
 /// Stores an auction's list rows and one event as releases up to 0.4.0 did.
 fn store_released_rows(dir: &Path, write: &AuctionWrite) {
-    drop(Archive::embedded(dir).unwrap());
-    let db = redb::Database::open(dir.join("archive.redb")).unwrap();
+    let db = redb::Database::create(dir.join("archive.redb")).unwrap();
     let txn = db.begin_write().unwrap();
     let auction = write.summary.auction.as_str();
     let mut lists = txn
@@ -401,25 +400,11 @@ async fn a_merge_does_not_copy_a_corrupt_segment() {
 }
 
 #[tokio::test]
-async fn a_start_verifies_large_segments_only_after_an_early_crash() {
+async fn a_start_verifies_large_segments() {
     let dir = tempfile::tempdir().unwrap();
-    let marker = dir.path().join("search/unverified");
     let sales = (0..600).map(|n| sale(&format!("a{n}"), "Jar", 1_000)).collect();
     put_indexed(&open(dir.path()).await, sales).await;
     let postings = corrupt_postings(dir.path());
-    for _ in 0..2 {
-        drop(open(dir.path()).await);
-        assert!(postings.exists(), "a start after a clean stop read the segment");
-    }
-
-    let archive = open(dir.path()).await;
-    let at_crash = fs::read(&marker).unwrap();
-    drop(archive);
-    fs::write(&marker, &at_crash).unwrap();
     drop(open(dir.path()).await);
     assert!(!postings.exists(), "the index was not rebuilt");
-
-    fs::write(&marker, &at_crash).unwrap();
-    let _archive = open(dir.path()).await;
-    assert!(!marker.exists(), "an intact index is verified only once");
 }

@@ -64,7 +64,7 @@ async fn a_sale_takes_less_than_2_500_bytes() {
     drop(archive);
 
     // The file grows in large steps, so its length says little.
-    let db = redb::Database::open(dir.path().join("archive.redb")).unwrap();
+    let db = redb::Database::open(dir.path().join("lists.redb")).unwrap();
     let usage = db.begin_write().unwrap().stats().unwrap();
     let row_bytes = (usage.leaf_pages() + usage.branch_pages()) * usage.page_size() as u64 / SALES;
     let files = std::fs::read_dir(dir.path().join("search")).unwrap();
