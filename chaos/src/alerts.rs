@@ -1,4 +1,4 @@
-//! `chaos alerts`: makes every alert rule fire and resolve against a real cluster and a real Prometheus.
+//! `chaos alerts`: makes alerts fire and resolve through real faults, against a cluster and a real Prometheus.
 //!
 //! ```text
 //!   scenarios: node death, disk stall, upgrade ...      Prometheus (the repository's rules, durations scaled down)
@@ -6,14 +6,13 @@
 //!        '--> inject the fault --> wait until it fires --> repair --> wait until it resolves --> one row of the report
 //! ```
 //!
-//! The faults are real where possible: SIGKILL, SIGSTOP, delayed fdatasync (`strace`), a full disk, a flipped bit in
-//! the WAL, an expiring certificate. The others are faked, and the report marks them as "forged".
+//! The faults include SIGKILL, SIGSTOP, delayed fdatasync (`strace`), a full disk, a flipped bit in the WAL and an
+//! expiring certificate. An alert that this cluster cannot raise has only its unit test in `alerts.test.yml`.
 //!
-//! The run fails if an alert has no scenario, does not fire or does not resolve.
+//! A scenario names an alert as `NAME`, or `NAME/CAUSE` if it has several. The run fails if one does not fire or does not resolve.
 
 mod backup;
 mod faults;
-mod forged;
 mod load;
 mod overload;
 mod prometheus;
@@ -161,7 +160,6 @@ fn ensure_success(out: &Output) -> Result<()> {
 pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
     std::fs::create_dir_all(&options.out)?;
     let dir = options.out.canonicalize()?;
-    let names = prometheus::names(&options.rules)?;
     for id in 1..=3 {
         // Remove the data of an earlier run.
         let home = dir.join(format!("node{id}"));
@@ -203,67 +201,54 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
     let seen = std::mem::take(&mut test.seen);
     drop(test);
     drop(disk);
-    let report = report_table(&names, &seen, &failures, out);
+    let report = report_table(&seen, &failures, out);
     std::fs::write(dir.join("report.json"), serde_json::to_string_pretty(&report)?).context("report.json")?;
     panics
         .iter()
         .for_each(|line| out.push_str(&format!("fail: a node panicked: {line}\n")));
-    let all = names
-        .iter()
-        .all(|name| seen.get(name).is_some_and(|s| s.resolved_s.is_some()));
-    let good = panics.is_empty() && failures.is_empty() && (all || !options.only.is_empty());
+    let is_all_resolved = seen.values().all(|alert| alert.resolved_s.is_some());
+    let good = panics.is_empty() && failures.is_empty() && is_all_resolved;
     Ok(if good { Status::Pass } else { Status::Fail })
 }
 
-fn report_table(
-    names: &[String],
-    seen: &BTreeMap<String, AlertResult>,
-    failures: &[String],
-    out: &mut String,
-) -> serde_json::Value {
-    let _ = writeln!(out, "{:<26} {:>8} {:>10}  by", "alert", "fired s", "resolved s");
+fn report_table(seen: &BTreeMap<String, AlertResult>, failures: &[String], out: &mut String) -> serde_json::Value {
+    let _ = writeln!(out, "{:<28} {:>8} {:>10}  by", "alert", "fired s", "resolved s");
     let mut rows = Vec::new();
-    for name in names {
-        let one = seen.get(name);
-        let number = |value: Option<f64>| value.map_or("-".into(), |value| format!("{value:.1}"));
-        let (fired, resolved) = (one.map(|s| s.fired_s), one.and_then(|s| s.resolved_s));
-        let how = one.map_or("NOT SEEN", |s| s.how);
-        let _ = writeln!(out, "{name:<26} {:>8} {:>10}  {how}", number(fired), number(resolved));
+    for (name, one) in seen {
+        let resolved = one.resolved_s.map_or("-".into(), |seconds| format!("{seconds:.1}"));
+        let _ = writeln!(out, "{name:<28} {:>8.1} {resolved:>10}  {}", one.fired_s, one.how);
         rows.push(serde_json::json!({
-            "alert": name, "fired_s": fired, "rested_s": resolved, "how": how, "summary": one.map(|s| s.summary.clone()),
+            "alert": name, "fired_s": one.fired_s, "rested_s": one.resolved_s, "how": one.how, "summary": one.summary,
         }));
     }
     for failure in failures {
         let _ = writeln!(out, "fail: {failure}");
     }
-    let fired = seen.len();
     let resolved = seen.values().filter(|s| s.resolved_s.is_some()).count();
-    let forged = seen.values().filter(|s| s.how.starts_with("forged")).count();
-    let _ = writeln!(
-        out,
-        "{} alerts: {fired} fired, {resolved} resolved, {forged} of them forged",
-        names.len()
-    );
+    let _ = writeln!(out, "{} alerts fired, {resolved} resolved", seen.len());
     serde_json::json!({ "alerts": rows, "troubles": failures })
 }
 
 #[cfg(test)]
 mod tests {
+    /// The scenarios run only before a release, so a renamed alert must show here.
     #[test]
-    fn every_alert_has_a_scenario() {
-        let rules = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/deploy/monitoring/alerts.yml");
+    fn every_expected_alert_has_a_rule() {
+        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/deploy/monitoring/alerts.yml");
+        let rules = std::fs::read_to_string(path).unwrap();
         let source = concat!(
             include_str!("alerts/scenarios.rs"),
             include_str!("alerts/backup.rs"),
-            include_str!("alerts/forged.rs"),
             include_str!("alerts/overload.rs"),
             include_str!("alerts/storage.rs")
         );
-        let names = super::prometheus::names(&rules).unwrap();
-        let missing: Vec<_> = names
-            .iter()
-            .filter(|name| !source.contains(&format!("\"{name}\"")))
-            .collect();
-        assert!(missing.is_empty(), "alerts without a scenario: {missing:?}");
+        let expected: Vec<_> = source.split('"').filter(|text| text.starts_with("Rushroom")).collect();
+        assert!(expected.len() > 30, "{expected:?}");
+        for alert in expected {
+            let (name, cause) = alert.split_once('/').unwrap_or((alert, ""));
+            let has_cause = |rule: &str| rule.contains(cause) || rule.contains("$labels.kind");
+            let is_match = |rule: &str| rule.lines().next() == Some(name) && has_cause(rule);
+            assert!(rules.split("- alert: ").any(is_match), "{alert}");
+        }
     }
 }

@@ -96,7 +96,7 @@ metric_table::declare! {
     DIVERGED_REPLICAS: Counter = "rushroom_raft_diverged_replicas_total",
         "Requests which showed that the shard has lost entries that another replica has committed";
     ROLLBACKS: Counter = "rushroom_raft_rollbacks_total",
-        "Local replicas that started without entries that they had acknowledged to the current leader";
+        "1 if this process started without writes that the node had synced";
 
     STALL_TRANSFERS: Counter = "rushroom_clock_stall_leader_transfers_total"
         or "rushroom_clock_strained_given_up_total", "Leadership transfers from this node because of clock stalls";
@@ -120,6 +120,8 @@ metric_table::declare! {
     BLOCK_CORRUPT: Counter = "rushroom_block_corrupt_reads_total", "Reads of records and accounts that met a corrupt block";
     PACK_BYTES: Gauge = "rushroom_pack_bytes", "Total size of the packs that hold this node's records and accounts";
     MERGE_FAILURES: Counter = "rushroom_merge_failures_total", "Failed merges; the changed records and accounts stay in memory";
+    SCRUB_FAILURES: Counter = "rushroom_scrub_failures_total",
+        "Failed rounds of removing erased data from this node's disk; each is retried";
     SHARD_SIZE: Gauge = "rushroom_shard_size_bytes",
         "Uncompressed size of this node's replica of a shard: its snapshot, trees, cold auctions and log. 0 without a replica";
     COLD_AUCTIONS: Gauge = "rushroom_cold_auctions", "Finalized auctions paged out to this node's disk";
@@ -170,6 +172,7 @@ pub fn initialize() {
     counter!(CLOCK_STEPS).increment(0);
     counter!(DIVERGED_REPLICAS).increment(0);
     counter!(ROLLBACKS).increment(0);
+    counter!(SCRUB_FAILURES).increment(0);
     feed_subscribers(0);
     moves_in_progress(0, 0);
 }
@@ -325,7 +328,7 @@ pub(crate) fn diverged_replica() {
     counter!(DIVERGED_REPLICAS).increment(1);
 }
 
-/// Counts a local replica that has lost acknowledged entries.
+/// Counts a start without writes that had been synced.
 pub(crate) fn rollback() {
     counter!(ROLLBACKS).increment(1);
 }
@@ -469,6 +472,11 @@ pub(crate) fn block_corrupt() {
 /// Counts a failed merge.
 pub(crate) fn merge_failed() {
     counter!(MERGE_FAILURES).increment(1);
+}
+
+/// Counts a failed round of the scrubber.
+pub(crate) fn scrub_failed() {
+    counter!(SCRUB_FAILURES).increment(1);
 }
 
 /// Records the size of this node's replica of a shard.

@@ -24,7 +24,7 @@ pub(super) async fn full_store(test: &mut AlertTest) -> Result<()> {
 async fn fill_and_clear(test: &mut AlertTest, disk: &SmallDisk) -> Result<()> {
     test.start_timer();
     test.expect_resolved(&["RushroomBackupOff"]).await?;
-    let alerts = ["RushroomBackupFailing", "RushroomBackupStale"];
+    let alerts = ["RushroomTaskFailing/backup", "RushroomBackupStale"];
     test.start_timer();
     disk.fill_until(0)?;
     test.expect_firing("a full disk as the backup store", &alerts).await?;

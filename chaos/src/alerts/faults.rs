@@ -1,4 +1,4 @@
-//! External fault injection: a small disk, slow fsync, a one-way partition and a fake metrics endpoint.
+//! External fault injection: a small disk, slow fsync and a one-way partition.
 //!
 //! None of it needs support in the node, so scenarios run the production binary. Unlike the disk and network
 //! faults of `run::nemesis`, these need no sandbox, loop device or firewall.
@@ -8,13 +8,8 @@ use std::{
     io::Write as _,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
 };
 use tokio::{
-    io::AsyncWriteExt as _,
     net::{TcpListener, TcpStream},
     sync::watch,
     task::JoinSet,
@@ -147,43 +142,5 @@ async fn forward(mut from: TcpStream, to: String, mut open: watch::Receiver<bool
     tokio::select! {
         _ = tokio::io::copy_bidirectional(&mut from, &mut upstream) => {}
         _ = open.wait_for(|open| !open) => {}
-    }
-}
-
-/// A metrics endpoint that serves one series with a settable value.
-pub(super) struct FakeMetrics {
-    pub(super) url: String,
-    value: Arc<AtomicU64>,
-    _tasks: JoinSet<()>,
-}
-
-impl FakeMetrics {
-    pub(super) async fn serve(series: &'static str) -> Result<FakeMetrics> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let url = format!("http://{}", listener.local_addr()?);
-        let value = Arc::new(AtomicU64::new(0));
-        let served = value.clone();
-        let mut tasks = JoinSet::new();
-        tasks.spawn(async move {
-            while let Ok((mut stream, _)) = listener.accept().await {
-                let body = format!("{series} {}\n", served.load(Ordering::Relaxed));
-                let response = format!(
-                    "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
-                    body.len()
-                );
-                let mut request = [0; 2048];
-                let _ = tokio::io::AsyncReadExt::read(&mut stream, &mut request).await;
-                let _ = stream.write_all(response.as_bytes()).await;
-            }
-        });
-        Ok(FakeMetrics {
-            url,
-            value,
-            _tasks: tasks,
-        })
-    }
-
-    pub(super) fn set(&self, value: u64) {
-        self.value.store(value, Ordering::Relaxed);
     }
 }

@@ -8,7 +8,7 @@
 //! Expressions, thresholds and labels are unchanged. A range keeps at least five scrapes, and no `for` exceeds ten
 //! seconds. Alertmanager is not involved, since routing is up to the operator.
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use std::{
     path::{Path, PathBuf},
@@ -107,15 +107,19 @@ impl Prometheus {
         Ok(())
     }
 
-    /// The firing alerts, as (name, summary).
+    /// The firing alerts, as (name, summary). One with a `cause` or `kind` label is named `NAME/LABEL`.
     pub(super) async fn firing(&self) -> Result<Vec<(String, String)>> {
         let response = self.http.get(format!("{}/api/v1/alerts", self.url)).send().await?;
         let response: AlertsResponse = serde_json::from_str(&response.text().await?)?;
         let firing = response.data.alerts.into_iter().filter(|alert| alert.state == "firing");
         let field = |map: &std::collections::BTreeMap<String, String>, key| map.get(key).cloned().unwrap_or_default();
-        Ok(firing
-            .map(|a| (field(&a.labels, "alertname"), field(&a.annotations, "summary")))
-            .collect())
+        let name = |alert: &Alert| {
+            let parts = ["alertname", "cause", "kind"]
+                .into_iter()
+                .filter_map(|key| alert.labels.get(key).cloned());
+            parts.collect::<Vec<_>>().join("/")
+        };
+        Ok(firing.map(|a| (name(&a), field(&a.annotations, "summary"))).collect())
     }
 
     /// Waits until each target has been scraped twice. An increase before a counter's first sample would be invisible.
@@ -148,20 +152,6 @@ impl Drop for Prometheus {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-/// The names of all alerts in a rules file.
-pub(super) fn names(rules: &Path) -> Result<Vec<String>> {
-    let text = std::fs::read_to_string(rules)?;
-    let names: Vec<String> = text
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("- alert:"))
-        .map(|name| name.trim().to_owned())
-        .collect();
-    if names.is_empty() {
-        bail!("{}: no alerts", rules.display());
-    }
-    Ok(names)
 }
 
 /// Divides every `for` clause and range selector.

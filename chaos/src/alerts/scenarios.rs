@@ -6,7 +6,6 @@
 use super::{
     AlertTest, NODE_TIMEOUT, admin, backup, ensure_success,
     faults::{PartitionProxy, SmallDisk},
-    forged::{self, forge},
     load, overload, storage,
 };
 use anyhow::{Context as _, Result, ensure};
@@ -20,10 +19,6 @@ use std::{
 const MEDIA_JOB_TIMEOUT: Duration = Duration::from_secs(120);
 /// More concurrent non-WebSocket connections than an edge accepts.
 const CONNECTIONS: usize = 4_400;
-const ROLLBACK_ALERTS: &[(&str, &str)] = &[
-    ("RushroomReplicaRolledBack", "rushroom_raft_rollbacks_total"),
-    ("RushroomLogDiverged", "rushroom_raft_diverged_replicas_total"),
-];
 
 /// The scenarios in running order, each with its name and its name in release 0.1.0. `--only` accepts both.
 #[rustfmt::skip]
@@ -32,12 +27,15 @@ const SCENARIOS: &[(&str, &str)] = &[
     ("diverged", "diverged"), ("leader-churn", "leaders"), ("replica-lag", "lag"), ("wal-corruption", "damage"),
     ("cold-corruption", "cold"), ("clock-stall", "frozen"), ("slow-fsync", "slow"), ("late-close", "late"),
     ("stalled-fsync", "stalled"), ("full-disk", "disk"), ("connection-limit", "crowd"), ("failed-media-job", "work"),
-    ("clamped-timestamps", "forged"), ("expiring-certificate", "papers"), ("stuck-move", "stuck"),
-    ("payments", "payments"), ("backup", "backup"), ("stale-media-backup", "stale-media-backup"),
-    ("on-hold", "on-hold"), ("large-shard", "large-shard"), ("failing-email", "failing-email"),
-    ("failing-sign-in", "failing-sign-in"),
-    ("rolled-back-disk", "rolled-back-disk"), ("gateway", "gateway"),
-    ("dropped-webhooks", "dropped-webhooks"), ("overload", "overload"), ("rolling-upgrade", "roll"),
+    ("expiring-certificate", "papers"), ("stuck-move", "stuck"), ("backup", "backup"), ("overload", "overload"),
+    ("rolling-upgrade", "roll"),
+];
+
+/// Further names that `--only` accepts. The unit tests in `alerts.test.yml` cover their alerts.
+#[rustfmt::skip]
+const UNIT_TESTED: &[&str] = &[
+    "clamped-timestamps", "forged", "payments", "stale-media-backup", "on-hold", "large-shard", "failing-email",
+    "failing-sign-in", "rolled-back-disk", "gateway", "dropped-webhooks",
 ];
 
 /// Runs the selected scenarios and returns their failures.
@@ -48,6 +46,13 @@ pub(super) async fn run_all(
     only: &[String],
 ) -> Result<Vec<String>> {
     for name in only {
+        if UNIT_TESTED.contains(&name.as_str()) {
+            tracing::warn!(
+                scenario = name,
+                "injects no fault; run `promtool test rules` on alerts.test.yml"
+            );
+            continue;
+        }
         ensure!(
             SCENARIOS.iter().any(|(new, old)| name == new || name == old),
             "unknown scenario {name}; choose from: {}",
@@ -66,7 +71,6 @@ pub(super) async fn run_all(
             "partition" => partition(test, proxy).await,
             "no-targets" => no_targets(test).await,
             "diverged" => diverged(test).await,
-            "rolled-back-disk" => forge(test, ROLLBACK_ALERTS, 1).await,
             "leader-churn" => leader_churn(test).await,
             "replica-lag" => replica_lag(test).await,
             "wal-corruption" => storage::wal_corruption(test).await,
@@ -79,24 +83,9 @@ pub(super) async fn run_all(
             "connection-limit" => connection_limit(test).await,
             "overload" => overload::starved_node(test).await,
             "failed-media-job" => failed_media_job(test).await,
-            "clamped-timestamps" => forged::clamped_timestamps(test).await,
             "expiring-certificate" => expiring_certificate(test).await,
             "stuck-move" => stuck_move(test).await,
-            "payments" => forged::payments(test).await,
-            "gateway" => forged::gateway(test).await,
             "backup" => backup::full_store(test).await,
-            "stale-media-backup" => {
-                let alert = ("RushroomMediaBackupStale", "rushroom_backup_media_age_seconds");
-                forge(test, &[alert], 86_400).await
-            }
-            "on-hold" => forge(test, &[("RushroomClusterOnHold", "rushroom_cluster_paused")], 1).await,
-            "large-shard" => forge(test, &[("RushroomShardLarge", "rushroom_shard_size_bytes")], 5 << 30).await,
-            "dropped-webhooks" => {
-                let series = "rushroom_edge_webhook_deliveries_total{outcome=\"dropped\"}";
-                forge(test, &[("RushroomWebhooksDropped", series)], 1).await
-            }
-            "failing-sign-in" => forged::failing_sign_in(test).await,
-            "failing-email" => forged::failing_email(test).await,
             _ => rolling_upgrade(test).await,
         };
         if let Err(error) = result {
@@ -202,13 +191,13 @@ async fn diverged(test: &mut AlertTest) -> Result<()> {
     restart(test, 3).await?;
     test.expect_firing(
         "forged: the exit marker of a diverged process",
-        &["RushroomStateDiverged"],
+        &["RushroomDivergence/state"],
     )
     .await?;
     test.cluster.stop(3, NODE_TIMEOUT).await?;
     test.start_timer();
     restart(test, 3).await?;
-    test.expect_resolved(&["RushroomStateDiverged"]).await
+    test.expect_resolved(&["RushroomDivergence/state"]).await
 }
 
 async fn leader_churn(test: &mut AlertTest) -> Result<()> {
@@ -242,7 +231,7 @@ async fn clock_stall(test: &mut AlertTest) -> Result<()> {
     let _bids = load::bids(&test.api, "frozen", 8).await?;
     test.start_timer();
     let until = Instant::now() + Duration::from_secs(60);
-    while !test.prometheus.is_firing("RushroomClockHeld").await? {
+    while !test.prometheus.is_firing("RushroomClock/stalled").await? {
         ensure!(Instant::now() < until, "clock stalls did not trigger the alert");
         for frozen in [true, false] {
             for id in 1..=3 {
@@ -251,10 +240,10 @@ async fn clock_stall(test: &mut AlertTest) -> Result<()> {
             tokio::time::sleep(Duration::from_millis(150)).await;
         }
     }
-    test.expect_firing("SIGSTOP of all nodes, 150 ms of each 300", &["RushroomClockHeld"])
+    test.expect_firing("SIGSTOP of all nodes, 150 ms of each 300", &["RushroomClock/stalled"])
         .await?;
     test.start_timer();
-    test.expect_resolved(&["RushroomClockHeld"]).await
+    test.expect_resolved(&["RushroomClock/stalled"]).await
 }
 
 async fn connection_limit(test: &mut AlertTest) -> Result<()> {

@@ -27,13 +27,24 @@ pub(super) async fn wal_corruption(test: &mut AlertTest) -> Result<()> {
     corrupt_wal(&test.dir.join("node3/data/raft/wal"))?;
     test.start_timer();
     test.cluster.spawn(3)?;
-    test.expect_firing("a flipped byte in the log, moves paused", &["RushroomReplicaShut"])
+    let alerts = ["RushroomReplicaShut", "RushroomDamage/wal"];
+    test.expect_firing("a flipped byte in the log, moves paused", &alerts)
         .await?;
     test.start_timer();
     ensure_success(&admin(test, "go")?)?;
     test.cluster.ready(3, NODE_TIMEOUT).await?;
     test.expect_resolved(&["RushroomReplicaShut", "RushroomMovesPaused", "RushroomForced"])
-        .await
+        .await?;
+    expect_damage_resolved(test, "RushroomDamage/wal").await
+}
+
+/// The alert lasts for the first hour of a node's uptime, which is not scaled down, so this restarts node 3.
+async fn expect_damage_resolved(test: &mut AlertTest, alert: &str) -> Result<()> {
+    test.cluster.stop(3, NODE_TIMEOUT).await?;
+    test.start_timer();
+    test.cluster.spawn(3)?;
+    test.cluster.ready(3, NODE_TIMEOUT).await?;
+    test.expect_resolved(&[alert]).await
 }
 
 /// Corrupts the on-disk record of a settled auction, then reads it.
@@ -66,12 +77,14 @@ pub(super) async fn cold_corruption(test: &mut AlertTest) -> Result<()> {
         ..ApiOptions::default()
     })?;
     ensure!(own.export(&auction, true).await.is_err(), "a corrupt record was served");
-    test.expect_firing("a flipped byte in a record", &["RushroomColdDamaged"])
-        .await?;
-    test.start_timer();
-    test.expect_resolved(&["RushroomColdDamaged"]).await?;
-    own.export(&auction, true).await?;
-    Ok(())
+    let alert = "RushroomDamage/cold_record";
+    test.expect_firing("a flipped byte in a record", &[alert]).await?;
+    let until = Instant::now() + NODE_TIMEOUT;
+    while let Err(error) = own.export(&auction, true).await {
+        ensure!(Instant::now() < until, "the record was not repaired: {error}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    expect_damage_resolved(test, alert).await
 }
 
 /// The sizes of the files in a directory, which may not exist yet.
@@ -109,7 +122,7 @@ fn flip_bit(path: &Path, at: usize) -> Result<()> {
 }
 
 pub(super) async fn slow_fsync(test: &mut AlertTest) -> Result<()> {
-    let alerts = ["RushroomFsyncSlow", "RushroomBidsSlow"];
+    let alerts = ["RushroomFsync/slow", "RushroomBidsSlow"];
     let _bids = load::bids(&test.api, "slow", 8).await?;
     test.start_timer();
     let slow = slow_disks(test, 400)?;
@@ -124,11 +137,11 @@ pub(super) async fn late_close(test: &mut AlertTest) -> Result<()> {
     let _closes = load::closes(&test.api, "late", 6).await?;
     test.start_timer();
     let slow = slow_disks(test, 130)?;
-    test.expect_firing("every fdatasync delayed by 130 ms", &["RushroomCloseLate"])
+    test.expect_firing("every fdatasync delayed by 130 ms", &["RushroomClock/late_close"])
         .await?;
     test.start_timer();
     drop(slow);
-    test.expect_resolved(&["RushroomCloseLate"]).await
+    test.expect_resolved(&["RushroomClock/late_close"]).await
 }
 
 fn slow_disks(test: &AlertTest, delay_ms: u64) -> Result<Vec<SlowDisk>> {
@@ -144,37 +157,41 @@ pub(super) async fn stalled_fsync(test: &mut AlertTest) -> Result<()> {
     let pid = *test.cluster.pids().get(2).context("three nodes")?;
     test.start_timer();
     let slow = SlowDisk::of(pid, 5_000)?;
-    test.expect_firing("one node's fdatasync delayed by 5 s", &["RushroomFsyncStalled"])
+    test.expect_firing("one node's fdatasync delayed by 5 s", &["RushroomFsync/stalled"])
         .await?;
     test.start_timer();
     drop(slow);
-    test.expect_resolved(&["RushroomFsyncStalled"]).await
+    test.expect_resolved(&["RushroomFsync/stalled"]).await
 }
 
 pub(super) async fn full_disk(test: &mut AlertTest, disk: &SmallDisk) -> Result<()> {
     let _bids = load::bids(&test.api, "disk", 24).await?;
     test.start_timer();
     let until = Instant::now() + Duration::from_secs(60);
-    while !test.prometheus.is_firing("RushroomDiskFills").await? {
+    while !test.prometheus.is_firing("RushroomDiskSpace/filling").await? {
         ensure!(Instant::now() < until, "the filling disk did not trigger the alert");
         disk.fill_until(disk.free()?.saturating_sub(512 << 10).max(48 << 20))?;
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
-    test.expect_firing("a small disk that fills", &["RushroomDiskFills"])
+    test.expect_firing("a small disk that fills", &["RushroomDiskSpace/filling"])
         .await?;
     test.start_timer();
     disk.fill_until(20 << 20)?;
-    test.expect_firing("a small disk, 20 MiB free", &["RushroomDiskLow"])
+    test.expect_firing("a small disk, 20 MiB free", &["RushroomDiskSpace/low"])
         .await?;
     test.start_timer();
     // Leave less than one segment free, so that the WAL uses its preallocated ones. Bids alone would take minutes to
     // get there. Many drafts would use up the spare segment, and stop the node, between two scrapes.
     let _drafts = load::drafts(&test.api, "disk", 2).await?;
     disk.fill_until(512 << 10)?;
-    test.expect_firing("a full disk, under bids and drafts", &["RushroomDiskFull"])
+    test.expect_firing("a full disk, under bids and drafts", &["RushroomDiskSpace/full"])
         .await?;
     test.start_timer();
     disk.clear()?;
-    test.expect_resolved(&["RushroomDiskFull", "RushroomDiskLow", "RushroomDiskFills"])
-        .await
+    test.expect_resolved(&[
+        "RushroomDiskSpace/full",
+        "RushroomDiskSpace/low",
+        "RushroomDiskSpace/filling",
+    ])
+    .await
 }

@@ -82,19 +82,19 @@ tests:
       - alertname: RushroomNodeCrashed
         eval_time: 65m
         exp_alerts: []
-  - name: RushroomStateDiverged
+  - name: RushroomDivergence (state)
     interval: 15s
     input_series:
       - {series: 'rushroom_node_last_exit{instance="n1",how="diverged"}', values: '_ _ _ 1x20'}
     alert_rule_test:
-      - alertname: RushroomStateDiverged
+      - alertname: RushroomDivergence
         eval_time: 1m
         exp_alerts:
-          - exp_labels: {severity: "page", instance: "n1", how: "diverged"}
+          - exp_labels: {severity: "page", cause: "state", instance: "n1", how: "diverged"}
             exp_annotations:
               summary: "n1 stopped because its state of a shard diverged from the other replicas"
-              runbook: docs/operations/runbooks.md#rushroomstatediverged
-      - alertname: RushroomStateDiverged
+              runbook: docs/operations/runbooks.md#rushroomdivergence
+      - alertname: RushroomDivergence
         eval_time: 30s
         exp_alerts: []
   - name: RushroomVersionsMixed
@@ -201,29 +201,7 @@ tests:
       - alertname: RushroomReplicasWaiting
         eval_time: 45s
         exp_alerts: []
-  - name: RushroomReplicaRolledBack
-    interval: 15s
-    input_series:
-      - {series: 'rushroom_raft_rollbacks_total{instance="n1"}', values: '0 0 1x280'}
-      # This node counted before its first scrape.
-      - {series: 'rushroom_raft_rollbacks_total{instance="n2"}', values: '1x280'}
-      - {series: 'rushroom_node_uptime_seconds{instance="n2"}', values: '5+15x280'}
-    alert_rule_test:
-      - alertname: RushroomReplicaRolledBack
-        eval_time: 1m15s
-        exp_alerts:
-          - exp_labels: {severity: "ticket", instance: "n1"}
-            exp_annotations:
-              summary: "n1 started without log entries that it had acknowledged"
-              runbook: docs/operations/runbooks.md#rushroomreplicarolledback
-          - exp_labels: {severity: "ticket", instance: "n2"}
-            exp_annotations:
-              summary: "n2 started without log entries that it had acknowledged"
-              runbook: docs/operations/runbooks.md#rushroomreplicarolledback
-      - alertname: RushroomReplicaRolledBack
-        eval_time: 62m
-        exp_alerts: []
-  - name: RushroomLogDiverged
+  - name: RushroomDivergence (log)
     interval: 15s
     input_series:
       - {series: 'rushroom_raft_diverged_replicas_total{instance="n1"}', values: '0 0 1x280'}
@@ -231,18 +209,18 @@ tests:
       - {series: 'rushroom_raft_diverged_replicas_total{instance="n2"}', values: '1x280'}
       - {series: 'rushroom_node_uptime_seconds{instance="n2"}', values: '5+15x280'}
     alert_rule_test:
-      - alertname: RushroomLogDiverged
+      - alertname: RushroomDivergence
         eval_time: 1m15s
         exp_alerts:
-          - exp_labels: {severity: "page", instance: "n1"}
+          - exp_labels: {severity: "page", cause: "log", instance: "n1"}
             exp_annotations:
               summary: "A replica refused the leader on n1, whose log contradicts a committed entry"
-              runbook: docs/operations/runbooks.md#rushroomlogdiverged
-          - exp_labels: {severity: "page", instance: "n2"}
+              runbook: docs/operations/runbooks.md#rushroomdivergence
+          - exp_labels: {severity: "page", cause: "log", instance: "n2"}
             exp_annotations:
               summary: "A replica refused the leader on n2, whose log contradicts a committed entry"
-              runbook: docs/operations/runbooks.md#rushroomlogdiverged
-      - alertname: RushroomLogDiverged
+              runbook: docs/operations/runbooks.md#rushroomdivergence
+      - alertname: RushroomDivergence
         eval_time: 62m
         exp_alerts: []
   - name: RushroomLeadersChange
@@ -292,136 +270,223 @@ tests:
       - alertname: RushroomReplicaShut
         eval_time: 4m
         exp_alerts: []
-  - name: RushroomColdDamaged
-    interval: 15s
+  - name: RushroomDamage
+    interval: 1m
     input_series:
-      - {series: 'rushroom_cold_corrupt_records_total{instance="n1"}', values: '0x20 1x300'}
-      - {series: 'rushroom_cold_corrupt_records_total{instance="n2"}', values: '2x320'}
+      - {series: 'rushroom_damage_total{instance="n1",kind="block",event="found"}', values: '0x4 1x80'}
+      - {series: 'rushroom_damage_total{instance="n1",kind="block",event="repaired"}', values: '0x5 1x80'}
+      - {series: 'rushroom_damage_total{instance="n1",kind="wal",event="found"}', values: '0x85'}
+      - {series: 'rushroom_node_uptime_seconds{instance="n1"}', values: '90000+60x85'}
+      # This node counted at its start, before its first scrape.
+      - {series: 'rushroom_damage_total{instance="n2",kind="rollback",event="found"}', values: '1x85'}
+      - {series: 'rushroom_node_uptime_seconds{instance="n2"}', values: '5+60x85'}
+      # This one counted the same at two starts, so its series never changes.
+      - {series: 'rushroom_damage_total{instance="n3",kind="snapshot",event="found"}', values: '1x85'}
+      - {series: 'rushroom_node_uptime_seconds{instance="n3"}', values: '90000+60x4 5+60x80'}
     alert_rule_test:
-      - alertname: RushroomColdDamaged
+      - alertname: RushroomDamage
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n2", kind: "rollback"}
+            exp_annotations:
+              summary: "n2 has found or repaired damaged data (rollback)"
+              runbook: docs/operations/runbooks.md#rushroomdamage
+      - alertname: RushroomDamage
         eval_time: 30m
         exp_alerts:
-          - exp_labels: {severity: "ticket", instance: "n1"}
+          - exp_labels: {severity: "ticket", instance: "n1", kind: "block"}
             exp_annotations:
-              summary: "n1 has corrupt records in cold storage"
-              runbook: docs/operations/runbooks.md#rushroomcolddamaged
-      - alertname: RushroomColdDamaged
-        eval_time: 4m
-        exp_alerts: []
-      - alertname: RushroomColdDamaged
+              summary: "n1 has found or repaired damaged data (block)"
+              runbook: docs/operations/runbooks.md#rushroomdamage
+          - exp_labels: {severity: "ticket", instance: "n2", kind: "rollback"}
+            exp_annotations:
+              summary: "n2 has found or repaired damaged data (rollback)"
+              runbook: docs/operations/runbooks.md#rushroomdamage
+          - exp_labels: {severity: "ticket", instance: "n3", kind: "snapshot"}
+            exp_annotations:
+              summary: "n3 has found or repaired damaged data (snapshot)"
+              runbook: docs/operations/runbooks.md#rushroomdamage
+      - alertname: RushroomDamage
         eval_time: 70m
         exp_alerts: []
-  - name: RushroomClockHeld
+  - name: RushroomTaskFailing for the tasks that retry within a minute
+    interval: 1m
+    input_series:
+      - {series: 'rushroom_backup_failures_total{instance="n1"}', values: '0+1x20'}
+      - {series: 'rushroom_node_archive_failed_total{instance="n1"}', values: '0+1x20'}
+      - {series: 'rushroom_cold_failures_total{instance="n1"}', values: '0+1x20'}
+      - {series: 'rushroom_edge_media_erasure_failures_total{instance="n1"}', values: '0+1x20'}
+      - {series: 'rushroom_commerce_jobs_total{instance="n1",type="account.changed",outcome="failed"}', values: '1+1x20'}
+      - {series: 'rushroom_commerce_jobs_total{instance="n1",type="order.erase_purchases",outcome="failed"}', values: '1+1x20'}
+      - {series: 'rushroom_backup_failures_total{instance="n2"}', values: '0 1x19'}
+      - {series: 'rushroom_commerce_jobs_total{instance="n2",type="order.expire",outcome="failed"}', values: '1+1x20'}
+      - {series: 'rushroom_commerce_jobs_total{instance="n2",type="account.changed",outcome="done"}', values: '1+1x20'}
+    alert_rule_test:
+      - alertname: RushroomTaskFailing
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1", cause: "backup"}
+            exp_annotations:
+              summary: "n1: a background task is failing (backup)"
+              runbook: docs/operations/runbooks.md#rushroomtaskfailing
+          - exp_labels: {severity: "ticket", instance: "n1", cause: "archive"}
+            exp_annotations:
+              summary: "n1: a background task is failing (archive)"
+              runbook: docs/operations/runbooks.md#rushroomtaskfailing
+          - exp_labels: {severity: "ticket", instance: "n1", cause: "page_out"}
+            exp_annotations:
+              summary: "n1: a background task is failing (page_out)"
+              runbook: docs/operations/runbooks.md#rushroomtaskfailing
+          - exp_labels: {severity: "ticket", instance: "n1", cause: "media_erasure"}
+            exp_annotations:
+              summary: "n1: a background task is failing (media_erasure)"
+              runbook: docs/operations/runbooks.md#rushroomtaskfailing
+          - exp_labels: {severity: "ticket", instance: "n1", cause: "erasure"}
+            exp_annotations:
+              summary: "n1: a background task is failing (erasure)"
+              runbook: docs/operations/runbooks.md#rushroomtaskfailing
+      - alertname: RushroomTaskFailing
+        eval_time: 14m
+        exp_alerts: []
+  - name: RushroomTaskFailing for the tasks that run hours apart
+    interval: 1m
+    input_series:
+      - {series: 'rushroom_scrub_failures_total{instance="n1"}', values: '0x9 1x89 2x300'}
+      - {series: 'rushroom_merge_failures_total{instance="n1"}', values: '0x9 1x89 2x300'}
+      - {series: 'rushroom_verifier_failures_total{instance="n1"}', values: '0x99 1x300'}
+    alert_rule_test:
+      - alertname: RushroomTaskFailing
+        eval_time: 95m
+        exp_alerts: []
+      - alertname: RushroomTaskFailing
+        eval_time: 120m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1", cause: "scrub"}
+            exp_annotations:
+              summary: "n1: a background task is failing (scrub)"
+              runbook: docs/operations/runbooks.md#rushroomtaskfailing
+          - exp_labels: {severity: "ticket", instance: "n1", cause: "merge"}
+            exp_annotations:
+              summary: "n1: a background task is failing (merge)"
+              runbook: docs/operations/runbooks.md#rushroomtaskfailing
+          - exp_labels: {severity: "ticket", instance: "n1", cause: "verifier"}
+            exp_annotations:
+              summary: "n1: a background task is failing (verifier)"
+              runbook: docs/operations/runbooks.md#rushroomtaskfailing
+      - alertname: RushroomTaskFailing
+        eval_time: 6h
+        exp_alerts: []
+  - name: RushroomClock (stalled)
     interval: 15s
     input_series:
       - {series: 'rushroom_shard_clock_stall_seconds_total{instance="n1",shard="7"}', values: '0+1.5x40'}
       - {series: 'rushroom_shard_clock_stall_seconds_total{instance="n1",shard="8"}', values: '0+0.6x40'}
     alert_rule_test:
-      - alertname: RushroomClockHeld
+      - alertname: RushroomClock
         eval_time: 2m
         exp_alerts:
-          - exp_labels: {severity: "page", shard: "7"}
+          - exp_labels: {severity: "page", cause: "stalled", shard: "7"}
             exp_annotations:
               summary: "The clock of shard 7 is stalled 10% of the time"
-              runbook: docs/operations/runbooks.md#rushroomclockheld
-      - alertname: RushroomClockHeld
+              runbook: docs/operations/runbooks.md#rushroomclock
+      - alertname: RushroomClock
         eval_time: 45s
         exp_alerts: []
-  - name: RushroomClockHeld after one long stall, but not after a failover
+  - name: RushroomClock (stalled) after one long stall, but not after a failover
     interval: 15s
     input_series:
       - {series: 'rushroom_shard_clock_stall_seconds_total{instance="n1",shard="7"}', values: '0x8 12x20'}
       - {series: 'rushroom_shard_clock_stall_seconds_total{instance="n1",shard="8"}', values: '0x8 3.2x20'}
     alert_rule_test:
-      - alertname: RushroomClockHeld
+      - alertname: RushroomClock
         eval_time: 3m30s
         exp_alerts:
-          - exp_labels: {severity: "page", shard: "7"}
+          - exp_labels: {severity: "page", cause: "stalled", shard: "7"}
             exp_annotations:
               summary: "The clock of shard 7 is stalled 10% of the time"
-              runbook: docs/operations/runbooks.md#rushroomclockheld
-      - alertname: RushroomClockHeld
+              runbook: docs/operations/runbooks.md#rushroomclock
+      - alertname: RushroomClock
         eval_time: 5m
         exp_alerts: []
-  - name: RushroomClockUnfit
+  - name: RushroomClock (skewed)
     interval: 15s
     input_series:
       - {series: 'rushroom_raft_degraded{instance="n1",reason="clock_step"}', values: '0 0 1x40'}
       - {series: 'rushroom_raft_degraded{instance="n1",reason="disk_stalled"}', values: '1x40'}
       - {series: 'rushroom_raft_degraded{instance="n2",reason="clock_step"}', values: '0x40'}
     alert_rule_test:
-      - alertname: RushroomClockUnfit
+      - alertname: RushroomClock
         eval_time: 2m
         exp_alerts:
-          - exp_labels: {severity: "ticket", instance: "n1", reason: "clock_step"}
+          - exp_labels: {severity: "ticket", cause: "skewed", instance: "n1", reason: "clock_step"}
             exp_annotations:
               summary: "n1 is degraded: its clock disagrees with its peers (clock_step)"
-              runbook: docs/operations/runbooks.md#rushroomclockunfit
-      - alertname: RushroomClockUnfit
+              runbook: docs/operations/runbooks.md#rushroomclock
+      - alertname: RushroomClock
         eval_time: 45s
         exp_alerts: []
-  - name: RushroomCloseLate
+  - name: RushroomClock (late_close)
     interval: 15s
     input_series:
       - {series: 'rushroom_shard_close_delay_seconds_bucket{le="0.1"}', values: '0 0 0+1x40'}
       - {series: 'rushroom_shard_close_delay_seconds_bucket{le="0.25"}', values: '0 0 0+10x40'}
       - {series: 'rushroom_shard_close_delay_seconds_bucket{le="+Inf"}', values: '0 0 0+10x40'}
     alert_rule_test:
-      - alertname: RushroomCloseLate
+      - alertname: RushroomClock
         eval_time: 2m
         exp_alerts:
-          - exp_labels: {severity: "page"}
+          - exp_labels: {severity: "page", cause: "late_close"}
             exp_annotations:
               summary: "The p99 delay of auction closes is 248.3ms"
-              runbook: docs/operations/runbooks.md#rushroomcloselate
-      - alertname: RushroomCloseLate
+              runbook: docs/operations/runbooks.md#rushroomclock
+      - alertname: RushroomClock
         eval_time: 15s
         exp_alerts: []
-  - name: RushroomStampsClamped
+  - name: RushroomClock (clamped)
     interval: 15s
     input_series:
       - {series: 'rushroom_shard_clamped_timestamps_total{instance="n1",shard="7"}', values: '0 0 0 1x20'}
     alert_rule_test:
-      - alertname: RushroomStampsClamped
+      - alertname: RushroomClock
         eval_time: 1m30s
         exp_alerts:
-          - exp_labels: {severity: "ticket", instance: "n1", shard: "7"}
+          - exp_labels: {severity: "ticket", cause: "clamped", instance: "n1", shard: "7"}
             exp_annotations:
               summary: "Shard 7 clamped out-of-bounds timestamps, which indicates a bug"
-              runbook: docs/operations/runbooks.md#rushroomstampsclamped
-      - alertname: RushroomStampsClamped
+              runbook: docs/operations/runbooks.md#rushroomclock
+      - alertname: RushroomClock
         eval_time: 30s
         exp_alerts: []
-  - name: RushroomFsyncSlow
+  - name: RushroomFsync (slow)
     interval: 15s
     input_series:
       - {series: 'rushroom_wal_fsync_seconds_bucket{instance="n1",le="0.1"}', values: '0+1x60'}
       - {series: 'rushroom_wal_fsync_seconds_bucket{instance="n1",le="0.25"}', values: '0+10x60'}
       - {series: 'rushroom_wal_fsync_seconds_bucket{instance="n1",le="+Inf"}', values: '0+10x60'}
     alert_rule_test:
-      - alertname: RushroomFsyncSlow
+      - alertname: RushroomFsync
         eval_time: 6m
         exp_alerts:
-          - exp_labels: {severity: "ticket", instance: "n1"}
+          - exp_labels: {severity: "ticket", cause: "slow", instance: "n1"}
             exp_annotations:
               summary: "n1: the p99 WAL fsync latency is 0.25 s"
-              runbook: docs/operations/runbooks.md#rushroomfsyncslow
-      - alertname: RushroomFsyncSlow
+              runbook: docs/operations/runbooks.md#rushroomfsync
+      - alertname: RushroomFsync
         eval_time: 4m
         exp_alerts: []
-  - name: RushroomFsyncStalled
+  - name: RushroomFsync (stalled)
     interval: 15s
     input_series:
       - {series: 'rushroom_wal_stalled_seconds{instance="n1"}', values: '0 0 3x10'}
     alert_rule_test:
-      - alertname: RushroomFsyncStalled
+      - alertname: RushroomFsync
         eval_time: 30s
         exp_alerts:
-          - exp_labels: {severity: "page", instance: "n1"}
+          - exp_labels: {severity: "page", cause: "stalled", instance: "n1"}
             exp_annotations:
               summary: "n1: a WAL write has been stalled for 3 s"
-              runbook: docs/operations/runbooks.md#rushroomfsyncstalled
-      - alertname: RushroomFsyncStalled
+              runbook: docs/operations/runbooks.md#rushroomfsync
+      - alertname: RushroomFsync
         eval_time: 15s
         exp_alerts: []
   - name: RushroomShardLarge
@@ -447,53 +512,53 @@ tests:
       - alertname: RushroomShardLarge
         eval_time: 5m
         exp_alerts: []
-  - name: RushroomDiskFills
+  - name: RushroomDiskSpace (filling)
     interval: 15s
     input_series:
       - {series: 'rushroom_wal_disk_free_bytes{instance="n1"}', values: '10000000000-20000000x120'}
       - {series: 'rushroom_wal_disk_pressure{instance="n1"}', values: '0x120'}
     alert_rule_test:
-      - alertname: RushroomDiskFills
+      - alertname: RushroomDiskSpace
         eval_time: 15m
         exp_alerts:
-          - exp_labels: {severity: "ticket", instance: "n1"}
+          - exp_labels: {severity: "ticket", cause: "filling", instance: "n1"}
             exp_annotations:
               summary: "n1: the WAL disk is predicted to be full within 4 hours"
-              runbook: docs/operations/runbooks.md#rushroomdiskfills
-      - alertname: RushroomDiskFills
+              runbook: docs/operations/runbooks.md#rushroomdiskspace
+      - alertname: RushroomDiskSpace
         eval_time: 5m
         exp_alerts: []
-  - name: RushroomDiskLow
+  - name: RushroomDiskSpace (low)
     interval: 15s
     input_series:
       - {series: 'rushroom_wal_disk_pressure{instance="n1"}', values: '1x20'}
     alert_rule_test:
-      - alertname: RushroomDiskLow
+      - alertname: RushroomDiskSpace
         eval_time: 1m15s
         exp_alerts:
-          - exp_labels: {severity: "page", instance: "n1"}
+          - exp_labels: {severity: "page", cause: "low", instance: "n1"}
             exp_annotations:
               summary: "n1: the WAL disk is nearly full"
-              runbook: docs/operations/runbooks.md#rushroomdisklow
-      - alertname: RushroomDiskLow
+              runbook: docs/operations/runbooks.md#rushroomdiskspace
+      - alertname: RushroomDiskSpace
         eval_time: 45s
         exp_alerts: []
-  - name: RushroomDiskFull
+  - name: RushroomDiskSpace (full)
     interval: 15s
     input_series:
       - {series: 'rushroom_wal_disk_pressure{instance="n1"}', values: '1 1 2x20'}
     alert_rule_test:
-      - alertname: RushroomDiskFull
+      - alertname: RushroomDiskSpace
         eval_time: 30s
         exp_alerts:
-          - exp_labels: {severity: "page", instance: "n1"}
+          - exp_labels: {severity: "page", cause: "full", instance: "n1"}
             exp_annotations:
               summary: "n1: the WAL disk is full, or the node has stopped while it was nearly full"
-              runbook: docs/operations/runbooks.md#rushroomdiskfull
-      - alertname: RushroomDiskFull
+              runbook: docs/operations/runbooks.md#rushroomdiskspace
+      - alertname: RushroomDiskSpace
         eval_time: 15s
         exp_alerts: []
-  - name: RushroomDiskFull when the node stops before a scrape shows the reserve in use
+  - name: RushroomDiskSpace (full) when the node stops before a scrape shows the reserve in use
     interval: 15s
     input_series:
       - {series: 'rushroom_wal_disk_pressure{job="rushroom",instance="n1"}', values: '0 1 stale _x59 0x9'}
@@ -501,17 +566,17 @@ tests:
       - {series: 'rushroom_wal_disk_pressure{job="rushroom",instance="n2"}', values: '1 0 stale'}
       - {series: 'up{job="rushroom",instance="n2"}', values: '1 1 0x69'}
     alert_rule_test:
-      - alertname: RushroomDiskFull
+      - alertname: RushroomDiskSpace
         eval_time: 30s
         exp_alerts: &stopped_by_full_disk
-          - exp_labels: {severity: "page", job: "rushroom", instance: "n1"}
+          - exp_labels: {severity: "page", cause: "full", job: "rushroom", instance: "n1"}
             exp_annotations:
               summary: "n1: the WAL disk is full, or the node has stopped while it was nearly full"
-              runbook: docs/operations/runbooks.md#rushroomdiskfull
-      - alertname: RushroomDiskFull
+              runbook: docs/operations/runbooks.md#rushroomdiskspace
+      - alertname: RushroomDiskSpace
         eval_time: 15m
         exp_alerts: *stopped_by_full_disk
-      - alertname: RushroomDiskFull
+      - alertname: RushroomDiskSpace
         eval_time: 16m
         exp_alerts: []
   - name: RushroomBidsUnanswered
@@ -616,37 +681,37 @@ tests:
       - alertname: RushroomWebhooksDropped
         eval_time: 1m
         exp_alerts: []
-  - name: RushroomSignInBroken
+  - name: RushroomSignIn (broken)
     interval: 1m
     input_series:
       - {series: 'rushroom_edge_sign_in_broken{provider="oidc"}', values: '1x10 0x5'}
       - {series: 'rushroom_edge_sign_in_broken{provider="kakao"}', values: '0x6 1 1 0x6'}
     alert_rule_test:
-      - alertname: RushroomSignInBroken
+      - alertname: RushroomSignIn
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: "page", provider: "oidc"}
+          - exp_labels: {severity: "page", cause: "broken", provider: "oidc"}
             exp_annotations:
               summary: "The identity provider oidc is unreachable or misconfigured"
-              runbook: docs/operations/runbooks.md#rushroomsigninbroken
-      - alertname: RushroomSignInBroken
+              runbook: docs/operations/runbooks.md#rushroomsignin
+      - alertname: RushroomSignIn
         eval_time: 14m
         exp_alerts: []
-  - name: RushroomSignInsFailing
+  - name: RushroomSignIn (failing)
     interval: 1m
     input_series:
       - {series: 'rushroom_edge_sign_ins_failed_total{provider="oidc",reason="misconfigured"}', values: '0+1x15'}
       - {series: 'rushroom_edge_sign_ins_total{provider="oidc"}', values: '0x10 1x5'}
       - {series: 'rushroom_edge_sign_ins_failed_total{provider="kakao",reason="denied"}', values: '0+1x15'}
     alert_rule_test:
-      - alertname: RushroomSignInsFailing
+      - alertname: RushroomSignIn
         eval_time: 8m
         exp_alerts:
-          - exp_labels: {severity: "ticket", provider: "oidc"}
+          - exp_labels: {severity: "ticket", cause: "failing", provider: "oidc"}
             exp_annotations:
               summary: "Every recent sign-in through oidc has failed"
-              runbook: docs/operations/runbooks.md#rushroomsigninsfailing
-      - alertname: RushroomSignInsFailing
+              runbook: docs/operations/runbooks.md#rushroomsignin
+      - alertname: RushroomSignIn
         eval_time: 14m
         exp_alerts: []
   - name: RushroomEmailFailing
@@ -687,22 +752,6 @@ tests:
               runbook: docs/operations/runbooks.md#rushroombackupstale
       - alertname: RushroomBackupStale
         eval_time: 5m
-        exp_alerts: []
-  - name: RushroomBackupFailing
-    interval: 15s
-    input_series:
-      - {series: 'rushroom_backup_failures_total{instance="n1"}', values: '0+1x80'}
-      - {series: 'rushroom_backup_failures_total{instance="n2"}', values: '0 1x79'}
-    alert_rule_test:
-      - alertname: RushroomBackupFailing
-        eval_time: 16m
-        exp_alerts:
-          - exp_labels: {severity: "ticket", instance: "n1"}
-            exp_annotations:
-              summary: "n1: continuous backup keeps failing"
-              runbook: docs/operations/runbooks.md#rushroombackupfailing
-      - alertname: RushroomBackupFailing
-        eval_time: 14m
         exp_alerts: []
   - name: RushroomClusterOnHold
     interval: 1m
@@ -764,53 +813,53 @@ tests:
       - alertname: RushroomMediaBackupStale
         eval_time: 20m
         exp_alerts: []
-  - name: RushroomChargesStuck
+  - name: RushroomPaymentsStuck (charges)
     interval: 15s
     input_series:
       - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="charges"}', values: '2x60'}
       - {series: 'rushroom_commerce_failing_payment_jobs{instance="n2",queue="charges"}', values: '1x60'}
-      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="transfers"}', values: '5x60'}
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="processor"}', values: '5x140'}
     alert_rule_test:
-      - alertname: RushroomChargesStuck
+      - alertname: RushroomPaymentsStuck
         eval_time: 11m
         exp_alerts:
-          - exp_labels: {severity: "page"}
+          - exp_labels: {severity: "page", cause: "charges"}
             exp_annotations:
               summary: "3 charges keep failing at the payment provider"
-              runbook: docs/operations/runbooks.md#rushroomchargesstuck
-      - alertname: RushroomChargesStuck
+              runbook: docs/operations/runbooks.md#rushroompaymentsstuck
+      - alertname: RushroomPaymentsStuck
         eval_time: 9m
         exp_alerts: []
-  - name: RushroomTransfersStuck
+  - name: RushroomPaymentsStuck (transfers)
     interval: 15s
     input_series:
-      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="charges"}', values: '5x140'}
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="processor"}', values: '5x140'}
       - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="transfers"}', values: '2x140'}
     alert_rule_test:
-      - alertname: RushroomTransfersStuck
+      - alertname: RushroomPaymentsStuck
         eval_time: 31m
         exp_alerts:
-          - exp_labels: {severity: "ticket"}
+          - exp_labels: {severity: "ticket", cause: "transfers"}
             exp_annotations:
               summary: "The payouts or refunds of 2 orders keep failing"
-              runbook: docs/operations/runbooks.md#rushroomtransfersstuck
-      - alertname: RushroomTransfersStuck
+              runbook: docs/operations/runbooks.md#rushroompaymentsstuck
+      - alertname: RushroomPaymentsStuck
         eval_time: 29m
         exp_alerts: []
-  - name: RushroomTaxFilingsStuck
+  - name: RushroomPaymentsStuck (tax)
     interval: 15s
     input_series:
-      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="charges"}', values: '5x140'}
+      - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="processor"}', values: '5x140'}
       - {series: 'rushroom_commerce_failing_payment_jobs{instance="n1",queue="tax"}', values: '2x140'}
     alert_rule_test:
-      - alertname: RushroomTaxFilingsStuck
+      - alertname: RushroomPaymentsStuck
         eval_time: 31m
         exp_alerts:
-          - exp_labels: {severity: "ticket"}
+          - exp_labels: {severity: "ticket", cause: "tax"}
             exp_annotations:
               summary: "The tax of 2 payments cannot be recorded at the tax service"
-              runbook: docs/operations/runbooks.md#rushroomtaxfilingsstuck
-      - alertname: RushroomTaxFilingsStuck
+              runbook: docs/operations/runbooks.md#rushroompaymentsstuck
+      - alertname: RushroomPaymentsStuck
         eval_time: 29m
         exp_alerts: []
   - name: RushroomMoneyNotConserved

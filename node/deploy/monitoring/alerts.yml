@@ -4,7 +4,8 @@
 #   ticket   for working hours: the cluster works, but with reduced redundancy or headroom
 #   info     needs no action
 #
-# Each alert has a runbook of the same name in docs/operations/runbooks.md. `make alerts` checks that it fires and resolves.
+# Each alert has a runbook of the same name in docs/operations/runbooks.md. One with several causes has a `cause` label, and a
+# rule for each cause that needs its own severity or delay. alerts.test.yml tests every rule, and `make alerts` injects real faults.
 # Put durations only in `for` and in range selectors, so that `make alerts` can scale them down.
 groups:
   - name: rushroom-nodes
@@ -43,12 +44,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} {{ $labels.how }} and restarted within the last hour"
           runbook: docs/operations/runbooks.md#rushroomnodecrashed
-      - alert: RushroomStateDiverged
-        expr: rushroom_node_last_exit{how="diverged"} == 1
-        labels: {severity: page}
-        annotations:
-          summary: "{{ $labels.instance }} stopped because its state of a shard diverged from the other replicas"
-          runbook: docs/operations/runbooks.md#rushroomstatediverged
       - alert: RushroomVersionsMixed
         expr: count(count by (version) (rushroom_node_info)) > 1
         for: 6h
@@ -94,18 +89,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has restarted, and its replicas do not vote until a missing node responds"
           runbook: docs/operations/runbooks.md#rushroomreplicaswaiting
-      - alert: RushroomReplicaRolledBack
-        expr: sum by (instance) (increase(rushroom_raft_rollbacks_total[1h])) > 0 or (sum by (instance) (rushroom_raft_rollbacks_total) > 0 and on (instance) rushroom_node_uptime_seconds < 3600)
-        labels: {severity: ticket}
+      - alert: RushroomDivergence
+        expr: rushroom_node_last_exit{how="diverged"} == 1
+        labels: {severity: page, cause: state}
         annotations:
-          summary: "{{ $labels.instance }} started without log entries that it had acknowledged"
-          runbook: docs/operations/runbooks.md#rushroomreplicarolledback
-      - alert: RushroomLogDiverged
+          summary: "{{ $labels.instance }} stopped because its state of a shard diverged from the other replicas"
+          runbook: docs/operations/runbooks.md#rushroomdivergence
+      - alert: RushroomDivergence
         expr: sum by (instance) (increase(rushroom_raft_diverged_replicas_total[1h])) > 0 or (sum by (instance) (rushroom_raft_diverged_replicas_total) > 0 and on (instance) rushroom_node_uptime_seconds < 3600)
-        labels: {severity: page}
+        labels: {severity: page, cause: log}
         annotations:
           summary: "A replica refused the leader on {{ $labels.instance }}, whose log contradicts a committed entry"
-          runbook: docs/operations/runbooks.md#rushroomlogdiverged
+          runbook: docs/operations/runbooks.md#rushroomdivergence
       - alert: RushroomLeadersChange
         expr: sum by (shard) (increase(rushroom_shard_leader_epochs_total{after!="start"}[10m])) > 5
         labels: {severity: ticket}
@@ -126,60 +121,86 @@ groups:
         annotations:
           summary: "{{ $value }} replicas assigned to {{ $labels.instance }} are offline"
           runbook: docs/operations/runbooks.md#rushroomreplicashut
-      - alert: RushroomColdDamaged
-        expr: increase(rushroom_cold_corrupt_records_total[1h]) > 0 or increase(rushroom_block_corrupt_reads_total[1h]) > 0
+
+  - name: rushroom-data
+    rules:
+      # `increase` misses what a node has counted at its start, before the first scrape.
+      - alert: RushroomDamage
+        expr: >-
+          sum by (instance, kind) (increase(rushroom_damage_total[1h])) > 0
+          or (sum by (instance, kind) (rushroom_damage_total) > 0 and on (instance) rushroom_node_uptime_seconds < 3600)
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} has corrupt records in cold storage"
-          runbook: docs/operations/runbooks.md#rushroomcolddamaged
+          summary: "{{ $labels.instance }} has found or repaired damaged data ({{ $labels.kind }})"
+          runbook: docs/operations/runbooks.md#rushroomdamage
+      # The last three may run only hours apart. A replica that moves away can fail one merge or scrub.
+      - alert: RushroomTaskFailing
+        expr: >-
+          sum by (instance, cause) (
+          label_replace(increase(rushroom_backup_failures_total[5m]), "cause", "backup", "", "")
+          or label_replace(increase(rushroom_node_archive_failed_total[5m]), "cause", "archive", "", "")
+          or label_replace(increase(rushroom_cold_failures_total[5m]), "cause", "page_out", "", "")
+          or label_replace(increase(rushroom_edge_media_erasure_failures_total[5m]), "cause", "media_erasure", "", "")
+          or label_replace(increase(rushroom_commerce_jobs_total{outcome="failed",
+          type=~"account.*|.*eras.*|.*personal_data|identity.delete|bank.delete_accounts|mail.forget_recipient"}[5m]),
+          "cause", "erasure", "", "")
+          or label_replace(increase(rushroom_merge_failures_total[4h]) >= 2, "cause", "merge", "", "")
+          or label_replace(increase(rushroom_scrub_failures_total[4h]) >= 2, "cause", "scrub", "", "")
+          or label_replace(increase(rushroom_verifier_failures_total[1h]), "cause", "verifier", "", "")
+          ) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: a background task is failing ({{ $labels.cause }})"
+          runbook: docs/operations/runbooks.md#rushroomtaskfailing
 
   - name: rushroom-clock
     rules:
       # The second window outlasts `for`, so that a single stall of over about 6 s fires too. A failover is shorter.
-      - alert: RushroomClockHeld
+      - alert: RushroomClock
         expr: >-
           sum by (shard) (rate(rushroom_shard_clock_stall_seconds_total[1m])) > 0.05
           or sum by (shard) (rate(rushroom_shard_clock_stall_seconds_total[2m])) > 0.05
         for: 1m
-        labels: {severity: page}
+        labels: {severity: page, cause: stalled}
         annotations:
           summary: "The clock of shard {{ $labels.shard }} is stalled {{ $value | humanizePercentage }} of the time"
-          runbook: docs/operations/runbooks.md#rushroomclockheld
-      - alert: RushroomClockUnfit
+          runbook: docs/operations/runbooks.md#rushroomclock
+      - alert: RushroomClock
         expr: max by (instance, reason) (rushroom_raft_degraded{reason=~"clock_.*|wall_time"}) > 0
         for: 30s
-        labels: {severity: ticket}
+        labels: {severity: ticket, cause: skewed}
         annotations:
           summary: "{{ $labels.instance }} is degraded: its clock disagrees with its peers ({{ $labels.reason }})"
-          runbook: docs/operations/runbooks.md#rushroomclockunfit
-      - alert: RushroomCloseLate
+          runbook: docs/operations/runbooks.md#rushroomclock
+      - alert: RushroomClock
         expr: histogram_quantile(0.99, sum by (le) (rate(rushroom_shard_close_delay_seconds_bucket[5m]))) > 0.1
-        labels: {severity: page}
+        labels: {severity: page, cause: late_close}
         annotations:
           summary: "The p99 delay of auction closes is {{ $value | humanizeDuration }}"
-          runbook: docs/operations/runbooks.md#rushroomcloselate
-      - alert: RushroomStampsClamped
+          runbook: docs/operations/runbooks.md#rushroomclock
+      - alert: RushroomClock
         expr: increase(rushroom_shard_clamped_timestamps_total[1h]) > 0
-        labels: {severity: ticket}
+        labels: {severity: ticket, cause: clamped}
         annotations:
           summary: "Shard {{ $labels.shard }} clamped out-of-bounds timestamps, which indicates a bug"
-          runbook: docs/operations/runbooks.md#rushroomstampsclamped
+          runbook: docs/operations/runbooks.md#rushroomclock
 
   - name: rushroom-disks
     rules:
-      - alert: RushroomFsyncSlow
+      - alert: RushroomFsync
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(rushroom_wal_fsync_seconds_bucket[5m]))) > 0.1
         for: 5m
-        labels: {severity: ticket}
+        labels: {severity: ticket, cause: slow}
         annotations:
           summary: "{{ $labels.instance }}: the p99 WAL fsync latency is {{ printf \"%.2f\" $value }} s"
-          runbook: docs/operations/runbooks.md#rushroomfsyncslow
-      - alert: RushroomFsyncStalled
+          runbook: docs/operations/runbooks.md#rushroomfsync
+      - alert: RushroomFsync
         expr: rushroom_wal_stalled_seconds > 2
-        labels: {severity: page}
+        labels: {severity: page, cause: stalled}
         annotations:
           summary: "{{ $labels.instance }}: a WAL write has been stalled for {{ printf \"%.0f\" $value }} s"
-          runbook: docs/operations/runbooks.md#rushroomfsyncstalled
+          runbook: docs/operations/runbooks.md#rushroomfsync
       - alert: RushroomShardLarge
         expr: >-
           max by (shard) (rushroom_shard_size_bytes > 4 * 1024 ^ 3
@@ -189,29 +210,29 @@ groups:
         annotations:
           summary: "Shard {{ $labels.shard }} is above 4 GiB, or above half of a node's free disk space"
           runbook: docs/operations/runbooks.md#rushroomshardlarge
-      - alert: RushroomDiskFills
+      - alert: RushroomDiskSpace
         expr: predict_linear(rushroom_wal_disk_free_bytes[1h], 14400) < 0 and on (instance) rushroom_wal_disk_pressure == 0
         for: 10m
-        labels: {severity: ticket}
+        labels: {severity: ticket, cause: filling}
         annotations:
           summary: "{{ $labels.instance }}: the WAL disk is predicted to be full within 4 hours"
-          runbook: docs/operations/runbooks.md#rushroomdiskfills
-      - alert: RushroomDiskLow
+          runbook: docs/operations/runbooks.md#rushroomdiskspace
+      - alert: RushroomDiskSpace
         expr: rushroom_wal_disk_pressure == 1
         for: 1m
-        labels: {severity: page}
+        labels: {severity: page, cause: low}
         annotations:
           summary: "{{ $labels.instance }}: the WAL disk is nearly full"
-          runbook: docs/operations/runbooks.md#rushroomdisklow
+          runbook: docs/operations/runbooks.md#rushroomdiskspace
       # A node stops when its reserve runs out, which can happen between two scrapes.
-      - alert: RushroomDiskFull
+      - alert: RushroomDiskSpace
         expr: >-
           rushroom_wal_disk_pressure == 2
           or (last_over_time(rushroom_wal_disk_pressure[1d]) > 0 and on (instance) up{job="rushroom"} == 0)
-        labels: {severity: page}
+        labels: {severity: page, cause: full}
         annotations:
           summary: "{{ $labels.instance }}: the WAL disk is full, or the node has stopped while it was nearly full"
-          runbook: docs/operations/runbooks.md#rushroomdiskfull
+          runbook: docs/operations/runbooks.md#rushroomdiskspace
 
   - name: rushroom-edges
     rules:
@@ -269,22 +290,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps failing to send e-mail"
           runbook: docs/operations/runbooks.md#rushroomemailfailing
-      - alert: RushroomSignInBroken
+      - alert: RushroomSignIn
         expr: max by (provider) (rushroom_edge_sign_in_broken) > 0
         for: 5m
-        labels: {severity: page}
+        labels: {severity: page, cause: broken}
         annotations:
           summary: "The identity provider {{ $labels.provider }} is unreachable or misconfigured"
-          runbook: docs/operations/runbooks.md#rushroomsigninbroken
+          runbook: docs/operations/runbooks.md#rushroomsignin
       # A visitor can cause failures, so this rule does not page, and any success silences it.
-      - alert: RushroomSignInsFailing
+      - alert: RushroomSignIn
         expr: >-
           sum by (provider) (increase(rushroom_edge_sign_ins_failed_total{reason=~"expired|misconfigured|provider|unavailable"}[30m])) >= 3
           unless sum by (provider) (increase(rushroom_edge_sign_ins_total[30m])) > 0
-        labels: {severity: ticket}
+        labels: {severity: ticket, cause: failing}
         annotations:
           summary: "Every recent sign-in through {{ $labels.provider }} has failed"
-          runbook: docs/operations/runbooks.md#rushroomsigninsfailing
+          runbook: docs/operations/runbooks.md#rushroomsignin
 
   - name: rushroom-backups
     rules:
@@ -295,14 +316,6 @@ groups:
         annotations:
           summary: "Continuous backup is stale: a restore would lose the last {{ $value | humanizeDuration }} or more"
           runbook: docs/operations/runbooks.md#rushroombackupstale
-      # Snapshots and retention can fail while the log is uploaded and the backup stays fresh.
-      - alert: RushroomBackupFailing
-        expr: increase(rushroom_backup_failures_total[5m]) > 0
-        for: 15m
-        labels: {severity: ticket}
-        annotations:
-          summary: "{{ $labels.instance }}: continuous backup keeps failing"
-          runbook: docs/operations/runbooks.md#rushroombackupfailing
       - alert: RushroomBackupOff
         expr: count(rushroom_backup_enabled == 0 and on (instance) rushroom_map_peers > 0) > 0
         for: 1h
@@ -347,27 +360,27 @@ groups:
 
   - name: rushroom-payments
     rules:
-      - alert: RushroomChargesStuck
+      - alert: RushroomPaymentsStuck
         expr: sum(rushroom_commerce_failing_payment_jobs{queue="charges"}) > 0
         for: 10m
-        labels: {severity: page}
+        labels: {severity: page, cause: charges}
         annotations:
           summary: "{{ $value }} charges keep failing at the payment provider"
-          runbook: docs/operations/runbooks.md#rushroomchargesstuck
-      - alert: RushroomTransfersStuck
+          runbook: docs/operations/runbooks.md#rushroompaymentsstuck
+      - alert: RushroomPaymentsStuck
         expr: sum(rushroom_commerce_failing_payment_jobs{queue="transfers"}) > 0
         for: 30m
-        labels: {severity: ticket}
+        labels: {severity: ticket, cause: transfers}
         annotations:
           summary: "The payouts or refunds of {{ $value }} orders keep failing"
-          runbook: docs/operations/runbooks.md#rushroomtransfersstuck
-      - alert: RushroomTaxFilingsStuck
+          runbook: docs/operations/runbooks.md#rushroompaymentsstuck
+      - alert: RushroomPaymentsStuck
         expr: sum(rushroom_commerce_failing_payment_jobs{queue="tax"}) > 0
         for: 30m
-        labels: {severity: ticket}
+        labels: {severity: ticket, cause: tax}
         annotations:
           summary: "The tax of {{ $value }} payments cannot be recorded at the tax service"
-          runbook: docs/operations/runbooks.md#rushroomtaxfilingsstuck
+          runbook: docs/operations/runbooks.md#rushroompaymentsstuck
       - alert: RushroomMoneyNotConserved
         expr: sum(increase(rushroom_commerce_unbalanced_commits_total[30m])) > 0
         labels: {severity: ticket}

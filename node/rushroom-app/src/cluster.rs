@@ -41,7 +41,10 @@ pub(super) async fn open_membership(
         };
         let replacement = stale_map::rejoin(config, tls).await?;
         let mut host = match raft_store::storage::state_file_damage(&joined_file) {
-            Some(damage) => Err(OpenError::Corrupt(damage)),
+            Some(damage) => {
+                raft_store::metrics::DamageKind::StateFile.count_found();
+                Err(OpenError::Corrupt(damage))
+            }
             None => open(join::ensure_joined(config, tls).await?, replacement, has_joined_before).await,
         };
         if host.is_ok() && replacement.is_some() {

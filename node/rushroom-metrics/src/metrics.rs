@@ -126,6 +126,7 @@ pub fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
     peer_calls("unary", 0);
     // Export the series at zero, so that an alert can detect its first increase.
     admin_change_counter("done".into(), true).increment(0);
+    metrics::counter!(ARCHIVE_FAILED).increment(0);
     metrics::gauge!(INFO, "version" => raft_store::state::cluster_version::BUILD_VERSION, "node" => node.to_string())
         .set(1.0);
     Ok(Exporter {

@@ -53,7 +53,7 @@ pub fn exit_error(why: &str, disk_failed: bool) -> anyhow::Error {
     if why.contains(raft_store::DIVERGED) {
         anyhow::anyhow!(
             "replicas computed different states from the same log ({why}). The cause is a bug, faulty memory or builds that \
-             disagree. Halt any upgrade, keep this data directory and replace the node: see RushroomStateDiverged in \
+             disagree. Halt any upgrade, keep this data directory and replace the node: see RushroomDivergence in \
              docs/operations/runbooks.md"
         )
     } else if disk_failed {

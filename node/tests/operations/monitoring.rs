@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   alerts.yml, dashboard.json --names of metrics--> declared in some metrics.rs?  on a real node's /metrics?
-//!             '--names of alerts--> a runbook in docs/operations/runbooks.md?  a unit test?  fired for real by `chaos alerts`?
+//!             '--names of alerts--> a runbook in docs/operations/runbooks.md?  a unit test?
 //! ```
 //!
 //! `promtool` checks the rules' syntax and runs their unit tests (`.ci/stages lint`).
@@ -91,14 +91,13 @@ fn every_alert_has_a_runbook_a_unit_test_and_a_link() {
     let alerts = after(&rules, "- alert:");
     assert!(alerts.len() > 20, "{alerts:?}");
     let unique: BTreeSet<_> = alerts.iter().collect();
-    assert_eq!(unique.len(), alerts.len(), "an alert is there twice: {alerts:?}");
 
     let links = after(&rules, "runbook:");
     let wanted: Vec<_> = alerts
         .iter()
         .map(|a| format!("docs/operations/runbooks.md#{}", a.to_lowercase()))
         .collect();
-    assert_eq!(links, wanted, "each alert links the runbook of its own name");
+    assert_eq!(links, wanted, "each rule links the runbook of its alert's name");
 
     let operations = read("docs/operations/runbooks.md");
     let headings: BTreeSet<_> = after(&operations, "### Rushroom")

@@ -25,7 +25,7 @@
 //! Isolation from a hot auction (G7) and closes within 100 ms (G4) need a saturated but healthy shard, so `hot_auction`
 //! checks them. Here a close is late only if a viewer provably receives it after more than 250 ms plus `eps_ms` (350)
 //! with no fault or clock stall in between (C8), or if its shard stalls for 500 ms (S6). For real disks and CPUs, see
-//! `docs/benchmarks.md`, `chaos run chaos/plans/neighbours.toml` and the `RushroomCloseLate` alert.
+//! `docs/benchmarks.md`, `chaos run chaos/plans/neighbours.toml` and the `RushroomClock` alert.
 //!
 //! At a distance, S6 and S7 grow with the longest round trip that a node has measured. On a LAN they never do.
 //!

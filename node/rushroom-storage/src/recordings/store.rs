@@ -7,6 +7,7 @@ use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use media_store::Backup as _;
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectStore, ObjectStoreExt as _, PutPayload};
+use raft_store::metrics::DamageKind;
 use sfu::record::journal::{JournalPage, page_name};
 use sfu::record::manifest::{FORMAT, Manifest};
 use sfu::record::{MANIFEST, RecordingStore, StoreError};
@@ -112,6 +113,7 @@ impl RecordingStorage {
                 None
             }
             Err(error) => {
+                DamageKind::Media.count_found();
                 log_unreadable(&error.to_string());
                 None
             }
@@ -134,6 +136,7 @@ impl RecordingStorage {
                 false => None,
             };
             let Some(page) = page else {
+                DamageKind::Media.count_found();
                 tracing::warn!(%path, "a recording's journal is corrupt; skipping its later segments");
                 break;
             };

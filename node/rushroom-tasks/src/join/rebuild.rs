@@ -16,7 +16,11 @@ use anyhow::{Context as _, Result, bail};
 use futures_util::future::join_all;
 use placement::{ClusterMap, Node, NodeId, ReplicaId, ShardId};
 use proto::cluster::v1::{self as pb, admin_client::AdminClient, moves_client::MovesClient};
-use raft_store::{Host, codec::ProtoCodec as _};
+use raft_store::{
+    Host,
+    codec::ProtoCodec as _,
+    metrics::{DamageEvent, DamageKind},
+};
 use rushroom_config::{Config, split_list};
 use rushroom_storage::wall_clock::wall_ms;
 use rushroom_tls::Tls;
@@ -138,14 +142,17 @@ pub fn set_aside(node_dir: &Path, prefix: &str, replica: ReplicaId) -> Result<Pa
     Ok(old)
 }
 
-/// Keeps the list of peers current, and deletes corrupt directories once the node has been rebuilt.
+/// Keeps the list of peers current, and once the node has been rebuilt, counts that and deletes corrupt directories.
 #[erased::boxed]
 pub async fn maintain(host: Host, node_dir: PathBuf) {
     let mut maps = host.map();
     let mut corrupt = corrupt_directories(&node_dir);
+    let mut unrepaired = vec![DamageKind::Wal, DamageKind::StateFile];
+    unrepaired.retain(|kind| kind.total(DamageEvent::Found) > 0);
     loop {
         let map = maps.borrow_and_update().clone();
         let finished = if is_rebuilt(&host, &map) {
+            unrepaired.drain(..).for_each(DamageKind::count_repaired);
             std::mem::take(&mut corrupt)
         } else {
             Vec::new()
@@ -157,7 +164,7 @@ pub async fn maintain(host: Host, node_dir: PathBuf) {
             finished.iter().for_each(|path| delete(path));
         })
         .await;
-        if !corrupt.is_empty() {
+        if !corrupt.is_empty() || !unrepaired.is_empty() {
             sleep(RETRY_DELAY).await;
         } else if maps.changed().await.is_err() {
             return;

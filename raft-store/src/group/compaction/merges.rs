@@ -32,6 +32,7 @@ impl BackgroundMerges {
                 if let Err(error) = group.persist(WriteReason::Merge).await
                     && !group.stopping.is_cancelled()
                 {
+                    crate::metrics::merge_failed();
                     tracing::warn!(shard = group.shard.0, %error, "cannot page out a shard's recent changes; retrying later");
                     failed_at.lock().insert(group.shard.0, Instant::now());
                 }

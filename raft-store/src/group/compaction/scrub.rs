@@ -70,6 +70,7 @@ impl<G: Fn() -> Vec<Arc<Group>>> Scrubber<G> {
             }
             (last_round, interval) = (Instant::now(), self.within / 2);
             if let Err(error) = self.round().await {
+                crate::metrics::scrub_failed();
                 tracing::warn!(%error, "erased data may still be on this node's disk; the scrub will be retried");
                 self.wal.mark_erasable();
                 interval = self.within / 16;

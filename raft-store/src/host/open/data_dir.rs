@@ -6,6 +6,7 @@
 //!   DIR/log-begun        marks that a WAL was created, so that a lost WAL is detected
 //!   DIR/disk-id, roster  see `bootstrap`
 //!   DIR/diverged         see `group::participation`
+//!   DIR/wal-marks        see `host::confirmation::rollback`
 //!   DIR/wal/             see `wal`
 //!   DIR/snapshots/       see `snapshot`
 //!   DIR/blocks/          see `blocks`
@@ -16,6 +17,7 @@ use crate::{
     bootstrap::{self, DiskState},
     error::OpenError,
     host::Options,
+    metrics::DamageKind,
     state::cluster_version,
     storage::{
         blocks::BlockDir,
@@ -39,6 +41,12 @@ use std::{
 };
 
 const OWNER_FILE: &str = "node";
+
+/// Counts damage that keeps the data directory from opening.
+fn corrupt(kind: DamageKind, cause: String) -> OpenError {
+    kind.count_found();
+    OpenError::Corrupt(cause)
+}
 
 /// The directories for snapshots, packs and cold auctions.
 pub(super) fn data_dirs(options: &Options, env: &IoEnv) -> (SnapshotDir, BlockDir, ColdDir) {
@@ -69,13 +77,17 @@ pub(super) async fn disk_state(
         .zip(options.joined_replica)
         .is_some_and(|(meta_replica, joined)| meta_replica < joined.0)
     {
-        return Err(OpenError::Corrupt(
+        return Err(corrupt(
+            DamageKind::Wal,
             "the WAL is older than this node's membership".into(),
         ));
     }
     let is_member = meta_replica.is_some();
     if !is_member && recovered.values().any(|group| !group.is_unowned()) {
-        return Err(OpenError::Corrupt("the WAL has no replica of the meta shard".into()));
+        return Err(corrupt(
+            DamageKind::Wal,
+            "the WAL has no replica of the meta shard".into(),
+        ));
     }
     let is_member = is_member || options.joined_replica.is_some();
     let (disk, dir) = (disk.clone(), options.dir.clone());
@@ -138,7 +150,7 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
         .iter()
         .find_map(|name| state_file_damage(&dir.join(name)))
     {
-        return Err(OpenError::Corrupt(damage));
+        return Err(corrupt(DamageKind::StateFile, damage));
     }
     claim_directory(dir, options.node)?;
     cluster_version::check_data_dir(&AnyDisk::Os, dir).map_err(|error| match error {
@@ -150,7 +162,10 @@ fn open_disk(options: &Options) -> Result<(File, Wal, HashMap<u32, RecoveredLog>
     let wal_marker = dir.join("log-begun");
     if wal_marker.exists() && !wal::exists(&dir.join("wal")) {
         // With an empty log the replicas would open as if they had never voted.
-        return Err(OpenError::Corrupt(format!("the WAL of {} is gone", dir.display())));
+        return Err(corrupt(
+            DamageKind::Wal,
+            format!("the WAL of {} is gone", dir.display()),
+        ));
     }
     let (wal, recovered) = recover_wal(|visit| Wal::open(&dir.join("wal"), options.wal, visit))?;
     if !wal_marker.exists() {
@@ -169,10 +184,13 @@ fn recover_wal(
     let mut visit = |group, kind, payload| replay.visit(group, kind, payload);
     let wal = open(&mut visit).map_err(|error| match error {
         WalError::Io { what, source } => OpenError::Io { what, source },
-        corrupt @ (WalError::Corrupt { .. } | WalError::Missing { .. }) => OpenError::Corrupt(corrupt.to_string()),
+        WalError::Corrupt { .. } | WalError::Missing { .. } => corrupt(DamageKind::Wal, error.to_string()),
     })?;
     let recovered = replay.finish().inspect_err(|_| wal.close());
-    Ok((wal, recovered.map_err(|error| OpenError::Corrupt(error.to_string()))?))
+    Ok((
+        wal,
+        recovered.map_err(|error| corrupt(DamageKind::Wal, error.to_string()))?,
+    ))
 }
 
 /// Records this node's id in the data directory, or checks the id that is already there.
@@ -189,7 +207,9 @@ fn claim_directory(dir: &Path, node: NodeId) -> Result<(), OpenError> {
         Err(error) => return Err(io(error)),
     };
     match owner.trim() {
-        "" if wal::exists(&dir.join("wal")) => Err(OpenError::Corrupt(format!("{} is empty", path.display()))),
+        "" if wal::exists(&dir.join("wal")) => {
+            Err(corrupt(DamageKind::StateFile, format!("{} is empty", path.display())))
+        }
         // Releases up to 0.4.0 leave an empty file if their first start is interrupted.
         "" => claim(),
         owner if owner == node.0.to_string() => Ok(()),

@@ -43,10 +43,14 @@ pub(super) struct DiskStatus {
     /// Cumulative batch fsyncs and bytes written.
     syncs: AtomicU64,
     bytes: AtomicU64,
+    /// Recovery found no batch with this number or a higher one.
+    pub(super) first_new_batch: u64,
+    /// The last batch with a group's records that this process has synced, or 0.
+    pub(super) synced_batch: AtomicU64,
 }
 
 impl DiskStatus {
-    pub(super) fn new() -> DiskStatus {
+    pub(super) fn new(first_new_batch: u64) -> DiskStatus {
         DiskStatus {
             pressure: watch::channel(DiskPressure::default()).0,
             has_retired_segments: AtomicBool::new(false),
@@ -54,6 +58,8 @@ impl DiskStatus {
             degraded: AtomicBool::new(false),
             syncs: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
+            first_new_batch,
+            synced_batch: AtomicU64::new(0),
         }
     }
 

@@ -257,7 +257,7 @@ impl Wal {
         visit: &mut recover::RecordVisitor<'_>,
     ) -> Result<(writer::WalWriter<D>, Arc<WalShared>), WalError> {
         let recovered = recover::recover(&disk, dir, visit)?;
-        let disk_status = Arc::new(DiskStatus::new());
+        let disk_status = Arc::new(DiskStatus::new(recovered.next_batch));
         let writer = writer::WalWriter::new(disk, dir.to_owned(), options, disk_status.clone(), recovered)?;
         let shared = Arc::new(WalShared {
             queue: Mutex::new(WriteQueue::default()),
@@ -385,6 +385,16 @@ impl Wal {
     /// Whether the disk is degraded: the last preallocation failed for a reason other than a full disk.
     pub(crate) fn is_degraded(&self) -> bool {
         self.shared.disk_status.is_degraded()
+    }
+
+    /// The number of the last batch that this process has synced for a group. No crash can lose it.
+    pub(crate) fn synced_batch(&self) -> Option<u64> {
+        Some(self.shared.disk_status.synced_batch.load(Ordering::Relaxed)).filter(|batch| *batch > 0)
+    }
+
+    /// Whether the WAL ended before `batch` when it was opened.
+    pub(crate) fn opened_without(&self, batch: u64) -> bool {
+        batch >= self.shared.disk_status.first_new_batch
     }
 
     /// The number of batch fsyncs and the bytes written since opening.

@@ -41,6 +41,7 @@ use disk::{
     Disk, DiskFile,
     bad_sector::{self, SalvagedFile},
 };
+use metric_table::DamageKind;
 use std::{
     collections::BTreeMap,
     io,
@@ -145,6 +146,7 @@ pub(super) fn recover<D: Disk>(
         .and_then(|()| disk.sync_dir(dir))
         .map_err(failed(format!("removing unused segments from {}", dir.display())))?;
     for (group, reason) in &read.corrupt {
+        DamageKind::Wal.count_found();
         tracing::error!(group, %reason, "WAL corruption affects this group; its replica stays offline until it is rebuilt");
         let reason = Bytes::from(reason.clone().into_bytes());
         visit(*group, RecordKind::Corrupt, reason).map_err(|error| corruption_error(dir, 0, error.to_string()))?;
@@ -312,6 +314,7 @@ fn replay(
             bad_sectors,
         } = load(disk, path)?;
         if !bad_sectors.is_empty() {
+            DamageKind::Wal.count_found();
             tracing::error!(path = %path.display(), ?bad_sectors, "a WAL segment has unreadable sectors (EIO); check the disk");
         }
         let has_footer = replay.segment(*seq, path, bytes, data_end, i >= tail)?;

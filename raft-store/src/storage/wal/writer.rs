@@ -360,6 +360,7 @@ impl<D: Disk> WalWriter<D> {
         }
         // Losing a last batch without a group's records is harmless, so it must not stop the node.
         if records.iter().any(|record| record.kind.belongs_to_group()) {
+            self.disk_status.synced_batch.store(self.batch - 1, Ordering::Relaxed);
             self.durable_end.advance(WalPosition {
                 segment: self.current.header.seq,
                 offset: self.offset,

@@ -5,6 +5,8 @@ use std::{sync::LazyLock, time::Duration};
 
 pub use commerce_core::metrics::TABLE as COMMERCE_TABLE;
 
+pub use metric_table::DamageKind;
+
 metric_table::declare! {
     pub const TABLE;
 
@@ -51,6 +53,8 @@ metric_table::declare! {
         "Failed Redis requests by purpose (about): limits, denied (revocations), viewers, chat";
     MEDIA_JOBS: Counter = "rushroom_edge_media_jobs_total" or "rushroom_edge_goods_total",
         "Image and video jobs on this node, by outcome (fate): ready, refused (permanent), failed (will be retried), put_off (store unreachable)";
+    MEDIA_ERASURE_FAILURES: Counter = "rushroom_edge_media_erasure_failures_total",
+        "Failed passes that erase the remaining copies of deleted item media; one runs every minute";
     VIDEO_LATENCY: Histogram = "rushroom_edge_video_latency_seconds" or "rushroom_edge_seen_delay_seconds",
         "Video latency reported by viewers, by leg: uplink, hops, receive, buffer, decode, display, whole (their sum), hammer (age of the displayed frame at the close)";
     HLS_REQUESTS: Counter = "rushroom_edge_hls_requests_total",
@@ -78,7 +82,7 @@ pub fn initialize() {
     }
     counter!(CLOSES, "code" => "4503").increment(0);
     counter!(HLS_REQUESTS, "source" => "shed").increment(0);
-    for unlabelled in [ENCODED, SENT, LAG_SNAPSHOTS, HLS_OVERFLOWS] {
+    for unlabelled in [ENCODED, SENT, LAG_SNAPSHOTS, HLS_OVERFLOWS, MEDIA_ERASURE_FAILURES] {
         counter!(unlabelled).increment(0);
     }
     gauge!(SOCKETS).set(0.0);
@@ -91,6 +95,10 @@ pub fn index_update(outcome: &'static str) {
 
 pub fn media_job(outcome: &'static str) {
     counter!(MEDIA_JOBS, "fate" => outcome).increment(1);
+}
+
+pub fn media_erasure_failed() {
+    counter!(MEDIA_ERASURE_FAILURES).increment(1);
 }
 
 pub fn redis_error(operation: &'static str) {

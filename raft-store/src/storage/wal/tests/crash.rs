@@ -49,7 +49,7 @@ pub(super) fn open_with(
         disk.clone(),
         DIR.into(),
         options,
-        Arc::new(DiskStatus::new()),
+        Arc::new(DiskStatus::new(recovered.next_batch)),
         recovered,
     )?;
     Ok((writer, state))

@@ -126,6 +126,7 @@ pub async fn run(state: Weak<ItemMediaState>, store: MediaStore) {
             }
         }
         if let Some((shard, problem)) = failure {
+            router_core::metrics::media_erasure_failed();
             let why = problem.detail.as_deref().unwrap_or(problem.title);
             tracing::warn!(
                 shard,

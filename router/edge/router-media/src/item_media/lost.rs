@@ -12,7 +12,7 @@ use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
 use media_store::MediaStore;
 use parking_lot::Mutex;
 use placement::{NodeId, ReplicaId, ShardId};
-use router_core::util::ids::system_actor;
+use router_core::{metrics::DamageKind, util::ids::system_actor};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Weak,
@@ -90,11 +90,19 @@ async fn check(state: &ItemMediaState, store: &MediaStore, auction: &AuctionId, 
         return;
     };
     match worker::command(state, auction, system_actor(), action).await {
-        Ok(Ok(_)) if has_files => tracing::info!(%auction, media = %media.id, "found the files of item media"),
-        Ok(Ok(_)) => tracing::warn!(
-            %auction, media = %media.id, node = media.node,
-            "the files of item media are missing; it is hidden until they are restored or its seller replaces it"
-        ),
+        Ok(Ok(_)) if has_files => {
+            if media.status == JobStatus::Lost {
+                DamageKind::Media.count_repaired();
+            }
+            tracing::info!(%auction, media = %media.id, "found the files of item media");
+        }
+        Ok(Ok(_)) => {
+            DamageKind::Media.count_found();
+            tracing::warn!(
+                %auction, media = %media.id, node = media.node,
+                "the files of item media are missing; it is hidden until they are restored or its seller replaces it"
+            );
+        }
         // The gallery has changed, or its shard is unavailable and the next 404 or scan repeats the check.
         _ => {}
     }
