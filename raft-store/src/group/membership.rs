@@ -117,6 +117,9 @@ impl Group {
         if current.0 != expected_membership {
             return Err(GroupOpError::MembershipChanged);
         }
+        if !self.keeps_quorum(op, &current.1) {
+            return Err(GroupOpError::NoQuorum);
+        }
         let (change, retain) = match op {
             GroupOp::AddLearner(replica, node) => {
                 let nodes = BTreeMap::from([(replica.0, ReplicaNode(node.0))]);
@@ -148,6 +151,35 @@ impl Group {
             Ok(Err(error)) => Err(GroupOpError::Raft(error.to_string())),
             Err(_) => Err(GroupOpError::CommitTimeout),
         }
+    }
+
+    /// Whether this leader can reach a majority of the voters that `op` leaves, as in etcd's strict reconfiguration
+    /// check. The reconciler cannot tell: across a broken link it may reach a node that this one does not, and the
+    /// learner of an idle shard stays caught up. A change takes effect before it commits, so it would stop the shard.
+    fn keeps_quorum(&self, op: GroupOp, voters: &BTreeSet<u64>) -> bool {
+        let (added, removed) = match op {
+            GroupOp::Promote(replica) => (Some(replica.0), None),
+            GroupOp::Swap { demote, promote } => (Some(promote.0), Some(demote.0)),
+            GroupOp::Remove { replica, .. } => (None, Some(replica.0)),
+            GroupOp::AddLearner(..) | GroupOp::LeaveJoint | GroupOp::TransferLeadership(_) => return true,
+        };
+        let mut next: BTreeSet<u64> = voters.iter().copied().chain(added).collect();
+        next.retain(|voter| Some(*voter) != removed);
+        let is_lost = |voter: &&u64| self.node_of(**voter).is_some_and(|node| self.peers.is_lost(node));
+        next.iter().filter(is_lost).count() * 2 < next.len()
+    }
+
+    /// Whether neither the voters that this node reaches, nor the others, are a quorum. That takes an even number of
+    /// voters or a joint configuration, as during a move.
+    pub(crate) fn is_split_evenly(&self) -> bool {
+        let sets = self.voters();
+        let is_quorum = |are_lost: bool| {
+            sets.iter().all(|voters| {
+                let side = voters.iter().filter(|(_, node)| self.peers.is_lost(*node) == are_lost);
+                side.count() * 2 > voters.len()
+            })
+        };
+        !is_quorum(false) && !is_quorum(true)
     }
 
     /// Transfers leadership to a caught-up voter on an eligible node, if possible to `preferred`. Admission pauses
@@ -321,6 +353,12 @@ impl Group {
             pending.at = Instant::now();
         }
         timed_out
+    }
+
+    /// Whether this replica holds openraft's leadership, and a voter on an eligible node has all its entries.
+    pub(crate) fn has_caught_up_successor(&self, is_eligible: impl Fn(NodeId) -> bool) -> bool {
+        let successor = self.caught_up_voter(self.last_log_index(), |_, node| is_eligible(node));
+        successor.is_some()
     }
 
     /// Whether another voter, caught up or not, is on an eligible node.

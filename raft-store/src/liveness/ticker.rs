@@ -57,6 +57,8 @@ struct TrackedReplica {
     digest_index: u64,
     /// When this node last tried to transfer the shard because of clock stalls.
     last_stall_transfer: Option<u64>,
+    /// Likewise, because it could not reach a quorum.
+    last_split_transfer: Option<u64>,
     /// The replica's vote when it was last seen as a follower.
     follower_vote: Option<Vote>,
 }
@@ -165,6 +167,7 @@ impl Ticker {
                     quiesce_requested: None,
                     digest_index: 0,
                     last_stall_transfer: None,
+                    last_split_transfer: None,
                     follower_vote: None,
                 };
                 self.replicas.insert(local.group.shard, tracked);
@@ -213,6 +216,7 @@ impl Ticker {
         let wall = liveness.cluster_time.wall().ms;
         if self.full_scan {
             self.transfer_stalling_shards(now);
+            self.transfer_split_shards(now);
         }
         let (mut quiesced_count, mut campaigns, mut quiesced) = (0_u64, 0, true);
         let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
@@ -425,6 +429,26 @@ impl Ticker {
                     metrics::stall_transfer();
                 }
             });
+        }
+    }
+
+    /// Transfers the leadership of shards that can commit on neither side of a broken link. A follower that reaches both
+    /// sides could, but it grants no vote and does not campaign while it hears this leader.
+    fn transfer_split_shards(&mut self, now: u64) {
+        for tracked in self.replicas.values_mut() {
+            let group = &tracked.local.group;
+            let in_backoff = tracked.last_split_transfer.is_some_and(|at| now < at + FULL_SCAN_MS);
+            let is_stuck = group.current_leadership().leading && group.is_split_evenly();
+            if in_backoff || !is_stuck || !group.has_eligible_voter(|node| self.liveness.is_alive(node)) {
+                continue;
+            }
+            tracked.last_split_transfer = Some(now);
+            tracing::info!(
+                shard = group.shard.0,
+                "transferring leadership: this node cannot reach a quorum, but another voter may"
+            );
+            let (local, liveness) = (tracked.local.clone(), self.liveness.clone());
+            erased::spawn(async move { local.transfer_leadership(None, |node| liveness.is_alive(node)).await });
         }
     }
 

@@ -50,12 +50,14 @@ pub struct Partition {
     pub isolated_node: AtomicU64,
     /// Number of RPCs that the partitioned node's reconciler has sent.
     pub reconciler_rpcs: AtomicU64,
+    /// The two sides of a bridge partition. Every other node reaches both.
+    sides: parking_lot::Mutex<[Vec<u64>; 2]>,
     /// Copies of the accepted sockets, after `track_connections`.
     connections: parking_lot::Mutex<Option<Vec<std::net::TcpStream>>>,
 }
 
 impl Partition {
-    /// Enables `isolate`. A node that crashes then no longer closes its connections.
+    /// Enables `isolate` and `split`. A node that crashes then no longer closes its connections.
     pub fn track_connections(&self) {
         *self.connections.lock() = Some(Vec::new());
     }
@@ -63,6 +65,21 @@ impl Partition {
     /// Cuts off a running node, by making all nodes open their streams again.
     pub fn isolate(&self, node: u64) {
         self.isolated_node.store(node, Ordering::Relaxed);
+        self.close_connections();
+    }
+
+    /// Cuts every link between the two sides, likewise.
+    pub fn split(&self, near: &[u64], far: &[u64]) {
+        *self.sides.lock() = [near.into(), far.into()];
+        self.close_connections();
+    }
+
+    /// Ends a `split`.
+    pub fn reunite(&self) {
+        *self.sides.lock() = Default::default();
+    }
+
+    fn close_connections(&self) {
         for connection in self.connections.lock().take().unwrap() {
             let _ = connection.shutdown(std::net::Shutdown::Both);
         }
@@ -76,7 +93,9 @@ impl Partition {
 
     fn blocks(&self, to: u64, request: &Request<()>) -> bool {
         let cut = self.isolated_node.load(Ordering::Relaxed);
-        cut != 0 && (to == cut || is_from(cut, request))
+        let [near, far] = &*self.sides.lock();
+        let crosses = |from: &[u64], side: &[u64]| side.contains(&to) && from.iter().any(|id| is_from(*id, request));
+        cut != 0 && (to == cut || is_from(cut, request)) || crosses(near, far) || crosses(far, near)
     }
 }
 
@@ -99,6 +118,8 @@ pub struct TestCluster {
     pub shards: u32,
     pub initial_version: u32,
     pub starts_unverified: bool,
+    /// A node that finds its disk nearly full.
+    pub short_of_disk: Option<u64>,
     pub raft: RaftOptions,
     pub moves: MoveLimits,
     /// Shared by the reconcilers of all nodes.
@@ -151,6 +172,7 @@ impl TestCluster {
             shards,
             initial_version: Options::default().initial_cluster_version,
             starts_unverified: false,
+            short_of_disk: None,
             raft,
             moves: MoveLimits::default(),
             move_breakpoint: MoveBreakpoint::default(),
@@ -211,6 +233,10 @@ impl TestCluster {
             wal: wal::WalOptions {
                 segment_bytes: 1024 * 1024,
                 preallocate: false,
+                low_water_bytes: match self.short_of_disk == Some(id) {
+                    true => u64::MAX,
+                    false => wal::WalOptions::default().low_water_bytes,
+                },
                 ..wal::WalOptions::default()
             },
             raft: self.raft.clone(),
@@ -410,6 +436,14 @@ impl TestCluster {
             released >= replicas
         })
         .await;
+    }
+
+    /// Like `stop_waiting_for`, and keeps later restarts of the running nodes from waiting.
+    pub async fn give_up(&self, missing: u64, replicas: usize) {
+        self.stop_waiting_for(missing, replicas).await;
+        for running in self.running.values() {
+            running.host.give_up_node(NodeId(missing)).await.unwrap();
+        }
     }
 
     /// Waits until every running node reports the same applied index and state digest for a shard.

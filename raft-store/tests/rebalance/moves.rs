@@ -19,7 +19,7 @@ fn nodes_of(cluster: &TestCluster, shard: ShardId) -> BTreeSet<u64> {
 }
 
 /// Waits until no move is pending, every running node has applied the latest map, and every shard has a leader.
-async fn wait_for_rebalance(cluster: &TestCluster) {
+pub(super) async fn wait_for_rebalance(cluster: &TestCluster) {
     cluster
         .wait_until("the replicas match the map", |c| {
             let map = c.map();

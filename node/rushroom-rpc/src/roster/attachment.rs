@@ -1,6 +1,6 @@
 //! A stateless node's side of the roster: one stream to a near shard node, replaced when it fails.
 //!
-//! The last view stays in use meanwhile. It is only a hint, because shards refuse a command that is routed by an old map.
+//! The last view stays in use meanwhile. It is only a hint, because only a shard's leader accepts a command.
 //!
 //! Each view passes on the shard node's contact lease, which decides this node's readiness. A stream that stops renewing
 //! the lease is replaced early enough that the failure of one shard node does not let it expire.

@@ -20,6 +20,37 @@ async fn a_change_of_leader_costs_one_redirect() {
     assert_eq!(kit.fake.targets()[before..], [2, 3, 3], "and then it is known");
 }
 
+/// A broken link to the leader of shard 0 keeps the next map from the shard's leader, or from the edge.
+#[tokio::test]
+async fn commands_reach_a_leader_whose_map_has_another_epoch() {
+    for leaders_epoch in [1, 3] {
+        let kit = TestEdge::new().await;
+        let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
+        kit.fake.advance_map_epoch();
+        kit.fake.set_map_epoch_of(2, leaders_epoch);
+        kit.live(&seller, "tea").await;
+        assert_eq!(kit.bid("tea", &bidder, "k", 1_000).await.0, 200);
+        let frame = kit.authed_socket(&bidder).await.bid("tea", "l", 2_000).await;
+        assert!(frame["verdict"].is_object(), "{frame}");
+    }
+}
+
+#[tokio::test]
+async fn a_leader_that_has_missed_a_restore_gets_no_command() {
+    let kit = TestEdge::with(Options {
+        deadline_ms: timing::window_ms(200),
+        ..options()
+    })
+    .await;
+    let (seller, bidder) = (kit.guest("seller").await, kit.guest("bidder").await);
+    kit.live(&seller, "tea").await;
+    kit.fake.set_map_epoch_of(2, 1);
+    kit.fake.remove_replicas_of(2);
+    kit.fake.advance_map_epoch();
+    assert_eq!(kit.bid("tea", &bidder, "k", 1_000).await.1["code"], "unavailable");
+    assert_eq!(kit.fake.view("tea").unwrap().bids, 0);
+}
+
 /// Without a map every auction would map to shard 1, whose `not_found` would pass for a verdict.
 #[tokio::test]
 async fn auction_routes_are_unavailable_without_a_map() {

@@ -10,7 +10,8 @@
 //!      | NotLeader{hint}: follow it at once, and slow down if hints disagree
 //!      | Unknown: the current leader if it changed, otherwise the next replica
 //!      | Busy: the same node, after a delay
-//!      | NotExecuted, WrongEpoch: the current leader, after a delay
+//!      | WrongEpoch: the same node at once, under its epoch, unless it has missed a restore
+//!      | NotExecuted: the current leader, after a delay
 //!      | DiskFull: the current leader, a few times, then give up
 //!      '--deadline--> Timeout if it may have been applied, otherwise Unavailable
 //! ```
@@ -321,10 +322,16 @@ impl ShardRouter {
         let (shard, started, mut node, mut epoch) = (route.shard, route.began, route.node, route.epoch);
         let mut retry = RetryState::new(node, replicas(&self.map(), shard), self.deadline.as_millis() as u64);
         loop {
-            let attempt = match first_reply.take() {
+            let mut attempt = match first_reply.take() {
                 Some(reply) => Attempt::Reply(reply),
                 None => self.attempt(shard, node, kind, request(node, epoch)).await,
             };
+            if let Attempt::Reply(refusal @ Reply::WrongEpoch { epoch: theirs }) = &attempt
+                && may_use_epoch(&self.map(), shard, node, *theirs)
+            {
+                metrics::shard_reply(metric_label(refusal));
+                attempt = self.attempt(shard, node, kind, request(node, *theirs)).await;
+            }
             let reply = match attempt {
                 Attempt::Final(response) => {
                     self.cache_leader(shard, node);
@@ -338,8 +345,7 @@ impl ShardRouter {
                 Reply::NotLeader { .. } | Reply::Unknown => {
                     self.leaders.write().remove(&shard);
                 }
-                Reply::WrongEpoch { epoch: theirs } => self.await_map(*theirs).await,
-                Reply::Busy { .. } | Reply::DiskFull { .. } | Reply::NotExecuted => {}
+                Reply::WrongEpoch { .. } | Reply::Busy { .. } | Reply::DiskFull { .. } | Reply::NotExecuted => {}
             }
             let map = self.map();
             if map.epoch != epoch {
@@ -421,13 +427,6 @@ impl ShardRouter {
         };
         time::timeout(delay, leader_change).await.ok().flatten()
     }
-
-    /// Waits briefly for a map with at least this epoch.
-    async fn await_map(&self, epoch: u64) {
-        let mut map = self.map.clone();
-        let newer = map.wait_for(|m| m.epoch >= epoch);
-        let _ = time::timeout(Duration::from_millis(200), newer).await;
-    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -450,6 +449,14 @@ enum Outcome<T> {
 
 fn replicas(map: &ClusterMap, shard: ShardId) -> Vec<NodeId> {
     map.replicas_of(shard).iter().map(|(node, _)| *node).collect()
+}
+
+/// Whether a command may go to `node` under that node's map epoch, as any other request does. Behind a broken link to
+/// the leader of shard 0, one of the two maps stays old while the shard has a quorum, so neither can be waited for.
+///
+/// The exception is a node that has missed a restore or an unsafe recovery. It leads a group that no longer counts.
+fn may_use_epoch(map: &ClusterMap, shard: ShardId, node: NodeId, epoch: u64) -> bool {
+    epoch >= map.epoch || !map.is_fenced(shard) && map.assigned_replica(shard, node).is_some()
 }
 
 fn metric_label(reply: &Reply) -> &'static str {

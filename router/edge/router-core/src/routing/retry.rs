@@ -127,7 +127,7 @@ impl RetryState {
                 let delay = (FIRST_DELAY_MS << not_executed.min(8)).min(RETRY_DELAY_MS);
                 (other_leader.unwrap_or(self.target), delay)
             }
-            // A node that is cut off from the meta shard may never catch up.
+            // The node has missed a restore, or its map has just changed again.
             Reply::WrongEpoch { .. } => (other_leader.unwrap_or(self.target), RETRY_DELAY_MS),
         };
         if elapsed_ms + after_ms >= self.deadline_ms {

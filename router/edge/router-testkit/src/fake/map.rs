@@ -73,6 +73,20 @@ impl Fake {
         self.map.send_modify(|map| Arc::make_mut(map).epoch += 1);
     }
 
+    /// Gives `node` a map with this epoch, whatever the edge's map is.
+    pub fn set_map_epoch_of(&self, node: u64, epoch: u64) {
+        self.inner.lock().map_epochs.insert(node, epoch);
+    }
+
+    /// Publishes a map in which `node` has no replica, as after a restore on another node.
+    pub fn remove_replicas_of(&self, node: u64) {
+        self.map.send_modify(|map| {
+            for placement in Arc::make_mut(map).placement.values_mut() {
+                placement.replicas.retain(|(holder, _)| holder.0 != node);
+            }
+        });
+    }
+
     pub fn cluster_map(&self) -> Arc<ClusterMap> {
         self.map.borrow().clone()
     }

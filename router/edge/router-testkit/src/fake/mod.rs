@@ -53,6 +53,8 @@ struct Inner {
     reported_leader: Option<u64>,
     down: BTreeSet<u64>,
     epoch: u64,
+    /// The epoch of each node's cluster map, if the node compares it with a command's.
+    map_epochs: BTreeMap<u64, u64>,
     /// Replies to return instead of verdicts. `true` applies the command first, as if the response were lost.
     scripted: VecDeque<(Reply, bool)>,
     received: Vec<(u64, Option<Id>)>,
@@ -137,6 +139,7 @@ impl Fake {
             reported_leader: None,
             down: BTreeSet::new(),
             epoch: 7,
+            map_epochs: BTreeMap::new(),
             scripted: VecDeque::new(),
             received: Vec::new(),
             sent: Vec::new(),

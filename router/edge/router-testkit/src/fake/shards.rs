@@ -67,7 +67,7 @@ impl Auctions for Fake {
         Bytes::new()
     }
 
-    async fn submit(&self, node: NodeId, _: ShardId, _: u64, command: OutgoingCommand) -> Reply {
+    async fn submit(&self, node: NodeId, _: ShardId, epoch: u64, command: OutgoingCommand) -> Reply {
         let (command, _) = command.into_parts();
         self.traffic.count_in_chain().await;
         // `stall` holds this lock to block commands.
@@ -77,6 +77,9 @@ impl Auctions for Fake {
         inner.sent.push(command.first_sent.map(|stamp| stamp.0));
         if inner.down.contains(&node.0) {
             return Reply::Unknown;
+        }
+        if let Some(own) = inner.map_epochs.get(&node.0).filter(|own| **own != epoch) {
+            return Reply::WrongEpoch { epoch: *own };
         }
         if let Some((reply, after)) = inner.scripted.pop_front() {
             // A scripted reply takes time too.
