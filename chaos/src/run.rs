@@ -48,7 +48,7 @@ use judge::{
     history::{End, History, Record},
 };
 use marketplace::{CardSales, CardServices, WebhookReceiver};
-use nemesis::{Backup, Nemesis};
+use nemesis::{Backup, Nemesis, SellerRecords};
 use overload::Overload;
 use plan::UpgradeTarget;
 use regions::HostedShow;
@@ -309,6 +309,7 @@ async fn execute(
         role_log: &trade.role_log,
         recorder,
         backups: &backups,
+        seller_records: SellerRecords::default(),
         steps_started: Cell::new(0),
     };
     let probes = readiness_log::start(testbed, recorder)?;

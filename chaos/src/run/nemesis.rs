@@ -10,6 +10,7 @@ mod effect;
 mod environment;
 mod histories;
 mod lagging;
+mod latent;
 mod leadership;
 mod migration;
 mod network;
@@ -20,6 +21,7 @@ mod repair;
 mod site;
 mod targets;
 
+pub(crate) use latent::SellerRecords;
 pub(crate) use operations::Backup;
 
 use super::{
@@ -53,6 +55,7 @@ pub(crate) struct Nemesis<'a> {
     pub(crate) recorder: &'a Recorder,
     /// The backups that reported success.
     pub(crate) backups: &'a RefCell<Vec<Backup>>,
+    pub(crate) seller_records: SellerRecords,
     pub(crate) steps_started: Cell<u64>,
 }
 
@@ -147,6 +150,16 @@ impl Nemesis<'_> {
         }
     }
 
+    fn latent<'a>(&'a self, step: &'a Step) -> latent::LatentFault<'a> {
+        latent::LatentFault {
+            testbed: self.testbed,
+            recorder: self.recorder,
+            auctions: self.auctions,
+            records: &self.seller_records,
+            step,
+        }
+    }
+
     async fn apply(&self, id: u64, step: &Step, targets: &[u64]) -> Result<Effect> {
         use FaultKind as Kind;
         let testbed = self.testbed;
@@ -182,6 +195,10 @@ impl Nemesis<'_> {
             | Kind::EioWithLag
             | Kind::CloneWithLag
             | Kind::ReuseAddressWithLag => Box::pin(self.with_lag(step).run()).await,
+            Kind::CorruptBlocksWithKill
+            | Kind::CorruptBlocksWithLag
+            | Kind::CorruptBlocksWithWipe
+            | Kind::CorruptBlocksOnAll => Box::pin(self.latent(step).run()).await,
             Kind::FillDisk => disk::fill(testbed, step, first()?).await,
             Kind::PowerLoss => disk::lose_power(testbed, step, targets).await,
             Kind::ClockStep => environment::step_clock(testbed, step, first()?).await,

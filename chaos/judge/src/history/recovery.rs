@@ -58,6 +58,12 @@ pub struct NodeRepair {
     pub unready: Option<String>,
     /// Auctions of which its own replica could not serve every committed event.
     pub behind: Vec<String>,
+    /// Why records in its damaged blocks could not be read back.
+    pub unreadable: Option<String>,
+    /// Whether its metrics lack the damage or the repair.
+    pub is_uncounted: bool,
+    /// How `admin status` contradicted the bidders during the fault.
+    pub wrong_statuses: Vec<String>,
 }
 
 impl NodeRepair {
@@ -66,7 +72,19 @@ impl NodeRepair {
         let exited = self.has_exited.then(|| "has exited".to_owned());
         let unready = self.unready.as_ref().map(|why| format!("is not ready: {why}"));
         let behind = self.behind.iter().map(|a| format!("cannot serve all of {a}"));
-        exited.or(unready).into_iter().chain(behind).collect()
+        let unreadable = self
+            .unreadable
+            .iter()
+            .map(|why| format!("has unreadable records: {why}"));
+        let uncounted = self
+            .is_uncounted
+            .then(|| "has not counted its damage and its repair".to_owned());
+        let statuses = self
+            .wrong_statuses
+            .iter()
+            .map(|how| format!("was damaged when `admin status` {how}"));
+        let problems = exited.or(unready).into_iter().chain(behind).chain(unreadable);
+        problems.chain(uncounted).chain(statuses).collect()
     }
 }
 

@@ -107,7 +107,7 @@ async fn finish_a_lot(node: &FaultyNode<'_>, seed: u64) -> Result<(u32, String)>
     None.context("the node has a replica of no lot")
 }
 
-fn files(dir: &Path, extension: &str) -> Result<Vec<PathBuf>> {
+pub(super) fn files(dir: &Path, extension: &str) -> Result<Vec<PathBuf>> {
     let mut paths = entries(dir)?;
     paths.retain(|path| path.extension().is_some_and(|other| other == extension));
     Ok(paths)
@@ -155,7 +155,7 @@ fn truncate_packs(dir: &Path) -> Result<Option<String>> {
 }
 
 /// Flips a bit in place, and says which.
-fn flip(path: &Path, offset: usize, rng: &mut SeededRng) -> Result<String> {
+pub(super) fn flip(path: &Path, offset: usize, rng: &mut SeededRng) -> Result<String> {
     let (file, bit) = (File::options().read(true).write(true).open(path)?, rng.below(8));
     let mut byte = [0];
     file.read_exact_at(&mut byte, offset as u64)?;

@@ -21,7 +21,7 @@ pub(super) fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// Keeps the directory itself, which may be a mount point.
-fn clear(dir: &Path) -> Result<()> {
+pub(super) fn clear(dir: &Path) -> Result<()> {
     for path in entries(dir)? {
         match path.is_dir() {
             true => fs::remove_dir_all(path)?,

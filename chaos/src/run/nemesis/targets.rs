@@ -46,6 +46,11 @@ impl Nemesis<'_> {
         Ok(Some(match kind {
             Kind::HangRedis | Kind::HangArchive | Kind::HangBackup | Kind::Backup => return Ok(None),
             _ if kind.starts_another_cluster() => return Ok(None),
+            // These choose their own nodes. `All` would excuse an outage.
+            Kind::CorruptBlocksWithKill
+            | Kind::CorruptBlocksWithLag
+            | Kind::CorruptBlocksWithWipe
+            | Kind::CorruptBlocksOnAll => return Ok(None),
             Kind::KillLeader | Kind::PauseLeader | Kind::Rebalance => Target::Leader,
             Kind::KillFollower => Target::Follower,
             Kind::KillAll | Kind::PowerLoss | Kind::RollingRestart => Target::All,

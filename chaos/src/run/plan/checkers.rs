@@ -51,6 +51,10 @@ fn fed_by(kind: FaultKind) -> &'static [&'static str] {
         | Kind::CorruptSnapshot
         | Kind::CorruptCold
         | Kind::TruncatePacks
+        | Kind::CorruptBlocksWithKill
+        | Kind::CorruptBlocksWithLag
+        | Kind::CorruptBlocksWithWipe
+        | Kind::CorruptBlocksOnAll
         | Kind::RollBackWithLag
         | Kind::BadSectorWithLag
         | Kind::EioWithLag => &["C32"],

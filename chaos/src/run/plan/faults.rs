@@ -110,6 +110,14 @@ fault_kinds! {
     CloneWithLag = "clone-with-lag",
     /// Likewise, but let a new node join at node 3's address.
     ReuseAddressWithLag = "reuse-address-with-lag",
+    /// Flip bits in blocks of node 3, let it lead, and read its records while node 1 is down.
+    CorruptBlocksWithKill = "corrupt-blocks-with-kill",
+    /// Likewise, but node 1 misses so many writes that it catches up from a snapshot.
+    CorruptBlocksWithLag = "corrupt-blocks-with-lag",
+    /// Likewise, but node 1 is rebuilt from an empty disk.
+    CorruptBlocksWithWipe = "corrupt-blocks-with-wipe",
+    /// Flip bits in different blocks of all three nodes, and read their records.
+    CorruptBlocksOnAll = "corrupt-blocks-on-all",
     /// Restart the target without free space.
     RestartOnFullDisk = "restart-on-full-disk",
     /// Use up the free space on the target's disk.

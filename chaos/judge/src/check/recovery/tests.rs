@@ -53,6 +53,9 @@ fn each_recovery_mutant_fails_exactly_its_checkers() {
         ("corruption stops the node", REPAIRED, "has_exited", json!(true), &["C32"]),
         ("a replica stays closed", REPAIRED, "unready", json!("shard 1 is offline"), &["C32"]),
         ("a follower is not refilled", REPAIRED, "behind", json!(["lot"]), &["C32"]),
+        ("a block is lost", REPAIRED, "unreadable", json!("record 7 has changed"), &["C32"]),
+        ("a repair is silent", REPAIRED, "is_uncounted", json!(true), &["C32"]),
+        ("the status hides an outage", REPAIRED, "wrong_statuses", json!(["gave no response"]), &["C32"]),
         ("a clone keeps running", CLONED, "is_refused", json!(false), &["C33"]),
         ("a clone rewrites the node's address", CLONED, "has_changed_map", json!(true), &["C33"]),
     ] {
