@@ -49,9 +49,9 @@ pub use config::RaftOptions;
 pub use error::{DIVERGED, GroupOpError, HealthProblem, OpenError, ReadError, RejoinError};
 pub use group::BackupPosition;
 pub use host::{
-    ArmError, BackupSession, CAPTURE_LEASE, CONTACT_LEASE, ChangeError, ChangeRequest, ClockReading, Continuity,
-    GroupStatus, Host, LogBatch, NodeVersion, Options, PendingChanges, ReadConsistency, RecoveryError, RecoveryOutcome,
-    RecoveryPlan, RestoreSource, Role, SessionState, ShardLog, VoterWait, migration, report_data_loss,
+    ArmError, BackupSession, CAPTURE_LEASE, CONTACT_LEASE, ChangeError, ChangeRequest, ClockReading, ClusterHealth,
+    Continuity, GroupStatus, Host, LogBatch, NodeVersion, Options, PendingChanges, ReadConsistency, RecoveryError,
+    RecoveryOutcome, RecoveryPlan, RestoreSource, Role, SessionState, ShardLog, migration, report_data_loss,
 };
 pub use rebalance::rpc::{MovesService, request_rejoin};
 pub use recovery::backup::{BackupError, VerifiedBackup, verify_backup};

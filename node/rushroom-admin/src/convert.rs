@@ -1,6 +1,9 @@
 //! Conversions between the admin API's protobuf messages and the `placement` types.
 
-use placement::{ClusterMap, MapChange, ModeChange, NodeId, Plan, ShardId, roster::Roster};
+use placement::{
+    Availability, ClusterMap, MapChange, ModeChange, NodeId, ObservedCluster, ObservedGroup, Plan, ShardHealth,
+    ShardId, roster::Roster, shard_health,
+};
 use proto::cluster::v1::{self as pb, change_request::Change as Pb, mode_change::Change as PbMode};
 use raft_store::codec::{DecodeError, ProtoCodec as _};
 use rushroom_rpc::roster::{decode_member, encode_member};
@@ -15,13 +18,17 @@ pub struct ClusterOverview {
     pub map: ClusterMap,
     /// Nodes that its failure detector considers alive.
     pub alive: BTreeSet<NodeId>,
-    /// The last known leader of each shard.
+    /// The leader of each shard that can commit.
     pub leaders: BTreeMap<ShardId, NodeId>,
+    /// Whether each shard can commit.
+    pub health: BTreeMap<ShardId, ShardHealth>,
+    /// Everything that holds the cluster.
+    pub holds: Vec<pb::Hold>,
     /// Why each blocked move is waiting.
     pub blocked: BTreeMap<ShardId, String>,
     /// The meta shard's leader did not respond, so `map` may be stale.
     pub may_be_stale: bool,
-    /// Problems with the configuration of the nodes.
+    /// Problems of the nodes. For older clients, each hold too, starting with its message.
     pub warnings: Vec<String>,
     /// The roles and load of all nodes, including the stateless ones.
     pub roster: Roster,
@@ -38,6 +45,11 @@ pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
         shard: shard.0,
         why: why.clone(),
     });
+    let health = overview.health.iter().map(|(shard, health)| pb::ShardHealth {
+        shard: shard.0,
+        availability: health.availability.as_str().to_owned(),
+        offline: health.offline.iter().map(|node| node.0).collect(),
+    });
     pb::OverviewReply {
         node: overview.node.0,
         map: Some(overview.map.to_proto()),
@@ -48,26 +60,70 @@ pub(crate) fn encode_overview(overview: &ClusterOverview) -> pb::OverviewReply {
         warnings: overview.warnings.clone(),
         roster: overview.roster.members.values().map(encode_member).collect(),
         backup: Some(overview.backup.clone()),
+        health: health.collect(),
+        holds: overview.holds.clone(),
     }
 }
 
 pub fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOverview, DecodeError> {
     let map = ClusterMap::from_proto(proto.map.ok_or(DecodeError::Missing("overview.map"))?)?;
+    let alive = proto.alive.into_iter().map(NodeId).collect();
+    let leaders = proto.leaders.iter().map(|l| (ShardId(l.shard), NodeId(l.node)));
+    let leaders = leaders.collect();
+    let health = match proto.health.is_empty() {
+        true => presumed_health(&map, &alive, &leaders),
+        false => decode_health(&proto.health, &leaders),
+    };
     Ok(ClusterOverview {
         node: NodeId(proto.node),
         roster: Roster::new(&map, proto.roster.into_iter().map(decode_member)),
         map,
-        alive: proto.alive.into_iter().map(NodeId).collect(),
-        leaders: proto
-            .leaders
-            .iter()
-            .map(|l| (ShardId(l.shard), NodeId(l.node)))
-            .collect(),
+        alive,
+        leaders,
+        health,
+        holds: proto.holds,
         blocked: proto.blocked.into_iter().map(|w| (ShardId(w.shard), w.why)).collect(),
         may_be_stale: proto.may_be_stale,
         warnings: proto.warnings,
         backup: proto.backup.unwrap_or_default(),
     })
+}
+
+fn decode_health(shards: &[pb::ShardHealth], leaders: &BTreeMap<ShardId, NodeId>) -> BTreeMap<ShardId, ShardHealth> {
+    let decode = |proto: &pb::ShardHealth| {
+        let shard = ShardId(proto.shard);
+        let mut known = Availability::ALL.into_iter();
+        let availability = known.find(|known| known.as_str() == proto.availability);
+        let health = ShardHealth {
+            // A later release may know further reasons why a shard cannot commit.
+            availability: availability.unwrap_or(Availability::NoLeader),
+            leader: leaders.get(&shard).copied(),
+            offline: proto.offline.iter().copied().map(NodeId).collect(),
+        };
+        (shard, health)
+    };
+    shards.iter().map(decode).collect()
+}
+
+/// For a node of release 0.5.0, which reports only live nodes and remembered leaders.
+fn presumed_health(
+    map: &ClusterMap,
+    alive: &BTreeSet<NodeId>,
+    leaders: &BTreeMap<ShardId, NodeId>,
+) -> BTreeMap<ShardId, ShardHealth> {
+    let mut observed = ObservedCluster::presumed(map, |shard, node, replica| {
+        alive.contains(&node) && map.replica_on(shard, node) == Some(replica)
+    });
+    for (&shard, &leader) in leaders {
+        let group = ObservedGroup {
+            leader,
+            voters: vec![map.replicas_of(shard).iter().map(|(_, replica)| *replica).collect()],
+            ..ObservedGroup::default()
+        };
+        observed.groups.insert(shard, group);
+    }
+    let health = |shard: &ShardId| (*shard, shard_health(map, &observed, *shard));
+    map.placement.keys().map(health).collect()
 }
 
 /// Encodes a change. Returns `None` for one that is only made internally, such as by the reconciler, a backup or a restore.

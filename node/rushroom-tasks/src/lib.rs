@@ -5,6 +5,7 @@
 pub mod archiver;
 pub mod backup;
 pub mod edge_distance;
+pub mod holds;
 pub mod join;
 pub mod load_report;
 pub mod local_clocks;

@@ -3,6 +3,7 @@
 //! `raft_store::migration` holds the node meanwhile. Every shard node takes the same steps, and each step is a
 //! conditional write of the cluster map, so any node may die at any point.
 
+use crate::holds::{Hold, HoldContext, HoldKind, MigrationObstacle, holds};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use placement::{ClusterMap, MapChange, ModeChange, NodeId};
@@ -13,8 +14,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The start of the notice.
-pub const NOTICE_CODE: &str = "[upgrading]";
 const SILENT: &str = "does not respond";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The shortest time between two log lines. A node that replays old cluster maps is held for less.
@@ -37,21 +36,18 @@ pub(crate) async fn wait_for_served_version(mut maps: tokio::sync::watch::Receiv
 
 /// What this node last found its cluster to wait for.
 #[derive(Default)]
-pub struct MigrationStatus(Mutex<Option<String>>);
+pub struct MigrationStatus(Mutex<Option<MigrationObstacle>>);
 
 impl MigrationStatus {
-    /// The text for the log, `/readyz` and `admin status`, unless the cluster serves.
-    pub fn notice(&self, map: &ClusterMap) -> Option<String> {
-        if !map.run_state.is_migrating {
-            return None;
-        }
-        let detail = self.0.lock().clone();
-        Some(format!(
-            "{NOTICE_CODE} this cluster takes no users until it has migrated the data of an older release: {}",
-            detail
-                .as_deref()
-                .unwrap_or("`rushroom admin status` shows the progress")
-        ))
+    pub fn obstacle(&self) -> Option<MigrationObstacle> {
+        self.0.lock().clone()
+    }
+}
+
+fn obstacle(description: String) -> MigrationObstacle {
+    MigrationObstacle {
+        description,
+        silent_nodes: Vec::new(),
     }
 }
 
@@ -73,7 +69,7 @@ impl Migrator {
             let mut logged = None;
             while maps.borrow().run_state.is_migrating {
                 self.step().await;
-                let notice = self.status.notice(&maps.borrow());
+                let notice = self.hold();
                 if let Some(text) = notice.as_ref().filter(|_| notice != logged)
                     && logged_at.elapsed() >= LOG_INTERVAL
                 {
@@ -89,12 +85,23 @@ impl Migrator {
         }
     }
 
+    fn hold(&self) -> Option<Hold> {
+        let context = HoldContext {
+            is_public: false,
+            migration: self.status.obstacle(),
+            voter_waits: &self.host.voter_waits(),
+        };
+        let map = self.host.map().borrow().clone();
+        let mut holds = holds(&map, &context).into_iter();
+        holds.find(|hold| hold.kind == HoldKind::Upgrading)
+    }
+
     async fn step(&self) {
         // Read first: a restore that begins after this makes the result below outdated, and changes the version.
         let map = self.host.map().borrow().clone();
-        let (obstacle, change) = if self.host.serves_cluster_version() {
+        let (found, change) = if self.host.serves_cluster_version() {
             (
-                self.remaining_data(&map).await,
+                self.remaining_data(&map).await.map(obstacle),
                 MapChange::Mode(ModeChange::FinishMigration),
             )
         } else {
@@ -108,14 +115,14 @@ impl Migrator {
             dry_run: false,
             max_cluster_version: MAX_CLUSTER_VERSION,
         };
-        let obstacle = match obstacle {
-            Some(obstacle) => obstacle,
+        let found = match found {
+            Some(found) => found,
             None => match self.host.apply_change(request).await {
                 Ok(_) | Err(ChangeError::Refused(placement::ChangeRejection::StalePlan { .. })) => return,
-                Err(error) => error.to_string(),
+                Err(error) => obstacle(error.to_string()),
             },
         };
-        *self.status.0.lock() = Some(obstacle);
+        *self.status.0.lock() = Some(found);
     }
 
     async fn remaining_data(&self, map: &ClusterMap) -> Option<String> {
@@ -126,7 +133,7 @@ impl Migrator {
     }
 
     /// Describes the nodes that do not run this build yet.
-    async fn missing_nodes(&self) -> Option<String> {
+    async fn missing_nodes(&self) -> Option<MigrationObstacle> {
         // Until shard 0 is confirmed, the local map may lack nodes.
         let waits = self.host.voter_waits();
         let voters = waits.iter().flat_map(|wait| &wait.missing);
@@ -143,21 +150,21 @@ impl Migrator {
                 .hub
                 .check_upgrade(MIN_CLUSTER_VERSION)
                 .err()
-                .map(|why| why.to_string());
+                .map(|why| obstacle(why.to_string()));
         }
         let nodes: Vec<String> = missing
             .iter()
             .map(|(node, why)| format!("node {} {why}", node.0))
             .collect();
-        let mut text = format!(
+        let description = format!(
             "that begins when every node runs this release, but {}. Start the others with it, or this one with its \
              old binary",
             nodes.join(" and ")
         );
-        if missing.values().any(|why| *why == SILENT) {
-            text += ". To give up a dead node, run `rushroom admin node stop-waiting ID --force REASON` and then \
-                     `rushroom admin node decommission ID --force REASON`";
-        }
-        Some(text)
+        missing.retain(|_, why| *why == SILENT);
+        Some(MigrationObstacle {
+            description,
+            silent_nodes: missing.into_keys().collect(),
+        })
     }
 }

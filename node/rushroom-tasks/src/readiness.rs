@@ -1,5 +1,6 @@
 //! Decides whether this node should get traffic, for `/readyz` and `rushroom_node_ready`.
 
+use super::holds::{HoldContext, holds};
 use super::migration::MigrationStatus;
 use super::settings_monitor::SettingsMonitor;
 use parking_lot::Mutex;
@@ -25,6 +26,17 @@ impl ContactDeadline {
         self.0 = self.0.max(Some(now + lease));
         self.0 > Some(now)
     }
+}
+
+/// Tells a node that is cut off from its leaders from one whose shards have none.
+fn remembers_all_leaders(host: &raft_store::Host) -> bool {
+    let leaders = host.leaders();
+    let has_leader = |shard| leaders.iter().any(|(led, _, leader)| *led == shard && leader.is_some());
+    let map = host.map().borrow().clone();
+    host.is_confirmed()
+        && map
+            .shards_on(host.node())
+            .all(|(shard, _)| has_leader(shard) || map.is_fenced(shard))
 }
 
 /// Returns the edge's current warnings about its dependencies.
@@ -84,7 +96,7 @@ impl Readiness {
             Some(_) if corruption.is_some() => return corruption,
             // Its shards are closed on purpose.
             Some(host) if host.awaits_upgrade() => return None,
-            Some(host) if host.ready() => {
+            Some(host) if remembers_all_leaders(host) => {
                 "this node cannot reach the leader or a quorum of its shards; check the network and the certificates"
             }
             Some(_) => {
@@ -97,20 +109,24 @@ impl Readiness {
 
     pub fn state(&self) -> ReadinessState {
         let mut state = self.settings.state();
-        state
-            .reasons
-            .extend(self.migration.notice(&self.membership.map().borrow()));
         state.reasons.extend(self.contact_problem());
-        let run_state = self.membership.map().borrow().run_state.clone();
-        // A waiting node is ready, so that a load balancer shows its maintenance page. `/readyz` is public, so it omits
-        // the location.
-        let list = match run_state.mode {
-            placement::ClusterMode::Checking => &mut state.reasons,
-            _ => &mut state.warnings,
-        };
-        list.extend(super::run_state::notices(&run_state, "URL"));
         let host = self.membership.host();
-        state.reasons.extend(host.and_then(super::voter_waits::notice));
+        let health = host.map(raft_store::Host::local_health).unwrap_or_default();
+        let context = HoldContext {
+            is_public: true,
+            migration: self.migration.obstacle(),
+            voter_waits: &health.voter_waits,
+        };
+        for hold in holds(&self.membership.map().borrow(), &context) {
+            let list = match hold.kind.affects_readiness() {
+                true => &mut state.reasons,
+                false => &mut state.warnings,
+            };
+            list.push(hold.to_string());
+        }
+        // Only a warning, because every node would leave the load balancer over one shard.
+        let outages = health.shards.iter().filter(|(_, shard)| shard.lacks_quorum());
+        state.warnings.extend(placement::describe_problems(outages));
         if state.reasons.is_empty() && !self.settings.has_compared() {
             state
                 .reasons

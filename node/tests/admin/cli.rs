@@ -267,7 +267,7 @@ async fn transfer_leader_moves_leadership_to_the_given_node() {
     let note = format!("shard {id}: leadership away from node {to}");
     assert!(audit.contains(&note) && audit.contains("olga"), "{audit}");
     for (args, has) in [
-        ("status", "8 shards plus meta: 9 of 9 have a leader"),
+        ("status", "8 shards plus meta: 9 of 9 can commit"),
         ("node list", "STATE"),
         ("shard list", "0 (meta)"),
         ("plan show", "0 replicas would move"),

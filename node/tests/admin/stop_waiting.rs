@@ -5,6 +5,7 @@ use crate::common::{Cluster, SECRET, SHARDS, admin_json, auction, create_users, 
 use client::Api;
 use client::api::admin::StopWaitingRequest;
 use serde_json::json;
+use std::process::Command;
 use testkit::polling::wait_until;
 
 /// Every shard, including the meta shard.
@@ -72,13 +73,30 @@ async fn assert_wait_is_reported(cluster: &Cluster) {
         page.text().await.unwrap().contains(&sample)
     })
     .await;
-    let warning = format!("node 2: {NOTICE}");
+    let hold = format!("hold (voter_wait): {NOTICE}");
     for node in &cluster.nodes[..2] {
-        wait_until("the status warns", async || {
-            run_admin(node, &["status"]).1.contains(&warning)
+        wait_until("the status lists the hold", async || {
+            run_admin(node, &["status"]).1.contains(&hold)
         })
         .await;
+        let text = run_admin(node, &["status"]).1;
+        for line in [
+            "0 of 9 can commit, 0 have all replicas up",
+            "exit: rushroom admin node stop-waiting 3 --force REASON",
+        ] {
+            assert!(text.contains(line), "{text}");
+        }
+        let shard = &admin_json(node, &["status"])["shards"][1];
+        let health = json!([
+            shard["can_commit"],
+            shard["availability"],
+            shard["leader"],
+            shard["offline"]
+        ]);
+        assert_eq!(health, json!([false, "unconfirmed", null, [2, 3]]));
     }
+    // Node 1 has not restarted, and its peer is alive.
+    wait_for_readyz(&cluster.nodes[0], 503, "cannot commit").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -108,7 +126,20 @@ async fn an_operator_ends_the_wait_for_a_dead_node_without_a_quorum() {
     assert_eq!(admin_json(via, &command)["replicas"], json!([]));
     assert_audited_once(&cluster, "olga", "burnt").await;
 
-    // An override covers one start. This time it arrives over HTTP, at the waiting node itself.
+    // The decision covers later restarts, also of the node that did not wait.
+    cluster.kill(&[0]);
+    cluster.spawn(0);
+    wait_for_readyz(&cluster.nodes[0], 200, "").await;
+    let status = admin_json(&cluster.nodes[0], &["status"]);
+    assert_eq!(status["holds"], json!([]));
+    assert!(
+        status["warnings"].to_string().contains("node 3: is given up"),
+        "{status}"
+    );
+
+    // It ends with the node's return. The next one arrives over HTTP, at the waiting node itself.
+    cluster.start_all().await;
+    cluster.kill(&[2]);
     cluster.kill(&[1]);
     cluster.spawn(1);
     wait_for_readyz(&cluster.nodes[1], 503, NOTICE).await;
@@ -124,6 +155,39 @@ async fn an_operator_ends_the_wait_for_a_dead_node_without_a_quorum() {
     cluster.start_all().await;
     assert_eq!(cluster.api(2).auction("lot").await.unwrap().price, 3_000);
     cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_is_given_up_in_advance_through_a_list_that_begins_with_it() {
+    let mut cluster = Cluster::start("").await;
+    let bidder = bid_without_node_3(&mut cluster).await;
+    // It accepts connections, but never responds.
+    let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let dead = cluster.nodes[2].grpc.clone();
+    let list = format!("{dead},{}, {}", hung.local_addr().unwrap(), cluster.nodes[0].grpc);
+    let admin = |nodes: &str, args: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_rushroom"));
+        command.env("RUSHROOM_ADMIN", nodes).args(["admin", "--who", "olga"]);
+        command.args(args).output().unwrap()
+    };
+    let failed = admin(&format!("{dead},{dead}"), &["status"]);
+    assert_eq!(failed.status.code(), Some(3), "{failed:?}");
+    wait_until("node 3 is seen to be down", async || {
+        admin(&list, &["node", "stop-waiting", "3"]).status.success()
+    })
+    .await;
+    let forced = admin(&list, &["node", "stop-waiting", "3", "--force", "burnt"]);
+    assert!(forced.status.success(), "{forced:?}");
+    let entries = wait_for_audit_entries(&cluster.nodes[0], "olga", 1).await;
+    assert!(
+        entries[0].to_string().contains("stopped waiting for node 3"),
+        "{entries:?}"
+    );
+
+    cluster.kill(&[0, 1]);
+    cluster.spawn(0);
+    cluster.spawn(1);
+    assert_bidding_continues(&cluster, &bidder).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -40,6 +40,19 @@ async fn a_node_without_a_quorum_becomes_unready() {
     wait_for_readyz(&cluster.nodes[0], 503, "has no leader").await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hold_that_spares_the_users_is_only_a_warning() {
+    let cluster = Cluster::start("").await;
+    let node = &cluster.nodes[0];
+    admin_json(node, &["pause"]);
+    wait_for_readyz(node, 200, "replica moves are paused").await;
+    let status = admin_json(node, &["status"]);
+    let exit = status["holds"][0]["exit"].as_str().unwrap();
+    let args: Vec<&str> = exit.strip_prefix("rushroom admin ").unwrap().split(' ').collect();
+    admin_json(node, &args);
+    assert_eq!(admin_json(node, &["status"])["holds"], serde_json::json!([]));
+}
+
 /// Three nodes, and a fourth that holds no replicas.
 async fn cluster_with_a_drained_node(environment: &[(&str, &str)]) -> Cluster {
     let mut cluster = Cluster::start_with("", environment).await;

@@ -263,7 +263,7 @@ fn hosts_that_are_given_by_name_are_reached_by_name() {
         ("hosts/b/rushroom.toml", "grpc=localhost:8081"),
         ("hosts/b/rushroom.toml", "grpc=127.0.0.2:8081"),
         ("hosts/127.0.0.3/rushroom.toml", "localhost:8081,127.0.0.2:8081"),
-        ("operator/admin.env", "'localhost:8081'"),
+        ("operator/admin.env", "'localhost:8081,127.0.0.2:8081,127.0.0.3:8081'"),
     ] {
         assert!(read(file).contains(text), "{text}: {}", read(file));
     }

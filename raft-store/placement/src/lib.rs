@@ -8,6 +8,7 @@
 //!   nodes, weights --rank--> rendezvous order --place--> ClusterMap  (at bootstrap, on the meta leader)
 //!   ClusterMap, MapChange --plan--> ClusterMap with targets          (an operator, or a node that stays down)
 //!   ClusterMap, observed state --reconciler--> next steps            (on the meta leader, until the target is reached)
+//!   ClusterMap, observed state --shard_health--> can it commit?      (status, readiness, gauges, recovery)
 //!   stream key --rank--> a relay's parent and spare                  (`sfu`)
 //! ```
 //!
@@ -15,6 +16,7 @@
 
 mod change;
 mod explain;
+mod health;
 mod id;
 mod map;
 pub mod place;
@@ -27,6 +29,7 @@ pub mod rtt;
 
 pub use change::{ChangeRejection, MapChange, TEXT_MAX, WEIGHT_MAX};
 pub use explain::{Candidate, PlacementExplanation, explain};
+pub use health::{Availability, ShardHealth, VoterWait, describe_problems, shard_health};
 pub use id::{NodeId, ReplicaId, ShardId};
 pub use map::overrides::{Constraint, Override};
 pub use map::rebalance_state::{

@@ -7,7 +7,8 @@
 //! An operator can force either check by giving a reason. The checks do not wait: the caller retries.
 
 use crate::{
-    ChangeRejection, ClusterMap, NodeId, ObservedCluster, ObservedGroup, ReplicaId, ShardId, reconciler::MoveLimits,
+    ChangeRejection, ClusterMap, NodeId, ObservedCluster, ObservedGroup, ReplicaId, ShardId, health::is_quorum,
+    reconciler::MoveLimits,
 };
 
 /// Checks that every shard on `node` stays available without it.
@@ -35,10 +36,9 @@ pub fn check_safe_to_stop(
         }
         let voters = group.all_voters();
         let leaving = map.replica_on(shard, node);
-        let stays =
-            |voter: &&ReplicaId| Some(**voter) != leaving && is_caught_up(observed, limits, shard, group, **voter);
-        let left = voters.iter().filter(stays).count();
-        if left * 2 <= voters.len() {
+        let stays = |voter: ReplicaId| Some(voter) != leaving && is_caught_up(observed, limits, shard, group, voter);
+        if !is_quorum(&group.voters, stays) {
+            let left = voters.iter().filter(|voter| stays(**voter)).count();
             let reason = format!(
                 "without node {} only {left} of its {} replicas are running and caught up",
                 node.0,
@@ -67,7 +67,7 @@ pub fn check_safe_to_transfer(
     }
 }
 
-/// Whether the voter is running on a reachable node and is caught up.
+/// Whether the voter is open, confirmed and caught up.
 fn is_caught_up(
     observed: &ObservedCluster,
     limits: &MoveLimits,
@@ -75,14 +75,9 @@ fn is_caught_up(
     group: &ObservedGroup,
     voter: ReplicaId,
 ) -> bool {
-    let mut homes = observed
-        .open_replicas
-        .iter()
-        .filter(|(_, open)| open.get(&shard) == Some(&voter));
-    let Some((home, _)) = homes.next() else {
-        return false;
-    };
-    *home == group.leader || group.lag.get(&voter).is_some_and(|lag| *lag <= limits.lag_max)
+    let has_log = group.lag.get(&voter).is_some_and(|lag| *lag <= limits.lag_max);
+    let node = observed.voting_node(shard, voter);
+    node.is_some_and(|node| node == group.leader || has_log)
 }
 
 #[cfg(test)]
@@ -128,7 +123,7 @@ mod tests {
     #[test]
     fn node_may_stop_only_if_every_quorum_survives() {
         type Fault = fn(&mut ObservedCluster, ReplicaId);
-        let rows: [(&str, Fault, &str, &str); 8] = [
+        let rows: [(&str, Fault, &str, &str); 9] = [
             ("nothing", |_, _| {}, "", ""),
             (
                 "node 3 is unreachable",
@@ -139,6 +134,12 @@ mod tests {
             (
                 "node 3 is reachable, but its replica is not open",
                 |observed, _| observed.open_replicas.get_mut(&NodeId(3)).unwrap().clear(),
+                "not_whole",
+                "not_whole",
+            ),
+            (
+                "node 3 has restarted, and is not confirmed",
+                |observed, third| observed.unconfirmed.extend([third]),
                 "not_whole",
                 "not_whole",
             ),

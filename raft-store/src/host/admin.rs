@@ -15,13 +15,13 @@ use crate::{
     error::GroupOpError,
     rebalance::{
         reconciler::wall_ms,
-        rpc::{MoveClient, MovesService, NodeReport, StoreMapError},
+        rpc::{MoveClient, MovesService, NodeReport, StoreMapError, observe},
     },
     state::replicated_log::ReplicatedLog,
 };
 use placement::{
-    AuditEntry, ChangeRejection, ClusterMap, GroupOp, MapChange, NodeId, NodeState, ObservedCluster, Plan, ShardId,
-    TEXT_MAX, check_safe_to_stop, check_safe_to_transfer, plan, rtt::RoundTrip,
+    AuditEntry, ChangeRejection, ClusterMap, GroupOp, MapChange, NodeId, NodeState, Plan, ShardId, TEXT_MAX,
+    check_safe_to_stop, check_safe_to_transfer, plan, rtt::RoundTrip,
 };
 use proto::cluster::v1::moves_server::MovesServer;
 use std::{
@@ -241,22 +241,11 @@ impl Host {
             (MapChange::Restart(node), None) => {
                 let farthest_ms = self.round_trips().into_values().map(RoundTrip::allowance_ms).max();
                 let limits = self.inner.options.moves.at_distance(farthest_ms.unwrap_or(0));
-                check_safe_to_stop(map, &self.collect_facts(map).await, &limits, *node)
+                let reports = self.move_client().poll_reachable(map.nodes.keys().copied()).await;
+                check_safe_to_stop(map, &observe(map, &reports), &limits, *node)
             }
             _ => Ok(()),
         }
-    }
-
-    /// Collects the current status of every reachable node.
-    async fn collect_facts(&self, map: &ClusterMap) -> ObservedCluster {
-        let reports = self.move_client().poll_all(map.nodes.keys().copied()).await;
-        let mut facts = ObservedCluster::default();
-        for (node, report) in reports.into_iter().filter_map(|(node, report)| Some((node, report?))) {
-            facts.open_replicas.insert(node, report.replicas);
-            let led = report.led.into_iter().map(|(shard, led)| (shard, led.facts));
-            facts.groups.extend(led);
-        }
-        facts
     }
 
     async fn store_map(

@@ -8,22 +8,16 @@
 //! quiesced shards.
 //!
 //! A leaderless shard must be visible even if no node has a replica of it. So each node reports every shard in its map,
-//! with 0 where it is not the leader. Lag is reported per node to limit cardinality; `rushroom admin shard list` has
-//! the detail.
+//! with 0 unless it leads the shard and can commit. Lag is reported per node to limit cardinality;
+//! `rushroom admin shard list` has the detail.
 //!
 //! Counters and latencies are recorded where the events happen.
 
-use super::{Host, HostInner, LocalReplica};
-use crate::{
-    metrics,
-    state::{cluster_version, replicated_log::ReplicatedLog},
-};
+use super::{Host, HostInner};
+use crate::{metrics, state::cluster_version};
 use marketplace::item_media::JobStatus;
 use placement::{ClusterMap, NodeId, NodeState, ShardId};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Host {
     /// Updates this node's shard gauges. Call it just before rendering the metrics.
@@ -36,9 +30,9 @@ impl Host {
             return;
         }
         let locals = self.inner.replicas();
-        let leading =
-            |local: &&Arc<LocalReplica>| local.group.leadership().borrow().leading && self.inner.has_majority(local);
-        let led: BTreeSet<ShardId> = locals.iter().filter(leading).map(|local| local.group.shard).collect();
+        let health = self.local_health();
+        let is_led = |shard: &ShardId| health.leader(*shard) == Some(self.node());
+        let led: BTreeSet<ShardId> = map.placement.keys().copied().filter(is_led).collect();
         for shard in map.placement.keys() {
             metrics::leads(*shard, led.contains(shard));
             metrics::shard_size(
@@ -75,15 +69,6 @@ impl Host {
 }
 
 impl HostInner {
-    /// Whether a quorum of the group's voters is on live nodes. A quiesced leader never contacts its followers, so it
-    /// keeps its role after losing them, although it cannot commit.
-    fn has_majority(&self, local: &LocalReplica) -> bool {
-        let is_alive = |(id, node): &&(u64, NodeId)| *id == local.group.id || self.liveness.is_alive(*node);
-        let sets = local.group.voters();
-        sets.iter()
-            .all(|set| set.iter().filter(is_alive).count() * 2 > set.len())
-    }
-
     /// Number of replicas that are assigned to this node but not open.
     fn offline_replicas(&self, map: &ClusterMap) -> usize {
         let open = |(shard, replica): &(ShardId, placement::ReplicaId)| {

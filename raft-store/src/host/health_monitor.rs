@@ -63,13 +63,16 @@ pub(super) async fn run(host: Weak<HostInner>) {
         for problem in HealthProblem::DISK {
             inner.health.set(problem, disk_problems.contains(&problem));
         }
-        let problems = inner.health.problems();
         let locals = inner.replicas();
+        let is_damaged = locals.iter().any(|local| local.group.replica.damage.prevents_leading());
+        inner.health.set(HealthProblem::Damage, is_damaged);
+        let problems = inner.health.problems();
         let level = AdmissionLevel::for_problems(&problems);
         for proposer in locals.iter().filter_map(|local| local.proposer.as_ref()) {
             proposer.set_admission_level(level);
         }
-        is_idle = problems.is_empty() && locals.iter().all(|local| local.group.quiescence.is_quiesced());
+        let are_all_up = inner.announce_offline_replicas();
+        is_idle = are_all_up && problems.is_empty() && locals.iter().all(|local| local.group.quiescence.is_quiesced());
         if problems.is_empty() {
             last_attempts.clear();
         } else {

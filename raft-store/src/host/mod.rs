@@ -13,9 +13,9 @@ mod admin;
 mod admission;
 mod archive_source;
 mod auctions;
+mod availability;
 mod backup;
 mod confirmation;
-mod contact;
 mod gauges;
 mod health_monitor;
 mod marketplace;
@@ -30,9 +30,9 @@ mod types;
 
 pub use admin::{ChangeError, ChangeRequest, NodeVersion};
 pub use archive_source::PendingChanges;
+pub use availability::{ClusterHealth, contact::CONTACT_LEASE};
 pub use backup::{ArmError, BackupSession, CAPTURE_LEASE, Continuity, LogBatch, SessionState, ShardLog};
-pub use confirmation::{VoterWait, report_data_loss};
-pub use contact::CONTACT_LEASE;
+pub use confirmation::report_data_loss;
 pub use options::Options;
 pub use restore::{RecoveryError, RecoveryOutcome, RecoveryPlan, RestoreSource};
 pub use types::{ClockReading, GroupStatus, ReadConsistency, Role};
@@ -83,7 +83,6 @@ struct HostInner {
     registry: GroupRegistry,
     liveness: Arc<NodeLiveness>,
     health: Arc<NodeHealth>,
-    repairs: Arc<repair::Repairs>,
     confirmations: Arc<confirmation::Confirmations>,
     rounds: Arc<Rounds>,
     map: watch::Sender<Arc<ClusterMap>>,
@@ -103,8 +102,20 @@ struct HostInner {
 }
 
 impl HostInner {
+    /// The replica that serves a shard's requests. A stalled one serves none.
     fn replica(&self, shard: ShardId) -> Option<Arc<LocalReplica>> {
+        self.open_replica(shard).filter(|local| !local.group.is_stalled())
+    }
+
+    fn open_replica(&self, shard: ShardId) -> Option<Arc<LocalReplica>> {
         self.replicas.read().get(&shard).cloned()
+    }
+
+    /// The replicas that are not stalled.
+    fn serving_replicas(&self) -> Vec<Arc<LocalReplica>> {
+        let mut locals = self.replicas();
+        locals.retain(|local| !local.group.is_stalled());
+        locals
     }
 
     fn replicas(&self) -> Vec<Arc<LocalReplica>> {
@@ -209,24 +220,6 @@ impl Host {
         self.inner.context.cluster_time.timestamp_us()
     }
 
-    /// Whether the node has a cluster map and each of its replicas is confirmed and knows a leader, reachable or not.
-    #[must_use]
-    pub fn ready(&self) -> bool {
-        let map = self.inner.map.borrow().clone();
-        let locals = self.inner.replicas.read();
-        let led = |shard| {
-            locals
-                .get(&shard)
-                .is_some_and(|local| local.group.is_confirmed() && local.group.current_leadership().leader.is_some())
-        };
-        // A new or rebuilt node first replays maps from before it was admitted.
-        let admitted = |meta: &Arc<LocalReplica>| meta.group.id <= map.last_replica_id;
-        locals.get(&ShardId::META).is_some_and(admitted)
-            && map
-                .shards_on(self.node())
-                .all(|(shard, _)| led(shard) || map.is_fenced(shard))
-    }
-
     /// Clock readings of the shards that this node leads. Skips quiesced shards, whose clocks nothing waits on.
     #[must_use]
     pub fn clock_readings(&self) -> Vec<ClockReading> {
@@ -267,10 +260,14 @@ impl Host {
         Some((state.applied, state.digest()))
     }
 
-    /// The status of every local replica. Cheap, because it computes no digest.
+    /// The status of every local replica that is not stalled. Cheap, because it computes no digest.
     #[must_use]
     pub fn status(&self) -> Vec<GroupStatus> {
-        self.inner.replicas().iter().map(|local| status(local)).collect()
+        self.inner
+            .serving_replicas()
+            .iter()
+            .map(|local| status(local))
+            .collect()
     }
 
     /// [`GroupStatus::stalled_total_ms`] of each local replica. Unlike [`Host::status`], it does not read shard state.

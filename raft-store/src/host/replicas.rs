@@ -16,14 +16,16 @@ pub(super) use start::open_replica;
 use super::{HostInner, LocalReplica, repair::remedy};
 use crate::{
     error::GroupOpError,
-    group::GroupOpenError,
+    group::{GroupOpenError, participation::Participation},
     rebalance::rpc::{MoveHandler, NodeReport, StoreMapError},
     state::{cluster_version, replicated_log::ReplicatedLog},
     storage::{
         cold,
+        damage::DamageOutcome,
         log_store::{LogStore, RecoveredLog},
         run_blocking,
         snapshot::SnapshotFile,
+        wal::DiskPressure,
     },
     types::{ApplyResponse, LogId, MetaCommand, Payload},
 };
@@ -75,15 +77,16 @@ pub(super) async fn reconcile_replicas(
             // The move that replaced a corrupt replica was rolled back. The old replica's data is gone, and it must not
             // restart empty. Keeping the newer replica on disk prevents that.
             Some(older) if older < ReplicaId(local.group.id) => close_replica(inner, &local).await,
-            // The successor of a damaged replica keeps its cold files until it has every record.
-            Some(_) if local.group.replica.cold.damage().is_some() => close_replica(inner, &local).await,
             _ if retained.contains(&shard) => close_replica(inner, &local).await,
             _ => remove_replica(inner, &local).await?,
         }
     }
     let mut opening = Vec::new();
     for (shard, replica) in map.assigned_replicas(me) {
-        if shard == ShardId::META || inner.replica(shard).is_some() || map.is_fenced(shard) || retained.contains(&shard)
+        if shard == ShardId::META
+            || inner.open_replica(shard).is_some()
+            || map.is_fenced(shard)
+            || retained.contains(&shard)
         {
             continue;
         }
@@ -127,7 +130,8 @@ async fn open_assigned(
     shard: ShardId,
     replica: ReplicaId,
 ) -> Result<(), ReplicaSetError> {
-    match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard)).await {
+    let has_peers = map.members_of(shard).count() > 1;
+    match open_replica(inner, shard, replica.0, inner.initial_membership(map, shard), has_peers).await {
         Ok(_) => {}
         Err(GroupOpenError::Fatal(reason)) => return Err(ReplicaSetError::Open(reason)),
         Err(GroupOpenError::Corrupt(reason, closed_log)) => {
@@ -136,17 +140,27 @@ async fn open_assigned(
                 .closed_logs
                 .lock()
                 .extend(closed_log.map(|closed_log| (shard.0, closed_log)));
+            // A replica that was being reopened is still listed.
+            unlist_replica(inner, shard);
         }
     }
     Ok(())
 }
 
-async fn stop_replica(inner: &Arc<HostInner>, local: &LocalReplica) {
-    let group = &local.group;
-    inner.replicas.write().remove(&group.shard);
+fn unlist_replica(inner: &HostInner, shard: ShardId) {
+    inner.replicas.write().remove(&shard);
     inner.replicas_version.fetch_add(1, Ordering::Release);
     // Watchers of the leaderships must forget this replica, or they would keep reporting the last leader that it saw.
     inner.context.leadership_changes.send_modify(|changes| *changes += 1);
+}
+
+async fn stop_replica(inner: &Arc<HostInner>, local: &LocalReplica) {
+    unlist_replica(inner, local.group.shard);
+    stop_group(inner, local).await;
+}
+
+async fn stop_group(inner: &HostInner, local: &LocalReplica) {
+    let group = &local.group;
     inner.registry.remove(group.shard.0);
     if let Some(proposer) = &local.proposer {
         proposer.shutdown().await;
@@ -166,20 +180,48 @@ pub(super) async fn close_replica(inner: &Arc<HostInner>, local: &LocalReplica) 
         .insert(group.shard.0, group.log.to_recovered(group.id));
 }
 
-/// Closes replicas that hit a corrupt cold record while applying their log. Like replicas found corrupt at startup,
-/// they stay closed until the map assigns new ones to this node.
-pub(super) async fn close_corrupt_replicas(inner: &Arc<HostInner>) {
-    for local in inner.replicas() {
+/// Reopens or closes each replica that has a `DamageOutcome`.
+pub(super) async fn restart_damaged_replicas(inner: &Arc<HostInner>) {
+    for local in inner
+        .replicas()
+        .iter()
+        .filter(|local| local.group.shard != ShardId::META)
+    {
         let group = &local.group;
-        let Some(reason) = group.replica.corruption.get() else {
-            continue;
-        };
-        let remedy = remedy(&inner.map.borrow(), group.shard);
-        tracing::error!(shard = group.shard.0, replica = group.id, %reason, "a replica cannot continue, because its stored data is corrupt. {remedy}");
-        stop_replica(inner, &local).await;
-        let closed_log = group.log.to_recovered(group.id).mark_corrupt(reason);
-        inner.closed_logs.lock().insert(group.shard.0, closed_log);
+        match group.replica.damage.outcome() {
+            None => {}
+            Some(DamageOutcome::Reopen) => {
+                if let Err(error) = reopen_replica(inner, local).await {
+                    group.fail(&error.to_string());
+                }
+            }
+            Some(DamageOutcome::Replace(reason)) => {
+                let remedy = remedy(&inner.map.borrow(), group.shard);
+                tracing::error!(shard = group.shard.0, replica = group.id, %reason, "a replica cannot continue, because its stored data is corrupt. {remedy}");
+                stop_replica(inner, local).await;
+                let closed_log = group.log.to_recovered(group.id).mark_corrupt(&reason);
+                inner.closed_logs.lock().insert(group.shard.0, closed_log);
+            }
+        }
     }
+}
+
+/// Opens a stalled replica again from its files. It stays listed meanwhile, or the mover would take it for lost.
+async fn reopen_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<(), ReplicaSetError> {
+    let group = &local.group;
+    stop_group(inner, local).await;
+    // openraft takes the log that it starts with for durable.
+    let flushed = group.log.flush().await;
+    flushed.map_err(|error| ReplicaSetError::Open(error.to_string()))?;
+    let log = group.log.to_recovered(group.id);
+    inner.closed_logs.lock().insert(group.shard.0, log);
+    let map = inner.map.borrow().clone();
+    open_assigned(inner, &map, group.shard, ReplicaId(group.id)).await?;
+    // This process has forgotten nothing, so the replica need not wait for voters that may be down.
+    if let Some(reopened) = inner.open_replica(group.shard).filter(|_| group.is_confirmed()) {
+        reopened.group.set_participation(Participation::Confirmed);
+    }
+    Ok(())
 }
 
 async fn delete_replica_data(inner: &Arc<HostInner>, shard: ShardId) -> Result<(), ReplicaSetError> {
@@ -328,8 +370,10 @@ impl HostInner {
         });
         let closed = closed.collect();
         drop(closed_log);
-        let mut report = NodeReport {
+        NodeReport {
             is_rollback_check_waived: self.is_rollback_check_waived.load(Ordering::Acquire),
+            voting: self.voting_status(&locals),
+            is_short_of_disk: *self.context.wal.pressure().borrow() != DiskPressure::Normal,
             closed,
             backup: self.context.backup_progress.all(),
             map_version: version,
@@ -344,9 +388,7 @@ impl HostInner {
                 .iter()
                 .map(|local| (local.group.shard, local.group.log.last_term_and_index()))
                 .collect(),
-        };
-        self.repairs.amend(&mut report);
-        report
+        }
     }
 
     /// The initial membership of a group. Empty unless the shard still has its bootstrap placement.

@@ -40,6 +40,7 @@ pub(crate) mod failure_detector;
 mod leader_balancer;
 mod replica_status;
 mod ticker;
+pub(crate) mod wal_marks;
 
 use crate::{
     clock::cluster_time::ClusterTime,
@@ -61,7 +62,7 @@ use election_timer::TimerOptions;
 use failure_detector::{FailureDetector, HeartbeatStatus, PeerLiveness};
 use leader_balancer::BalancerOptions;
 use parking_lot::Mutex;
-use placement::NodeId;
+use placement::{NodeId, ShardId};
 use proto::raft::v1 as pb;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -72,6 +73,7 @@ use std::{
     time::Duration,
 };
 use tokio::{sync::watch, time::Instant};
+use wal_marks::WalMarks;
 
 pub(crate) use ticker::{HostView, run};
 
@@ -105,6 +107,9 @@ pub(crate) struct NodeLiveness {
     delay: Mutex<DelayMeter>,
     /// The delay in each peer's latest heartbeat.
     peer_delays_ms: Mutex<BTreeMap<NodeId, u32>>,
+    pub(crate) wal_marks: Mutex<WalMarks>,
+    /// The closed or unconfirmed replicas of each node that has a cluster map. This node's are sent in its heartbeats.
+    offline_replicas: Mutex<BTreeMap<NodeId, Vec<u64>>>,
 }
 
 impl NodeLiveness {
@@ -134,6 +139,8 @@ impl NodeLiveness {
             wal: context.wal.clone(),
             delay: Mutex::default(),
             peer_delays_ms: Mutex::default(),
+            wal_marks: Mutex::default(),
+            offline_replicas: Mutex::default(),
         }
     }
 
@@ -208,8 +215,26 @@ impl NodeLiveness {
         silences.map(|(node, ms)| (node, Duration::from_millis(ms))).collect()
     }
 
+    /// Records a node's closed or unconfirmed replicas, or `None` if it has no cluster map.
+    pub(crate) fn set_offline_replicas(&self, node: NodeId, replicas: Option<Vec<u64>>) {
+        let mut offline = self.offline_replicas.lock();
+        match replicas {
+            Some(replicas) => offline.insert(node, replicas),
+            None => offline.remove(&node),
+        };
+    }
+
+    /// Whether a peer is alive, and its latest heartbeat did not list `replica` as offline.
+    pub(crate) fn is_replica_up(&self, node: NodeId, replica: u64) -> bool {
+        let is_unlisted = |offline: &Vec<u64>| !offline.contains(&replica);
+        self.is_alive(node) && self.offline_replicas.lock().get(&node).is_some_and(is_unlisted)
+    }
+
     fn heartbeat(&self) -> pb::NodeHeartbeat {
+        let offline_replicas = self.offline_replicas.lock().get(&self.me).cloned();
         pb::NodeHeartbeat {
+            starting: offline_replicas.is_none(),
+            offline_replicas: offline_replicas.unwrap_or_default(),
             node: self.me.0,
             incarnation: self.cluster_time.incarnation(),
             leaving: self.is_leaving(),
@@ -218,8 +243,16 @@ impl NodeLiveness {
             unhealthy: !self.is_healthy(),
             next_ms: self.next_ms.load(Ordering::Relaxed),
             delay_ms: self.delay.lock().delay_ms(),
+            wal: self.wal_mark(),
             ..pb::NodeHeartbeat::default()
         }
+    }
+
+    fn wal_mark(&self) -> Option<pb::WalMark> {
+        Some(pb::WalMark {
+            meta_replica: self.groups.get(ShardId::META.0)?.id,
+            batch: self.wal.synced_batch()?,
+        })
     }
 
     /// Sends a heartbeat to every peer, with its part of `out`.
@@ -324,6 +357,10 @@ impl NodeLiveness {
             self.record_round_trip(node, sample_ms);
         }
         self.peer_delays_ms.lock().insert(node, heartbeat.delay_ms);
+        if let Some(mark) = heartbeat.wal {
+            self.wal_marks.lock().record(node, heartbeat.incarnation, mark);
+        }
+        self.set_offline_replicas(node, (!heartbeat.starting).then_some(heartbeat.offline_replicas));
         let status = HeartbeatStatus {
             incarnation: heartbeat.incarnation,
             leaving: heartbeat.leaving,

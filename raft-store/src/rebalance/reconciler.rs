@@ -15,16 +15,17 @@
 //! `placement::reconciler` makes the decisions, and `group::membership` executes the steps.
 
 use crate::{
+    config::millis,
     group::Group,
     metrics,
-    rebalance::rpc::{MoveClient, NodeReport},
+    rebalance::rpc::{MoveClient, observe},
     state::{cluster_version::MIN_CLUSTER_VERSION, replicated_log::ReplicatedLog},
-    types::{ApplyResponse, LogId, MetaCommand, Payload},
+    types::{ApplyResponse, MetaCommand, Payload},
 };
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use placement::{
-    ClusterMap, MoveStep, NodeId, ObservedCluster, ShardId, reconcile_once,
+    ClusterMap, MoveStep, NodeId, ShardId, reconcile_once,
     reconciler::{MoveLimits, QuietWaits},
 };
 use std::{
@@ -141,8 +142,11 @@ async fn reconcile(
     timers: &mut Timers,
     blockers: &watch::Sender<MoveBlockers>,
 ) -> bool {
-    let reports = client.poll_all(map.nodes.keys().copied()).await;
-    let (mut facts, members) = facts(reports, |node| client.peers.is_lost(node), &mut timers.last_response);
+    let reports = client.poll_reachable(map.nodes.keys().copied()).await;
+    let mut facts = observe(map, &reports);
+    let is_up = |node| reports.contains_key(&node) && !client.peers.is_lost(node);
+    facts.now_ms = wall_ms();
+    facts.unreachable_ms = unreachable_ms(map, is_up, &mut timers.last_response);
     facts.quiet_waits.clone_from(&timers.quiet_waits);
     let decision = reconcile_once(map, &facts, limits);
     let last_poll = timers.last_poll.replace(Instant::now());
@@ -179,7 +183,9 @@ async fn reconcile(
     }
     acted |= !decision.ops.is_empty();
     let steps = decision.ops.into_iter().map(|(shard, node, op)| {
-        let expected_membership = members.get(&shard).copied().flatten();
+        // Two nodes may briefly both claim to lead. The group rejects steps sent to the stale one.
+        let led = reports.get(&node).and_then(|report| report.led.get(&shard));
+        let expected_membership = led.and_then(|led| led.membership_log_id);
         async move {
             let started = Instant::now();
             let done = client.execute(node, shard, op, expected_membership).await;
@@ -210,38 +216,16 @@ async fn confirm_map_is_current(meta: &Group, map: &ClusterMap) -> bool {
         .is_some_and(|now| now.rebalance.version == map.rebalance.version)
 }
 
-fn facts(
-    reports: BTreeMap<NodeId, Option<NodeReport>>,
-    is_lost: impl Fn(NodeId) -> bool,
+/// Records which nodes are up now, and returns for how long each one has not been.
+fn unreachable_ms(
+    map: &ClusterMap,
+    is_up: impl Fn(NodeId) -> bool,
     last_response: &mut BTreeMap<NodeId, Instant>,
-) -> (ObservedCluster, BTreeMap<ShardId, Option<LogId>>) {
+) -> BTreeMap<NodeId, u64> {
     let now = Instant::now();
-    let mut facts = ObservedCluster {
-        now_ms: wall_ms(),
-        ..ObservedCluster::default()
-    };
-    let mut members = BTreeMap::new();
-    last_response.retain(|node, _| reports.contains_key(node));
-    for (node, report) in reports {
-        let last = last_response.entry(node).or_insert(now);
-        if let Some(report) = report {
-            if !is_lost(node) {
-                *last = now;
-            }
-            facts.applied_versions.insert(node, report.map_version);
-            facts.open_replicas.insert(node, report.replicas);
-            for (shard, led) in report.led {
-                // Two nodes may briefly both claim to lead. The group rejects steps sent to the stale one.
-                members.insert(shard, led.membership_log_id);
-                facts.groups.insert(shard, led.facts);
-            }
-        }
-        let silent = now.saturating_duration_since(*last).as_millis();
-        facts
-            .unreachable_ms
-            .insert(node, u64::try_from(silent).unwrap_or(u64::MAX));
-    }
-    (facts, members)
+    last_response.retain(|node, _| map.nodes.contains_key(node) && !is_up(*node));
+    let silence_ms = |node: &NodeId| (*node, millis(now - *last_response.entry(*node).or_insert(now)));
+    map.nodes.keys().map(silence_ms).collect()
 }
 
 /// Local Unix time, for audit entries, scheduled starts and the expiry of overrides.

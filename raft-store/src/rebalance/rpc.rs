@@ -11,9 +11,11 @@
 //! The listener authenticates peers. Every change needs a quorum.
 
 mod admission;
+mod observation;
 
 pub(crate) use admission::AdmissionHandler;
 pub use admission::request_rejoin;
+pub(crate) use observation::{VotingStatus, observe};
 
 use crate::{
     codec::{DecodeError, ProtoCodec},
@@ -51,6 +53,8 @@ pub(crate) struct NodeReport {
     pub(crate) closed: BTreeMap<ShardId, (ReplicaId, (u64, u64))>,
     pub(crate) backup: BackupPositions,
     pub(crate) is_rollback_check_waived: bool,
+    pub(crate) voting: VotingStatus,
+    pub(crate) is_short_of_disk: bool,
 }
 
 /// Why a map wasn't stored.
@@ -112,6 +116,12 @@ impl MoveClient {
             .await
             .into_iter()
             .collect()
+    }
+
+    /// Like `poll_all`, but omits the unreachable nodes.
+    pub(crate) async fn poll_reachable(&self, nodes: impl Iterator<Item = NodeId>) -> BTreeMap<NodeId, NodeReport> {
+        let reports = self.poll_all(nodes).await.into_iter();
+        reports.filter_map(|(node, report)| Some((node, report?))).collect()
     }
 
     pub(crate) async fn execute(
@@ -236,14 +246,7 @@ fn members_from(proto: Option<pb::Membership>) -> Option<LogId> {
 fn report_to(report: &NodeReport) -> pb::ObserveReply {
     let led = report.led.iter().map(|(shard, led)| pb::LedGroup {
         shard: shard.0,
-        voters: led
-            .facts
-            .voters
-            .iter()
-            .map(|set| pb::VoterSet {
-                replicas: set.iter().map(|replica| replica.0).collect(),
-            })
-            .collect(),
+        voters: observation::voters_to_proto(&led.facts.voters),
         learners: led.facts.learners.iter().map(|replica| replica.0).collect(),
         lag: led
             .facts
@@ -285,18 +288,16 @@ fn report_to(report: &NodeReport) -> pb::ObserveReply {
         led: led.collect(),
         max_cluster_version: report.max_cluster_version,
         build: report.build.clone(),
+        voting: Some(report.voting.to_proto()),
+        short_of_disk: report.is_short_of_disk,
     }
 }
 
 fn report_from(node: NodeId, proto: pb::ObserveReply) -> Result<NodeReport, DecodeError> {
     let led = proto.led.into_iter().map(|led| {
-        let voters = led
-            .voters
-            .iter()
-            .map(|set| set.replicas.iter().copied().map(ReplicaId).collect());
         let facts = ObservedGroup {
             leader: node,
-            voters: voters.collect(),
+            voters: observation::voters_from_proto(&led.voters),
             learners: led.learners.iter().copied().map(ReplicaId).collect(),
             pending: led.pending,
             lag: led
@@ -346,6 +347,8 @@ fn report_from(node: NodeId, proto: pb::ObserveReply) -> Result<NodeReport, Deco
         led: led.collect(),
         max_cluster_version: proto.max_cluster_version.max(1),
         build: proto.build,
+        voting: VotingStatus::from_proto(node, proto.voting.unwrap_or_default()),
+        is_short_of_disk: proto.short_of_disk,
     })
 }
 

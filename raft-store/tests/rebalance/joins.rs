@@ -1,8 +1,30 @@
-//! Repeated joins of one node id.
+//! Joins of a node whose id is known, or whose disk is nearly full.
 
 use crate::common::{TestCluster, change_request};
 use placement::{ChangeRejection, MapChange, NodeId};
 use raft_store::ChangeError;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_gets_no_replica_until_it_has_disk_space() {
+    let mut cluster = TestCluster::start_three(4).await;
+    cluster.short_of_disk = Some(4);
+    cluster.join(4).await;
+    let is_blocked = |cluster: &TestCluster| {
+        let mut reasons = cluster
+            .running
+            .values()
+            .flat_map(|node| node.host.move_blockers().into_values());
+        reasons.any(|reason| reason.starts_with("node 4 is short of disk space"))
+    };
+    cluster.wait_until("the plan says why it waits", is_blocked).await;
+    assert_eq!(cluster.map().rebalance.last_move_id, 0);
+
+    cluster.stop(4).await;
+    cluster.short_of_disk = None;
+    cluster.start(4).await;
+    let has_replica = |cluster: &TestCluster| cluster.map().shards_on(NodeId(4)).next().is_some();
+    cluster.wait_until("node 4 has a replica", has_replica).await;
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_shards_can_join_again_only_while_it_is_stopped() {

@@ -56,6 +56,8 @@ async fn a_waiting_cluster_opens_no_shard_and_writes_no_snapshot() {
         assert_eq!(recorded.trim(), OLD_VERSION.to_string());
     }
     assert!(cluster.map().rebalance.moves.is_empty());
+    let health = cluster.running[&1].host.cluster_health(&cluster.map()).await;
+    assert_eq!(health.shards[&SHARD].availability, placement::Availability::Migrating);
     let decommission = change_request(MapChange::Decommission(NodeId(3)));
     let refusal = ChangeRejection::VersionTooLow {
         current: OLD_VERSION,
@@ -73,7 +75,7 @@ async fn giving_up_a_dead_node_covers_the_shards_that_open_later() {
     }
     cluster.start(1).await;
     cluster.start(2).await;
-    cluster.stop_waiting_for(3, 2).await;
+    cluster.give_up(3, 2).await;
     let has_leader = |cluster: &TestCluster| cluster.leader_of(ShardId::META).is_some();
     cluster.wait_until("shard 0 has a leader", has_leader).await;
     let host = cluster.running[&cluster.leader_of(ShardId::META).unwrap()].host.clone();

@@ -2,6 +2,7 @@
 
 use super::stale_log::copy_dir;
 use crate::common::{TIMEOUT, TestCluster, bid, change_request, open_auction};
+use crate::replication::clock_skew::transfer_leadership;
 use auction::AuctionId;
 use placement::{MapChange, NodeId, ShardId};
 use raft_store::{GroupStatus, Host, OpenError, Options, ReadConsistency};
@@ -71,6 +72,50 @@ async fn assert_all_have_bids(cluster: &TestCluster, lot: &AuctionId, count: u64
     }
 }
 
+/// Restarts `nodes`, node 2 from an old copy of its disk and node 3 after lagging. Returns those that report a rollback.
+async fn reported_rollbacks(leader: u64, nodes: &[u64]) -> Vec<u64> {
+    let (mut cluster, lot) = cluster_with_lot().await;
+    let image = take_image(&mut cluster).await;
+    assert!(!cluster.running[&2].host.was_rolled_back(), "a crash is no rollback");
+    transfer_leadership(&cluster, SHARD, leader).await;
+    if nodes.contains(&3) {
+        cluster.crash(3).await;
+    }
+    for n in 0..8 {
+        assert_eq!(bid(&cluster, SHARD, &lot, n).await.outcome, Ok(()));
+    }
+    // The ticks of the live auction keep changing the marks, so the second change was read after the bids.
+    for _ in 0..2 {
+        let marks = |cluster: &TestCluster| std::fs::read(cluster.data_dir(1).join("wal-marks")).ok();
+        let before = marks(&cluster);
+        cluster
+            .wait_until("node 1 stores its marks", |cluster| marks(cluster) != before)
+            .await;
+    }
+    for node in nodes.iter().filter(|node| **node != 3) {
+        cluster.crash(*node).await;
+    }
+    std::fs::remove_dir_all(cluster.data_dir(2)).unwrap();
+    copy_dir(&image, &cluster.data_dir(2));
+    for node in nodes {
+        cluster.start(*node).await;
+    }
+    assert_all_have_bids(&cluster, &lot, 8).await;
+    let reporting = cluster.running.iter().filter(|(_, node)| node.host.was_rolled_back());
+    reporting.map(|(id, _)| *id).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_is_reported_by_a_follower_and_by_a_leader() {
+    assert_eq!(reported_rollbacks(1, &[2]).await, [2]);
+    assert_eq!(reported_rollbacks(2, &[2]).await, [2]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restart_of_all_nodes_tells_a_rollback_from_a_lag() {
+    assert_eq!(reported_rollbacks(1, &[1, 2, 3]).await, [2]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolled_back_and_a_lagging_replica_wait_for_the_one_that_has_the_bids() {
     let (mut cluster, lot, _) = forget_three_bids().await;
@@ -122,6 +167,60 @@ async fn an_override_loses_nothing_if_no_disk_was_rolled_back() {
     cluster.stop_waiting_for(missing, 2).await;
     assert_eq!(bid(&cluster, SHARD, &lot, 1).await.outcome, Ok(()));
     cluster.start(missing).await;
+    assert_all_have_bids(&cluster, &lot, 2).await;
+}
+
+/// Node 1 is down and given up, after a restart of node 3.
+async fn cluster_without_node_1() -> (TestCluster, AuctionId) {
+    let (mut cluster, lot) = cluster_with_lot().await;
+    cluster.crash(1).await;
+    cluster.crash(3).await;
+    cluster.start(3).await;
+    cluster.give_up(1, 2).await;
+    assert_eq!(bid(&cluster, SHARD, &lot, 0).await.outcome, Ok(()));
+    (cluster, lot)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_stays_given_up_through_a_restart_and_a_power_cut_until_it_returns() {
+    let (mut cluster, lot) = cluster_without_node_1().await;
+    for (n, nodes) in [(1, &[3][..]), (2, &[2, 3])] {
+        for node in nodes {
+            cluster.crash(*node).await;
+        }
+        for node in nodes {
+            cluster.start(*node).await;
+        }
+        assert_eq!(bid(&cluster, SHARD, &lot, n).await.outcome, Ok(()));
+    }
+    cluster.start(1).await;
+    assert_all_have_bids(&cluster, &lot, 3).await;
+    for node in [2, 3] {
+        assert!(!cluster.data_dir(node).join("given-up-node-1").exists());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_disk_snapshot_does_not_give_up_a_node_that_has_returned() {
+    let (mut cluster, lot) = cluster_without_node_1().await;
+    let image = take_image(&mut cluster).await;
+    cluster.start(1).await;
+    assert_all_have_bids(&cluster, &lot, 1).await;
+    cluster.crash(3).await;
+    assert_eq!(bid(&cluster, SHARD, &lot, 1).await.outcome, Ok(()));
+    cluster.crash(1).await;
+    cluster.crash(2).await;
+    std::fs::remove_dir_all(cluster.data_dir(2)).unwrap();
+    copy_dir(&image, &cluster.data_dir(2));
+    cluster.start(2).await;
+    cluster.start(3).await;
+    assert_eq!(cluster.running[&2].host.given_up_nodes(), [NodeId(1)]);
+    let has_waited = |cluster: &TestCluster| {
+        let waits = cluster.running.values().flat_map(|node| node.host.voter_waits());
+        waits.filter(|wait| wait.waited > 2 * ELECTIONS).count() == 4
+    };
+    cluster.wait_until("all replicas keep waiting", has_waited).await;
+    cluster.start(1).await;
     assert_all_have_bids(&cluster, &lot, 2).await;
 }
 

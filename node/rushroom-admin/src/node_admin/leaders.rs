@@ -1,4 +1,4 @@
-//! Finds the leaders of shards for the admin API, through any node.
+//! Finds the replica to ask about a shard, through any node. `Host::cluster_health` tells whether it can commit.
 //!
 //! A node learns a shard's leader from its own replica, or from the clock readings of an active shard. For an idle shard
 //! without a local replica it knows nothing, so it asks the nodes that hold the replicas.
@@ -34,16 +34,11 @@ impl ReplicaReports {
 }
 
 impl NodeAdmin {
-    /// The current leader of one shard, if it has one.
+    /// The last known leader of one shard.
     #[erased::boxed]
     pub async fn leader(&self, shard: ShardId) -> Option<NodeId> {
         let map = self.map.borrow().clone();
-        self.leader_from(&self.remote_reports(&map, [shard]).await, shard)
-    }
-
-    /// The leader according to `reports`, or to this node if they do not cover the shard.
-    pub(crate) fn leader_from(&self, reports: &ReplicaReports, shard: ShardId) -> Option<NodeId> {
-        match reports.get(shard) {
+        match self.remote_reports(&map, [shard]).await.get(shard) {
             Some(replica) => replica.leader.map(NodeId),
             None => self.shards.leader(shard),
         }

@@ -3,6 +3,7 @@
 mod changes;
 mod decommission;
 mod leaders;
+mod overview;
 mod stateless_warnings;
 mod stop_waiting;
 
@@ -10,7 +11,7 @@ pub(crate) use changes::apply_change;
 
 use self::leaders::ReplicaReports;
 use super::ActivityMonitor;
-use super::convert::{ClusterOverview, decode_overview, encode_change};
+use super::convert::encode_change;
 use super::handover::LocalStores;
 use super::rejection::{self, Rejection, RejectionCode};
 use super::responses;
@@ -19,8 +20,8 @@ use futures_util::stream::BoxStream;
 use placement::{
     ChangeRejection, ClusterMap, NodeId, ShardId, plan::MANUAL_MOVE_PIN_MS, roster::Roster, rtt::RoundTrip,
 };
-use proto::cluster::v1::{BackupHealth, Replica, SettingsReport, StatusReply, Stream};
-use raft_store::{ChangeError, ChangeRequest, Host};
+use proto::cluster::v1::{Replica, SettingsReport, StatusReply, Stream};
+use raft_store::{ChangeError, ChangeRequest, ClusterHealth, Host};
 use router::ports::{
     Admin, AdminChange, AdminProgress, AdminTransfer, BackupUploadError, PortError, Refusal, RestoreRequest,
     ShardBackup, ShardClocks as _, admin_api as api,
@@ -32,7 +33,7 @@ use rushroom_rpc::roster::RosterHub;
 use rushroom_storage::wall_clock::wall_ms;
 use rushroom_tasks::migration::MigrationStatus;
 use rushroom_tasks::settings_monitor::SettingsMonitor;
-use rushroom_tasks::voter_waits::{self, VoterWaitMonitor};
+use rushroom_tasks::voter_waits::VoterWaitMonitor;
 use sfu::Media;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -132,67 +133,6 @@ fn change_request(change: placement::MapChange, who: &str, force: Option<String>
 }
 
 impl NodeAdmin {
-    /// This node's view of the cluster. Unless `local_only` is set, it fetches the latest map and the blocked moves
-    /// from the meta shard's leader. If that leader is unknown or does not respond, the map may be stale.
-    #[erased::boxed]
-    pub async fn overview(&self, local_only: bool) -> ClusterOverview {
-        let mut map = self.map.borrow().clone();
-        let mut blocked = self.host.move_blockers();
-        let leader = self.shards.leader(ShardId::META);
-        let mut may_be_stale = leader.is_none();
-        if let (false, Some(leader)) = (local_only, leader.filter(|leader| *leader != self.shards.me)) {
-            let theirs = async {
-                let peer = self.peers.get(leader).ok()?;
-                let reply = tokio::time::timeout(self.peer_timeout(), peer.overview())
-                    .await
-                    .ok()?
-                    .ok()?;
-                decode_overview(reply).map_err(|error| peer.malformed(error)).ok()
-            };
-            match theirs.await {
-                Some(theirs) => {
-                    if (theirs.map.epoch, theirs.map.rebalance.version) > (map.epoch, map.rebalance.version) {
-                        map = Arc::new(theirs.map);
-                    }
-                    blocked = theirs.blocked;
-                }
-                None => may_be_stale = true,
-            }
-        }
-        let shards = map.placement.keys().copied();
-        // A peer that asks for this node's own view waits only briefly, and wants the map rather than the leaders.
-        let reports = match local_only {
-            true => ReplicaReports::default(),
-            false => self.remote_reports(&map, shards.clone()).await,
-        };
-        let leaders = shards
-            .filter_map(|s| Some((s, self.leader_from(&reports, s)?)))
-            .collect();
-        let mut warnings = rushroom_tasks::run_state::notices(&map.run_state, &map.run_state.source_url);
-        warnings.extend(self.migration.notice(&self.map.borrow()));
-        warnings.extend(
-            replica_warnings(&self.host)
-                .into_iter()
-                .map(|text| format!("node {}: {text}", self.shards.me.0)),
-        );
-        warnings.extend(self.settings.cluster_warnings(&map));
-        if !local_only {
-            warnings.extend(self.stateless_warnings().await);
-        }
-        warnings.extend(placement::region_warnings(&map, placement::PlacementRules::default()));
-        ClusterOverview {
-            may_be_stale,
-            node: self.shards.me,
-            alive: map.nodes.keys().copied().filter(|node| self.is_alive(*node)).collect(),
-            warnings,
-            roster: Roster::clone(&self.roster.borrow()),
-            map: (*map).clone(),
-            leaders,
-            blocked,
-            backup: self.backup_health(),
-        }
-    }
-
     /// Whether a shard node is up, according to Raft's failure detector.
     pub(crate) fn is_alive(&self, node: NodeId) -> bool {
         node == self.shards.me || self.host.is_peer_alive(node)
@@ -209,15 +149,6 @@ impl NodeAdmin {
         });
         let round_trips = self.host.round_trips().into_values().chain(reported);
         PEER_TIMEOUT + 2 * Duration::from_millis(round_trips.map(RoundTrip::allowance_ms).max().unwrap_or(0))
-    }
-
-    /// One failing node stalls the whole restore window, so the overview shows a peer's error if this node has none.
-    fn backup_health(&self) -> BackupHealth {
-        let mut health = self.backup.health();
-        let own = health.error.take().map(|error| (self.shards.me, error));
-        let failure = own.or_else(|| self.settings.peer_backup_error());
-        health.error = failure.map(|(node, error)| format!("node {}: {error}", node.0));
-        health
     }
 
     /// Transfers a shard's leadership to `to`, which becomes its preferred leader, or else to any eligible replica.
@@ -384,6 +315,7 @@ impl NodeAdmin {
         map: &ClusterMap,
         own: Option<&Replica>,
         reports: &ReplicaReports,
+        health: &ClusterHealth,
     ) -> api::ShardStatus {
         let replicas: Vec<u64> = map
             .placement
@@ -395,7 +327,11 @@ impl NodeAdmin {
         let backlog = backlog(&self.host, shard);
         api::ShardStatus {
             id: shard.0,
-            leader: self.leader_from(reports, shard).map(|n| n.0),
+            leader: health.leader(shard).map(|n| n.0),
+            offline: health
+                .shards
+                .get(&shard)
+                .map(|health| responses::node_ids(&health.offline)),
             term: any.map(|r| r.term),
             replicas,
             home_region: map.home_region(shard).map(str::to_owned),
@@ -443,11 +379,13 @@ impl Admin for NodeAdmin {
         let roster = self.roster.borrow().clone();
         let sfus = roster.sfus().filter(|member| !member.roles.shard);
         let polled: Vec<NodeId> = map.nodes.keys().copied().chain(sfus.map(|member| member.id)).collect();
-        let (others, reports) = tokio::join!(
+        let (others, reports, health) = tokio::join!(
             self.peer_statuses(polled, self.peer_timeout()),
             self.remote_reports(&map, map.placement.keys().copied()),
+            self.host.cluster_health(&map),
         );
-        let shards = (0..=map.shards).map(|s| self.shard_status(ShardId(s), &map, replicas.get(&s).copied(), &reports));
+        let shards =
+            (0..=map.shards).map(|s| self.shard_status(ShardId(s), &map, replicas.get(&s).copied(), &reports, &health));
         let shards = shards.collect();
         let streams = others.iter().chain([&own]).flat_map(responses::streams).collect();
         let clocks = others.iter().chain([&own]).filter_map(responses::clock).collect();
@@ -574,13 +512,6 @@ fn clock_status(host: &Host) -> proto::cluster::v1::Clock {
     }
 }
 
-/// The problems of this node's replicas that need an operator.
-fn replica_warnings(host: &Host) -> Vec<String> {
-    let mut warnings = host.damaged_replicas();
-    warnings.extend(voter_waits::notice(host));
-    warnings
-}
-
 /// The backend of the `Cluster` gRPC service.
 #[erased::boxed]
 impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
@@ -589,7 +520,7 @@ impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
     }
     fn settings(&self) -> Option<SettingsReport> {
         let mut report = self.settings.report();
-        report.warnings.extend(replica_warnings(&self.host));
+        report.warnings.extend(overview::host_warnings(&self.host));
         Some(SettingsReport {
             backup_error: self.backup.health().error,
             backup_history: self.host.joined_backup_history().unwrap_or(0),

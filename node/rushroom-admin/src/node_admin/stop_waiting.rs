@@ -1,4 +1,4 @@
-//! `admin node stop-waiting`: ends the wait of restarted replicas for nodes that are down.
+//! `admin node stop-waiting`: gives up nodes that are down, so that restarted replicas do not wait for them.
 //!
 //! Shard 0 may itself be waiting, so this uses only the local map and direct calls. It first asks every shard node
 //! without forcing, so that one node's refusal leaves all of them unchanged.
@@ -64,11 +64,20 @@ impl NodeAdmin {
         if let Some(id) = request.nodes.iter().find(|id| !is_known(id)) {
             return refusal(rejection::from_placement(&ChangeRejection::UnknownNode(NodeId(*id))));
         }
-        if survey.refused.is_some() || request.force.is_none() {
+        let Some(reason) = request.force.as_ref().filter(|_| survey.refused.is_none()) else {
             return survey;
+        };
+        // The nodes whose replicas wait write the audit entries, but there may be none.
+        let given_up = self.host.given_up_nodes();
+        for &id in &request.nodes {
+            let is_awaited = survey.replicas.iter().any(|replica| replica.missing.contains(&id));
+            if !is_awaited && !given_up.contains(&NodeId(id)) {
+                self.voter_waits.audit(NodeId(id), &request.who, reason).await;
+            }
         }
-        let waiting: BTreeSet<NodeId> = survey.replicas.iter().map(|replica| NodeId(replica.node)).collect();
-        let forced = self.stop_waiting_on_all(&waiting, request).await;
+        // A later restart needs the agreement of all other voters, whether or not they wait now.
+        nodes.retain(|node| !survey.unreachable.contains(&node.0));
+        let forced = self.stop_waiting_on_all(&nodes, request).await;
         let failure = match (forced.refused, forced.unreachable.first()) {
             (Some(refused), _) => refused.why,
             (None, Some(node)) => format!("node {node} did not respond"),
@@ -126,8 +135,11 @@ impl NodeAdmin {
         }
         let mut waits = self.host.voter_waits();
         waits.retain(|wait| nodes.is_empty() || wait.missing.iter().any(|node| nodes.contains(node)));
-        if let Some(reason) = &request.force {
-            self.voter_waits.stop_waiting(&nodes, &request.who, reason).await;
+        if let Some(reason) = &request.force
+            && let Err(error) = self.voter_waits.give_up(&nodes, &request.who, reason).await
+        {
+            let why = format!("node {me} cannot store the decision, so a restart would wait again: {error}");
+            return refusal(RejectionCode::OutcomeUnknown.because(why));
         }
         let replicas = waits.iter().map(|wait| pb::WaitingReplica {
             shard: wait.shard.0,

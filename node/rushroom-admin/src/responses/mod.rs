@@ -9,7 +9,7 @@ use placement::{NodeId, PlacementExplanation, ShardId};
 use proto::cluster::v1 as pb;
 use router::ports::admin_api as api;
 
-fn node_ids(nodes: &[NodeId]) -> Vec<u64> {
+pub(crate) fn node_ids(nodes: &[NodeId]) -> Vec<u64> {
     nodes.iter().map(|node| node.0).collect()
 }
 
@@ -141,6 +141,7 @@ pub(super) fn lost(lost: &raft_store::LostAuctions) -> api::LostAuctions {
     api::LostAuctions {
         auctions: named.collect(),
         unnamed: lost.unnamed,
+        keys: lost.keys.clone(),
     }
 }
 

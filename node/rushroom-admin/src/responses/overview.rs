@@ -3,7 +3,7 @@
 use super::node_ids;
 use crate::convert::ClusterOverview;
 use placement::roster::{Load, Member, Roster};
-use placement::{ClusterMap, Constraint, LeaderRegions, NodeState, ReplicaMove, ShardId, Survival};
+use placement::{ClusterMap, Constraint, LeaderRegions, NodeState, ReplicaMove, ShardHealth, ShardId, Survival};
 use proto::cluster::v1 as pb;
 use router::ports::admin_api as api;
 use rushroom_storage::backup::ClusterId;
@@ -11,14 +11,7 @@ use std::collections::BTreeMap;
 
 pub fn overview(overview: &ClusterOverview) -> api::ClusterOverview {
     let (map, rebalance) = (&overview.map, &overview.map.rebalance);
-    let shards = map.placement.iter().map(|(shard, placement)| api::ShardPlacement {
-        id: shard.0,
-        leader: overview.leaders.get(shard).map(|node| node.0),
-        home_region: map.home_region(*shard).map(str::to_owned),
-        replicas: placement.replicas.iter().map(|(node, _)| node.0).collect(),
-        replica_ids: placement.replicas.iter().map(|(_, replica)| replica.0).collect(),
-        target: rebalance.target.get(shard).map(Vec::as_slice).map(node_ids),
-    });
+    let shards = map.placement.keys().map(|shard| shard_placement(overview, *shard));
     let moves = rebalance.moves.iter().map(|(shard, one)| api::ActiveMove {
         details: replica_move(*shard, one),
         blocked_by: overview.blocked.get(shard).cloned(),
@@ -48,6 +41,7 @@ pub fn overview(overview: &ClusterOverview) -> api::ClusterOverview {
         paused: rebalance.paused,
         may_be_stale: overview.may_be_stale,
         warnings: overview.warnings.clone(),
+        holds: Some(overview.holds.iter().map(hold).collect()),
         nodes: map.nodes.values().map(|node| map_node(overview, node)).collect(),
         shards: shards.collect(),
         moves: moves.collect(),
@@ -63,6 +57,30 @@ pub fn overview(overview: &ClusterOverview) -> api::ClusterOverview {
         overrides: rebalance.overrides.iter().map(placement_override).collect(),
         history: history(map),
         audit: audit.collect(),
+    }
+}
+
+fn shard_placement(overview: &ClusterOverview, shard: ShardId) -> api::ShardPlacement {
+    let map = &overview.map;
+    let health = overview.health.get(&shard);
+    api::ShardPlacement {
+        id: shard.0,
+        leader: health.and_then(|health| health.leader).map(|node| node.0),
+        can_commit: health.map(ShardHealth::can_commit),
+        availability: health.map(|health| health.availability.as_str().to_owned()),
+        offline: health.map(|health| node_ids(&health.offline)),
+        home_region: map.home_region(shard).map(str::to_owned),
+        replicas: map.replicas_of(shard).iter().map(|(node, _)| node.0).collect(),
+        replica_ids: map.replicas_of(shard).iter().map(|(_, replica)| replica.0).collect(),
+        target: map.rebalance.target.get(&shard).map(Vec::as_slice).map(node_ids),
+    }
+}
+
+fn hold(hold: &pb::Hold) -> api::ClusterHold {
+    api::ClusterHold {
+        kind: hold.kind.clone(),
+        message: hold.message.clone(),
+        exit: hold.exit.clone(),
     }
 }
 

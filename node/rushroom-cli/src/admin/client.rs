@@ -5,6 +5,7 @@
 
 use super::relay::Relay;
 use super::tls_args::TlsArgs;
+use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt as _, stream};
 use proto::cluster::v1::media_files_client::MediaFilesClient;
 use proto::cluster::v1::{
@@ -23,8 +24,10 @@ use tonic::transport::{Channel, Endpoint};
 
 /// Connect timeout.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The head start of each listed node over the next one.
+const CONNECT_STAGGER: Duration = Duration::from_millis(500);
 /// Request timeout. It exceeds the 10 s for which a change may wait for a leader of the meta shard.
-pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Request timeout for a page of reconciliation, because PortOne may take over a minute to respond to the node.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A backup or a restore has no timeout, because it grows with the shard. HTTP/2 pings detect a dead node instead.
@@ -57,6 +60,21 @@ impl RequestError {
         RequestError::Rejected(Rejection::new(error.code(), error.reason()))
     }
 
+    /// The error for a list of nodes that all failed. A refusal comes first, because the other nodes would repeat it.
+    fn combine(failures: Vec<RequestError>) -> RequestError {
+        let mut causes = Vec::new();
+        for failure in failures {
+            match failure {
+                RequestError::Unreachable { node, why } => causes.push(format!("{node}: {why}")),
+                refusal => return refusal,
+            }
+        }
+        RequestError::Unreachable {
+            node: "any of the nodes".into(),
+            why: causes.join("; "),
+        }
+    }
+
     fn refused(status: &tonic::Status) -> RequestError {
         match rejection::decode_text(status.message()) {
             Some(rejection) => RequestError::Rejected(rejection),
@@ -74,8 +92,51 @@ pub(crate) struct NodeClient {
 }
 
 impl NodeClient {
+    /// Connects to the first of the comma-separated `nodes` that responds, preferably one with a cluster map. The attempts
+    /// overlap, as in RFC 8305, so a hung node costs little.
+    ///
+    /// The choice is made before the command is sent, and is final. A change whose outcome is unknown is therefore never
+    /// repeated on another node.
+    pub(crate) async fn connect_to_any(nodes: &str, tls_args: &TlsArgs) -> Result<NodeClient, RequestError> {
+        let addresses: Vec<&str> = nodes
+            .split(',')
+            .map(str::trim)
+            .filter(|node| !node.is_empty())
+            .collect();
+        if addresses.len() < 2 {
+            let node = addresses.first().unwrap_or(&nodes);
+            return NodeClient::connect(node, tls_args, REQUEST_TIMEOUT).await;
+        }
+        let mut remaining = addresses.into_iter();
+        let mut attempts = FuturesUnordered::new();
+        let mut without_map = None;
+        let mut failures = Vec::new();
+        loop {
+            attempts.extend(remaining.next().map(|node| Box::pin(NodeClient::probe(node, tls_args))));
+            match tokio::time::timeout(CONNECT_STAGGER, attempts.next()).await {
+                Ok(Some(Ok((client, status)))) if status.map_epoch > 0 => return Ok(client),
+                Ok(Some(Ok((client, _)))) => without_map = without_map.or(Some(client)),
+                Ok(Some(Err(failure))) => failures.push(failure),
+                Ok(None) => break,
+                Err(_) => {}
+            }
+        }
+        without_map.ok_or_else(|| RequestError::combine(failures))
+    }
+
+    async fn probe(node: &str, tls_args: &TlsArgs) -> Result<(NodeClient, pb::StatusReply), RequestError> {
+        let client = NodeClient::connect(node, tls_args, REQUEST_TIMEOUT).await?;
+        let status = client.status().await?;
+        Ok((client, status))
+    }
+
+    /// The node that this client talks to, for messages.
+    pub(crate) fn node(&self) -> &str {
+        &self.node
+    }
+
     /// Connects to the node that the operator named. If that is a stateless node, requests go through it to a shard node.
-    pub(crate) async fn connect(node: &str, tls_args: &TlsArgs, timeout: Duration) -> Result<NodeClient, RequestError> {
+    async fn connect(node: &str, tls_args: &TlsArgs, timeout: Duration) -> Result<NodeClient, RequestError> {
         let mut client = NodeClient {
             node: node.to_owned(),
             tls_args: tls_args.clone(),

@@ -1,6 +1,6 @@
 //! `rushroom admin rolling-restart`: runs the operator's restart command for one node at a time.
 //!
-//! Before each restart, and after the last, all nodes must be alive, all shards must have a leader, and no move may be
+//! Before each restart, and after the last, all nodes must be alive, all shards able to commit, and no move
 //! in progress. Each restart also needs approval (`Change::Restart`), which is recorded in the audit log. The cluster
 //! rejects it if a shard would lose its quorum of open replicas that have the log, or if an auction that the node leads
 //! closes within 30 s. `--force` overrides that. A stopping node transfers its leaderships by itself.
@@ -34,8 +34,9 @@ pub(crate) fn health_problem(o: &ClusterOverview) -> Option<String> {
     if let Some(node) = o.map.nodes.keys().find(|node| !gone(node) && !o.alive.contains(node)) {
         return Some(format!("node {} is unreachable", node.0));
     }
-    if let Some(shard) = o.map.placement.keys().find(|shard| !o.leaders.contains_key(shard)) {
-        return Some(format!("shard {} has no leader", shard.0));
+    let outages = o.health.iter().filter(|(_, shard)| !shard.can_commit());
+    if let Some(outage) = placement::describe_problems(outages).into_iter().next() {
+        return Some(outage);
     }
     let moves = o.map.rebalance.moves.len();
     (moves > 0).then(|| format!("{moves} replica moves are in progress"))

@@ -6,7 +6,7 @@ use super::args::{
     AdminArgs, AdminCommand, BackupArgs, ChangeArgs, ClusterCommand, NodeCommand, OpsCommand, OverrideArgs,
     PlanCommand, RebalanceCommand, RegionsCommand, ShardCommand,
 };
-use super::client::{NodeClient, REQUEST_TIMEOUT, RequestError};
+use super::client::{NodeClient, RequestError};
 use super::output::{self, print_json, print_rejection_json, progress_bar, refusal_line};
 use super::{backup, check, payments, regions, restore, rolling_restart, stop_waiting, tables, token, webhooks};
 use crate::{print_stderr, print_stdout};
@@ -80,13 +80,13 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
     {
         return backup::inspect(request, args.json).await;
     }
-    let client = NodeClient::connect(&args.node, &args.tls_args, REQUEST_TIMEOUT).await?;
+    let client = NodeClient::connect_to_any(&args.node, &args.tls_args).await?;
     // Recovery must also work through a node whose replica of shard 0 is not open.
     if !matches!(
         args.command,
         AdminCommand::UnsafeRecover(_) | AdminCommand::Node(NodeCommand::StopWaiting { .. })
     ) {
-        require_map(&client, &args.node).await?;
+        require_map(&client).await?;
     }
     check_cluster_version(&client, &args.command).await?;
     let session = AdminSession { args, client };
@@ -128,7 +128,8 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
 }
 
 /// A node without a cluster map would describe an empty cluster, on which `status` and `backup --all` would succeed.
-async fn require_map(client: &NodeClient, node: &str) -> Result<()> {
+async fn require_map(client: &NodeClient) -> Result<()> {
+    let node = client.node();
     let deadline = Instant::now() + MAP_TIMEOUT;
     while client.status().await?.map_epoch == 0 {
         if Instant::now() >= deadline {

@@ -23,7 +23,7 @@ pub(super) async fn run(client: &NodeClient, ids: &[u64], force: Option<&str>, a
     let result = responses::stop_waiting(reply, force.is_some());
     for node in &result.unreachable {
         print_stderr(&format!(
-            "warning: node {node} did not respond; if it is running, its replicas may still wait"
+            "warning: node {node} did not respond; if it is running, replicas may still wait"
         ));
     }
     if args.json {
@@ -33,14 +33,18 @@ pub(super) async fn run(client: &NodeClient, ids: &[u64], force: Option<&str>, a
         [] => "another node".to_owned(),
         _ => node_list(ids),
     };
+    let outlook = match result.done {
+        true => format!("Later restarts will not wait for {named}, unless it has returned.\n"),
+        false => String::new(),
+    };
     if result.replicas.is_empty() {
-        return print_stdout(&format!("No replica is waiting for {named}.\n"));
+        return print_stdout(&format!("No replica is waiting for {named}.\n{outlook}"));
     }
     let rows: Vec<Vec<String>> = result.replicas.iter().map(row).collect();
     let replicas = table(&["shard", "on node", "waiting for", "seconds"], &rows);
     if result.done {
         return print_stdout(&format!(
-            "{replicas}\nThese replicas have stopped waiting for {named}.\n"
+            "{replicas}\nThese replicas have stopped waiting for {named}.\n{outlook}"
         ));
     }
     print_stdout(&format!(

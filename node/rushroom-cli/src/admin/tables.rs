@@ -4,7 +4,9 @@ use super::output::table;
 use super::regions;
 use super::timestamps::ago;
 use placement::roster::{Load, Member, Roles};
-use placement::{ClusterMap, NodeId, PlacementExplanation, ShardId, plan::remaining_moves};
+use placement::{
+    ClusterMap, NodeId, PlacementExplanation, ShardHealth, ShardId, describe_problems, plan::remaining_moves,
+};
 use proto::cluster::v1 as pb;
 use rushroom_admin::convert::ClusterOverview;
 use std::fmt::Write as _;
@@ -55,19 +57,17 @@ pub(crate) fn versions(reply: &pb::VersionsReply) -> String {
 
 pub(crate) fn status(o: &ClusterOverview) -> String {
     let map = &o.map;
-    let led = map
-        .placement
-        .keys()
-        .filter(|shard| o.leaders.contains_key(shard))
-        .count();
-    let fully_replicated = map
-        .placement
-        .values()
-        .filter(|p| p.replicas.iter().all(|r| o.alive.contains(&r.0)))
-        .count();
+    let count = |is_counted: fn(&ShardHealth) -> bool| o.health.values().filter(|shard| is_counted(shard)).count();
+    let available = count(ShardHealth::can_commit);
+    let fully_replicated = count(ShardHealth::is_fully_replicated);
+    let problems: String = describe_problems(&o.health)
+        .iter()
+        .flat_map(|line| [line, "\n"])
+        .collect();
     let paused = if map.rebalance.paused { ", paused" } else { "" };
     let mut out = format!(
-        "{} shards plus meta: {led} of {} have a leader, {fully_replicated} have all replicas up\n{} nodes: {} up\n\
+        "{} shards plus meta: {available} of {} can commit, {fully_replicated} have all replicas up\n\
+         {problems}{} nodes: {} up\n\
          cluster map: epoch {}, version {}{paused}\n\
          moves: {} in progress, {} shards left to move\n{}\n",
         map.shards,
@@ -87,19 +87,7 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
         let paused = if map.run_state.is_paused { ", paused" } else { "" };
         out.insert_str(0, &format!("mode: {}{paused}\n", map.run_state.mode.as_str()));
     }
-    for (shard, fence) in &map.rebalance.fenced {
-        let (shard, node, from, why) = (shard.0, fence.node.0, fence.source.as_str(), &fence.reason);
-        let _ = writeln!(
-            out,
-            "shard {shard} is offline [shard_sealed]: being recreated from {from} on node {node} ({why})"
-        );
-    }
-    for warning in &o.warnings {
-        let _ = writeln!(out, "warning: {warning}");
-    }
-    if !map.rebalance.fenced.is_empty() || !o.warnings.is_empty() {
-        out += "\n";
-    }
+    out += &notices(o);
     out += &nodes(o);
     if o.roster.members.values().any(|member| member.roles != Roles::ALL) {
         out += "\n";
@@ -112,6 +100,23 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
     if !map.rebalance.moves.is_empty() || !o.blocked.is_empty() {
         out += "\n";
         out += &moves(o);
+    }
+    out
+}
+
+/// The holds with their exits, and the other warnings.
+fn notices(o: &ClusterOverview) -> String {
+    let mut out = String::new();
+    for hold in &o.holds {
+        let exit = hold.exit.as_deref().unwrap_or("none needed");
+        let _ = writeln!(out, "hold ({}): {}\n  exit: {exit}", hold.kind, hold.message);
+    }
+    let is_hold = |warning: &String| o.holds.iter().any(|hold| warning.starts_with(&hold.message));
+    for warning in o.warnings.iter().filter(|warning| !is_hold(warning)) {
+        let _ = writeln!(out, "warning: {warning}");
+    }
+    if !out.is_empty() {
+        out += "\n";
     }
     out
 }
@@ -224,6 +229,7 @@ pub(crate) fn shards(o: &ClusterOverview) -> String {
         .placement
         .iter()
         .map(|(shard, placement)| {
+            let health = o.health.get(shard);
             let goal = o
                 .map
                 .rebalance
@@ -242,14 +248,15 @@ pub(crate) fn shards(o: &ClusterOverview) -> String {
                 } else {
                     shard.0.to_string()
                 },
-                or_dash(o.leaders.get(shard).map(|node| node.0)),
+                or_dash(health.and_then(|health| health.leader).map(|node| node.0)),
                 node_list(placement.replicas.iter().map(|r| r.0)),
                 goal,
                 step,
+                health.and_then(ShardHealth::problem).unwrap_or_default(),
             ]
         })
         .collect();
-    table(&["shard", "leader", "replicas", "target", "step"], &rows)
+    table(&["shard", "leader", "replicas", "target", "step", "problem"], &rows)
 }
 
 /// Moves in progress, pending moves and blocked leadership transfers.
@@ -279,29 +286,37 @@ pub(crate) fn moves(o: &ClusterOverview) -> String {
                 m.reason.clone(),
             ]
         });
-    // Shards that wait without a move: their leader is draining or away from home, but may not transfer leadership yet.
     let moves =
         |shard: &ShardId| o.map.rebalance.moves.contains_key(shard) || remaining.iter().any(|m| m.shard == *shard);
-    let led = o.blocked.iter().filter(|(shard, _)| !moves(shard)).map(|(shard, why)| {
-        let leader = o.leaders.get(shard);
-        let standing = leader.map(|node| match o.map.is_away_from_home(*shard, *node) {
-            true => format!("node {} is outside the home region", node.0),
-            false => format!("node {} is {}", node.0, o.map.node_state(*node).as_str()),
-        });
-        vec![
-            shard.0.to_string(),
-            or_dash(leader.map(|node| node.0)),
-            "-".into(),
-            "leader transfer".into(),
-            why.clone(),
-            standing.unwrap_or_default(),
-        ]
-    });
+    let led = o.blocked.iter().filter(|(shard, _)| !moves(shard));
+    let led = led.map(|(shard, why)| unplanned_wait(o, *shard, why));
     let rows: Vec<Vec<String>> = in_progress.chain(open).chain(led).collect();
     if rows.is_empty() {
         return "no moves in progress\n".into();
     }
     table(&["shard", "from", "to", "step", "blocked by", "reason"], &rows)
+}
+
+/// The row of a shard that waits without a move: to transfer its leadership, or else to replace a replica in place.
+fn unplanned_wait(o: &ClusterOverview, shard: ShardId, why: &str) -> Vec<String> {
+    let leader = o.leaders.get(&shard).copied();
+    let transfer_reason = leader.and_then(|node| match o.map.node_state(node) {
+        _ if o.map.is_away_from_home(shard, node) => Some(format!("node {} is outside the home region", node.0)),
+        placement::NodeState::Active => None,
+        state => Some(format!("node {} is {}", node.0, state.as_str())),
+    });
+    let (from, step) = match transfer_reason {
+        Some(_) => (leader, "leader transfer"),
+        None => (None, "pending"),
+    };
+    vec![
+        shard.0.to_string(),
+        or_dash(from.map(|node| node.0)),
+        "-".into(),
+        step.into(),
+        why.to_owned(),
+        transfer_reason.unwrap_or_default(),
+    ]
 }
 
 pub(crate) fn history(map: &ClusterMap, now_ms: u64) -> String {
@@ -461,6 +476,31 @@ mod tests {
             "SHARD  FROM  TO  STEP             BLOCKED BY                  REASON\n    \
              7     3   -  leader transfer  a live auction closes soon  node 3 is draining\n"
         );
+    }
+
+    #[test]
+    fn status_names_an_outage_and_lists_each_hold_once() {
+        let mut o = ClusterOverview::default();
+        let health = ShardHealth {
+            availability: placement::Availability::NoQuorum,
+            leader: None,
+            offline: vec![NodeId(1), NodeId(3)],
+        };
+        o.map.placement.insert(ShardId(1), placement::Placement::default());
+        o.health.insert(ShardId(1), health);
+        o.holds.push(pb::Hold {
+            kind: "paused".into(),
+            message: "jobs are paused".into(),
+            exit: Some("rushroom admin cluster resume".into()),
+        });
+        o.warnings = vec!["jobs are paused. To end this, resume".into(), "node 2: other".into()];
+        for lines in [
+            "0 of 1 can commit, 0 have all replicas up\nshard 1: cannot commit: no quorum, because no replica is up on \
+             node 1 and node 3\n",
+            "hold (paused): jobs are paused\n  exit: rushroom admin cluster resume\nwarning: node 2: other\n\n",
+        ] {
+            assert!(status(&o).contains(lines), "{}", status(&o));
+        }
     }
 
     #[test]

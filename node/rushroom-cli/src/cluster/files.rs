@@ -4,7 +4,7 @@ use super::inventory::{Host, Https, Inventory};
 use anyhow::{Context as _, Result, ensure};
 use rushroom_config as config;
 use rushroom_tls::Identity;
-use rushroom_tls::issue::{create_ca, issue_certificate, issue_https_certificate};
+use rushroom_tls::issue::{certificate_paths, create_ca, issue_certificate, issue_https_certificate};
 use rushroom_tls::write_atomically;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -103,13 +103,19 @@ pub(super) fn issue_host_certificates(dir: &Path, inventory: &Inventory, host: &
     }
 }
 
-/// Also writes `admin.env`, which points `rushroom admin` at the certificate and at the first host.
+/// Also writes `admin.env`.
 pub(super) fn issue_operator_certificate(dir: &Path, inventory: &Inventory) -> Result<()> {
-    let out = std::path::absolute(dir.join("operator"))?;
     let identity = Identity::Operator(inventory.operator.clone());
-    let (cert, key) = issue_certificate(&dir.join("ca"), &identity, inventory.validity(), &out)?;
-    let first = inventory.hosts.first().context("the inventory lists no host")?;
-    let mut script = format!("export RUSHROOM_ADMIN='{}'\n", first.grpc());
+    issue_certificate(&dir.join("ca"), &identity, inventory.validity(), &dir.join("operator"))?;
+    write_admin_env(dir, inventory)
+}
+
+/// Writes `admin.env`, which points `rushroom admin` at the operator's certificate and at all hosts.
+pub(super) fn write_admin_env(dir: &Path, inventory: &Inventory) -> Result<()> {
+    let out = std::path::absolute(dir.join("operator"))?;
+    let (cert, key) = certificate_paths(&Identity::Operator(inventory.operator.clone()), &out);
+    let addresses: Vec<String> = inventory.hosts.iter().map(Host::grpc).collect();
+    let mut script = format!("export RUSHROOM_ADMIN='{}'\n", addresses.join(","));
     for (name, path) in [("CA", out.join("ca.crt")), ("CERT", cert), ("KEY", key)] {
         script += &format!("export RUSHROOM_ADMIN_{name}={}\n", shell_word(&path));
     }

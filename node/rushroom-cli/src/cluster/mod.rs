@@ -244,6 +244,10 @@ fn add_host(args: &AddHostArgs) -> Result<String> {
     let warnings = inventory.validate(std::slice::from_ref(&host))?;
     files::write_host(dir, &inventory, &host)?;
     files::write_inventory(dir, &inventory)?;
+    // The operator may have moved these files to another machine.
+    if dir.join("operator").is_dir() {
+        files::write_admin_env(dir, &inventory)?;
+    }
     Ok(instructions::after_add_host(dir, &inventory, &host, &warnings))
 }
 

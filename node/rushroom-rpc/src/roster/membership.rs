@@ -38,7 +38,7 @@ impl Membership {
         }
     }
 
-    /// Whether all local shards have a leader, or a stateless node has a recent view.
+    /// Whether all local shards can commit, or a stateless node has a recent view.
     pub fn is_connected(&self) -> bool {
         match self {
             Membership::Shard(host, _) => host.ready(),

@@ -5,6 +5,7 @@ mod pending_audit;
 mod policy;
 
 use self::pending_audit::{PendingAudit, WaitOverride};
+use crate::holds::{HoldContext, HoldKind, holds};
 use placement::{NodeId, ShardId};
 use raft_store::Host;
 use rushroom_config::Config;
@@ -16,15 +17,6 @@ use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
-
-/// Tells an operator which of this node's replicas have a lasting wait, for which nodes, and what to do.
-pub fn notice(host: &Host) -> Option<String> {
-    // The migration's notice names the same nodes, and knows that some may only run another release.
-    if host.awaits_upgrade() {
-        return None;
-    }
-    policy::describe(&host.voter_waits())
-}
 
 pub struct VoterWaitMonitor {
     host: Host,
@@ -62,10 +54,15 @@ impl VoterWaitMonitor {
         loop {
             let waits = self.host.voter_waits();
             rushroom_metrics::waiting_replicas(waits.len());
+            let context = HoldContext {
+                voter_waits: &waits,
+                ..HoldContext::default()
+            };
+            let holds = holds(&self.host.map().borrow(), &context);
             if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL)
-                && let Some(notice) = notice(&self.host)
+                && let Some(hold) = holds.iter().find(|hold| hold.kind == HoldKind::VoterWait)
             {
-                tracing::warn!("{notice}");
+                tracing::warn!("{hold}");
                 logged_at = Some(Instant::now());
             }
             let voters = |shard: ShardId| self.host.map().borrow().replicas_of(shard).len();
@@ -80,9 +77,28 @@ impl VoterWaitMonitor {
         }
     }
 
-    /// Ends the local replicas' wait for `nodes`. A node for which no replica waits leaves no audit entry.
+    /// Ends the local replicas' wait for `nodes`, and keeps later restarts from waiting until those return.
+    ///
+    /// # Errors
+    /// If the decision cannot be stored. The current wait has ended even then.
     #[erased::boxed]
-    pub async fn stop_waiting(&self, nodes: &BTreeSet<NodeId>, who: &str, reason: &str) {
+    pub async fn give_up(&self, nodes: &BTreeSet<NodeId>, who: &str, reason: &str) -> std::io::Result<()> {
+        self.stop_waiting(nodes, who, reason).await;
+        for &node in nodes {
+            self.host.give_up_node(node).await?;
+            tracing::warn!(target: "rushroom::audit", who, forced = reason, missing = node.0, "gave up a node until it returns");
+        }
+        Ok(())
+    }
+
+    /// Records in the cluster's audit log that `missing` was given up, as soon as shard 0 can commit.
+    #[erased::boxed]
+    pub async fn audit(&self, missing: NodeId, who: &str, reason: &str) {
+        self.audit.add(WaitOverride::new(wall_ms(), missing, who, reason)).await;
+    }
+
+    /// Ends the local replicas' wait for `nodes`. A node for which no replica waits leaves no audit entry.
+    async fn stop_waiting(&self, nodes: &BTreeSet<NodeId>, who: &str, reason: &str) {
         for &missing in nodes {
             if !self
                 .host
@@ -93,7 +109,7 @@ impl VoterWaitMonitor {
                 continue;
             }
             // Stored first, so that a crash cannot leave an override without its entry.
-            self.audit.add(WaitOverride::new(wall_ms(), missing, who, reason)).await;
+            self.audit(missing, who, reason).await;
             let shards: Vec<u32> = self
                 .host
                 .stop_waiting_for(&[missing])

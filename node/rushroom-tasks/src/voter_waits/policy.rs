@@ -1,36 +1,8 @@
-//! Decides which waits an operator is told about, and which ones `cluster.stop_waiting_after_ms` ends.
+//! Decides which waits `cluster.stop_waiting_after_ms` ends.
 
-use placement::{NodeId, ShardId};
-use raft_store::VoterWait;
-use std::collections::{BTreeMap, BTreeSet};
+use placement::{NodeId, ShardId, VoterWait};
+use std::collections::BTreeSet;
 use std::time::Duration;
-
-/// A shorter wait is part of every start.
-const REPORT_AFTER: Duration = Duration::from_secs(2);
-
-/// The text has no durations, so that it changes only when the waits do.
-pub(super) fn describe(waits: &[VoterWait]) -> Option<String> {
-    let mut shards_by_node: BTreeMap<u64, Vec<String>> = BTreeMap::new();
-    for wait in waits.iter().filter(|wait| wait.waited >= REPORT_AFTER) {
-        for node in &wait.missing {
-            shards_by_node.entry(node.0).or_default().push(wait.shard.0.to_string());
-        }
-    }
-    if shards_by_node.is_empty() {
-        return None;
-    }
-    let ids: Vec<String> = shards_by_node.keys().map(u64::to_string).collect();
-    let missing: Vec<String> = shards_by_node
-        .iter()
-        .map(|(node, shards)| format!("node {node} (shards {})", shards.join(", ")))
-        .collect();
-    Some(format!(
-        "restarted replicas are waiting for {} to confirm that they have lost no writes; start the missing nodes or, \
-         if this node's disk was not rolled back, run `rushroom admin node stop-waiting {} --force REASON`",
-        missing.join(" and "),
-        ids.join(" ")
-    ))
-}
 
 /// The nodes for which a replica has waited at least `stop_after`. `voters` gives the size of a shard's group.
 ///
@@ -62,20 +34,10 @@ mod tests {
     fn wait(shard: u32, missing: &[u64], waited_s: u64) -> VoterWait {
         VoterWait {
             shard: ShardId(shard),
+            node: NodeId(1),
             missing: missing.iter().copied().map(NodeId).collect(),
             waited: Duration::from_secs(waited_s),
         }
-    }
-
-    #[test]
-    fn a_lasting_wait_names_its_shards_its_nodes_and_the_command() {
-        assert_eq!(describe(&[wait(0, &[3], 1)]), None);
-        let text = describe(&[wait(0, &[3, 4], 9), wait(2, &[3], 9), wait(5, &[1], 0)]).unwrap();
-        assert!(
-            text.contains("for node 3 (shards 0, 2) and node 4 (shards 0) to"),
-            "{text}"
-        );
-        assert!(text.contains("stop-waiting 3 4 --force"), "{text}");
     }
 
     #[test]

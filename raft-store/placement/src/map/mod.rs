@@ -79,6 +79,14 @@ impl ClusterMap {
         self.placement.get(&shard).map_or(&[], |placement| &placement.replicas)
     }
 
+    /// Every replica that may be in a shard's Raft group: the placed ones, then a move's target and the meta learners.
+    pub fn members_of(&self, shard: ShardId) -> impl Iterator<Item = (NodeId, ReplicaId)> + '_ {
+        let incoming = self.rebalance.moves.get(&shard).and_then(|current| current.to);
+        let learners = (shard == ShardId::META).then_some(&self.rebalance.meta_learners);
+        let learners = learners.into_iter().flatten().map(|(node, replica)| (*node, *replica));
+        self.replicas_of(shard).iter().copied().chain(incoming).chain(learners)
+    }
+
     /// The node that should lead a shard.
     #[must_use]
     pub fn preferred_leader(&self, shard: ShardId) -> Option<NodeId> {

@@ -68,6 +68,9 @@ impl ReconcilePass<'_> {
             self.wait(shard, format!("node {} is unreachable", to.0));
             return;
         }
+        if to.is_some_and(|to| self.awaits_disk_space(shard, to)) {
+            return;
+        }
         if to.is_none() {
             let leaving = from.and_then(|node| self.map.replica_on(shard, node));
             let mut left = group.all_voters();
@@ -96,6 +99,17 @@ impl ReconcilePass<'_> {
         let to = to.map(|node| (node, learner.unwrap_or_else(|| self.map.allocate_replica_id())));
         let from: Option<(NodeId, ReplicaId)> = from.and_then(|node| Some((node, self.map.replica_on(shard, node)?)));
         self.insert_move(shard, from, to, forced, reason);
+    }
+
+    /// Whether a move to `node` must wait, because a new replica could fill its disk and stop the ones that it has.
+    fn awaits_disk_space(&mut self, shard: ShardId, node: NodeId) -> bool {
+        let is_short = self.observed.short_of_disk.contains(&node);
+        if is_short {
+            let id = node.0;
+            let remedy = format!("free some, or run `rushroom admin node drain {id}`");
+            self.wait(shard, format!("node {id} is short of disk space; {remedy}"));
+        }
+        is_short
     }
 
     pub(super) fn insert_move(
@@ -152,10 +166,16 @@ impl ReconcilePass<'_> {
                     && group.is_voter(corrupt.1)
                     && self.has_running_quorum(*shard, &group.all_voters())
             });
-            if ready && !self.is_at_move_limit(*shard, corrupt.0) && !self.map.rebalance.moves.contains_key(shard) {
+            let (node, replica) = corrupt;
+            let has_slot = !self.is_at_move_limit(*shard, node) && !self.map.rebalance.moves.contains_key(shard);
+            if ready && has_slot && !self.awaits_disk_space(*shard, node) {
                 let fresh = self.map.allocate_replica_id();
-                let reason = "its replica is corrupt".to_owned();
-                self.insert_move(*shard, Some(corrupt), Some((corrupt.0, fresh)), None, reason);
+                // A data directory gets its meta replica first, so an older replica was in a previous one.
+                let reason = match stored.newest_meta_replica(node) > Some(replica) {
+                    true => format!("node {} lost its data", node.0),
+                    false => "its replica is corrupt".to_owned(),
+                };
+                self.insert_move(*shard, Some(corrupt), Some((node, fresh)), None, reason);
             }
         }
     }

@@ -17,8 +17,9 @@
 //!   meta leader therefore cannot undo its successor's work.
 //! - A replica is dropped from the map only after it has left the membership, and only then does its node delete it.
 //!
-//! Three more limit disruption: a node takes part in at most `moves_per_node` moves, planned work waits a bounded time
-//! for a moment without an imminent close (`quiet`), and nothing starts while rebalancing is paused.
+//! Four more limit disruption: a node takes part in at most `moves_per_node` moves, planned work waits a bounded time
+//! for a moment without an imminent close (`quiet`), no move starts to a node that is short of disk, and nothing starts
+//! while rebalancing is paused.
 
 mod advance;
 mod begin;
@@ -31,7 +32,7 @@ mod tests;
 
 pub use quiet::QuietWaits;
 
-use crate::{AuditEntry, ClusterMap, NodeId, NodeState, PlacementRules, ReplicaId, ShardId};
+use crate::{AuditEntry, ClusterMap, NodeId, NodeState, PlacementRules, ReplicaId, ShardId, health::is_quorum};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The wait reason for a shard with an imminent close.
@@ -132,8 +133,18 @@ pub struct ObservedCluster {
     pub applied_versions: BTreeMap<NodeId, u64>,
     /// The open replicas of each node that responded.
     pub open_replicas: BTreeMap<NodeId, BTreeMap<ShardId, ReplicaId>>,
+    /// The open replicas that have restarted, and may not vote yet.
+    pub unconfirmed: BTreeSet<ReplicaId>,
+    /// The open replicas that vote, but cannot apply their log or lead until they are repaired.
+    pub stalled: BTreeSet<ReplicaId>,
     /// The groups whose leader responded.
     pub groups: BTreeMap<ShardId, ObservedGroup>,
+    /// The voter sets of each group, according to the open replica with the longest log.
+    pub memberships: BTreeMap<ShardId, Vec<BTreeSet<ReplicaId>>>,
+    /// For each node that responded, the nodes from which it gets no heartbeats.
+    pub lost_peers: BTreeMap<NodeId, BTreeSet<NodeId>>,
+    /// The nodes whose disk is nearly full.
+    pub short_of_disk: BTreeSet<NodeId>,
     /// How long each shard's work has waited for a quiet moment.
     pub quiet_waits: QuietWaits,
 }
@@ -256,10 +267,10 @@ impl ReconcilePass<'_> {
         }
     }
 
-    /// Whether a majority of `voters` is running on reachable nodes.
+    /// Whether `voters` could commit.
     fn has_running_quorum(&self, shard: ShardId, voters: &BTreeSet<ReplicaId>) -> bool {
-        let open = voters.iter().filter(|replica| self.is_open(shard, **replica));
-        open.count() * 2 > voters.len()
+        let is_up = |replica| self.observed.voting_node(shard, replica).is_some();
+        is_quorum(std::slice::from_ref(voters), is_up)
     }
 
     /// Marks nodes that were unreachable for too long as lost, if other nodes can take their shards.

@@ -81,7 +81,6 @@ impl ReconcilePass<'_> {
 
     /// Whether the replica is running on a node that responded to the poll.
     pub(super) fn is_open(&self, shard: ShardId, replica: ReplicaId) -> bool {
-        let mut nodes = self.observed.open_replicas.values();
-        nodes.any(|replicas| replicas.get(&shard) == Some(&replica))
+        self.observed.node_running(shard, replica).is_some()
     }
 }

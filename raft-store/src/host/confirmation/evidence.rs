@@ -25,6 +25,11 @@ impl Position {
         self.membership.get_node(&replica).is_some()
     }
 
+    /// A replica whose snapshot is corrupt may have a log, but no membership.
+    fn knows_members(&self) -> bool {
+        self.membership.nodes().next().is_some()
+    }
+
     fn has_voter(&self, replica: u64) -> bool {
         let mut configs = self.membership.get_joint_config().iter();
         configs.any(|voters| voters.contains(&replica))
@@ -44,6 +49,8 @@ pub(super) struct NodeResponse {
     /// The replicas that the node's cluster map places on it, and the last id that the map has issued.
     pub(super) placed: Vec<u64>,
     pub(super) last_replica_id: u64,
+    /// The nodes that an operator has given up, and that this one has not seen since.
+    pub(super) given_up: Vec<NodeId>,
 }
 
 impl NodeResponse {
@@ -115,6 +122,24 @@ pub(super) fn upper_bound(own: &Position, responses: &Responses) -> Result<Upper
     })
 }
 
+/// Whether an earlier override still covers `missing`: all other voters say so, and they are a majority. A node that
+/// has returned since was confirmed by at least one of them that has an intact disk, and that one knows of the return.
+pub(super) fn are_given_up(own: &Position, responses: &Responses, missing: &[NodeId]) -> bool {
+    if missing.is_empty() {
+        return false;
+    }
+    let newest = newest_position(own, responses);
+    let agrees = |node: &NodeId| {
+        let response = responses.get(node);
+        response.is_some_and(|response| missing.iter().all(|node| response.given_up.contains(node)))
+    };
+    newest.membership.get_joint_config().iter().all(|voters| {
+        let nodes = voters.iter().filter_map(|replica| newest.node_of(*replica));
+        let others: Vec<NodeId> = nodes.filter(|node| !missing.contains(node)).collect();
+        others.len() * 2 > voters.len() && others.iter().all(agrees)
+    })
+}
+
 /// Whether the node of `leader` has lost that replica's data, or an operator has given up on that node.
 pub(super) fn is_leader_lost(own: &Position, leader: LeaderId, responses: &Responses) -> bool {
     let replica = leader.node_id;
@@ -131,7 +156,7 @@ fn newest_position<'a>(own: &'a Position, responses: &'a Responses) -> &'a Posit
         let mut positions = responses.values().filter_map(|response| response.position.as_ref());
         let newer = positions.find(|other| {
             let is_same_group = newest.has_member(other.replica) || other.has_member(own.replica);
-            is_same_group && other.last_log > newest.last_log
+            is_same_group && other.knows_members() && (other.last_log > newest.last_log || !newest.knows_members())
         });
         match newer {
             Some(newer) => newest = newer,
@@ -233,9 +258,37 @@ mod tests {
                 unopened,
                 placed,
                 last_replica_id: 9,
+                given_up: Vec::new(),
             };
             known.insert(NodeId(3), response);
             assert_eq!(decide(voters, &known), decision);
+        }
+    }
+
+    #[test]
+    fn a_node_stays_given_up_only_if_all_other_voters_agree_and_are_a_majority() {
+        // voters | missing | the nodes that have given those up
+        for (voters, missing, agreeing, expected) in [
+            (&[1, 2, 3][..], &[3][..], &[1, 2][..], true),
+            (&[1, 2, 3], &[3], &[1], false),
+            (&[1, 2, 3], &[3], &[2], false),
+            (&[1, 2, 3], &[2, 3], &[1], false),
+            (&[1, 2, 3], &[], &[1, 2], false),
+            (&[1, 2, 3, 4, 5], &[4, 5], &[1, 2, 3], true),
+            (&[1, 2, 3, 4, 5], &[5], &[1, 2, 3], false),
+        ] {
+            let present = voters.iter().filter(|id| !missing.contains(id));
+            let mut known = responses(present.map(|id| position(*id, 10, voters)));
+            let missing: Vec<NodeId> = missing.iter().copied().map(NodeId).collect();
+            for id in agreeing {
+                known.get_mut(&NodeId(*id)).unwrap().given_up.clone_from(&missing);
+            }
+            let own = position(1, 10, voters);
+            assert_eq!(
+                are_given_up(&own, &known, &missing),
+                expected,
+                "{missing:?} {agreeing:?}"
+            );
         }
     }
 

@@ -9,8 +9,11 @@
 //! a power cut of all nodes, once all voters are back. `evidence` decides, and `group::participation` enforces.
 
 mod evidence;
+mod given_up;
+mod rollback;
 mod rpc;
 
+pub(super) use rollback::keep_wal_marks;
 pub(super) use rpc::PositionServer;
 pub use rpc::report_data_loss;
 
@@ -20,18 +23,18 @@ use crate::{
         Group,
         participation::{Participation, vote_for_nobody},
     },
-    metrics,
     state::term_jumps::OVERRIDE_TERM_STEP,
     types::{Membership, ReplicaNode},
 };
-use evidence::{NodeResponse, Responses};
+use evidence::{NodeResponse, Position, Responses};
 use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use given_up::GivenUpNodes;
 use parking_lot::Mutex;
-use placement::{NodeId, ShardId, rtt::ALLOWANCE_MAX_MS};
+use placement::{NodeId, ShardId, VoterWait, rtt::ALLOWANCE_MAX_MS};
 use proto::raft::v1 as pb;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Weak, atomic::Ordering},
+    sync::{Arc, Weak},
     time::Duration,
 };
 use tokio::{sync::Notify, time::Instant};
@@ -42,17 +45,6 @@ const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
 /// How long a node's report that it has lost its data stays valid.
 const DATA_LOSS_LIFETIME: Duration = Duration::from_secs(5);
-
-/// A local replica that cannot take part in its shard until other nodes respond.
-#[derive(Clone, Debug)]
-pub struct VoterWait {
-    /// The replica's shard.
-    pub shard: ShardId,
-    /// The nodes that it waits for.
-    pub missing: Vec<NodeId>,
-    /// The time since it began to wait for them.
-    pub waited: Duration,
-}
 
 /// The progress of one replica that is not confirmed yet.
 struct Inquiry {
@@ -65,9 +57,8 @@ struct Inquiry {
     missing_since: Instant,
     /// An operator has given up on a node, and the term is not raised yet.
     is_overridden: bool,
-    /// The nodes that an operator gave up on before this replica opened.
-    given_up: Vec<NodeId>,
-    has_reported_rollback: bool,
+    /// All of `missing` were given up earlier, so the wait ends without an operator.
+    are_missing_given_up: bool,
 }
 
 /// The state that the confirmation task shares with the host.
@@ -80,8 +71,8 @@ pub(super) struct Confirmations {
     pub(super) opening: Mutex<BTreeMap<ShardId, u64>>,
     /// When each node last reported that it has lost its data.
     data_losses: Mutex<BTreeMap<NodeId, Instant>>,
-    /// The nodes that an operator gave up on while the cluster waited for its migration, with only shard 0 open.
-    given_up: Mutex<BTreeSet<NodeId>>,
+    given_up: GivenUpNodes,
+    rollback: rollback::Rollback,
     wake: Notify,
 }
 
@@ -107,9 +98,6 @@ impl HostInner {
             return;
         }
         let voters = initial_members.keys().copied().collect();
-        let is_first_map = self.reconciled_version.load(Ordering::Acquire) == u64::MAX;
-        let mut given_up = Vec::from_iter(self.confirmations.given_up.lock().iter().copied());
-        given_up.retain(|node| is_first_map && !self.liveness.is_alive(*node));
         let inquiry = Inquiry {
             group: group.clone(),
             opened_at: Instant::now(),
@@ -118,11 +106,27 @@ impl HostInner {
             missing: Vec::new(),
             missing_since: Instant::now(),
             is_overridden: false,
-            given_up,
-            has_reported_rollback: false,
+            are_missing_given_up: false,
         };
         self.confirmations.inquiries.lock().insert(group.shard, inquiry);
         self.confirmations.wake.notify_one();
+    }
+
+    pub(super) fn voter_waits(&self) -> Vec<VoterWait> {
+        let inquiries = self.confirmations.inquiries.lock();
+        let is_waiting = |inquiry: &&Inquiry| !inquiry.missing.is_empty() && !inquiry.are_missing_given_up;
+        let wait = |inquiry: &Inquiry| VoterWait {
+            shard: inquiry.group.shard,
+            node: self.options.node,
+            missing: inquiry.missing.clone(),
+            waited: inquiry.missing_since.elapsed(),
+        };
+        inquiries.values().filter(is_waiting).map(wait).collect()
+    }
+
+    /// The longest time for which a candidate can hold a vote of this node's previous process.
+    fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.options.raft.lease_ms(ALLOWANCE_MAX_MS))
     }
 
     /// The nodes that have just reported the loss of their data. A running node disproves the report of a namesake.
@@ -144,14 +148,7 @@ impl Host {
     /// The local replicas that wait for other nodes. That is normal for a moment after each start.
     #[must_use]
     pub fn voter_waits(&self) -> Vec<VoterWait> {
-        let inquiries = self.inner.confirmations.inquiries.lock();
-        let waiting = inquiries.values().filter(|inquiry| !inquiry.missing.is_empty());
-        let wait = |inquiry: &Inquiry| VoterWait {
-            shard: inquiry.group.shard,
-            missing: inquiry.missing.clone(),
-            waited: inquiry.missing_since.elapsed(),
-        };
-        waiting.map(wait).collect()
+        self.inner.voter_waits()
     }
 
     /// Lets the replicas that wait for `nodes` continue as if those had lost their data, and returns their shards. If
@@ -163,9 +160,6 @@ impl Host {
             if inquiry.stop_waiting_for(nodes) {
                 shards.insert(*shard);
             }
-        }
-        if self.awaits_upgrade() && !shards.is_empty() {
-            self.inner.confirmations.given_up.lock().extend(nodes);
         }
         self.inner.confirmations.wake.notify_one();
         shards.into_iter().collect()
@@ -193,9 +187,13 @@ pub(super) async fn run(host: Weak<HostInner>, confirmations: Arc<Confirmations>
     loop {
         let Some(inner) = host.upgrade() else { return };
         record_data_losses(&inner, &inner.nodes_without_data());
+        record_returns(&inner).await;
         let shards: Vec<ShardId> = confirmations.inquiries.lock().keys().copied().collect();
         join_all(shards.iter().map(|shard| advance(&inner, *shard))).await;
         let newest = remove_finished(&confirmations);
+        if newest.is_none() {
+            confirmations.rollback.note_caught_up();
+        }
         if let Some(opened_at) = newest.filter(|_| next_poll <= Instant::now()) {
             let sent_at = Instant::now();
             next_poll = sent_at + (opened_at.elapsed() / 8).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
@@ -225,6 +223,7 @@ pub(super) async fn run(host: Weak<HostInner>, confirmations: Arc<Confirmations>
             }
             () = confirmations.wake.notified() => {}
             () = tokio::time::sleep_until(next_poll), if newest.is_some() => {}
+            () = tokio::time::sleep(POLL_INTERVAL_MAX), if !confirmations.given_up.all().is_empty() => {}
         }
     }
 }
@@ -240,6 +239,17 @@ fn remove_finished(confirmations: &Confirmations) -> Option<Instant> {
         !is_confirmed && !group.stopping.is_cancelled()
     });
     inquiries.values().map(|inquiry| inquiry.opened_at).max()
+}
+
+/// A node that was only cut off returns without asking for positions.
+async fn record_returns(inner: &HostInner) {
+    for node in inner.confirmations.given_up.all() {
+        if inner.liveness.is_alive(node)
+            && let Err(error) = inner.record_return(node).await
+        {
+            tracing::warn!(node = node.0, %error, "cannot record the return of a node that was given up; will retry");
+        }
+    }
 }
 
 fn record_data_losses(inner: &HostInner, nodes: &[NodeId]) {
@@ -259,12 +269,14 @@ fn record_poll(inner: &HostInner, result: PollResult) {
             return;
         }
     };
+    if let Some(mark) = reply.callers_wal {
+        inner.confirmations.rollback.check_mark(inner, mark);
+    }
     let without_data: Vec<NodeId> = reply.nodes_without_data.into_iter().map(NodeId).collect();
     record_data_losses(inner, &without_data);
     // A candidate that does not respond may hold a vote of the previous process. Until its election has timed out, the
     // other voters cannot stand in for it.
-    let election_timeout = Duration::from_millis(inner.options.raft.lease_ms(ALLOWANCE_MAX_MS));
-    let is_after_elections = sent_at > inner.context.started_at + election_timeout;
+    let is_after_elections = sent_at > inner.context.started_at + inner.election_timeout();
     let mut inquiries = inner.confirmations.inquiries.lock();
     for mut group in reply.groups {
         let Some(inquiry) = inquiries.get_mut(&ShardId(group.group)) else {
@@ -272,9 +284,11 @@ fn record_poll(inner: &HostInner, result: PollResult) {
         };
         if let Some(position) = &mut group.position {
             position.confirmed &= is_after_elections;
-            inquiry.report_rollback(position);
+            if inquiry.has_lost_acknowledged(position) {
+                inner.confirmations.rollback.report();
+            }
         }
-        match rpc::decode_response(group, reply.last_replica_id) {
+        match rpc::decode_response(group, reply.last_replica_id, &reply.given_up_nodes) {
             Ok(response) => drop(inquiry.responses.insert(node, response)),
             Err(error) => tracing::warn!(node = node.0, %error, "a peer sent a malformed log position"),
         }
@@ -282,20 +296,11 @@ fn record_poll(inner: &HostInner, result: PollResult) {
 }
 
 impl Inquiry {
-    fn report_rollback(&mut self, leader: &pb::ReplicaPosition) {
+    /// A running leader is more exact than a WAL mark, and a leader of release 0.5.0 has no marks.
+    fn has_lost_acknowledged(&self, leader: &pb::ReplicaPosition) -> bool {
         let acknowledged = leader.acknowledged.get(&self.group.id).copied();
         let last_index = self.group.log.last_log_id().map(|id| id.index);
-        let is_unchanged = self.group.participation() == Participation::Unconfirmed;
-        if is_unchanged && acknowledged > last_index && !std::mem::replace(&mut self.has_reported_rollback, true) {
-            metrics::rollback();
-            tracing::warn!(
-                shard = self.group.shard.0,
-                acknowledged,
-                last_index,
-                "this replica has lost entries that it had acknowledged, and gets them again from the leader. Its disk \
-                 was rolled back, or does not keep synced writes"
-            );
-        }
+        self.group.participation() == Participation::Unconfirmed && acknowledged > last_index
     }
 
     /// Returns whether the replica was waiting for one of `nodes`.
@@ -306,6 +311,22 @@ impl Inquiry {
             self.is_overridden = true;
         }
         self.missing.len() < before
+    }
+
+    /// Repeats the operator's override if it covers all missing nodes. Returns whether it did.
+    fn stop_waiting_for_given_up(&mut self, own: &Position, election_timeout: Duration) -> bool {
+        self.are_missing_given_up = evidence::are_given_up(own, &self.responses, &self.missing);
+        // An override forces an election. In a larger group the other voters make it needless, once they count.
+        if !self.are_missing_given_up || self.missing_since.elapsed() < election_timeout + 2 * POLL_INTERVAL_MAX {
+            return false;
+        }
+        let missing = self.missing.clone();
+        tracing::info!(
+            shard = self.group.shard.0,
+            ?missing,
+            "not waiting for nodes that an operator has given up"
+        );
+        self.stop_waiting_for(&missing)
     }
 
     fn set_missing(&mut self, missing: Vec<NodeId>) {
@@ -331,15 +352,18 @@ async fn advance(inner: &HostInner, shard: ShardId) -> Option<()> {
             own.membership = inquiry.initial_membership.clone();
         }
         // The group may still list an earlier replica of this node, whose data is lost.
-        inquiry.responses.insert(inner.options.node, NodeResponse::default());
+        let own_response = NodeResponse {
+            given_up: inner.given_up_nodes(),
+            ..NodeResponse::default()
+        };
+        inquiry.responses.insert(inner.options.node, own_response);
         let bound = evidence::upper_bound(&own, &inquiry.responses);
         let is_gone = |node: &NodeId| *node != inner.options.node && !inner.liveness.is_alive(*node);
         inquiry.set_missing(match &bound {
             Ok(bound) => bound.holder.into_iter().filter(is_gone).collect(),
             Err(missing) => missing.clone(),
         });
-        let given_up = std::mem::take(&mut inquiry.given_up);
-        if inquiry.stop_waiting_for(&given_up) {
+        if inquiry.stop_waiting_for_given_up(&own, inner.election_timeout()) {
             return None;
         }
         let bound = bound.ok()?;

@@ -59,7 +59,11 @@ pub(super) async fn request_positions(
     Ok(reply)
 }
 
-pub(super) fn decode_response(group: pb::GroupPosition, last_replica_id: u64) -> Result<NodeResponse, DecodeError> {
+pub(super) fn decode_response(
+    group: pb::GroupPosition,
+    last_replica_id: u64,
+    given_up: &[u64],
+) -> Result<NodeResponse, DecodeError> {
     let position = match group.position {
         Some(position) => Some(Position {
             replica: group.replica,
@@ -75,6 +79,7 @@ pub(super) fn decode_response(group: pb::GroupPosition, last_replica_id: u64) ->
         position,
         placed: group.placed_replicas,
         last_replica_id,
+        given_up: given_up.iter().copied().map(NodeId).collect(),
     })
 }
 
@@ -145,6 +150,10 @@ async fn serve_positions(inner: &HostInner, request: pb::PositionsRequest) -> Re
             "no heartbeat of this process has been accepted",
         ));
     }
+    // The caller may acknowledge writes once it has this response.
+    let recorded = inner.record_return(caller).await;
+    recorded.map_err(|error| Status::unavailable(format!("cannot record the caller's return: {error}")))?;
+    reply.callers_wal = inner.liveness.wal_marks.lock().before(caller, request.incarnation);
     let shards = request.groups.into_iter().map(ShardId);
     reply.groups = join_all(shards.map(|shard| group_position(inner, shard, caller))).await;
     // Read after the replicas, so that it explains each one that has been deleted.
@@ -156,6 +165,7 @@ async fn serve_positions(inner: &HostInner, request: pb::PositionsRequest) -> Re
     }
     reply.last_replica_id = map.last_replica_id;
     reply.nodes_without_data = inner.nodes_without_data().iter().map(|node| node.0).collect();
+    reply.given_up_nodes = inner.given_up_nodes().iter().map(|node| node.0).collect();
     Ok(reply)
 }
 
@@ -169,7 +179,7 @@ async fn group_position(inner: &HostInner, shard: ShardId, caller: NodeId) -> pb
         replica: opening.or(closed.map(|replica| replica.0)).unwrap_or(0),
         ..pb::GroupPosition::default()
     };
-    if let Some(local) = inner.replica(shard) {
+    if let Some(local) = inner.open_replica(shard) {
         response.replica = local.group.id;
         let position = local_position(&local.group).await;
         response.position = position.map(|position| encode_position(&local.group, &position, caller));

@@ -7,7 +7,7 @@ use super::{
     admission::{self, AdmissionState},
     confirmation::{self, Confirmations},
     health_monitor, migration, repair,
-    replicas::{HostHandle, close_corrupt_replicas, open_replica, reconcile_replicas},
+    replicas::{HostHandle, open_replica, reconcile_replicas, restart_damaged_replicas},
 };
 use crate::{
     bootstrap::{self, DiskState, meta_shard},
@@ -84,7 +84,7 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         holds_starts: Arc::default(),
         holds_clocks: watch::channel(false).0,
         wakeups: watch::channel(0).0,
-        corruptions: watch::channel(0).0,
+        damage_outcomes: watch::channel(0).0,
     };
     let registry = GroupRegistry::default();
     let liveness = NodeLiveness::new(options.node, &context, registry.clone());
@@ -100,7 +100,6 @@ pub(super) async fn open(options: Options, env: IoEnv) -> Result<Host, OpenError
         registry,
         liveness: Arc::new(liveness),
         health,
-        repairs: Arc::default(),
         confirmations: Arc::new(Confirmations::new(is_new_directory)),
         is_rollback_check_waived: false.into(),
         reconciled_version: AtomicU64::new(u64::MAX),
@@ -216,8 +215,10 @@ async fn start_scrubber(inner: &Arc<HostInner>) -> Result<(), OpenError> {
 }
 
 async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
+    inner.load_given_up_nodes()?;
     remove_orphaned_files(inner).await?;
     start_scrubber(inner).await?;
+    confirmation::keep_wal_marks(inner).await;
     let options = &inner.options;
     // The WAL takes precedence over the config: the node may have rejoined since.
     let meta_replica = inner.closed_replica_id(ShardId::META).or(options.joined_replica);
@@ -261,7 +262,6 @@ async fn start(inner: &Arc<HostInner>) -> Result<(), OpenError> {
     tasks.spawn_boxed(confirmation::run(Arc::downgrade(inner), inner.confirmations.clone()));
     tasks.spawn_boxed(health_monitor::run(Arc::downgrade(inner)));
     tasks.spawn_boxed(repair::verifier::Verifier::new(inner).run());
-    tasks.spawn_boxed(repair::run(Arc::downgrade(inner), inner.repairs.clone()));
     let weak = Arc::downgrade(inner);
     let groups = move || weak.upgrade().map_or_else(Vec::new, |inner| self::groups(&inner));
     let (maps, leadership_changes) = (inner.map.subscribe(), inner.context.leadership_changes.subscribe());
@@ -322,7 +322,7 @@ async fn open_meta(inner: &Arc<HostInner>, me: u64, members: BTreeMap<u64, Repli
         )));
     }
     let is_initial_member = !members.is_empty();
-    let meta = open_replica(inner, ShardId::META, me, members)
+    let meta = open_replica(inner, ShardId::META, me, members, false)
         .await
         .map_err(|error| match error {
             GroupOpenError::Fatal(reason) => OpenError::Raft(reason),
@@ -361,19 +361,23 @@ fn groups(inner: &HostInner) -> Vec<Arc<Group>> {
     if !inner.may_write_snapshots() {
         return Vec::new();
     }
-    inner.replicas().iter().map(|local| local.group.clone()).collect()
+    inner
+        .serving_replicas()
+        .iter()
+        .map(|local| local.group.clone())
+        .collect()
 }
 
-/// Applies each new cluster map: first the peer addresses, then the replica assignments. Also closes corrupt replicas.
+/// Applies each new cluster map: first the peer addresses, then the replica assignments. Also restarts damaged replicas.
 /// Both jobs change the set of open replicas, so they share one task.
 async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc<ClusterMap>>>) {
-    let Some(mut corruptions) = inner.upgrade().map(|inner| inner.context.corruptions.subscribe()) else {
+    let Some(mut damage_outcomes) = inner.upgrade().map(|inner| inner.context.damage_outcomes.subscribe()) else {
         return;
     };
     loop {
-        corruptions.mark_unchanged();
+        damage_outcomes.mark_unchanged();
         if let Some(inner) = inner.upgrade() {
-            close_corrupt_replicas(&inner).await;
+            restart_damaged_replicas(&inner).await;
         }
         let mut must_retry = false;
         let map = maps.borrow_and_update().clone();
@@ -404,7 +408,7 @@ async fn follow_map(inner: Weak<HostInner>, mut maps: watch::Receiver<Option<Arc
         }
         let changed = tokio::select! {
             changed = maps.changed() => changed,
-            changed = corruptions.changed() => changed,
+            changed = damage_outcomes.changed() => changed,
             () = tokio::time::sleep(RETENTION_POLL_INTERVAL), if must_retry => Ok(()),
         };
         if changed.is_err() {

@@ -22,36 +22,36 @@
 //! **Split brain.** An unreachable node may be partitioned instead of dead. Two histories then continue until it
 //! receives the new map. Only the operator can assert that the other nodes are gone, which is why a reason is required.
 //!
-//! **A partly corrupt survivor.** Unreadable cold auctions are listed before anything is closed. Recovery drops them
-//! only on explicit request (`RestoreSource::PartialSurvivor`). The new state records them in `state::LostAuctions`, so
+//! **A partly corrupt survivor.** Unreadable cold auctions and keys are listed before anything is closed. Recovery drops them
+//! only on explicit request (`RestoreSource::PartialSurvivor`). The new state records the auctions in `state::LostAuctions`, so
 //! they read as lost.
 //!
 //! Backups are taken by `node::backup`.
 
 mod error;
 mod new_replica;
+mod plan;
 
 pub use error::RecoveryError;
 
 use super::{ChangeError, ChangeRequest, Host, open, replicas};
 use crate::{
-    rebalance::{reconciler::wall_ms, rpc::NodeReport},
+    rebalance::reconciler::wall_ms,
     recovery::{
         backup::VerifiedBackup,
         backup_file::BackupFile,
         force_new_group::{self, is_restored},
         replay::ShardReplay,
     },
-    state::{LostAuctions, cluster_version},
+    state::{LostAuctions, cluster_version, store::WriteReason},
     storage::run_blocking,
 };
 use error::io;
-use futures_util::future::join_all;
 use new_replica::{truncate, write_meta_replica, write_replica, write_replica_from_survivor};
-use placement::{ClusterMap, MapChange, ModeChange, NodeId, RecoveryFence, RecoverySource, ReplicaId, ShardId};
+use placement::{MapChange, ModeChange, RecoveryFence, RecoverySource, ReplicaId, ShardId};
+use plan::meta_is_not_restored;
 use std::{
-    collections::BTreeMap,
-    sync::{Arc, atomic::Ordering},
+    sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 
@@ -69,7 +69,7 @@ pub enum RestoreSource {
     Backup(BackupFile),
     /// The local replica, which must be fully readable.
     Survivor,
-    /// The local replica, dropping any unreadable cold auctions.
+    /// The local replica, dropping any unreadable cold auctions and blocks.
     PartialSurvivor,
 }
 
@@ -78,7 +78,7 @@ pub enum RestoreSource {
 pub struct RecoveryPlan {
     /// Summary of the verified backup, or `None` if the source is the local replica.
     pub backup: Option<VerifiedBackup>,
-    /// Unreadable cold auctions of the local replica, which the recovery would lose.
+    /// What is unreadable in the local replica, which the recovery would lose.
     pub lost: LostAuctions,
     state: Option<ShardReplay>,
     cut: Option<u64>,
@@ -106,7 +106,7 @@ pub struct RecoveryOutcome {
     pub auctions: u64,
     /// The new feed epoch.
     pub epoch: u64,
-    /// Cold auctions lost in this or an earlier recovery.
+    /// The cold auctions lost in this or an earlier recovery, and the keys lost in this one.
     pub lost: LostAuctions,
 }
 
@@ -165,6 +165,10 @@ impl Host {
             let needed = backup.disk_bytes();
             self.scratch_dir().check_space(needed).map_err(io)?;
         }
+        if let Some(group) = self.group(shard).filter(|_| !lost.keys.is_empty()) {
+            // Best effort. A log entry that is replayed without its records may have another result.
+            let _ = group.persist(WriteReason::Snapshot).await;
+        }
         let origin = backup
             .as_ref()
             .map_or(RecoverySource::Survivor, |_| RecoverySource::Backup);
@@ -198,7 +202,8 @@ impl Host {
         let without = (!lost.is_empty()).then(|| truncate(&format!("without {lost}")));
         self.commit_change(MapChange::FinishRecovery(shard), actor, without.as_deref())
             .await?;
-        let outcome = self.wait_until_leading(shard, fence.replica).await?;
+        let mut outcome = self.wait_until_leading(shard, fence.replica).await?;
+        outcome.lost.keys = lost.keys;
         self.report_lost_auctions(shard, &outcome, actor).await;
         Ok(outcome)
     }
@@ -244,7 +249,10 @@ impl Host {
         for (auction, what) in &outcome.lost.auctions {
             tracing::warn!(target: "rushroom::audit", who = actor, shard = shard.0, %auction, what, "the shard was recovered without this unreadable auction");
         }
-        if let Some(local) = self.inner.replica(shard).filter(|_| outcome.lost.is_empty()) {
+        for keys in &outcome.lost.keys {
+            tracing::warn!(target: "rushroom::audit", who = actor, shard = shard.0, keys, "the shard was recovered without these unreadable keys");
+        }
+        if let Some(local) = self.inner.replica(shard).filter(|_| outcome.lost.count() == 0) {
             let cold = local.group.replica.cold.clone();
             let _ = run_blocking(move || {
                 cold.remove_predecessors();
@@ -252,173 +260,6 @@ impl Host {
             })
             .await;
         }
-    }
-
-    /// Dry run: checks the preconditions and validates the source, without changing anything.
-    ///
-    /// # Errors
-    /// Those errors of `recover_shard` that can be detected in advance.
-    #[erased::boxed]
-    pub async fn plan_recovery(
-        &self,
-        shard: ShardId,
-        source: &RestoreSource,
-        reason: Option<&str>,
-    ) -> Result<RecoveryPlan, RecoveryError> {
-        let backup = match source {
-            RestoreSource::Backup(body) => Some(open_backup(self, shard, body.clone()).await?),
-            RestoreSource::Survivor | RestoreSource::PartialSurvivor => None,
-        };
-        if shard == ShardId::META {
-            reason.ok_or(RecoveryError::NotEmpty(shard))?;
-            return self.check_meta_recovery().await.map(|()| RecoveryPlan::default());
-        }
-        let map = self.map().borrow().clone();
-        if !map.is_fenced(shard) {
-            self.check_recovery_needed(&map, shard, backup.is_none(), reason.is_some())
-                .await?;
-        }
-        let lost = match source {
-            RestoreSource::Backup(_) => LostAuctions::default(),
-            RestoreSource::Survivor | RestoreSource::PartialSurvivor => self.unreadable_auctions(&map, shard).await?,
-        };
-        if !lost.is_empty() && !matches!(source, RestoreSource::PartialSurvivor) {
-            return Err(RecoveryError::Unreadable(lost));
-        }
-        let (backup, state) = backup.unzip();
-        Ok(RecoveryPlan {
-            backup,
-            lost,
-            state,
-            cut: None,
-        })
-    }
-
-    /// The unreadable cold auctions of the local replica, open or closed. Skips one that this recovery already wrote.
-    async fn unreadable_auctions(&self, map: &ClusterMap, shard: ShardId) -> Result<LostAuctions, RecoveryError> {
-        let inner = &self.inner;
-        let open = inner.replica(shard).map(|local| local.group.id);
-        // While a replica closes, only the map knows its id.
-        let closed = inner
-            .closed_replica_id(shard)
-            .or_else(|| map.replica_on(shard, self.node()));
-        let Some(replica) = open.or(closed.map(|replica| replica.0)) else {
-            return Ok(LostAuctions::default());
-        };
-        let fence = map.rebalance.fenced.get(&shard);
-        if fence.is_some_and(|fence| is_restored(inner.closed_logs.lock().get(&shard.0), fence.replica)) {
-            return Ok(LostAuctions::default());
-        }
-        let trees = inner
-            .replica(shard)
-            .map(|local| local.group.replica.state.read().trees.clone());
-        force_new_group::verify_blocks(&inner.context, shard, replica, trees)
-            .await
-            .map_err(io)?;
-        force_new_group::unreadable_auctions(&inner.context, shard, replica)
-            .await
-            .map_err(io)
-    }
-
-    /// Refuses to discard data that a quorum, or a survivor with a more recent log, still has.
-    async fn check_recovery_needed(
-        &self,
-        map: &ClusterMap,
-        shard: ShardId,
-        survivor: bool,
-        reason: bool,
-    ) -> Result<(), RecoveryError> {
-        let replicas = map.replicas_of(shard).to_vec();
-        let reports = match shard {
-            // A learner may have acted on a newer map than any surviving voter has.
-            ShardId::META => self.poll_reachable(map.nodes.keys().copied()).await,
-            _ if survivor => self.poll_survivors(map, shard).await?,
-            _ => self.poll_reachable(replicas.iter().map(|replica| replica.0)).await,
-        };
-        let open = |(node, replica): &&(NodeId, ReplicaId)| {
-            reports
-                .get(node)
-                .is_some_and(|report| report.replicas.get(&shard) == Some(replica))
-        };
-        let reachable = replicas.iter().filter(open).count();
-        if !survivor {
-            let led = reports.values().any(|report| report.led.contains_key(&shard));
-            let has_accounts = |local: Arc<super::LocalReplica>| !local.group.replica.state.read().accounts.is_empty();
-            // Records do not count: a new cluster already has markers, jobs and audit entries.
-            let empty = self
-                .status()
-                .iter()
-                .any(|group| group.shard == shard && group.auctions == 0)
-                && !self.inner.replica(shard).is_some_and(has_accounts);
-            return if reason || (led && empty) {
-                Ok(())
-            } else {
-                Err(RecoveryError::NotEmpty(shard))
-            };
-        }
-        if !reason {
-            return Err(RecoveryError::NotEmpty(shard));
-        }
-        if reachable * 2 > replicas.len() {
-            let total = replicas.len();
-            return Err(RecoveryError::QuorumAvailable {
-                shard,
-                reachable,
-                total,
-            });
-        }
-        // A closed replica does not count towards a quorum, but its log may still hold acknowledged entries.
-        let tail = |(node, report): (&NodeId, &NodeReport)| {
-            let closed = report.closed.get(&shard);
-            let closed = closed.filter(|(replica, _)| replicas.contains(&(*node, *replica)));
-            let open = report.tails.get(&shard).copied();
-            open.max(closed.map(|(_, tail)| *tail)).unwrap_or_default()
-        };
-        let ours = reports.get_key_value(&self.node()).map(tail).unwrap_or_default();
-        let longest = reports.iter().map(|entry| (tail(entry), *entry.0)).max();
-        match longest.filter(|(theirs, _)| *theirs > ours) {
-            Some((theirs, node)) => Err(RecoveryError::ShorterLog {
-                node,
-                theirs: theirs.1,
-                ours: ours.1,
-            }),
-            None if ours == (0, 0) => Err(RecoveryError::NoData(format!(
-                "no reachable node has a log of shard {}",
-                shard.0
-            ))),
-            None => Ok(()),
-        }
-    }
-
-    /// Polls the nodes of a shard until none of them is opening its replica.
-    async fn poll_survivors(
-        &self,
-        map: &ClusterMap,
-        shard: ShardId,
-    ) -> Result<BTreeMap<NodeId, NodeReport>, RecoveryError> {
-        let until = Instant::now() + STEP_TIMEOUT;
-        let nodes: Vec<NodeId> = map.replicas_of(shard).iter().map(|replica| replica.0).collect();
-        loop {
-            let reports = self.poll_reachable(nodes.iter().copied()).await;
-            let opening = reports
-                .iter()
-                .find(|(_, report)| may_be_opening(report, shard, map.rebalance.version));
-            let Some((node, _)) = opening else { return Ok(reports) };
-            if Instant::now() > until {
-                let why = format!("node {} is still opening its replicas", node.0);
-                return Err(RecoveryError::Unavailable(why));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    async fn poll_reachable(&self, nodes: impl Iterator<Item = NodeId>) -> BTreeMap<NodeId, NodeReport> {
-        let client = self.move_client();
-        let reports = nodes.map(|node| {
-            let client = &client;
-            async move { Some((node, client.poll(node).await?)) }
-        });
-        join_all(reports).await.into_iter().flatten().collect()
     }
 
     async fn commit_change(&self, change: MapChange, actor: &str, force: Option<&str>) -> Result<u64, RecoveryError> {
@@ -503,26 +344,6 @@ impl Host {
         }
     }
 
-    /// Checks that no other node is running, because it would keep using the old map.
-    async fn check_meta_recovery(&self) -> Result<(), RecoveryError> {
-        let map = self.map().borrow().clone();
-        if map.epoch == 0 {
-            // Without a map this node knows no peers to check, and it is still opening its replicas.
-            let what = ChangeError::Unavailable("this node is still opening its replicas".into());
-            return Err(RecoveryError::MapChange { what });
-        }
-        self.check_recovery_needed(&map, ShardId::META, true, true).await?;
-        let others = self
-            .poll_reachable(map.nodes.keys().copied().filter(|node| *node != self.node()))
-            .await;
-        if !others.is_empty() {
-            return Err(RecoveryError::OtherNodesRunning(
-                others.keys().map(|node| node.0).collect(),
-            ));
-        }
-        Ok(())
-    }
-
     /// Unsafe recovery of shard 0 from the local replica.
     async fn recover_meta(&self, actor: &str, reason: &str) -> Result<RecoveryOutcome, RecoveryError> {
         let inner = &self.inner;
@@ -552,60 +373,5 @@ impl Host {
             .map_err(|error| RecoveryError::Disk(error.to_string()))?;
         done?;
         self.wait_until_leading(ShardId::META, replica).await
-    }
-}
-
-/// A replica that is being opened is reported as neither open nor closed. A starting node's map version is `u64::MAX`.
-fn may_be_opening(report: &NodeReport, shard: ShardId, map_version: u64) -> bool {
-    !report.replicas.contains_key(&shard) && !(map_version..u64::MAX).contains(&report.map_version)
-}
-
-fn meta_is_not_restored() -> RecoveryError {
-    let why = "shard 0 cannot be restored from a backup: it holds the cluster map, and a new cluster creates its own";
-    RecoveryError::NoData(why.into())
-}
-
-/// Verifies a backup, and that it belongs to `shard`.
-async fn open_backup(
-    host: &Host,
-    shard: ShardId,
-    backup: BackupFile,
-) -> Result<(VerifiedBackup, ShardReplay), RecoveryError> {
-    let scratch = host.scratch_dir();
-    let map = host.map().borrow().clone();
-    let opened = run_blocking(move || {
-        let (verified, replay) = ShardReplay::open(&backup, &scratch)?;
-        if shard == ShardId::META {
-            return Ok(Err(meta_is_not_restored()));
-        }
-        Ok(match replay.find_id(|id| map.shard_of(id.as_str()) != shard)? {
-            None => Ok((verified, replay)),
-            Some(foreign) => Err(RecoveryError::OtherShard {
-                auction: foreign.to_string(),
-                belongs: map.shard_of(foreign.as_str()),
-            }),
-        })
-    });
-    opened.await.map_err(|error| match error.kind() {
-        std::io::ErrorKind::InvalidData => RecoveryError::InvalidBackup(error.to_string()),
-        _ => io(error),
-    })?
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_missing_replica_counts_as_offline_only_once_its_node_has_applied_the_map() {
-        for (map_version, is_opening) in [(u64::MAX, true), (6, true), (7, false), (8, false)] {
-            let mut report = NodeReport {
-                map_version,
-                ..NodeReport::default()
-            };
-            assert_eq!(may_be_opening(&report, ShardId(1), 7), is_opening, "{map_version}");
-            report.replicas.insert(ShardId(1), ReplicaId(4));
-            assert!(!may_be_opening(&report, ShardId(1), 7));
-        }
     }
 }

@@ -18,7 +18,7 @@ use clap::{Args, Subcommand};
 /// Options that all admin commands share.
 #[derive(Args, Debug)]
 pub(crate) struct AdminArgs {
-    /// The gRPC address of any node.
+    /// The gRPC address of any node, or several with commas between them. The first node that responds is used.
     #[arg(
         long,
         value_name = "HOST:PORT",
@@ -41,7 +41,7 @@ pub(crate) struct AdminArgs {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum AdminCommand {
-    /// Show the health of the cluster: nodes, leaders, moves and warnings.
+    /// Show the health of the cluster: shards, holds, nodes, moves and warnings.
     Status,
     /// List, add, drain and remove nodes.
     #[command(subcommand)]
@@ -364,6 +364,10 @@ pub(crate) struct RestoreArgs {
     /// Do not repeat the erasures and bans of newer backups. Use it only if their key is lost.
     #[arg(long)]
     pub(crate) skip_revocations: bool,
+    /// Restore without the records, accounts and finished auctions of which the backup has no readable copy, and hold
+    /// the cluster's jobs until `cluster resume`. Without this, they are listed and block the restore.
+    #[arg(long, conflicts_with = "media")]
+    pub(crate) give_up_unreadable: bool,
     /// Bring live auctions back paused, so that none closes before its bidders have returned. Also hold the cluster's
     /// jobs, payments, messages and scheduled starts until `cluster resume`.
     #[arg(long)]
@@ -404,7 +408,8 @@ pub(crate) struct RecoverArgs {
     /// Confirm that the other replicas are permanently lost, with a reason for the audit log. Without it, nothing changes.
     #[arg(long, value_name = "REASON")]
     pub(crate) force: Option<String>,
-    /// Discard closed auctions whose records are unreadable on that node. Without this, they are listed and block the recovery.
+    /// Discard the closed auctions, records and accounts that are unreadable on that node. Without this, they are listed
+    /// and block the recovery.
     #[arg(long)]
     pub(crate) give_up_unreadable: bool,
     /// List the surviving replicas without changing anything.

@@ -12,7 +12,7 @@ use proto::cluster::v1 as pb;
 use rushroom_admin::convert::encode_change;
 use rushroom_admin::rejection::{self, RejectionCode};
 use rushroom_storage::backup::{BackupStore, ClusterId};
-use rushroom_tasks::run_state::notices;
+use rushroom_tasks::holds::{HoldContext, holds};
 use serde_json::{Value, json};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -113,8 +113,8 @@ fn check_request(request: &RestoreArgs, target: &ClusterMap) -> Result<()> {
 }
 
 /// Whether this restore changes the run state, or has something to record in the audit log.
-pub(super) fn is_involved(request: &RestoreArgs, target: &ClusterMap) -> bool {
-    let has_options = request.drill || request.pause || request.allow_running_source.is_some();
+pub(super) fn is_involved(request: &RestoreArgs, prepared: &PreparedRestore, target: &ClusterMap) -> bool {
+    let has_options = request.drill || prepared.holds_jobs || request.allow_running_source.is_some();
     !request.dry_run && (has_options || target.run_state.mode != ClusterMode::Live)
 }
 
@@ -138,8 +138,8 @@ pub(super) async fn begin(client: &NodeClient, request: &RestoreArgs, who: &str)
 }
 
 /// The last step before a shard is taken offline.
-pub(super) async fn pause(client: &NodeClient, request: &RestoreArgs, who: &str) -> Result<()> {
-    match request.pause {
+pub(super) async fn pause(client: &NodeClient, prepared: &PreparedRestore, who: &str) -> Result<()> {
+    match prepared.holds_jobs {
         true => change(client, ModeChange::Pause, who, None).await,
         false => Ok(()),
     }
@@ -158,8 +158,8 @@ pub(super) async fn finish(client: &NodeClient, who: &str) -> Result<()> {
 /// Prints what the state means on stderr, and returns it for the JSON output.
 pub(super) fn report(map: &ClusterMap) -> Value {
     let state = &map.run_state;
-    for notice in notices(state, &state.source_url) {
-        print_stderr(&format!("note: {notice}"));
+    for hold in holds(map, &HoldContext::default()) {
+        print_stderr(&format!("note: {hold}"));
     }
     json!({"mode": state.mode.as_str(), "paused": state.is_paused})
 }

@@ -11,7 +11,7 @@ use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
 use router::ports::admin_api::LostAuctions;
 use rushroom_admin::rejection;
-use rushroom_tasks::migration::NOTICE_CODE;
+use rushroom_tasks::holds::UPGRADING_CODE;
 use serde_json::{Value, json};
 use std::{fmt::Write as _, process::ExitCode, time::Duration};
 
@@ -63,7 +63,10 @@ async fn wait_for_migration(client: &NodeClient) -> Result<()> {
         if let Some(shard) = overview.map.rebalance.fenced.keys().next() {
             bail!("the cluster takes no users until shard {} is restored too", shard.0);
         }
-        let notice = overview.warnings.into_iter().find(|text| text.starts_with(NOTICE_CODE));
+        let notice = overview
+            .warnings
+            .into_iter()
+            .find(|text| text.starts_with(UPGRADING_CODE));
         if let Some(text) = notice.as_ref().filter(|_| notice != printed) {
             print_stderr(text);
         }
@@ -72,7 +75,7 @@ async fn wait_for_migration(client: &NodeClient) -> Result<()> {
     }
 }
 
-/// Formats the lost auctions, one per line.
+/// Formats the lost auctions and ranges of keys, one per line.
 pub(super) fn lost_lines(lost: &proto::log::v1::LostAuctions) -> String {
     let mut text = String::new();
     for one in &lost.auctions {
@@ -80,6 +83,9 @@ pub(super) fn lost_lines(lost: &proto::log::v1::LostAuctions) -> String {
     }
     if lost.unnamed > 0 {
         let _ = writeln!(text, "lost: {} more auctions, with unknown ids", lost.unnamed);
+    }
+    for range in &lost.keys {
+        let _ = writeln!(text, "lost: {range}");
     }
     text
 }
@@ -89,6 +95,7 @@ pub(super) fn lost_auctions(reply: &pb::RestoreReply) -> LostAuctions {
     LostAuctions {
         auctions: lost.auctions.into_iter().map(|one| (one.auction, one.what)).collect(),
         unnamed: lost.unnamed,
+        keys: lost.keys,
     }
 }
 

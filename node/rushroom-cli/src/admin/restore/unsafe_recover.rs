@@ -153,10 +153,18 @@ fn replicas_table(overview: &ClusterOverview, shard: ShardId, states: &[ReplicaS
         row
     });
     let rows: Vec<Vec<String>> = rows.collect();
-    let surviving = states.iter().filter(|one| matches!(one.log, Ok(Some(_)))).count();
-    let summary = if surviving * 2 > states.len() {
-        "A majority of the replicas is reachable, so no recovery is needed.".to_owned()
+    let health = overview.health.get(&shard);
+    let summary = if let Some(health) = health.filter(|health| health.has_open_quorum()) {
+        let advice = match health.problem().filter(|_| !health.can_commit()) {
+            Some(problem) => format!(" The shard {problem}; `rushroom admin status` shows the remedy."),
+            None => String::new(),
+        };
+        format!("A majority of the replicas is reachable, so no recovery is needed.{advice}")
     } else {
+        // A node may run an empty learner in the place of its lost voter.
+        let is_voter = |log: &pb::Replica| log.role != raft_store::Role::Learner.as_str();
+        let logs = states.iter().filter_map(|one| one.log.as_ref().ok()?.as_ref());
+        let surviving = logs.filter(|log| is_voter(log)).count();
         format!(
             "{surviving} of {} replicas survive. Recovery loses all writes after the last index below, even acknowledged ones.\n\
              Unreachable nodes must never be restarted with their old data.",

@@ -237,7 +237,7 @@ impl SimCluster {
             applied_versions: up.clone().map(|(n, h)| (*n, h.applied_version)).collect(),
             open_replicas: up.map(|(n, h)| (*n, h.open_replicas.clone())).collect(),
             groups,
-            quiet_waits: QuietWaits::default(),
+            ..ObservedCluster::default()
         };
         let changes = self.groups.iter().map(|(s, g)| (*s, g.changes)).collect();
         self.polls.push((self.map.clone(), observed, changes));

@@ -89,6 +89,29 @@ fn a_second_disk_loss_at_any_step_of_the_rebuild_keeps_every_quorum() {
 }
 
 #[test]
+fn a_rebuild_gives_the_disk_loss_as_its_reason_and_waits_for_free_space() {
+    let mut cluster = SimCluster::new(1);
+    assert!(cluster.lose_disk(NodeId(2)));
+    cluster.apply_map_everywhere();
+    cluster.poll();
+    let (map, mut observed, _) = cluster.polls.pop().unwrap();
+    let rebuilds = |decision: &ReconcileOutput| -> Vec<String> {
+        let moves = decision
+            .map
+            .iter()
+            .flat_map(|map| map.rebalance.moves.range(ShardId(1)..));
+        moves.map(|(_, one)| one.reason.clone()).collect()
+    };
+    let reasons = rebuilds(&reconcile_once(&map, &observed, &cluster.limits));
+    assert_eq!(reasons.first().map(String::as_str), Some("node 2 lost its data"));
+
+    observed.short_of_disk.insert(NodeId(2));
+    let decision = reconcile_once(&map, &observed, &cluster.limits);
+    assert!(rebuilds(&decision).is_empty());
+    assert!(decision.waits[&ShardId(1)].starts_with("node 2 is short of disk space"));
+}
+
+#[test]
 fn a_voter_that_unsafe_recovery_has_dropped_can_rejoin() {
     let mut map = SimCluster::new(1).map;
     map.placement.get_mut(&ShardId::META).unwrap().replicas.truncate(1);

@@ -19,9 +19,9 @@ mod webhooks;
 pub use activity::{ActivitySample, ClusterActivity, NodeActivity, ShardActivity, StreamActivity, StreamRelay};
 pub use consistency::{ConsistencyPage, ConsistencyViolation, ViolationOutcome};
 pub use overview::{
-    ActiveMove, BackupHealth, BlockedShard, ClusterOverview, FinishedMove, MapAuditEntry, MapNode, NodeLoad, NodeState,
-    PlacementConstraint, PlacementOverride, RecoveryFence, RegionPolicy, ReplicaMove, RosterEntry, RunState,
-    ShardPlacement, SurvivalGoal,
+    ActiveMove, BackupHealth, BlockedShard, ClusterHold, ClusterOverview, FinishedMove, MapAuditEntry, MapNode,
+    NodeLoad, NodeState, PlacementConstraint, PlacementOverride, RecoveryFence, RegionPolicy, ReplicaMove, RosterEntry,
+    RunState, ShardPlacement, SurvivalGoal,
 };
 pub use placement::{
     ChangePlan, LeaderTransferResult, PlacementCandidate, PlacementExplanation, PlannedHandover, PlannedLeader,

@@ -18,8 +18,11 @@ pub struct ClusterOverview {
     /// The meta shard's leader did not respond, so the map may be stale.
     #[serde(rename = "may_be_old")]
     pub may_be_stale: bool,
-    /// Problems with the nodes' configuration or regions.
+    /// Problems with the nodes' configuration, disks or regions. Each hold is repeated here, starting with its message.
     pub warnings: Vec<String>,
+    /// Everything that holds the cluster. Absent from releases up to 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub holds: Option<Vec<ClusterHold>>,
     /// The shard nodes.
     pub nodes: Vec<MapNode>,
     /// All shards, starting with the meta shard (0).
@@ -49,6 +52,20 @@ pub struct ClusterOverview {
     pub history: Vec<FinishedMove>,
     /// Recent changes of the map, oldest first.
     pub audit: Vec<MapAuditEntry>,
+}
+
+/// A state that stops part of the cluster's work until an operator, or a missing node, ends it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ClusterHold {
+    /// `voter_wait`, `upgrading`, `checking`, `awaiting_restore`, `restoring`, `drill`, `backup_unchecked`,
+    /// `rolled_back`, `paused`, `shard_offline` or `moves_paused`. Later releases may add kinds.
+    pub kind: String,
+    /// What waits, and why.
+    pub message: String,
+    /// The command that ends the hold. `null` while no command is needed.
+    #[cfg_attr(feature = "openapi", schema(required = true))]
+    pub exit: Option<String>,
 }
 
 /// Whether a cluster may act on the outside world.
@@ -169,9 +186,19 @@ pub struct NodeLoad {
 pub struct ShardPlacement {
     /// Shard id.
     pub id: u32,
-    /// The leader, if it is known.
+    /// The leader. `null` unless the shard can commit.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub leader: Option<u64>,
+    /// Whether its leader reaches a quorum of open, confirmed voters. Absent from releases up to 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub can_commit: Option<bool>,
+    /// `available`, or why it cannot commit: `no_leader`, `unconfirmed`, `no_quorum`, `restoring` or `upgrading`. Absent
+    /// from releases up to 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub availability: Option<String>,
+    /// The nodes whose replica is unreachable, closed or unconfirmed. Absent from releases up to 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offline: Option<Vec<u64>>,
     /// The region that leads it under the region policy.
     pub home_region: Option<String>,
     /// The nodes that hold a replica.

@@ -53,9 +53,12 @@ pub struct NodeSummary {
 pub struct ShardStatus {
     /// Shard id.
     pub id: u32,
-    /// The leader, if it is known.
+    /// The leader. `null` unless the shard can commit.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub leader: Option<u64>,
+    /// The nodes whose replica is unreachable, closed or unconfirmed. Absent from releases up to 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offline: Option<Vec<u64>>,
     /// The Raft term, if a replica reported it.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub term: Option<u64>,

@@ -7,8 +7,10 @@
 //! At a distance a failover can take longer than the lease. Contact with a leader then lasts longer, so that its
 //! followers stay ready. Contact with a quorum does not, so an isolated node becomes unready equally soon.
 
-use super::Host;
-use crate::config::{RaftOptions, loss_allowance};
+use crate::{
+    config::{RaftOptions, loss_allowance},
+    host::Host,
+};
 use placement::{ClusterMap, NodeId, ShardId};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -49,13 +51,18 @@ impl NodeLeases {
 
 impl Host {
     /// For how much longer this node counts as in contact with the leader and a quorum of each of its shards. Zero
-    /// while one of them has no leader. A node without shards needs only [`Host::meta_quorum_lease`].
+    /// while one of them has no leader, and in a total outage. A node without shards needs only
+    /// [`Host::meta_quorum_lease`].
+    ///
+    /// Other nodes' closed replicas of a single shard do not end the lease. This node may be the last one that serves the
+    /// remaining shards.
     #[must_use]
     pub fn shard_contact_lease(&self) -> Duration {
-        if !self.ready() {
+        let map = self.inner.map.borrow().clone();
+        if !self.has_confirmed_replicas(&map) || self.local_health().is_total_outage() {
             return Duration::ZERO;
         }
-        let (map, leases) = (self.inner.map.borrow().clone(), self.node_leases(0));
+        let leases = self.node_leases(0);
         let leader_leases = self.node_leases(
             self.inner
                 .context
