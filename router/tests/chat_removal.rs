@@ -115,7 +115,7 @@ struct Site {
     seller: TestUser,
     copies: Arc<StaleCopies>,
     archive: Archive,
-    _home: tempfile::TempDir,
+    home: tempfile::TempDir,
 }
 
 async fn start_edge(fake: Fake, copies: &Arc<StaleCopies>, archive: &Archive, redis: RedisState) -> TestEdge {
@@ -150,7 +150,7 @@ impl Site {
             seller,
             copies,
             archive,
-            _home: home,
+            home,
         }
     }
 
@@ -438,6 +438,30 @@ async fn a_wipe_overwrites_every_archived_copy_even_on_a_node_that_was_down() {
     archive_messages(&returning, "tea", &messages()).await;
     let _edge = start_edge(site.edge.fake.clone(), &site.copies, &returning, RedisState::default()).await;
     wait_until_wiped(&returning, "chat/tea").await;
+}
+
+#[tokio::test]
+async fn a_text_that_a_salvage_brings_back_is_wiped_again() {
+    let site = Site::new().await;
+    let file = site.home.path().join("archive.redb");
+    let mut unwiped = std::fs::read(&file).unwrap();
+    let moderator = site.edge.staff("mo", Rights::MODERATOR);
+    let wipe = json!({"room": "tea", "chat_epoch": 1, "cseq": 1});
+    assert_eq!(site.post(&moderator, WIPES, wipe).await, 200);
+    wait_until_wiped(&site.archive, "chat/tea").await;
+    // A recent wipe is stored again anyway, every 10 s for 30 s.
+    tokio::time::sleep(Duration::from_secs(45)).await;
+
+    // The disk loses the header and the pages with the wipe.
+    unwiped[..4_096].fill(0);
+    std::fs::write(&file, unwiped).unwrap();
+    let late = chat_message(&id("pot"), &message(4, "ann", "late"), None);
+    site.archive.put_records(vec![late]).await.unwrap_err();
+    let is_wiped = async || {
+        let records = site.archive.records("chat/tea", None, 9).await.unwrap_or_default();
+        records.len() == 3 && !records.iter().any(|record| record.body.contains("address"))
+    };
+    wait_up_to(Duration::from_secs(120), "the text is wiped again", is_wiped).await;
 }
 
 /// Writes messages to Redis as a leader does, until it holds exactly these names and texts.

@@ -44,6 +44,8 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 const EVENTS_PER_BLOCK: usize = 50;
 /// File name within the archive's directory.
 const LISTS_FILE: &str = "lists.redb";
+/// Why a read of incomplete lists fails.
+pub(crate) const REBUILDING: &str = "it is being rebuilt from the shards";
 /// The chat logs get this fraction of the cache.
 const CHAT_CACHE_DIVISOR: usize = 8;
 
@@ -171,7 +173,7 @@ impl Embedded {
             is_complete.then(|| work(inner)).transpose()
         };
         let result = self.run(checked).await?;
-        result.ok_or_else(|| failed("it is being rebuilt from the shards"))
+        result.ok_or_else(|| failed(REBUILDING))
     }
 
     /// Writes the file of the lists.

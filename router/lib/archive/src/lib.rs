@@ -347,7 +347,11 @@ impl Archive {
     /// Records a read's result only if it failed. A successful read does not prove health: it may come from a cache or
     /// a full disk.
     fn track_read<T>(&self, result: Result<T, ArchiveError>) -> Result<T, ArchiveError> {
-        result.or_else(|error| self.track(Err(error)))
+        result.or_else(|error| match &error {
+            // A rebuild has its own warning, which must end with it.
+            ArchiveError::Unavailable(cause) if cause == embedded::REBUILDING => Err(error),
+            _ => self.track(Err(error)),
+        })
     }
 
     /// A warning for operators while the archive is failing or being repaired, or after it has lost chat messages.

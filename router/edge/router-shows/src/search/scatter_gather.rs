@@ -159,6 +159,8 @@ impl<'s> ListReader<'s> {
             if nodes.is_empty() {
                 return Err(archive_unavailable());
             }
+            // A recovery can begin or end during the read.
+            let was_recovering = self.archive.is_recovering();
             let this = &*self;
             let responses = nodes.into_iter().map(|node| async move {
                 let batch = this.read_from(node, lists, after, limit).await;
@@ -173,7 +175,8 @@ impl<'s> ListReader<'s> {
                 return Ok(RowBatch::merged(responses.into_iter().flatten().collect()));
             }
             // Do not mask a failure of the local archive, unless it is repairing itself.
-            let has_substitute = self.archive.is_recovering() || (!self.is_shared && self.fallback.is_some());
+            let is_recovering = was_recovering || self.archive.is_recovering();
+            let has_substitute = is_recovering || (!self.is_shared && self.fallback.is_some());
             if failed.contains(&self.me()) && !has_substitute {
                 return Err(archive_unavailable());
             }

@@ -242,6 +242,7 @@ async fn a_rebuild_is_reported_survives_a_restart_and_leaves_the_chat_logs_reada
     let archive = Archive::embedded(dir.path()).unwrap();
     archive.put(sales()[..9].to_vec()).await.unwrap();
     assert!(lists(&archive).await.iter().all(Result::is_err));
+    assert!(archive.last_failure.lock().is_none(), "it could outlast the rebuild");
     assert!(archive.is_recovering());
     assert!(archive.warning().unwrap().contains("being rebuilt from the shards"));
     assert_eq!(chat(&archive).await.unwrap(), messages());
