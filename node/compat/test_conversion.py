@@ -58,7 +58,7 @@ class ThreeNodes(ConversionCase):
     def test_crashes_during_the_migration_lose_nothing(self):
         self.convert(Fixture.load(RELEASED / "0.2.0/data/three-nodes"), conversion.migrate_with_crashes)
 
-    def test_replica_with_flipped_bits_in_its_packs_is_rebuilt(self):
+    def test_replica_with_flipped_bits_in_its_packs_is_repaired(self):
         fixture = Fixture.load(RELEASED / "0.4.0/data/three-nodes")
         cluster = self.converted(fixture)
         reader, _, victim = cluster.nodes
@@ -78,5 +78,5 @@ class ThreeNodes(ConversionCase):
             # A backup reads every block, and fails if it is the first to meet the damage.
             run("admin", "--node", reader.grpc, "backup", "--shard", "1", "--to", self.scratch().as_uri())
             wait_for("the damaged packs to go", lambda: not any(pack.exists() for pack in damaged))
-            wait_for("the rebuilt replica to lead", make_victim_lead)
+            wait_for("the repaired replica to lead", make_victim_lead)
             self.assert_stored(fixture, reader)

@@ -143,6 +143,8 @@ pub enum HealthProblem {
     ClockStep,
     /// The wall clock is far from the peers'.
     WallTime,
+    /// A replica has corrupt data that is not repaired yet.
+    Damage,
 }
 
 impl HealthProblem {
@@ -155,7 +157,7 @@ impl HealthProblem {
     ];
 
     /// All problems.
-    pub const ALL: [HealthProblem; 7] = [
+    pub const ALL: [HealthProblem; 8] = [
         HealthProblem::DiskLow,
         HealthProblem::DiskFull,
         HealthProblem::DiskStalled,
@@ -163,6 +165,7 @@ impl HealthProblem {
         HealthProblem::ClockRate,
         HealthProblem::ClockStep,
         HealthProblem::WallTime,
+        HealthProblem::Damage,
     ];
 
     /// The code used in metrics and APIs.
@@ -176,6 +179,7 @@ impl HealthProblem {
             HealthProblem::ClockRate => "clock_rate",
             HealthProblem::ClockStep => "clock_step",
             HealthProblem::WallTime => "wall_time",
+            HealthProblem::Damage => "damage",
         }
     }
 
@@ -198,6 +202,7 @@ impl HealthProblem {
             }
             HealthProblem::ClockStep => "the monotonic clock jumped: transferring leaderships away",
             HealthProblem::WallTime => "the wall clock is far from the peers': transferring leaderships away",
+            HealthProblem::Damage => "a replica has corrupt data: transferring leaderships away",
         }
     }
 

@@ -91,7 +91,7 @@ metric_table::declare! {
         "Typical round trip to each other shard node (node)";
     LAG: Gauge = "rushroom_raft_lag_entries", "Maximum replication lag in the groups led here, by follower (node)";
     DEGRADED: Gauge = "rushroom_raft_degraded" or "rushroom_raft_unfit",
-        "1 while this node should not lead, by reason: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step or wall_time";
+        "1 while this node should not lead, by reason: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step, wall_time or damage";
     LOG_MEMORY: Gauge = "rushroom_raft_log_memory_bytes", "Estimated memory of all Raft logs and unmerged changes";
     DIVERGED_REPLICAS: Counter = "rushroom_raft_diverged_replicas_total",
         "Requests which showed that the shard has lost entries that another replica has committed";

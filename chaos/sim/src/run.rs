@@ -272,7 +272,7 @@ impl Simulation {
         crate::faults::nemesis::scrub(&self.cluster);
         self.run_until(
             MOVES_DEADLINE_MS,
-            "S12: waiting for the replica with bit rot to be replaced",
+            "S12: waiting for the bit rot to be repaired",
             Simulation::is_repaired,
         )?;
         self.invariants.tally.add("S12", usize::from(self.saw_corruption));

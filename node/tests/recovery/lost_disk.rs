@@ -274,8 +274,8 @@ const EAGER_PAGING: [(&str, &str); 2] = [
     ("RUSHROOM_RAFT_SNAPSHOT_AFTER_S", "1"),
 ];
 
-/// Flips a bit in the record of a finished auction once it is paged out, and returns the file.
-async fn corrupt_cold_auction(node: &Node, lot: &str) -> PathBuf {
+/// Flips a bit in the record of a finished auction once it is paged out.
+async fn corrupt_cold_auction(node: &Node, lot: &str) {
     let find_record = || {
         let files = std::fs::read_dir(node.home.join("data/raft/cold")).ok()?.flatten();
         let path = files
@@ -291,7 +291,6 @@ async fn corrupt_cold_auction(node: &Node, lot: &str) -> PathBuf {
     let (path, at) = find_record().unwrap();
     let file = std::fs::File::options().write(true).open(&path).unwrap();
     file.write_all_at(&[lot.as_bytes()[0] ^ 1], at).unwrap();
-    path
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -306,7 +305,7 @@ async fn admin_status_reports_a_corrupt_only_replica() {
     corrupt_cold_auction(&cluster.nodes[0], LOT).await;
     wait_until("the export fails", async || seller.export(LOT, false).await.is_err()).await;
     let warnings = admin_json(&cluster.nodes[0], &["status"])["warnings"].to_string();
-    assert!(warnings.contains("cannot read a finished auction"), "{warnings}");
+    assert!(warnings.contains("cannot read some of its data"), "{warnings}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -324,18 +323,30 @@ async fn an_auction_that_is_corrupt_on_its_leader_is_exported_through_every_node
     };
     let intact = export(0).await;
 
-    let status = cluster.auction_shards().into_iter().find(|one| one["id"] == shard);
-    let leader = &cluster.nodes[status.unwrap()["leader"].as_u64().unwrap() as usize - 1];
-    let path = corrupt_cold_auction(leader, LOT).await;
+    let leader = || {
+        let status = cluster.auction_shards().into_iter().find(|one| one["id"] == shard);
+        status.unwrap()["leader"].as_u64()
+    };
+    wait_until("the shard has a leader", async || leader().is_some()).await;
+    let id = leader().unwrap_or(1);
+    let node = &cluster.nodes[id as usize - 1];
+    corrupt_cold_auction(node, LOT).await;
 
     let poller = Poller::every_ms(200);
-    while path.exists() {
+    while !node.read_log().contains("replaced a corrupt cold record") {
+        // An export may not read a follower's copy, and the leadership can move at any time.
+        if leader().is_some_and(|other| other != id) {
+            admin_json(
+                node,
+                &["shard", "transfer-leader", &shard.to_string(), "--to", &id.to_string()],
+            );
+        }
         for index in 0..3 {
             assert_eq!(export(index).await, intact);
         }
-        retry!(poller, "the corrupt file is not replaced").await;
+        retry!(poller, "the corrupt record is not overwritten").await;
     }
-    assert!(leader.read_log().contains("[cold_damaged]"));
+    assert!(node.read_log().contains("[cold_damaged]"));
     cluster.assert_no_panic();
 }
 

@@ -40,6 +40,6 @@ pub use read::{
     verify::VerifiedSlice,
 };
 pub use store::{
-    Store, StoreStats,
+    Store, StoreStats, UnreadableBlock,
     transaction::{Prepared, Table, Transaction},
 };

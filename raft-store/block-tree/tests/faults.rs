@@ -4,7 +4,10 @@ use crate::fixture::*;
 use block_tree::{BlockSource, Store};
 use disk::faulty::{DiskFaults, SectorFault};
 use rand::{SeedableRng, rngs::StdRng};
-use std::io::{self, ErrorKind};
+use std::{
+    collections::BTreeSet,
+    io::{self, ErrorKind},
+};
 
 /// Runs a merge that appends to a pack, starts another and evacuates a third, and then an erasure, under ever later
 /// faults. Returns how many runs failed before the commit, and how many after it.
@@ -193,9 +196,62 @@ fn a_missing_or_short_pack_is_corruption() {
             error_kind(replica.tree().verify(None, None, u64::MAX)),
             Some(ErrorKind::InvalidData)
         );
-        let reopened = Store::open(small_config(&replica.disk), &replica.store.state());
-        assert_eq!(error_kind(reopened), Some(ErrorKind::InvalidData));
+        let reopened = replica.restarted();
+        assert!(reopened.store.has_suspect_packs());
+        assert_refills_to(&reopened, &Replica::with(&puts(0..600, "a")));
     }
+}
+
+/// Replaces the replica's corrupt blocks by the entries that `healthy` has for their keys.
+fn assert_refills_to(replica: &Replica, healthy: &Replica) {
+    let lost = replica.store.find_unreadable(&[RECORDS]).unwrap();
+    assert!(!lost.is_empty());
+    let mut transaction = replica.store.begin().unwrap();
+    transaction.drop_unreadable(&lost).unwrap();
+    let lost_count: u64 = lost.iter().map(|lost| lost.block.summary.count).sum();
+    let kept_count = transaction.tree(RECORDS.name).unwrap().len();
+    assert_eq!(kept_count + lost_count, healthy.tree().len());
+    let mut reader = healthy.tree().reader(BlockSource::File);
+    for lost in &lost {
+        let mut after = lost.after.clone();
+        while after.as_ref() < Some(&lost.block.summary.last_key) {
+            for entry in reader.rest_of_leaf(after.as_deref()).unwrap() {
+                transaction.put(&RECORDS, &entry.key, &entry.value).unwrap();
+                after = Some(entry.key);
+            }
+        }
+    }
+    replica.commit(transaction).unwrap();
+    assert_eq!(replica.tree().hash(), healthy.tree().hash());
+    assert!(replica.store.find_unreadable(&[RECORDS]).unwrap().is_empty());
+    assert!(!replica.store.has_suspect_packs());
+    replica.assert_erases_to(&healthy.contents());
+    replica.restarted().assert_erases_to(&healthy.contents());
+}
+
+/// The positions hit leaves, index blocks and the root.
+#[test]
+fn any_corrupt_block_is_refilled_from_another_store_and_leaves_no_garbage() {
+    let healthy = Replica::with(&puts(0..300, "a"));
+    let mut levels = BTreeSet::new();
+    for (path, pack) in healthy.packs() {
+        for at in (PACK_HEADER_BYTES..pack.len()).rev().step_by(499) {
+            let replica = healthy.restarted();
+            replica.disk.flip_bit(&path, at, 3);
+            assert!(replica.store.find_unreadable(&[RECORDS]).unwrap().is_empty());
+            replica.store.suspect_all_packs();
+            levels.insert(
+                replica.store.find_unreadable(&[RECORDS]).unwrap()[0]
+                    .block
+                    .summary
+                    .level,
+            );
+            assert_refills_to(&replica, &healthy);
+            assert!(!replica.packs().contains_key(&path), "the pack is evacuated");
+        }
+    }
+    let top = healthy.tree().height() - 1;
+    assert!([0, 1, top].iter().all(|level| levels.contains(level)), "{levels:?}");
 }
 
 #[test]

@@ -150,12 +150,12 @@ impl SlowDisk {
         self.state.lock().cache.all_contents()
     }
 
-    /// Flips a bit in a random byte that is not zero, after the header of a file in a directory named `dir`. False if
+    /// Flips a bit in a random byte that is not zero, after the header of a file that `is_target`. False if
     /// there is no such byte.
-    pub fn flip_used_bit(&self, dir: &str, header_len: usize) -> bool {
+    pub fn flip_used_bit(&self, is_target: impl Fn(&Path) -> bool, header_len: usize) -> bool {
         self.complete_pending();
         let mut files = self.files();
-        files.retain(|(path, _)| path.parent().is_some_and(|parent| parent.ends_with(dir)));
+        files.retain(|(path, _)| is_target(path));
         let mut places = Vec::new();
         for (path, bytes) in &files {
             places.extend(

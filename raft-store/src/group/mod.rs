@@ -64,6 +64,7 @@ use crate::{
     storage::{
         blocks::BlockDir,
         cold::ColdDir,
+        damage::DamageOutcome,
         log_store::{LogStore, RecoveredLog},
         run_blocking,
         snapshot::SnapshotDir,
@@ -133,8 +134,8 @@ pub(crate) struct GroupContext {
     pub(crate) holds_clocks: watch::Sender<bool>,
     /// Incremented whenever a quiesced replica wakes.
     pub(crate) wakeups: watch::Sender<u64>,
-    /// Incremented whenever a corrupt cold record stops a replica.
-    pub(crate) corruptions: watch::Sender<u64>,
+    /// Incremented whenever a replica gets a `DamageOutcome`.
+    pub(crate) damage_outcomes: watch::Sender<u64>,
 }
 
 /// A group's replica on this node.
@@ -163,6 +164,7 @@ pub(crate) struct Group {
     pub(crate) transfer: Mutex<Option<LeaderTransfer>>,
     /// Log positions from granted votes.
     vote_hints: Arc<VoteLogHints>,
+    network: GroupNetwork,
     /// Cancelled by a deliberate shutdown. openraft logs an error for each request to a stopped group, so callers check
     /// it.
     pub(crate) stopping: CancellationToken,
@@ -184,7 +186,8 @@ impl From<String> for GroupOpenError {
 }
 
 impl Group {
-    /// Recovers and starts the replica. It serves no RPC until the host registers it in `GroupRegistry`.
+    /// Recovers and starts the replica. It serves no RPC until the host registers it in `GroupRegistry`. With
+    /// `has_peers`, a replica whose snapshot or cold store is corrupt starts stalled instead of failing.
     ///
     /// The future is boxed, like that of `Host::open_in`. An unboxed future is compiled where it is awaited, which
     /// would instantiate all of openraft again in each binary.
@@ -193,8 +196,9 @@ impl Group {
         shard: ShardId,
         id: u64,
         recovered: Option<RecoveredLog>,
+        has_peers: bool,
     ) -> BoxFuture<'_, Result<Arc<Group>, GroupOpenError>> {
-        Box::pin(Group::recover(context, shard, id, recovered))
+        Box::pin(Group::recover(context, shard, id, recovered, has_peers))
     }
 
     async fn recover(
@@ -202,11 +206,12 @@ impl Group {
         shard: ShardId,
         id: u64,
         recovered: Option<RecoveredLog>,
+        has_peers: bool,
     ) -> Result<Arc<Group>, GroupOpenError> {
-        let (log, mut machine) = files::open_storage(context, shard, id, recovered).await?;
+        let (log, mut machine) = files::open_storage(context, shard, id, recovered, has_peers).await?;
         machine.clock = context.cluster_time.hybrid.clone();
+        machine.may_stall = shard != ShardId::META;
         let replica = machine.replica();
-        replica.corruptions.get_or_init(|| context.corruptions.clone());
         let config = Arc::new(openraft_config(&context.raft).map_err(|error| error.to_string())?);
         let quiescence = Arc::new(Quiescence::new(context.started_at, context.wakeups.clone()));
         let vote_hints: Arc<VoteLogHints> = Arc::default();
@@ -219,7 +224,7 @@ impl Group {
             vote_hints: vote_hints.clone(),
             commit_urgency: replica.commit_urgency.clone(),
         };
-        let started = RaftHandle::new(id, config, network, log.clone(), machine).await;
+        let started = RaftHandle::new(id, config, network.clone(), log.clone(), machine).await;
         let raft = started.map_err(|error| classify_start_error(&replica, &log, id, &error))?;
         let (proposals, waiting) = ProposalQueue::new();
         let (batcher, rounds) = batching::Batcher::new(context.max_linger);
@@ -250,6 +255,7 @@ impl Group {
             peers: context.peers.clone(),
             transfer: Mutex::default(),
             vote_hints,
+            network,
             stopping: CancellationToken::new(),
             failed: context.failed.clone(),
         };
@@ -290,6 +296,11 @@ impl Group {
         let metrics = self.raft.server_metrics();
         let members = metrics.borrow_watched().membership_config.clone();
         members.get_node(&replica).map(|member| member.node())
+    }
+
+    /// See `Damage::is_stalled`.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.replica.damage.is_stalled()
     }
 
     /// The current leadership, as known to this replica.
@@ -386,8 +397,8 @@ impl Group {
                 .map_err(|_| ())
         };
         match tokio::time::timeout(timeout, confirmed).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(())) | Err(_) => {
+            Ok(Ok(_)) if !self.is_stalled() => Ok(()),
+            Ok(_) | Err(_) => {
                 let latest = *self.leadership.borrow();
                 Err(latest.leader.filter(|_| !latest.leading))
             }
@@ -410,17 +421,19 @@ impl Group {
     }
 }
 
-/// Classifies an openraft start failure. openraft applies committed entries during startup, and corruption found then
-/// closes only this replica, as it does at run time.
+/// Classifies an openraft start failure. openraft applies committed entries during startup, and may meet corruption.
 fn classify_start_error(
     replica: &AppliedReplica,
     log: &LogStore,
     id: u64,
     error: &impl std::fmt::Display,
 ) -> GroupOpenError {
-    match replica.corruption.get() {
-        Some(reason) => GroupOpenError::Corrupt(reason.clone(), Some(log.to_recovered(id).mark_corrupt(reason))),
-        None => GroupOpenError::Fatal(error.to_string()),
+    match replica.damage.outcome() {
+        Some(DamageOutcome::Replace(reason)) => {
+            let closed_log = log.to_recovered(id).mark_corrupt(&reason);
+            GroupOpenError::Corrupt(reason, Some(closed_log))
+        }
+        Some(DamageOutcome::Reopen) | None => GroupOpenError::Fatal(error.to_string()),
     }
 }
 
@@ -525,19 +538,26 @@ async fn publish_leadership(group: Arc<Group>, context: GroupContext) {
     let GroupContext {
         leadership_changes,
         job_changes,
-        corruptions,
+        damage_outcomes,
         holds_clocks,
         ..
     } = context;
     let mut holds_clock = holds_clocks.subscribe();
     let mut server = group.raft.server_metrics();
     let mut data = group.raft.data_metrics();
+    let mut damage = group.replica.damage.subscribe();
     loop {
+        if damage.borrow_and_update().outcome.is_some() {
+            damage_outcomes.send_modify(|count| *count += 1);
+        }
         let applied = data.borrow_watched().last_applied;
-        let latest = Leadership {
+        let mut latest = Leadership {
             holds_clock: *holds_clock.borrow_and_update(),
             ..leadership(&server.borrow_watched(), applied, group.id)
         };
+        if latest.elected && group.is_stalled() {
+            (latest.elected, latest.leading, latest.leader) = (false, false, None);
+        }
         let changed = group.leadership.send_if_modified(|current| {
             let changed = *current != latest;
             *current = latest;
@@ -553,6 +573,7 @@ async fn publish_leadership(group: Arc<Group>, context: GroupContext) {
             changed = server.changed() => changed,
             changed = data.changed(), if waits => changed,
             Ok(()) = holds_clock.changed() => Ok(()),
+            Ok(()) = damage.changed() => Ok(()),
             () = group.replica.job_written.notified(), if latest.leading => {
                 job_changes.send_modify(|count| *count += 1);
                 Ok(())
@@ -567,9 +588,9 @@ async fn publish_leadership(group: Arc<Group>, context: GroupContext) {
         latest.leader = None;
     });
     job_changes.send_modify(|count| *count += 1);
-    if group.replica.corruption.get().is_some() && group.shard != ShardId::META {
+    if group.replica.damage.outcome().is_some() && group.shard != ShardId::META {
         // The host closes just this replica, as its peers have the data. A corrupt shard 0 is fatal for the node.
-        corruptions.send_modify(|count| *count += 1);
+        damage_outcomes.send_modify(|count| *count += 1);
     } else if !group.stopping.is_cancelled() {
         let reason = match &group.raft.metrics().borrow_watched().running_state {
             Ok(()) => "stopped".to_owned(),

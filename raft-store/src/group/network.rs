@@ -26,8 +26,7 @@ use crate::{
     metrics,
     state::{
         commit_urgency::{CommitUrgency, Urgency},
-        machine::AppliedReplica,
-        store::SnapshotData,
+        machine::{AppliedReplica, StoredSnapshot},
     },
     storage::{cold::ColdStore, log_store::divergence::DIVERGED_CODE},
     transport::peers::{CallError, PeerConnections, PendingCall, TrafficClass},
@@ -198,7 +197,7 @@ impl ReplicaClient {
 }
 
 impl RaftNetworkV2<TypeConfig> for ReplicaClient {
-    type SnapshotData = SnapshotData;
+    type SnapshotData = StoredSnapshot;
 
     async fn append_entries(
         &mut self,
@@ -281,7 +280,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: SnapshotOf<TypeConfig, SnapshotData>,
+        snapshot: SnapshotOf<TypeConfig, StoredSnapshot>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {

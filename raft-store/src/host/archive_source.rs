@@ -88,7 +88,7 @@ impl Host {
     #[must_use]
     pub fn seller_names(&self) -> BTreeMap<ShardId, Arc<SellerNames>> {
         let mut names = BTreeMap::new();
-        for local in self.inner.replicas() {
+        for local in self.inner.serving_replicas() {
             let replica = &local.group.replica;
             let read = replica.state.read().accounts.sellers();
             names.extend(replica.ready_or_load(read).map(|sellers| (local.group.shard, sellers)));

@@ -44,10 +44,7 @@ impl Host {
                 Ok(Some(verdict)) => return Reply::Verdict(verdict),
                 Ok(None) => {}
                 // Do not log it: a replica that cannot read the cold record either could not apply it.
-                Err(_) => {
-                    self.inner.repairs.wake.notify_one();
-                    return self.redirect_or_retry(local);
-                }
+                Err(_) => return self.redirect_or_retry(local),
             }
         }
         // Just after a bootstrap or an upgrade, a command can overtake the task that raises the shard's rules.
@@ -150,12 +147,7 @@ impl Host {
                     return Ok(view);
                 }
                 read_barrier(group).await?;
-                // The caller retries here until another replica leads.
-                found(view().await.inspect_err(|error| {
-                    if *error == ReadError::Corrupt {
-                        self.inner.repairs.wake.notify_one();
-                    }
-                })?)
+                found(view().await?)
             }
             ReadConsistency::AtLeast(0) => found(view().await?),
             ReadConsistency::AtLeast(seq) => read_at_least(group, auction, seq).await,

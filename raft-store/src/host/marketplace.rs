@@ -175,11 +175,10 @@ impl Host {
             let order = local.group.replica.order(auction).await?;
             return Ok(order.ok_or(Reason::NotFound));
         };
-        // An entry that needs a corrupt cold record would stop the replica, which may be the only one.
+        // An entry that needs a corrupt cold record would stall the replica, which may be the only one.
         if let Some(group) = self.group(shard).filter(|group| group.current_leadership().leading)
             && matches!(group.replica.order(auction).await, Err(ReadError::Corrupt))
         {
-            self.inner.repairs.wake.notify_one();
             return Err(ReadError::Corrupt);
         }
         let now_ms = self.wall_ms();
@@ -253,7 +252,7 @@ impl Host {
     pub fn claimable_media_jobs(&self) -> Vec<MediaJob> {
         let now_ms = self.wall_ms();
         let mut claimable = Vec::new();
-        for local in self.inner.replicas() {
+        for local in self.inner.serving_replicas() {
             claimable.extend(
                 local
                     .group

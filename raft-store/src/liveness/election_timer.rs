@@ -98,6 +98,8 @@ pub(crate) struct FollowerStatus {
     pub(crate) rank: u64,
     /// An election showed that another replica has a shorter log.
     pub(crate) has_longer_log: bool,
+    /// It cannot apply its log, so it could only hand its entries to the others.
+    pub(crate) is_stalled: bool,
     /// This node is shutting down.
     pub(crate) leaving: bool,
     /// Random value for election jitter.
@@ -222,7 +224,11 @@ impl ElectionTimer {
             // It would depose the node that it just transferred the shard to, and then exit.
             return None;
         }
-        let delay = follower.rank * options.stagger_ms;
+        let mut delay = follower.rank * options.stagger_ms;
+        if follower.is_stalled && !follower.has_longer_log {
+            // The others wait three leases for a leader whose node is alive, as it is after this replica has resigned.
+            delay += options.lease_ms * 4;
+        }
         // A former leader has received no leader message for a long time, and must not depose its successor at once.
         let last_contact = follower.last_contact.max(self.last_led_at);
         let exited_at = match follower.leader {

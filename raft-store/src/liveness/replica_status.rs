@@ -91,6 +91,7 @@ fn follower(group: &Group, detector: &FailureDetector, me: LocalNode, now: u64, 
         leader: leader.map(|node| detector.liveness(now, node)),
         rank: rank as u64,
         has_longer_log: comparison == LogComparison::Longer,
+        is_stalled: group.is_stalled(),
         leaving: me.leaving,
         jitter: rand::random(),
     };

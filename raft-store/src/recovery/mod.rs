@@ -4,8 +4,10 @@ pub mod backup;
 pub mod backup_file;
 pub mod checkpoint;
 pub(crate) mod force_new_group;
+mod lost_conditions;
 pub mod pause;
 pub mod replay;
 pub mod revocations;
+pub(crate) mod survivor;
 #[cfg(test)]
 mod tests;

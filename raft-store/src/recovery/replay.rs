@@ -6,6 +6,8 @@
 use super::{
     backup::{VerifiedBackup, read_backup, verify_auction, verify_state},
     backup_file::BackupFile,
+    checkpoint::LostRange,
+    lost_conditions::LostConditions,
 };
 use crate::{
     state::{
@@ -76,6 +78,8 @@ pub struct ShardReplay {
     blocks: DetachedStore,
     /// The size of the entries since the last page-out.
     replayed_bytes: u64,
+    /// `None` unless the checkpoint was salvaged, and has lost something.
+    lost: Option<LostConditions>,
 }
 
 impl fmt::Debug for ShardReplay {
@@ -108,7 +112,18 @@ impl ShardReplay {
             cold,
             blocks,
             replayed_bytes: 0,
+            lost: None,
         }
+    }
+
+    pub(super) fn give_up(&mut self, ranges: Vec<LostRange>) {
+        self.lost = (!ranges.is_empty()).then(|| LostConditions::new(ranges));
+    }
+
+    /// What [`ShardReplay::salvage_checkpoint`] has left out. Later log entries may have written some of it again.
+    #[must_use]
+    pub fn lost_ranges(&self) -> &[LostRange] {
+        self.lost.as_ref().map_or(&[], |lost| &lost.ranges)
     }
 
     /// The disk space that a replica needs for the paged-out data.
@@ -173,7 +188,10 @@ impl ShardReplay {
         for number in &paged_in {
             state.shard.page_in(store.load(*number)?);
         }
-        records::apply_blocking(state, payload)?;
+        match &mut self.lost {
+            Some(lost) => lost.apply(state, payload)?,
+            None => records::apply_blocking(state, payload)?,
+        }
         for number in paged_in {
             state.shard.evict_paged_in(number);
             store.trim_cache(0);

@@ -33,7 +33,8 @@ pub(super) async fn download(
     let roots: io::Result<Vec<_>> = roots.into_iter().map(raft_proto::tree_block_from).collect();
     let roots = roots.map_err(|error| Status::invalid_argument(format!("invalid tree root: {error}")))?;
     let dir = group.snapshots.clone();
-    let store = group.replica.store.blocks.clone();
+    let store = Some(group.replica.store.blocks.clone());
+    let store = store.filter(|store| !store.has_suspect_packs() && !group.is_stalled());
     let reserved_bytes = group.low_water_bytes;
     let opened = run_blocking(move || IncomingBlocks::open(dir, id, store, roots, reserved_bytes));
     let mut blocks = opened.await.map_err(|error| disk_error(&error))?;

@@ -5,6 +5,7 @@
 //!   Append stream  --> per group and session, in order, to stream_append ---+--> responses, batched into messages
 //!   Snapshot       --> received in chunks, verified, then installed (`snapshot_receiver`)
 //!   TreeSnapshot   --> the same, with requests for the missing blocks (`block_download`)
+//!   Repair calls   --> the data that is corrupt on the caller (`repair`)
 //!   Pulse stream   --> node heartbeats, in order, to `liveness`
 //! ```
 //!
@@ -20,6 +21,7 @@
 
 mod block_download;
 mod error;
+mod repair;
 mod snapshot_receiver;
 mod snapshot_stream;
 
@@ -117,6 +119,7 @@ impl Raft for RaftService {
     type ControlStream = BoxStream<'static, Result<pb::Responses, Status>>;
     type AppendStream = BoxStream<'static, Result<pb::Responses, Status>>;
     type TreeSnapshotStream = ReceiverStream<Result<pb::TreeSnapshotResponse, Status>>;
+    type ReadColdRecordStream = BoxStream<'static, Result<pb::ColdRecordPart, Status>>;
 
     async fn control(
         &self,
@@ -187,6 +190,29 @@ impl Raft for RaftService {
         let request = request.into_inner();
         let group = self.groups.find(request.group, request.to)?;
         history::serve(&group, request).await.map(Response::new)
+    }
+
+    async fn read_range(&self, request: Request<pb::RangeRequest>) -> Result<Response<pb::RangePage>, Status> {
+        repair::read_range(&self.groups, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn read_cold_record(
+        &self,
+        request: Request<pb::ColdRecordRequest>,
+    ) -> Result<Response<Self::ReadColdRecordStream>, Status> {
+        repair::read_cold_record(&self.groups, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn request_snapshot(&self, request: Request<pb::SnapshotRequest>) -> Result<Response<pb::Blank>, Status> {
+        let group = self.groups.find(request.get_ref().group, request.get_ref().to)?;
+        let caller = group.node_of(request.get_ref().from);
+        check_sender(peer_identity(&request), caller.map_or(0, |node| node.0))?;
+        repair::send_snapshot(&group, request.into_inner()).await?;
+        Ok(Response::new(pb::Blank {}))
     }
 
     async fn pulse(
@@ -331,7 +357,8 @@ async fn serve(
                 None => raft.pre_vote(vote).await.map_err(RequestError::raft)?,
             };
             // At a distance the logs usually differ, and waiting for this replica's turn would take two round trips.
-            if last < response.last_log_id && group.member_allowance_ms() > 0 {
+            // A stalled replica's turn is later still.
+            if last < response.last_log_id && (group.member_allowance_ms() > 0 || group.is_stalled()) {
                 group.quiescence.set_log_comparison(LogComparison::Longer);
             }
             response::Body::PreVote(raft_proto::vote_response_to(&response))
@@ -389,7 +416,9 @@ fn wake_or_reject(service: &RaftService, group: &Arc<Group>, body: Option<&reque
         Some(request::Body::Transfer(transfer)) if transfer.to == group.id && service.liveness.is_leaving() => {
             return Err(RequestError::ShuttingDown);
         }
-        Some(request::Body::Transfer(transfer)) if transfer.to == group.id && !service.liveness.is_healthy() => {
+        Some(request::Body::Transfer(transfer))
+            if transfer.to == group.id && (group.is_stalled() || !service.liveness.is_healthy()) =>
+        {
             return Err(RequestError::Unhealthy);
         }
         // A message from the leader, or a campaign that it requested.

@@ -79,6 +79,9 @@ async fn open(
         size: head.size,
         crc32c: head.crc32c,
     };
+    if group.replica.damage.state().needs_snapshot {
+        group.replica.stall(&"its cold records are being replaced");
+    }
     let cold_bytes = head.cold_bytes;
     // A lower bound. The download checks the space again as it learns which blocks differ.
     let blocks_missing = head
@@ -91,6 +94,9 @@ async fn open(
         let dir = &group.snapshots;
         let file = IncomingSnapshot::open(dir.disk.clone(), &dir.dir, id)?;
         drop(writer);
+        if group.is_stalled() && group.replica.cold.is_damaged() {
+            group.replica.cold.set_aside()?;
+        }
         group.replica.cold.adopt_uncommitted_tail()?;
         let spool_bytes = dir.spool_bytes(id.group);
         // A missing block is written to the spool, and then to a pack.
@@ -241,6 +247,16 @@ async fn prepare(
     prepared.map(SnapshotData::from).map_err(|error| disk_error(&error))
 }
 
+/// openraft ignores a snapshot of entries that are committed here. A stalled replica needs it, if its log continues it.
+async fn install_if_stalled(group: &Group, meta: SnapshotMeta, data: SnapshotData) -> Result<(), Status> {
+    let continuable = group.log.last_purged()..=group.log.last_committed();
+    if group.is_stalled() && data.is_prepared() && continuable.contains(&meta.last_log_id) {
+        let installed = group.replica.install(meta, data).await;
+        installed.map_err(|error| disk_error(&error))?;
+    }
+    Ok(())
+}
+
 /// Receives what is missing and installs the snapshot. `responses` is the return stream of a `TreeSnapshot` call.
 pub(super) async fn install(
     groups: &GroupRegistry,
@@ -283,14 +299,16 @@ async fn receive_and_install(
     stream.check_current()?;
     tracing::info!(group = id.group, bytes = file.size, "installing a snapshot");
     let path = file.path().to_owned();
+    let data = prepare(&group, writer, meta.clone(), file, blocks).await?;
     let snapshot = openraft::storage::Snapshot {
-        snapshot: prepare(&group, writer, meta.clone(), file, blocks).await?,
-        meta,
+        snapshot: Some(data.clone()),
+        meta: meta.clone(),
     };
     let response = group.raft.install_full_snapshot(vote, snapshot).await;
     group.quiescence.reset_election_timer();
     // A stopping replica installs nothing. The files are kept for after the restart.
     let response = response.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
+    install_if_stalled(&group, meta, data).await?;
     // A deposed leader's snapshot was not installed, and its successor can use the blocks.
     let is_caught_up = group.replica.state.read().applied >= id.index;
     let dir = group.snapshots.clone();

@@ -4,7 +4,8 @@
 
 use super::{
     ReplicatedState,
-    snapshot::{self, StateSnapshot},
+    records::stored::RECORDS,
+    snapshot::{self, StateSnapshot, TABLES},
 };
 use crate::{
     storage::{
@@ -15,7 +16,7 @@ use crate::{
     types::SnapshotMeta,
 };
 use auction::RejectionLimits;
-use block_tree::{Store, Transaction, View};
+use block_tree::{BlockSource, Store, StoreConfig, Transaction, UnreadableBlock, View};
 use std::io;
 
 /// Trees in temporary files, which are freed with the store and its last view.
@@ -51,30 +52,84 @@ impl DetachedStore {
         self.blocks.reclaim()
     }
 
-    /// Copies the snapshot and the trees of a closed replica, and changes none of its files.
+    /// Copies the snapshot and the readable blocks of a closed replica, and changes none of its files. If any block is
+    /// unreadable, the state's digests and derived tables are wrong.
     pub(crate) fn load_replica(
         &mut self,
         file: &SnapshotFile,
-        blocks: &BlockDir,
-        shard: u32,
-        replica: u64,
+        config: StoreConfig,
         limits: RejectionLimits,
-    ) -> io::Result<Option<(SnapshotMeta, ReplicatedState)>> {
+    ) -> io::Result<Option<LoadedReplica>> {
         let Some((meta, stored)) = file.read()? else {
             return Ok(None);
         };
-        let (trees, mut state) = self.write(|transaction| {
-            if stored.format != SnapshotFormat::Head {
-                return snapshot::load_into_trees(&stored, transaction, limits);
-            }
-            let head = snapshot::read_head(&stored)?;
-            let source = Store::open_read_only(blocks.config(shard, replica), &head.block_store)?;
-            transaction.copy_from(&source.view())?;
-            snapshot::from_decoded_head(head, source.view(), limits)
+        if stored.format != SnapshotFormat::Head {
+            let (trees, mut state) =
+                self.write(|transaction| snapshot::load_into_trees(&stored, transaction, limits))?;
+            state.set_trees(trees);
+            let unreadable = Vec::new();
+            return Ok(Some(LoadedReplica {
+                meta,
+                state,
+                unreadable,
+            }));
+        }
+        let mut head = snapshot::read_head(&stored)?;
+        let source = Store::open_read_only(config, &head.block_store)?;
+        source.suspect_all_packs();
+        let unreadable = source.find_unreadable(&TABLES)?;
+        let (trees, ()) = self.write(|transaction| match unreadable.is_empty() {
+            true => transaction.copy_from(&source.view()),
+            false => copy_readable(transaction, &source.view(), &unreadable),
         })?;
-        state.set_trees(trees);
-        Ok(Some((meta, state)))
+        if !unreadable.is_empty() {
+            let lost_sum = source
+                .view()
+                .tree(RECORDS.name)
+                .sum()
+                .minus(&trees.tree(RECORDS.name).sum().0);
+            snapshot::subtract_lost(&mut head, &lost_sum)?;
+        }
+        let state = snapshot::from_decoded_head(head, trees, limits)?;
+        Ok(Some(LoadedReplica {
+            meta,
+            state,
+            unreadable,
+        }))
     }
+}
+
+/// The result of `DetachedStore::load_replica`.
+pub(crate) struct LoadedReplica {
+    pub(crate) meta: SnapshotMeta,
+    pub(crate) state: ReplicatedState,
+    pub(crate) unreadable: Vec<UnreadableBlock>,
+}
+
+/// Copies the entries outside the unreadable blocks, except those of the derived tables.
+fn copy_readable(transaction: &mut Transaction, source: &View, unreadable: &[UnreadableBlock]) -> io::Result<()> {
+    for table in TABLES.iter().filter(|table| table.digest.is_some()) {
+        let mut lost = unreadable
+            .iter()
+            .filter(|lost| lost.table.name == table.name)
+            .peekable();
+        let mut reader = source.tree(table.name).reader(BlockSource::File);
+        let mut after = None;
+        loop {
+            while let Some(skipped) = lost.next_if(|lost| lost.after == after) {
+                after = Some(skipped.block.summary.last_key.clone());
+            }
+            let entries = reader.rest_of_leaf(after.as_deref())?;
+            if entries.is_empty() {
+                break;
+            }
+            for entry in entries {
+                transaction.put(table, &entry.key, &entry.value)?;
+                after = Some(entry.key);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Durably writes the packs and the snapshot of a replica that the WAL does not know yet. It may be repeated.

@@ -28,13 +28,15 @@ pub struct LostAuctions {
     pub auctions: BTreeMap<AuctionId, String>,
     /// The number of further lost auctions, whose ids are unknown.
     pub unnamed: u64,
+    /// The ranges of records, accounts and orders that a recovery loses too. A replica's state does not keep them.
+    pub keys: Vec<String>,
 }
 
 impl LostAuctions {
-    /// Whether no auction was lost.
+    /// Whether nothing was lost.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.auctions.is_empty() && self.unnamed == 0
+        self.auctions.is_empty() && self.unnamed == 0 && self.keys.is_empty()
     }
 
     /// The total number of lost auctions.
@@ -46,7 +48,9 @@ impl LostAuctions {
     /// Whether these losses are a subset of `other`, ignoring the reasons.
     #[must_use]
     pub(crate) fn is_subset_of(&self, other: &LostAuctions) -> bool {
-        self.unnamed <= other.unnamed && self.auctions.keys().all(|auction| other.auctions.contains_key(auction))
+        self.unnamed <= other.unnamed
+            && self.auctions.keys().all(|auction| other.auctions.contains_key(auction))
+            && self.keys.iter().all(|range| other.keys.contains(range))
     }
 }
 
@@ -57,8 +61,15 @@ impl fmt::Display for LostAuctions {
             write!(f, "{} {auction} ({reason})", if n == 0 { ":" } else { "," })?;
         }
         match self.count() - self.auctions.len().min(MAX_LISTED) as u64 {
+            0 => {}
+            more => write!(f, ", {more} more")?,
+        }
+        for range in self.keys.iter().take(MAX_LISTED) {
+            write!(f, "; {range}")?;
+        }
+        match self.keys.len().saturating_sub(MAX_LISTED) {
             0 => Ok(()),
-            more => write!(f, ", {more} more"),
+            more => write!(f, "; {more} more ranges of keys"),
         }
     }
 }
@@ -102,6 +113,7 @@ impl ProtoCodec for LostAuctions {
         pb::LostAuctions {
             auctions: auctions.collect(),
             unnamed: self.unnamed,
+            keys: self.keys.clone(),
         }
     }
 
@@ -111,6 +123,7 @@ impl ProtoCodec for LostAuctions {
         Ok(LostAuctions {
             auctions: auctions.collect::<Result<_, DecodeError>>()?,
             unnamed: proto.unnamed,
+            keys: proto.keys,
         })
     }
 }

@@ -95,9 +95,7 @@ impl AppliedReplica {
     /// Looks up the auctions that `cold_dependencies` could not. It can while the pins exist.
     pub(crate) async fn pin_lookups(&self, auctions: Vec<AuctionId>) -> io::Result<Vec<LookupPin>> {
         let store = self.cold.clone();
-        run_blocking(move || pin_lookups(&store, &auctions))
-            .await
-            .inspect_err(|error| self.note_corruption(error))
+        run_blocking(move || pin_lookups(&store, &auctions)).await
     }
 
     /// Like `with_cold`, and counts the read of a record.

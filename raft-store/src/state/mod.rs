@@ -84,10 +84,14 @@ pub(crate) struct Overlays {
 impl Overlays {
     /// Merges the changes into the trees. Blocks.
     pub(crate) fn write_changes(&self, transaction: &mut Transaction) -> io::Result<()> {
+        self.write_tables(transaction)?;
+        transaction.compact()
+    }
+
+    fn write_tables(&self, transaction: &mut Transaction) -> io::Result<()> {
         records::stored::write_changes(&self.records, transaction)?;
         self.accounts.write_changes(transaction)?;
-        self.orders.write_changes(transaction)?;
-        transaction.compact()
+        self.orders.write_changes(transaction)
     }
 }
 
@@ -133,6 +137,10 @@ impl ReplicatedState {
     /// Copies the overlays for a merge. Entries may be applied until `finish_merge`, which a failed merge omits.
     pub(crate) fn begin_merge(&mut self) -> Overlays {
         self.records.begin_merge();
+        self.overlays()
+    }
+
+    fn overlays(&self) -> Overlays {
         Overlays {
             records: self.records.clone(),
             accounts: self.accounts.clone(),

@@ -10,6 +10,7 @@
 pub(crate) mod blocks;
 pub(crate) mod cold;
 pub(crate) mod compression;
+pub(crate) mod damage;
 #[cfg(feature = "sim")]
 mod disk_image;
 pub(crate) mod env;

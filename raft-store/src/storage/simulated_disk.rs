@@ -9,7 +9,11 @@ use disk::{
         packs::{PackFaults, SkippedOperation},
     },
 };
-use std::{io::Read as _, path::PathBuf, time::Duration};
+use std::{
+    io::Read as _,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 /// At least the length of a pack's header.
@@ -40,7 +44,15 @@ impl SimulatedDisk {
     /// Flips a random bit in a block of records or accounts. Returns false if the disk has none.
     #[must_use]
     pub fn corrupt_block(&self) -> bool {
-        self.0.flip_used_bit("blocks", PACK_HEADER_BYTES)
+        let is_pack = |path: &Path| path.parent().is_some_and(|parent| parent.ends_with("blocks"));
+        self.0.flip_used_bit(is_pack, PACK_HEADER_BYTES)
+    }
+
+    /// Flips a random bit in a shard's snapshot file. Returns false if the disk has none.
+    #[must_use]
+    pub fn corrupt_snapshot(&self, shard: placement::ShardId) -> bool {
+        let name = format!("shard-{:04}.snap", shard.0);
+        self.0.flip_used_bit(|path| path.ends_with(&name), 0)
     }
 
     /// Each file's bytes, followed by whatever can be decompressed from them.

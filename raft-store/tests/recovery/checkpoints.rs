@@ -6,10 +6,16 @@ use auction::Action;
 use bytes::Bytes;
 use marketplace::record::{Change, RecordCommit, RecordRequest, RecordWrite};
 use placement::ShardId;
+use prost::Message as _;
 use raft_store::{
     BackupError, Checkpoint, Host, RaftOptions, ScratchDir, ShardReplay, SharedBlock, TableCheck, verify_backup,
 };
-use std::{collections::BTreeSet, io, ops::Range, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    ops::Range,
+    time::Duration,
+};
 
 const SHARD: ShardId = ShardId(1);
 
@@ -136,4 +142,47 @@ async fn a_missing_repeated_or_truncated_block_is_corruption() {
             assert_eq!(error.kind(), io::ErrorKind::InvalidData, "block {at}: {error}");
         }
     }
+}
+
+/// The blocks in pre-order, without the subtree of the one at `lost`.
+fn without_subtree(blocks: &[SharedBlock], lost: usize) -> Vec<Option<Bytes>> {
+    let mut contents: Vec<_> = blocks.iter().map(|block| Some(block.read().unwrap())).collect();
+    contents.splice(lost..lost + pre_order(&blocks[lost]).len(), [None]);
+    contents
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_salvaged_checkpoint_has_all_but_the_entries_that_it_lists() {
+    let cluster = start().await;
+    add_history(&cluster, 0..24).await;
+    let (checkpoint, _) = take_checkpoint(&cluster).await;
+    let blocks = pre_order(&checkpoint.root);
+    let salvage = |contents: Vec<Option<Bytes>>| {
+        ShardReplay::salvage_checkpoint(&checkpoint.head, &mut contents.into_iter(), &ScratchDir::system())
+    };
+    let whole = salvage(contents(&checkpoint).into_iter().map(Some).collect()).unwrap();
+    assert_eq!(whole.lost_ranges(), []);
+    assert_eq!(whole.verify().unwrap().digest, checkpoint.summary.digest);
+    assert_eq!(salvage(vec![None]).unwrap_err().kind(), io::ErrorKind::InvalidData);
+
+    let mut lost_in_leaves = BTreeMap::new();
+    for at in 1..blocks.len() {
+        let replay = salvage(without_subtree(&blocks, at)).unwrap();
+        let [lost] = replay.lost_ranges().to_vec().try_into().unwrap();
+        let lost_auctions = if lost.table == "auctions" { lost.count } else { 0 };
+        assert_eq!(replay.state.lost_auctions.count(), lost_auctions);
+        if blocks[at].level() == 0 {
+            *lost_in_leaves.entry(lost.table).or_default() += lost.count;
+        }
+        let (summary, backup) = replay.finish().unwrap();
+        assert_eq!(verify_backup(&backup).unwrap(), summary, "{lost}");
+        assert_eq!(summary.auctions, 24 - lost_auctions, "{lost}");
+        let mut body = Vec::new();
+        io::copy(&mut backup.contents().unwrap(), &mut body).unwrap();
+        let records = proto::log::v1::State::decode(&body[..]).unwrap().records;
+        let addresses = records.iter().filter(|record| record.kind == "address").count() as u64;
+        let lost_records = lost.count - lost_auctions;
+        assert_eq!(addresses, 24 * 8 - lost_records, "{lost}");
+    }
+    assert_eq!(lost_in_leaves, BTreeMap::from([("auctions", 24), ("records", 24 * 8)]));
 }

@@ -115,7 +115,7 @@ async fn the_plan_of_an_unsafe_recovery_finds_a_damaged_block_and_a_restore_repl
         std::fs::write(path, bytes).unwrap();
     }
     let refused = host.plan_recovery(SHARD, &source, Some("a drill")).await;
-    assert!(matches!(refused, Err(RecoveryError::Disk(_))), "{refused:?}");
+    assert!(matches!(refused, Err(RecoveryError::Unreadable(_))), "{refused:?}");
 
     host.recover_shard(SHARD, backup, "test", Some("a drill"))
         .await

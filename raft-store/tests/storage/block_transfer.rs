@@ -7,7 +7,10 @@ use crate::common::{TestCluster, id};
 use marketplace::record::{Change, RecordCommit, RecordRequest, RecordWrite};
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 use placement::{NodeId, ShardId};
-use raft_store::{GroupStatus, Host, RaftOptions};
+use raft_store::{
+    GroupStatus, Host, RaftOptions,
+    metrics::{DamageEvent, DamageKind},
+};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{
     os::unix::fs::FileExt,
@@ -206,51 +209,22 @@ async fn a_new_leader_sends_only_the_remaining_blocks() {
     assert!((ALL_BYTES..ALL_BYTES * 5 / 4).contains(&total), "{total}");
 }
 
-/// Corrupts the leader's blocks, and waits until a transfer has had its replica replaced. Returns `None` if an election
-/// has made the intact replica the sender.
-async fn replace_corrupt_sender() -> Option<TestCluster> {
-    let mut cluster = with_empty_replica(TestCluster::new(1, eager())).await;
-    let sender = wait_for_leader(&cluster).await;
-    let term = |cluster: &TestCluster| {
-        let leaders = cluster.running.values().flat_map(|node| node.host.leaders());
-        leaders
-            .filter(|(shard, ..)| *shard == SHARD)
-            .map(|(_, term, _)| term)
-            .max()
-    };
-    let GroupStatus {
-        applied: written,
-        term: sender_term,
-        ..
-    } = status(&cluster, sender).unwrap();
-    let corrupt = cluster.map().assigned_replica(SHARD, NodeId(sender));
-    let pack = files(&cluster, sender, "blocks", "pack").into_iter().max().unwrap();
-    let pack = std::fs::File::options().write(true).open(pack).unwrap();
-    pack.write_all_at(&[7; 100_000], ALL_BYTES / 2).unwrap();
-    cluster.start(LAGGING).await;
-    let is_replaced = |cluster: &TestCluster| cluster.map().assigned_replica(SHARD, NodeId(sender)) != corrupt;
-    let is_found = |cluster: &TestCluster| status(cluster, sender).is_none() || is_replaced(cluster);
-    let has_ended = |cluster: &TestCluster| {
-        is_found(cluster) || status(cluster, LAGGING).is_some_and(|group| group.applied >= written)
-    };
-    cluster.wait_until("the transfer has ended", has_ended).await;
-    if !is_found(&cluster) {
-        assert!(term(&cluster) > Some(sender_term), "the corruption went unnoticed");
-        return None;
-    }
-    cluster.wait_until("the sender has a new replica", is_replaced).await;
-    Some(cluster)
-}
-
+/// Latent damage shows during a rebuild, as in RAID 5. Whichever replica leads meets its own.
 #[tokio::test]
-async fn a_sender_with_a_corrupt_block_is_rebuilt() {
-    let mut replaced = None;
-    for _ in 0..3 {
-        if replaced.is_none() {
-            replaced = Box::pin(replace_corrupt_sender()).await;
-        }
+async fn a_sender_with_corrupt_blocks_repairs_them_and_finishes_the_transfer() {
+    let mut cluster = with_empty_replica(TestCluster::new(1, eager())).await;
+    let before = cluster.map().replicas_of(SHARD).to_vec();
+    for (node, offset) in (1..=3)
+        .filter(|node| *node != LAGGING)
+        .zip([ALL_BYTES / 4, ALL_BYTES * 3 / 4])
+    {
+        let pack = files(&cluster, node, "blocks", "pack").into_iter().max().unwrap();
+        let pack = std::fs::File::options().write(true).open(pack).unwrap();
+        pack.write_all_at(&[7; 100], offset).unwrap();
     }
-    let mut cluster = replaced.expect("the corrupt replica was never the sender");
-    cluster.wait_for_three_replicas(SHARD).await;
+    cluster.start(LAGGING).await;
+    wait_for_install(&cluster).await;
+    assert_eq!(cluster.map().replicas_of(SHARD), before);
+    assert!(DamageKind::Block.total(DamageEvent::Found) > 0);
     assert_records_survive_a_restart(&mut cluster).await;
 }

@@ -1,12 +1,12 @@
 //! Cold storage on real hosts. Finished auctions are evicted from memory with no visible effect. They reach lagging
-//! replicas and backups, and a replica with corrupt records is replaced.
+//! replicas and backups, and a corrupt record is repaired from a peer.
 
 use crate::common::{TIMEOUT, TestCluster, bid, command, definition, id, open_auction};
 use auction::{
-    Action, AuctionId, AuctionView, Event, EventKind, FeedItem, FeedPosition, Outcome, Phase, Reason, Reply, verify,
+    Action, AuctionId, AuctionView, Event, EventKind, FeedItem, FeedPosition, Outcome, Phase, Reason, verify,
 };
 use futures_util::StreamExt;
-use placement::{MapChange, MoveStep, NodeId, ReplicaId, ShardId};
+use placement::{MapChange, NodeId, ReplicaId, ShardId};
 use raft_store::{Host, RaftOptions, ReadConsistency, ReadError, RecoveryError, RestoreSource};
 use std::{os::unix::fs::FileExt, path::PathBuf, sync::Arc, time::Duration};
 
@@ -350,49 +350,38 @@ fn replica_on(cluster: &TestCluster, node: u64) -> ReplicaId {
 }
 
 async fn wait_until_repaired(cluster: &TestCluster, known: &AuctionHistories) {
-    let is_intact = |c: &TestCluster| c.running.values().all(|node| node.host.damaged_replicas().is_empty());
-    let is_repaired = |c: &TestCluster| is_intact(c) && c.map().rebalance.moves.is_empty();
+    let is_intact = |host: &Host| host.ready() && host.damaged_replicas().is_empty();
+    let is_repaired = |c: &TestCluster| c.running.values().all(|node| is_intact(&node.host));
     cluster.wait_until("no replica is damaged", is_repaired).await;
-    cluster.wait_for_three_replicas(SHARD).await;
-    paged_out(cluster, &[1, 2, 3], 60).await;
+    paged_out(cluster, &Vec::from_iter(cluster.running.keys().copied()), 60).await;
     assert_unchanged(cluster, known).await;
 }
 
-/// Bit rot on the leader. With moves paused, it only gives up the leadership. Then it is replaced, without a restart.
+/// The shard needs the damaged replica for its quorum, and no move could replace it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replica_with_corrupt_cold_records_is_replaced() {
-    let (cluster, known) = cluster_with_cold_snapshots().await;
+async fn a_corrupt_record_is_repaired_in_place_while_a_peer_is_down() {
+    let (mut cluster, known) = cluster_with_cold_snapshots().await;
+    let (_, live) = open_auction(&cluster, "live", 3_600_000).await;
     cluster.change_map(MapChange::PauseRebalance).await;
-    let node = cluster.leader_of(SHARD).unwrap();
-    let (damaged, before) = (host(&cluster, node), replica_on(&cluster, node));
-    let path = corrupt_record(&cluster, node, 0);
-    let read = damaged.read(SHARD, &name(0), ReadConsistency::Linearizable).await;
-    assert_eq!(read, Err(ReadError::Corrupt), "never served");
-    assert_corrupt(&cluster, node, 0).await;
-    let feed = damaged.subscribe(SHARD, &name(0), None).await;
+    cluster.crash(3).await;
+    let before = replica_on(&cluster, 1);
+    let intact = std::fs::read(records(&cluster, 1, "cold").unwrap()).unwrap();
+    let path = corrupt_record(&cluster, 1, 0);
+    let feed = host(&cluster, 1).subscribe(SHARD, &name(0), None).await;
     assert_eq!(feed.err(), Some(ReadError::Corrupt), "it exists but is corrupt");
-
-    let follows =
-        |(shard, _, leader): &(_, _, Option<NodeId>)| *shard == SHARD && leader.is_some_and(|id| id.0 != node);
-    let has_stepped_down = |_: &TestCluster| damaged.leaders().iter().any(follows);
-    cluster.wait_until("another replica leads", has_stepped_down).await;
-    let late = command(&name(0), "ann", "late", Action::Bid { amount: 999 });
-    let reply = damaged.submit(SHARD, cluster.map().epoch, late).await;
-    assert!(matches!(reply, Reply::NotLeader { hint: Some(_), .. }), "{reply:?}");
-    assert_final_verdicts(&cluster, &name(0)).await;
-    assert_eq!(read_and_verify(damaged, &name(1)).await, known[1], "it stays open");
-    let problem = damaged.damaged_replicas().concat();
-    assert!(problem.contains("rebalance resume"), "{problem}");
-
-    cluster.move_breakpoint.set(SHARD, MoveStep::Planned);
-    cluster.change_map(MapChange::ResumeRebalance).await;
-    let is_empty = |c: &TestCluster| damaged.digest(SHARD).is_some() && cold(c, node) == 0;
-    cluster.wait_until("an empty replica has opened", is_empty).await;
-    assert!(replica_on(&cluster, node) > before);
-    assert!(path.exists(), "the old records stay until the new replica has them");
-    cluster.move_breakpoint.clear();
+    assert_eq!(bid(&cluster, SHARD, &live, 1).await.outcome, Ok(()));
     wait_until_repaired(&cluster, &known).await;
-    cluster.wait_until("the old file is deleted", |_| !path.exists()).await;
+    assert!(std::fs::read(path).unwrap() == intact);
+
+    // One sector of the index locates 32 records.
+    let index = std::fs::File::options()
+        .write(true)
+        .open(records(&cluster, 1, "cidx").unwrap());
+    index.unwrap().write_all_at(&[0; 4096], 2048).unwrap();
+    assert_corrupt(&cluster, 1, 15).await;
+    wait_until_repaired(&cluster, &known).await;
+    assert_final_verdicts(&cluster, &name(0)).await;
+    assert_eq!(replica_on(&cluster, 1), before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -402,56 +391,60 @@ async fn a_corrupt_record_that_nobody_reads_is_found_and_repaired() {
     cluster.start_all().await;
     finish(&cluster, 0, 3).await;
     paged_out(&cluster, &[1, 2, 3], 3).await;
-    let known = all(host(&cluster, 1), 3).await;
     let follower = cluster.leader_of(SHARD).unwrap() % 3 + 1;
-    let before = replica_on(&cluster, follower);
-    corrupt_record(&cluster, follower, 2);
-    let is_replaced = |c: &TestCluster| replica_on(c, follower) > before && c.map().rebalance.moves.is_empty();
-    cluster.wait_until("the replica is replaced", is_replaced).await;
-    paged_out(&cluster, &[follower], 3).await;
-    assert_eq!(all(host(&cluster, follower), 3).await, known);
+    let intact = std::fs::read(records(&cluster, follower, "cold").unwrap()).unwrap();
+    let path = corrupt_record(&cluster, follower, 2);
+    let is_intact = |_: &TestCluster| std::fs::read(&path).unwrap() == intact;
+    cluster.wait_until("the record is overwritten", is_intact).await;
 }
 
-/// No replica can rebuild another alone, but each record has two good copies.
+/// No replica could rebuild another alone, but each record has two good copies.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_replicas_with_different_corrupt_records_repair_each_other() {
     let (cluster, known) = cluster_with_cold_snapshots().await;
     for node in 1..=3 {
         corrupt_record(&cluster, node, 5 * node as usize);
+    }
+    for node in 1..=3 {
         assert_corrupt(&cluster, node, 5 * node as usize).await;
     }
-    let is_last_one_replaced = |c: &TestCluster| {
-        let serving = (1..=3).filter(|node| cold(c, *node) > 0).count();
-        assert!(serving >= 2, "two replicas were given up at once");
-        (1..=3).all(|node| host(c, node).damaged_replicas().is_empty())
-    };
-    cluster.wait_until("all are replaced", is_last_one_replaced).await;
     wait_until_repaired(&cluster, &known).await;
 }
 
-/// While a peer is down, the shard needs the damaged replica for its quorum, also after a restart.
+/// Pads the last record, as if another release had encoded it.
+fn lengthen_last_record(cluster: &TestCluster, node: u64) {
+    let (records, index) = (
+        records(cluster, node, "cold").unwrap(),
+        records(cluster, node, "cidx").unwrap(),
+    );
+    let mut bytes = std::fs::read(&records).unwrap();
+    bytes.insert(bytes.len() - size_of::<u32>(), 0);
+    std::fs::write(records, bytes).unwrap();
+    let mut bytes = std::fs::read(&index).unwrap();
+    let entry = bytes.last_chunk_mut::<128>().unwrap();
+    let len = u64::from_le_bytes(entry[8..16].try_into().unwrap()) + 1;
+    entry[8..16].copy_from_slice(&len.to_le_bytes());
+    let crc = crc32c::crc32c(&entry[..124]);
+    entry[124..].copy_from_slice(&crc.to_le_bytes());
+    std::fs::write(index, bytes).unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_replica_keeps_voting_while_a_peer_is_down() {
-    let (mut cluster, known) = cluster_with_cold_snapshots().await;
-    let (_, live) = open_auction(&cluster, "live", 3_600_000).await;
-    cluster.crash(3).await;
-    let before = replica_on(&cluster, 1);
-    corrupt_record(&cluster, 1, 0);
-    assert_corrupt(&cluster, 1, 0).await;
-    cluster.crash(1).await;
-    cluster.start(1).await;
-    cluster.stop_waiting_for(3, 2).await;
-    // Longer than two rounds of the repair task.
-    for n in 1..=25 {
-        assert_eq!(bid(&cluster, SHARD, &live, n).await.outcome, Ok(()));
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    assert_eq!(replica_on(&cluster, 1), before);
-    assert_eq!(host(&cluster, 1).damaged_replicas().len(), 1, "the mark is durable");
-    cluster.start(3).await;
+async fn a_replica_whose_record_cannot_be_overwritten_gets_all_records_again() {
+    let (cluster, known) = cluster_with_cold_snapshots().await;
+    let node = cluster.leader_of(SHARD).unwrap();
+    let before = replica_on(&cluster, node);
+    lengthen_last_record(&cluster, node);
+    assert_eq!(read_and_verify(host(&cluster, node), &name(59)).await, known[59]);
+    corrupt_record(&cluster, node, 59);
+    assert_corrupt(&cluster, node, 59).await;
     wait_until_repaired(&cluster, &known).await;
-    let view = host(&cluster, 1).read(SHARD, &live, ReadConsistency::AtLeast(0)).await;
-    assert_eq!(view.unwrap().bids, 25);
+    assert_eq!(replica_on(&cluster, node), before);
+    let files = std::fs::read_dir(cluster.data_dir(node).join("cold"))
+        .unwrap()
+        .flatten();
+    let set_aside = files.filter(|file| file.file_name().to_string_lossy().starts_with("shard-0001-0."));
+    assert_eq!(set_aside.count(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -516,10 +509,9 @@ async fn restore_and_unsafe_recovery_keep_cold_auctions() {
     assert_eq!(view.phase, Phase::Closed(Outcome::Cancelled));
 }
 
-/// The only survivor with an acknowledged bid is closed because its cold index is corrupt. Unsafe recovery must still
-/// compare its log, and refuse a survivor with a shorter one.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
+/// Node 1 is the only survivor with an acknowledged bid, and its cold index is corrupt. All nodes are down. Returns the
+/// live auction, and the finished one whose index entry is corrupt.
+async fn corrupt_last_holder() -> (TestCluster, AuctionId, (AuctionView, Vec<Arc<Event>>)) {
     let (offline, open, gone) = (1, 2, 3);
     let mut cluster = TestCluster::new(1, quick());
     cluster.start_all().await;
@@ -548,15 +540,34 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[128 + 30] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
+    (cluster, live, over)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_replica_with_the_longest_log_hands_it_over_and_is_repaired() {
+    let (mut cluster, live, over) = corrupt_last_holder().await;
+    cluster.start(1).await;
+    cluster.start(2).await;
+    cluster.stop_waiting_for(3, 4).await;
+    let third = bid(&cluster, SHARD, &live, 3).await;
+    assert_eq!((third.outcome, third.price), (Ok(()), 1_300));
+    cluster.wait_until("the replica serves", |c| host(c, 1).ready()).await;
+    let view = host(&cluster, 1).read(SHARD, &live, ReadConsistency::AtLeast(third.seq));
+    assert_eq!(view.await.unwrap().bids, 3, "all acknowledged bids survive");
+    assert_eq!(read_and_verify(host(&cluster, 1), &name(0)).await, over);
+}
+
+/// Both survivors vote, but neither has a state that it could send.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_quorum_of_stalled_replicas_is_an_outage_that_unsafe_recovery_ends() {
+    let (offline, open, gone) = (1, 2, 3);
+    let (mut cluster, live, over) = corrupt_last_holder().await;
+    let snapshot = cluster.data_dir(open).join("snapshots/shard-0001.snap");
+    std::fs::remove_file(snapshot).unwrap();
     cluster.start(open).await;
     cluster.start(offline).await;
-    cluster.stop_waiting_for(gone, 3).await;
-    cluster
-        .wait_until("the meta shard has a leader and one replica is open", |c| {
-            let has = |node| host(c, node).status().iter().any(|group| group.shard == SHARD);
-            c.leader_of(ShardId::META).is_some() && has(open) && !has(offline)
-        })
-        .await;
+    let are_stalled = |c: &TestCluster| c.running.values().all(|node| node.host.damaged_replicas().len() == 1);
+    cluster.wait_until("both replicas are stalled", are_stalled).await;
 
     let reason = Some("its disk is lost");
     let refused = host(&cluster, open)
@@ -568,6 +579,11 @@ async fn unsafe_recovery_considers_the_log_of_an_offline_replica() {
     assert_eq!(node, NodeId(offline));
     assert!(theirs > ours && ours > 0, "{theirs} {ours}");
     assert!(!cluster.map().is_fenced(SHARD), "the shard was not fenced");
+    cluster.stop_waiting_for(gone, 4).await;
+    let has_map_leader = |c: &TestCluster| c.leader_of(ShardId::META).is_some();
+    cluster.wait_until("the meta shard has a leader", has_map_leader).await;
+    let health = host(&cluster, open).cluster_health(&cluster.map()).await;
+    assert!(health.shards[&SHARD].lacks_quorum(), "{health:?}");
     let recovered = host(&cluster, offline)
         .recover_shard(SHARD, RestoreSource::Survivor, "test", reason)
         .await;

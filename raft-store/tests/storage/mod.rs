@@ -3,6 +3,7 @@
 pub(crate) mod bad_sector;
 pub(crate) mod block_transfer;
 pub(crate) mod cold;
+mod damage;
 pub(crate) mod frames;
 mod lost_log;
 pub(crate) mod memory;

@@ -9,7 +9,6 @@ use marketplace::{
 use placement::ShardId;
 use raft_store::{GroupStatus, Host, RaftOptions, ReadError};
 use std::{
-    os::unix::fs::FileExt,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -95,7 +94,7 @@ fn is_on_disk(cluster: &TestCluster, node: u64, text: &str) -> bool {
     }
 }
 
-fn packs(cluster: &TestCluster, node: u64) -> Vec<PathBuf> {
+pub(super) fn packs(cluster: &TestCluster, node: u64) -> Vec<PathBuf> {
     let dir = cluster.data_dir(node).join("blocks");
     if dir.exists() { files(&dir) } else { Vec::new() }
 }
@@ -105,28 +104,7 @@ fn is_in_pack(cluster: &TestCluster, node: u64, text: &str) -> bool {
     packs(cluster, node).iter().any(contains)
 }
 
-fn damage_last_block(pack: &Path) {
-    let file = std::fs::File::options().write(true).open(pack).unwrap();
-    file.write_all_at(b"damage", file.metadata().unwrap().len() - 9)
-        .unwrap();
-}
-
-/// Every write is soon merged, and every read goes to a pack.
-fn uncached() -> RaftOptions {
-    RaftOptions {
-        snapshot_bytes: 1,
-        merge_bytes: 0,
-        block_cache_bytes: 0,
-        ..RaftOptions::default()
-    }
-}
-
-fn is_covered(cluster: &TestCluster) -> bool {
-    let mut groups = cluster.running.keys().map(|node| group(cluster, *node));
-    groups.all(|group| group.is_some_and(|group| group.snapshot == group.applied))
-}
-
-fn group(cluster: &TestCluster, node: u64) -> Option<GroupStatus> {
+pub(super) fn group(cluster: &TestCluster, node: u64) -> Option<GroupStatus> {
     let status = cluster.running[&node].host.status();
     status.into_iter().find(|group| group.shard == SHARD)
 }
@@ -234,59 +212,4 @@ async fn bids_alone_cause_no_scrub() {
     assert_eq!(bid(&cluster, SHARD, &lamp, 1).await.outcome, Ok(()));
     tokio::time::sleep(2 * erase_within).await;
     assert_eq!(group(&cluster, 1).unwrap().snapshot, before);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_corrupt_record_block_takes_its_replica_offline_and_another_answers() {
-    let mut cluster = TestCluster::new(1, uncached());
-    cluster.start_all().await;
-    assert!(write(&cluster, "work", Some(0), Some(KEPT)).await);
-    cluster.wait_for_agreement(SHARD).await;
-    cluster.wait_until("the snapshots cover the logs", is_covered).await;
-    assert!(
-        !write(&cluster, "work", Some(0), Some("a duplicate")).await,
-        "the condition sees the paged-out record"
-    );
-    cluster.wait_for_agreement(SHARD).await;
-    cluster.wait_until("the snapshots cover the logs", is_covered).await;
-
-    let leader = cluster.leader_of(SHARD).unwrap();
-    let host = cluster.running[&leader].host.clone();
-    assert_eq!(host.led_records("address").len(), 1);
-    let replica = cluster.map().assigned_replica(SHARD, host.node());
-    let pack = packs(&cluster, leader).remove(0);
-    damage_last_block(&pack);
-    assert_eq!(list(&host).await, Err(ReadError::Unavailable));
-    let is_replaced = |cluster: &TestCluster| {
-        group(cluster, leader).is_none() || cluster.map().assigned_replica(SHARD, host.node()) != replica
-    };
-    cluster.wait_until("the replica is offline", is_replaced).await;
-    assert_eq!(&*on_leader(&cluster, list).await.records[0].value, KEPT.as_bytes());
-    cluster
-        .wait_until("its successor has deleted the pack", |_| !pack.exists())
-        .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_only_replica_with_a_corrupt_block_reports_it_and_takes_bids_and_snapshots() {
-    let mut cluster = TestCluster::with_nodes(1, 1, uncached());
-    cluster.start_all().await;
-    assert!(write(&cluster, "work", None, Some(KEPT)).await);
-    cluster
-        .wait_until("the record is merged", |cluster| {
-            is_in_pack(cluster, 1, KEPT) && is_covered(cluster)
-        })
-        .await;
-    damage_last_block(&packs(&cluster, 1)[0]);
-    let host = cluster.running[&1].host.clone();
-    assert_eq!(list(&host).await, Err(ReadError::Unavailable));
-    assert!(host.damaged_replicas().concat().contains("Restore the shard"));
-    let before = group(&cluster, 1).unwrap().snapshot;
-    let (_, lamp) = open_auction(&cluster, "lamp", 600_000).await;
-    assert_eq!(bid(&cluster, SHARD, &lamp, 1).await.outcome, Ok(()));
-    cluster
-        .wait_until("a snapshot follows", |cluster| {
-            group(cluster, 1).unwrap().snapshot > before
-        })
-        .await;
 }

@@ -140,7 +140,7 @@ const MUTANTS: &[MutantCase] = &[
     },
     MutantCase {
         name: "damage-not-repaired",
-        description: "a replica with a corrupt cold record is never replaced",
+        description: "a corrupt cold record is never repaired",
         enable: raft!(DamageNotRepaired),
         max_seeds: 20,
         harmless: false,

@@ -79,8 +79,8 @@ enum Fault {
     FsyncError {
         at: usize,
     },
-    /// Bit rot: corrupts one byte in the cold store. When the fault ends, the node is scrubbed. The corrupt replica must
-    /// then be replaced without a restart (S12).
+    /// Bit rot: corrupts one byte in the cold store. When the fault ends, the node is scrubbed. The record must
+    /// then be repaired without a restart (S12).
     BitRot {
         at: usize,
     },
@@ -174,9 +174,9 @@ pub(crate) struct Nemesis {
     edges: Vec<String>,
     next_ms: u64,
     active: Vec<ActiveFault>,
-    /// When to attempt bit rot, if at all. At most once in a run: a shard tolerates only one corrupt replica.
+    /// When to attempt bit rot, if at all. At most once in a run. The `store` scenario combines it with more faults.
     rot_at_ms: Option<u64>,
-    /// At most once in a run, and never in a run with rot: a shard tolerates the loss of only one replica.
+    /// At most once in a run, and never in a run with rot: a shard tolerates the loss of only one log.
     disk_loss: Option<DiskLossPlan>,
     /// Whether that disk is rolled back instead of emptied.
     rolls_back: bool,

@@ -2,23 +2,22 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-/// Maps each range's pack and start to its end. Adjacent ranges are joined.
+/// Maps each range's pack and start to its end. Adjacent and overlapping ranges are joined.
 #[derive(Clone, Default)]
 pub(crate) struct Extents(BTreeMap<(u32, u64), u64>);
 
 impl Extents {
-    /// `range` must not overlap the set.
-    pub(crate) fn insert(&mut self, pack: u32, range: Range<u64>) {
+    pub(crate) fn insert(&mut self, pack: u32, mut range: Range<u64>) {
         if range.is_empty() {
             return;
         }
-        let end = self.0.remove(&(pack, range.end)).unwrap_or(range.end);
-        let before = self.0.range((pack, 0)..(pack, range.start)).next_back();
-        let start = match before {
-            Some((&(_, start), &end)) if end == range.start => start,
-            _ => range.start,
-        };
-        self.0.insert((pack, start), end);
+        while let Some((&(_, start), &end)) = self.0.range((pack, 0)..=(pack, range.end)).next_back()
+            && end >= range.start
+        {
+            self.0.remove(&(pack, start));
+            range = range.start.min(start)..range.end.max(end);
+        }
+        self.0.insert((pack, range.start), range.end);
     }
 
     pub(crate) fn insert_all(&mut self, other: &Extents) {

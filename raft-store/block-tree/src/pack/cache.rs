@@ -131,6 +131,10 @@ impl StoreCache {
 
     pub(crate) fn evict_pack(&self, pack: u32) {
         self.evict_blocks(pack, 0..u64::MAX);
+        self.close_file(pack);
+    }
+
+    pub(crate) fn close_file(&self, pack: u32) {
         self.caches.files.lock().remove((self.store, pack)..=(self.store, pack));
     }
 

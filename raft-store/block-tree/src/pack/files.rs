@@ -9,7 +9,7 @@ use bytes::Bytes;
 use disk::{AnyDisk, AnyFile, Disk, DiskFile, bad_sector};
 use parking_lot::Mutex;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt, io,
     ops::Range,
     path::PathBuf,
@@ -83,6 +83,8 @@ pub(crate) enum Backing {
 pub(crate) struct PackFiles {
     pub(crate) config: StoreConfig,
     pub(crate) cache: StoreCache,
+    /// The packs in which a read has met corruption, until `Store::find_unreadable` has searched them.
+    pub(crate) suspects: Mutex<BTreeSet<u32>>,
     unlinked: Mutex<BTreeMap<u32, Arc<AnyFile>>>,
     backing: Backing,
     is_closed: AtomicBool,
@@ -95,6 +97,7 @@ impl PackFiles {
         PackFiles {
             cache: StoreCache::new(&config.cache),
             config,
+            suspects: Mutex::default(),
             unlinked: Mutex::default(),
             backing,
             is_closed: AtomicBool::new(false),
@@ -141,15 +144,20 @@ impl PackFiles {
     /// Turns the errors that mean lost data into `InvalidData`.
     fn classify(&self, pack: u32, error: io::Error) -> io::Error {
         let path = self.config.pack_path(pack);
-        match error.kind() {
+        let classified = match error.kind() {
             _ if self.is_closed() => revoked(),
             io::ErrorKind::NotFound => corrupt(format_args!("{} is missing", path.display())),
             io::ErrorKind::UnexpectedEof => corrupt(format_args!("{} was truncated", path.display())),
             _ => bad_sector::classify(&path, error),
+        };
+        if classified.kind() == io::ErrorKind::InvalidData {
+            self.suspects.lock().insert(pack);
         }
+        classified
     }
 
     pub(crate) fn corrupt_block(&self, location: Location, reason: impl fmt::Display) -> io::Error {
+        self.suspects.lock().insert(location.pack);
         let path = self.config.pack_path(location.pack);
         corrupt(format_args!(
             "the block at {} in {} is corrupt: {reason}",

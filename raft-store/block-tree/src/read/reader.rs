@@ -105,6 +105,16 @@ impl Reader {
         }
     }
 
+    /// The entries above `after` of the first leaf that has any. It reads no other leaf, which may be corrupt.
+    pub fn rest_of_leaf(&mut self, after: Option<&[u8]>) -> io::Result<Vec<Entry>> {
+        let Some(found) = self.descend(0, |block, _| Some(&*block.last_key) <= after)? else {
+            return Ok(Vec::new());
+        };
+        let leaf = self.load(&found)?;
+        let first = leaf.partition_point(|key| Some(key) <= after);
+        Ok((first..leaf.entry_count()).map(|at| leaf.entry(at)).collect())
+    }
+
     /// The block of `level` that ends with `last_key`. Reads only the levels above it.
     pub fn find_block(&mut self, level: u8, last_key: &[u8]) -> io::Result<Option<BlockRef>> {
         let block = self.seek(level, last_key)?.map(|found| found.block);

@@ -76,7 +76,7 @@ impl Tree {
         }
     }
 
-    pub(super) fn pin(&self) -> io::Result<&Pin> {
+    pub(crate) fn pin(&self) -> io::Result<&Pin> {
         self.pin
             .as_deref()
             .ok_or_else(|| invalid_input("an empty tree has no blocks"))

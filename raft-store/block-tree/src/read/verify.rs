@@ -73,7 +73,7 @@ fn check_pack_exists(pin: &Pin, pack: u32) -> io::Result<()> {
     opened.map(drop)
 }
 
-fn check_block(
+pub(crate) fn check_block(
     block: &Block,
     expected: &BlockRef,
     digest: Option<EntryDigest>,

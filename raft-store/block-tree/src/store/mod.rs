@@ -1,8 +1,11 @@
 //! A store: named trees that share packs and are committed together.
 
+mod damage;
 mod ledger;
 mod reclaim;
 pub(crate) mod transaction;
+
+pub use damage::UnreadableBlock;
 
 use crate::{
     format::state::StoredState,
@@ -46,22 +49,28 @@ impl Store {
         Store { files, ledger }
     }
 
+    /// A missing or short pack becomes a suspect.
     fn open_checked(config: StoreConfig, backing: Backing, state: &[u8]) -> io::Result<Store> {
         let store = Store::new(config, backing, StoredState::decode(state)?);
         let lengths = store.ledger.lock().file_lengths();
         for (pack, len) in lengths {
-            store.files.open_checked(pack, len)?;
+            match store.files.open_checked(pack, len) {
+                Err(error) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
+                _ => {}
+            }
         }
         Ok(store)
     }
 
     /// Opens a store without reading a block, and removes whatever `state` does not name. An empty `state` gives an
-    /// empty store. If a pack is missing or short, it fails with `InvalidData` and changes nothing.
+    /// empty store. If a pack is missing or short, it removes nothing, and `has_suspect_packs` holds.
     ///
     /// The head that holds `state` must be durable, and any other `Store` of this name must be closed.
     pub fn open(config: StoreConfig, state: &[u8]) -> io::Result<Store> {
         let store = Store::open_checked(config, Backing::Durable, state)?;
-        store.lock_writer()?.trim()?;
+        if !store.has_suspect_packs() {
+            store.lock_writer()?.trim()?;
+        }
         Ok(store)
     }
 

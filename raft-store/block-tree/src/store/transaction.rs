@@ -1,6 +1,6 @@
 //! The two-phase commit: a `Transaction` appends blocks, and is `Prepared` while the caller writes its head.
 
-use super::{Store, WriterLock, ledger::without_empty_packs};
+use super::{Store, UnreadableBlock, WriterLock, ledger::without_empty_packs};
 use crate::{
     error::{corrupt, invalid_input},
     format::{
@@ -9,7 +9,7 @@ use crate::{
     },
     read::{
         pin::{BlockSource, Pin},
-        tree::View,
+        tree::{Tree, View},
     },
     write::{blocks::BlockWriter, compact::compact, import::import_tree, merge::Merge},
 };
@@ -47,6 +47,8 @@ pub struct Transaction {
     /// Lacks the trees in `merges`.
     roots: Roots,
     merges: BTreeMap<&'static str, Merge>,
+    /// The packs in which this transaction has dropped a corrupt block.
+    damaged_packs: BTreeSet<u32>,
     /// The pin of the prepared view, if it differs from the store's.
     new_pin: Option<Arc<Pin>>,
     has_failed: bool,
@@ -59,10 +61,15 @@ impl Store {
     pub fn begin(&self) -> io::Result<Transaction> {
         let lock = self.lock_writer()?;
         let ledger = self.ledger.lock();
+        let mut layout = ledger.layout.clone();
+        layout
+            .appendable
+            .take_if(|pack| self.files.suspects.lock().contains(pack));
         Ok(Transaction {
-            writer: BlockWriter::new(self.files.clone(), ledger.layout.clone()),
+            writer: BlockWriter::new(self.files.clone(), layout),
             roots: (*ledger.view.roots).clone(),
             merges: BTreeMap::new(),
+            damaged_packs: BTreeSet::new(),
             new_pin: None,
             has_failed: false,
             outcome: Outcome::Aborted,
@@ -90,6 +97,33 @@ impl Transaction {
     /// Lets a table's keys start from the beginning again.
     pub fn end_run(&mut self, name: &str) -> io::Result<()> {
         self.step(|this| this.finish_merge(name))
+    }
+
+    /// A tree with the changes so far. It is valid only until the transaction ends, and ends the table's run.
+    pub fn tree(&mut self, name: &str) -> io::Result<Tree> {
+        self.end_run(name)?;
+        self.step(|this| this.writer.tree(this.roots.get(name).cloned()))
+    }
+
+    /// Deletes the entries of the blocks that `Store::find_unreadable` has returned since the last commit. It must be
+    /// the first step. `compact` then evacuates their packs.
+    pub fn drop_unreadable(&mut self, blocks: &[UnreadableBlock]) -> io::Result<()> {
+        self.damaged_packs = blocks.iter().map(|lost| lost.block.location.pack).collect();
+        self.step(|this| {
+            for of_table in blocks.chunk_by(|a, b| a.table.name == b.table.name) {
+                let table = of_table[0].table;
+                let subtrees: Vec<_> = of_table.iter().map(|lost| &lost.block).collect();
+                let mut merge = Merge::new(this.roots.remove(table.name), table.digest);
+                merge.drop_subtrees(&mut this.writer, &subtrees)?;
+                this.merges.insert(table.name, merge);
+                this.finish_merge(table.name)?;
+            }
+            // Only a lost index block knew where its children are, and they may hold values that must be erased.
+            if blocks.iter().any(|lost| lost.block.summary.level > 0) {
+                this.writer.release_unreachable(this.roots.values().cloned())?;
+            }
+            Ok(())
+        })
     }
 
     /// Deletes all entries of one tree. Reads its index blocks.
@@ -151,13 +185,13 @@ impl Transaction {
     pub fn compact(&mut self) -> io::Result<()> {
         self.finish_merges()?;
         let mut ledger = self.lock.store.ledger.lock();
-        if ledger.compactions_to_skip > 0 {
+        if ledger.compactions_to_skip > 0 && self.damaged_packs.is_empty() {
             ledger.compactions_to_skip -= 1;
             return Ok(());
         }
-        let unzeroable = ledger.unzeroable.clone();
+        let faulty_packs = &ledger.unzeroable | &self.damaged_packs;
         drop(ledger);
-        let result = self.step(|this| compact(&mut this.writer, &mut this.roots, &unzeroable));
+        let result = self.step(|this| compact(&mut this.writer, &mut this.roots, &faulty_packs));
         if result.is_err() {
             self.lock.store.ledger.lock().compactions_to_skip = COMPACTIONS_SKIPPED_AFTER_FAILURE;
         }

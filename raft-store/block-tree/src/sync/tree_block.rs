@@ -34,6 +34,6 @@ pub fn export(tree: &Tree, block: &BlockSummary) -> io::Result<Option<Bytes>> {
     let frame = tree.export(&found)?;
     match block.open_frame(&frame) {
         Ok(_) => Ok(Some(frame)),
-        Err(error) => Err(io::Error::new(io::ErrorKind::InvalidData, error)),
+        Err(error) => Err(tree.pin()?.files.corrupt_block(found.location, error)),
     }
 }

@@ -17,6 +17,7 @@ use std::{collections::BTreeSet, io, sync::Arc};
 use zstd::bulk::Compressor;
 
 const PACK_MAGIC: &[u8] = b"RUSHPACK";
+const PACK_HEADER_BYTES: u64 = 16;
 const BUFFER_BYTES: usize = 64 << 10;
 /// Writing back more at once would delay the fsyncs of a WAL on the same disk.
 const MAX_UNSYNCED_BYTES: usize = 4 << 20;
@@ -77,7 +78,7 @@ impl BlockWriter {
         self.pin.read_frame(block)
     }
 
-    pub(super) fn tree(&mut self, root: Option<BlockRef>) -> io::Result<Tree> {
+    pub(crate) fn tree(&mut self, root: Option<BlockRef>) -> io::Result<Tree> {
         self.flush()?;
         Ok(Tree::new(Some(self.pin.clone()), root))
     }
@@ -244,6 +245,30 @@ impl BlockWriter {
             }
         }
         self.release(root.location)
+    }
+
+    /// Releases everything that `roots` do not reach. Reads all their index blocks.
+    pub(crate) fn release_unreachable(&mut self, roots: impl Iterator<Item = BlockRef>) -> io::Result<()> {
+        let mut live = Extents::default();
+        let mut pending: Vec<BlockRef> = roots.collect();
+        while let Some(block) = pending.pop() {
+            let Location { pack, offset, len, .. } = block.location;
+            live.insert(pack, offset..offset + u64::from(len));
+            if block.summary.level > 0 {
+                pending.extend(self.load(&block)?.children.iter().cloned());
+            }
+        }
+        for (&pack, usage) in &mut self.layout.packs {
+            let mut end = PACK_HEADER_BYTES;
+            usage.live_bytes = 0;
+            for extent in live.of_pack(pack) {
+                self.released.insert(pack, end..extent.start);
+                usage.live_bytes += extent.end - extent.start;
+                end = extent.end;
+            }
+            self.released.insert(pack, end..usage.len);
+        }
+        Ok(())
     }
 
     /// Releases every block without reading any, by giving up all packs.

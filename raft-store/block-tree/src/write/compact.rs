@@ -7,9 +7,9 @@ use std::{collections::BTreeSet, io};
 /// A pack with less garbage is not worth a new file.
 const MIN_GARBAGE_BYTES: u64 = 256 << 10;
 
-/// Evacuates the packs that are less than half live, and those in `unzeroable`.
-pub(crate) fn compact(writer: &mut BlockWriter, roots: &mut Roots, unzeroable: &BTreeSet<u32>) -> io::Result<()> {
-    let victims = choose_victims(writer, unzeroable);
+/// Evacuates the packs that are less than half live, and those in `faulty_packs`.
+pub(crate) fn compact(writer: &mut BlockWriter, roots: &mut Roots, faulty_packs: &BTreeSet<u32>) -> io::Result<()> {
+    let victims = choose_victims(writer, faulty_packs);
     if victims.is_empty() {
         return Ok(());
     }
@@ -23,7 +23,7 @@ pub(crate) fn compact(writer: &mut BlockWriter, roots: &mut Roots, unzeroable: &
 }
 
 /// Limits the copying to about one pack, or to what the transaction wrote, so that it keeps up with large merges.
-fn choose_victims(writer: &BlockWriter, unzeroable: &BTreeSet<u32>) -> BTreeSet<u32> {
+fn choose_victims(writer: &BlockWriter, faulty_packs: &BTreeSet<u32>) -> BTreeSet<u32> {
     let pack_bytes = writer.files.config.pack_bytes;
     let budget_bytes = pack_bytes.max(writer.bytes_written);
     let mut victims = BTreeSet::new();
@@ -31,7 +31,7 @@ fn choose_victims(writer: &BlockWriter, unzeroable: &BTreeSet<u32>) -> BTreeSet<
     for (&pack, usage) in &writer.layout.packs {
         let garbage_bytes = usage.len - usage.live_bytes;
         let is_sparse = garbage_bytes > usage.live_bytes && garbage_bytes >= MIN_GARBAGE_BYTES.min(pack_bytes / 2);
-        let is_wanted = usage.live_bytes > 0 && (is_sparse || unzeroable.contains(&pack));
+        let is_wanted = usage.live_bytes > 0 && (is_sparse || faulty_packs.contains(&pack));
         // The factor leaves space for the index blocks above the moved ones.
         if is_wanted
             && copied_bytes < budget_bytes

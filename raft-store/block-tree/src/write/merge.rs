@@ -6,11 +6,15 @@
 use super::blocks::BlockWriter;
 use crate::{
     error::invalid_input,
-    format::block::{Block, BlockRef, EntryDigest, MAX_KEY_BYTES, MAX_VALUE_BYTES, encode_entry},
+    format::block::{Block, BlockRef, EntryDigest, Location, MAX_KEY_BYTES, MAX_VALUE_BYTES, encode_entry},
 };
 use auction::DigestSum;
 use bytes::Bytes;
-use std::{collections::BTreeMap, io, mem, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io, mem,
+    sync::Arc,
+};
 
 /// The level byte that starts a leaf.
 const EMPTY_LEAF: [u8; 1] = [0];
@@ -47,6 +51,8 @@ pub(crate) struct Merge {
     open_indexes: BTreeMap<u8, OpenIndex>,
     /// The latest of each level. It is kept if the merge builds the same block again.
     replaced: BTreeMap<u8, ReplacedBlock>,
+    /// The old subtrees that are left out without being read.
+    dropped: BTreeSet<Location>,
     is_bulk_load: bool,
 }
 
@@ -62,6 +68,7 @@ impl Merge {
             open_sum: DigestSum::default(),
             open_indexes: BTreeMap::new(),
             replaced: BTreeMap::new(),
+            dropped: BTreeSet::new(),
         }
     }
 
@@ -96,6 +103,15 @@ impl Merge {
             self.push_entry(writer, key, value)?;
         }
         Ok(old_value)
+    }
+
+    /// Deletes subtrees, which must be in key order. It does not release the blocks below their roots.
+    pub(crate) fn drop_subtrees(&mut self, writer: &mut BlockWriter, roots: &[&BlockRef]) -> io::Result<()> {
+        self.dropped.extend(roots.iter().map(|root| root.location));
+        for root in roots {
+            self.copy_until(writer, Some(&root.summary.last_key))?;
+        }
+        Ok(())
     }
 
     /// Returns the new root.
@@ -136,6 +152,10 @@ impl Merge {
             let Some(next) = self.unvisited.pop() else {
                 return Ok(());
             };
+            if self.dropped.remove(&next.location) {
+                writer.release(next.location)?;
+                continue;
+            }
             let level = next.summary.level;
             // The last subtree need not end at a boundary, so greater keys belong to it too.
             let is_changed = key.is_some_and(|key| *key <= *next.summary.last_key || self.unvisited.is_empty());

@@ -37,7 +37,7 @@ impl Drop for ProposalPins {
 }
 
 impl Group {
-    /// After an error, the payload must not be proposed: applying it would stop the replica, which may be the only one.
+    /// After an error, the payload must not be proposed: applying it would stall the replica, which may be the only one.
     pub(super) async fn prefetch(&self, payload: &Payload) -> Result<ProposalPins, ProposeError> {
         #[cfg(feature = "sim")]
         if crate::testing::is_enabled(crate::testing::Mutant::PrefetchSkipped) {

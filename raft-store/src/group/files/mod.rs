@@ -5,6 +5,7 @@
 
 use super::{Group, GroupContext, GroupOpenError};
 use crate::{
+    metrics::{self, DamageKind},
     state::{
         ReplicatedState,
         machine::StateMachine,
@@ -17,6 +18,7 @@ use crate::{
         run_blocking,
         snapshot::{SnapshotDir, SnapshotFile},
     },
+    types::LogId,
 };
 use placement::ShardId;
 use std::io;
@@ -60,21 +62,38 @@ impl Group {
     }
 }
 
+/// A replica's snapshot, packs and cold store.
+struct OpenedFiles {
+    store: ReplicaStore,
+    state: ReplicatedState,
+    cold: ColdStore,
+    /// Why the replica cannot apply its log.
+    stall_cause: Option<io::Error>,
+}
+
 /// Loads the replica's snapshot, and opens its log and cold store consistently with it.
 pub(super) async fn open_storage(
     context: &GroupContext,
     shard: ShardId,
     id: u64,
     recovered: Option<RecoveredLog>,
+    has_peers: bool,
 ) -> Result<(LogStore, StateMachine), GroupOpenError> {
-    let opened = async {
-        let (store, state) = open_store(context, shard, id, recovered.as_ref()).await?;
-        let summary = state.shard.cold();
-        let cold_dir = context.cold.clone();
-        let cold = run_blocking(move || ColdStore::open(&cold_dir, shard.0, id, &summary)).await?;
-        io::Result::Ok((store, state, cold))
+    let own_log = recovered.as_ref().filter(|log| log.owner() == Some(id));
+    let opener = FileOpener {
+        context: context.clone(),
+        shard,
+        id,
+        is_new: own_log.is_none(),
+        purged: own_log.and_then(RecoveredLog::purged),
+        may_stall: has_peers && own_log.is_some(),
     };
-    let (store, state, cold) = match opened.await {
+    let OpenedFiles {
+        store,
+        state,
+        cold,
+        stall_cause,
+    } = match run_blocking(move || opener.open()).await {
         Ok(opened) => opened,
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             let reason = error.to_string();
@@ -89,37 +108,98 @@ pub(super) async fn open_storage(
     let log = log.map_err(|error| error.to_string())?;
     let snapshot = store.position.lock().last_log_id;
     log.reconcile(snapshot).await.map_err(|error| error.to_string())?;
-    Ok((log.clone(), StateMachine::new(log, store, state, cold)))
+    let machine = StateMachine::new(log.clone(), store, state, cold);
+    if let Some(cause) = stall_cause {
+        machine.replica().stall(&cause);
+    }
+    Ok((log, machine))
 }
 
-/// Removes what earlier replicas have left, loads the snapshot, and checks that it covers the purged log.
-/// `InvalidData` means that the replica is corrupt.
-async fn open_store(
-    context: &GroupContext,
+/// Opens one replica's files. Its methods block, and `InvalidData` means that the replica is corrupt.
+struct FileOpener {
+    context: GroupContext,
     shard: ShardId,
     id: u64,
-    recovered: Option<&RecoveredLog>,
-) -> io::Result<(ReplicaStore, ReplicatedState)> {
-    let own_log = recovered.filter(|log| log.owner() == Some(id));
-    let is_new = own_log.is_none();
-    let purged = own_log.and_then(RecoveredLog::purged);
-    let snapshots = context.snapshots.clone();
-    let blocks = context.blocks.clone();
-    let options = StoreOptions {
-        limits: context.limits,
-        merge_bytes: context.raft.merge_bytes,
-        low_water_bytes: context.low_water_bytes,
-    };
-    run_blocking(move || {
-        let file = SnapshotFile::new(&snapshots, shard.0);
-        if is_new {
+    is_new: bool,
+    /// The last entry that the log no longer has.
+    purged: Option<LogId>,
+    /// A peer can send what is corrupt.
+    may_stall: bool,
+}
+
+impl FileOpener {
+    fn open(&self) -> io::Result<OpenedFiles> {
+        let (cold_dir, shard) = (&self.context.cold, self.shard.0);
+        let is_marked = cold_dir.load_mark(shard, self.id)?;
+        let file = SnapshotFile::new(&self.context.snapshots, shard);
+        let mut finding = None;
+        let (store, state) = match self.open_store(file.clone()) {
+            Ok(opened) => opened,
+            Err(error) => {
+                finding = Some(self.tolerate(DamageKind::Snapshot, error)?);
+                let config = self.context.blocks.config(shard, self.id);
+                ReplicaStore::without_state(file, config, self.options(), self.purged)
+            }
+        };
+        let cold = match ColdStore::open(cold_dir, shard, self.id, &state.shard.cold()) {
+            Ok(cold) => cold,
+            Err(error) => {
+                finding = Some(self.tolerate(DamageKind::ColdIndex, error)?);
+                ColdStore::unopened(cold_dir, shard, self.id)
+            }
+        };
+        if let Some((kind, error)) = &finding {
+            cold.damage.report(*kind, error);
+        }
+        if store.blocks.has_suspect_packs() {
+            metrics::block_corrupt();
+            let cause = format!("a pack of {} is missing or truncated", store.blocks.config().name);
+            tracing::error!(shard, "{cause}");
+            cold.damage.report(DamageKind::Block, cause);
+        }
+        if is_marked {
+            cold.damage.search_everything();
+        }
+        Ok(OpenedFiles {
+            store,
+            state,
+            cold,
+            stall_cause: finding.map(|(_, error)| error),
+        })
+    }
+
+    /// Fails with `error`, unless the replica can start in spite of it.
+    fn tolerate(&self, kind: DamageKind, error: io::Error) -> io::Result<(DamageKind, io::Error)> {
+        if error.kind() != io::ErrorKind::InvalidData {
+            return Err(error);
+        }
+        if self.may_stall {
+            return Ok((kind, error));
+        }
+        kind.count_found();
+        Err(error)
+    }
+
+    fn options(&self) -> StoreOptions {
+        StoreOptions {
+            limits: self.context.limits,
+            merge_bytes: self.context.raft.merge_bytes,
+            low_water_bytes: self.context.low_water_bytes,
+        }
+    }
+
+    /// Removes what earlier replicas have left, loads the snapshot, and checks that it covers the purged log.
+    fn open_store(&self, file: SnapshotFile) -> io::Result<(ReplicaStore, ReplicatedState)> {
+        let FileOpener { shard, id, purged, .. } = *self;
+        let GroupContext { snapshots, blocks, .. } = &self.context;
+        if self.is_new {
             file.remove()?;
             snapshots.remove_transfers(shard.0)?;
         } else {
-            adopt_staged_snapshot(&snapshots, shard, id)?;
+            adopt_staged_snapshot(snapshots, shard, id)?;
         }
         blocks.remove_packs(|group, replica| group == shard.0 && replica < id)?;
-        ReplicaStore::open(file, blocks.config(shard.0, id), options, |snapshot| {
+        ReplicaStore::open(file, blocks.config(shard.0, id), self.options(), |snapshot| {
             if purged <= snapshot {
                 return Ok(());
             }
@@ -132,8 +212,7 @@ async fn open_store(
             );
             Err(io::Error::new(io::ErrorKind::InvalidData, reason))
         })
-    })
-    .await
+    }
 }
 
 /// Renames the snapshot that a restore staged for `replica` to the group's snapshot file, unless that is done already.

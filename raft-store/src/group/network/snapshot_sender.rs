@@ -9,8 +9,12 @@
 use super::ReplicaClient;
 use crate::{
     codec::raft_proto,
+    group::Group,
     metrics,
-    state::store::SnapshotData,
+    state::{
+        machine::StoredSnapshot,
+        store::{SnapshotData, WriteReason},
+    },
     storage::{
         compression::compress,
         log_store::divergence::DIVERGED_CODE,
@@ -18,7 +22,7 @@ use crate::{
         snapshot::{VerifiedSnapshot, time_allowance},
     },
     transport::peers::{CallError, TrafficClass},
-    types::{SnapshotMeta, Vote},
+    types::{ReplicaNode, SnapshotMeta, Vote},
 };
 use block_tree::{
     View,
@@ -26,6 +30,7 @@ use block_tree::{
 };
 use bytes::Bytes;
 use futures_util::future::{Either, select};
+use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1::{self as pb, raft_client::RaftClient, snapshot_chunk::Part, tree_snapshot_response::Body};
 use std::{io, pin::pin, sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::timeout};
@@ -59,14 +64,60 @@ impl OutgoingChunk {
     }
 }
 
+impl Group {
+    /// Sends a snapshot up to at least `min_index` to a follower that has asked for one, although it has the log.
+    pub(crate) async fn send_requested_snapshot(&self, target: u64, min_index: u64) -> Result<(), CallError> {
+        let refused = |reason: &str| CallError::Refused(reason.into());
+        let node = self
+            .node_of(target)
+            .ok_or_else(|| refused("the caller is not a member"))?;
+        let replication = self.raft.data_metrics().borrow_watched().replication.clone();
+        let matched = replication.and_then(|matched| *matched.get(&target)?);
+        if !self.current_leadership().leading {
+            return Err(refused("this replica does not lead"));
+        }
+        // Two transfers would supersede each other.
+        if matched < self.log.last_purged() {
+            return Err(refused("the caller lacks purged entries, and gets a snapshot anyway"));
+        }
+        let mut snapshot = self.replica.current_snapshot().await.map_err(read_error)?;
+        if snapshot
+            .as_ref()
+            .and_then(|snapshot| snapshot.meta.last_log_id)
+            .is_none_or(|id| id.index < min_index)
+        {
+            self.persist(WriteReason::Snapshot).await.map_err(read_error)?;
+            snapshot = self.replica.current_snapshot().await.map_err(read_error)?;
+        }
+        let snapshot = snapshot.ok_or_else(|| refused("this replica has no snapshot"))?;
+        // Read after the snapshot, which must have no entry of a later leader.
+        let vote = self.raft.server_metrics().borrow_watched().vote;
+        let is_covered = snapshot
+            .meta
+            .last_log_id
+            .is_some_and(|id| id.leader_id <= vote.leader_id);
+        if !(vote.committed && vote.leader_id.node_id == self.id && is_covered) {
+            return Err(refused("this replica no longer leads"));
+        }
+        let client = self
+            .network
+            .client(target, &ReplicaNode(node.0), TrafficClass::Snapshot);
+        client
+            .send_snapshot(vote, &snapshot.meta, snapshot.snapshot)
+            .await
+            .map(drop)
+    }
+}
+
 impl ReplicaClient {
     /// Sends the part of a snapshot that the peer lacks, and waits until it is installed.
     pub(super) async fn send_snapshot(
         &self,
         vote: Vote,
         meta: &SnapshotMeta,
-        snapshot: SnapshotData,
+        snapshot: StoredSnapshot,
     ) -> Result<Vote, CallError> {
+        let snapshot = snapshot.ok_or_else(|| CallError::Refused("this replica's snapshot is corrupt".into()))?;
         self.wake_group();
         let mut client = RaftClient::new(self.peers.channel(self.node, TrafficClass::Snapshot)?);
         let head = self.snapshot_head(&vote, meta, &snapshot);

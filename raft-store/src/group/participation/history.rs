@@ -73,6 +73,9 @@ pub(crate) async fn serve(group: &Group, request: pb::HistoryRequest) -> Result<
     let committed = raft_proto::log_id_from(request.committed.unwrap_or_default());
     let committed = committed.map_err(|error| Status::invalid_argument(error.to_string()))?;
     let applied = group.raft.data_metrics().borrow_watched().last_applied;
+    if group.is_stalled() {
+        return Err(Status::unavailable("this replica does not apply its log"));
+    }
     // A lagging replica may not have reached the jump. A leader is behind the caller only after a restore.
     if applied < Some(committed) && group.shared_read_index().await.is_err() {
         return Err(Status::unavailable("this replica is behind the caller"));

@@ -8,8 +8,8 @@ use super::cursor::VerifierCursor;
 use crate::{
     group::Group,
     host::HostInner,
-    metrics,
-    state::{snapshot::TABLES, store::WriteReason},
+    metrics::{self, DamageKind},
+    state::snapshot::TABLES,
     storage::{
         cold::{ColdStore, ColdTable},
         run_blocking,
@@ -159,6 +159,10 @@ impl Verifier {
         let verified = verify_slice(&group, part, self.cursor.position, self.last_key.take()).await;
         let has_failed = verified.as_ref().is_err_and(|error| !block_tree::is_revoked(error));
         let slice = verified.unwrap_or_else(|error| {
+            if error.kind() == io::ErrorKind::InvalidData {
+                // The rest of the part is skipped here, and damage seldom comes alone.
+                group.replica.damage.search_everything();
+            }
             if has_failed {
                 tracing::warn!(shard = group.shard.0, %error, "the verifier cannot read a part of this replica");
             }
@@ -202,7 +206,11 @@ async fn verify_slice(group: &Group, part: Part, position: u64, last_key: Option
     let cold = replica.cold.clone();
     match part {
         Part::Snapshot => {
-            verify_snapshot(group).await?;
+            group.verify_snapshot_file().await.inspect_err(|error| {
+                if error.kind() == io::ErrorKind::InvalidData {
+                    replica.damage.report(DamageKind::Snapshot, error);
+                }
+            })?;
             Ok(Slice {
                 bytes: replica.store.file_bytes(),
                 ..Slice::default()
@@ -226,23 +234,6 @@ async fn verify_slice(group: &Group, part: Part, position: u64, last_key: Option
     }
 }
 
-/// A running replica has everything that its snapshot file holds, so a corrupt file is written again.
-async fn verify_snapshot(group: &Group) -> io::Result<()> {
-    let verified = group.verify_snapshot_file().await;
-    if let Err(error) = &verified
-        && error.kind() == io::ErrorKind::InvalidData
-    {
-        match group.persist(WriteReason::Snapshot).await {
-            Ok(_) => tracing::warn!(
-                shard = group.shard.0,
-                "replaced a corrupt snapshot file; check the disk"
-            ),
-            Err(_) => group.replica.report_damage(error),
-        }
-    }
-    verified
-}
-
 /// Verifies a slice after `last_key`, or without one, from `position`. Blocks.
 fn verify_tree(tree: &Tree, digest: Option<EntryDigest>, position: u64, last_key: Option<Bytes>) -> io::Result<Slice> {
     let after = match (last_key, position.min(tree.len()).checked_sub(1)) {
@@ -257,7 +248,7 @@ fn verify_tree(tree: &Tree, digest: Option<EntryDigest>, position: u64, last_key
     })
 }
 
-/// A corrupt record marks the store, and `repair` takes over. Blocks.
+/// Blocks.
 fn verify_records(cold: &ColdStore, mut numbers: Range<u64>) -> io::Result<Slice> {
     let mut bytes = 0;
     while bytes < SLICE_BYTES

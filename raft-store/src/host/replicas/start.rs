@@ -3,7 +3,7 @@
 use crate::{
     config::loss_allowance,
     group::{Group, GroupOpenError, LocalReplica},
-    host::HostInner,
+    host::{HostInner, repair},
     proposer::{Proposer, WallClock, leader_state},
     state::replicated_log::ReplicatedLog,
     types::ReplicaNode,
@@ -27,11 +27,12 @@ pub(in crate::host) async fn open_replica(
     shard: ShardId,
     id: u64,
     members: BTreeMap<u64, ReplicaNode>,
+    has_peers: bool,
 ) -> Result<Arc<Group>, GroupOpenError> {
     let opening = &inner.confirmations.opening;
     opening.lock().insert(shard, id);
     let recovered = inner.closed_logs.lock().remove(&shard.0);
-    let opened = Group::open(&inner.context, shard, id, recovered).await;
+    let opened = Group::open(&inner.context, shard, id, recovered, has_peers).await;
     if matches!(opened, Err(GroupOpenError::Corrupt(..))) {
         opening.lock().remove(&shard);
     }
@@ -62,10 +63,9 @@ pub(in crate::host) async fn open_replica(
         _ => initialization_order(inner, shard, &members),
     };
     let rank = order.iter().position(|member| *member == id).unwrap_or(order.len());
-    inner
-        .tasks
-        .lock()
-        .spawn_boxed(initialize_group(group.clone(), members, rank));
+    let mut tasks = inner.tasks.lock();
+    tasks.spawn_boxed(initialize_group(group.clone(), members, rank));
+    tasks.spawn_boxed(repair::task::run(Arc::downgrade(inner), group.clone()));
     Ok(group)
 }
 

@@ -48,7 +48,7 @@ pub enum RecoveryError {
         /// The shard that it belongs to.
         belongs: ShardId,
     },
-    /// Some of the survivor's cold auctions are unreadable.
+    /// Some of the survivor's cold auctions or blocks are unreadable.
     #[error(
         "[unreadable] {0} cannot be read on this node and would be lost: recovery proceeds only if that loss is accepted explicitly"
     )]

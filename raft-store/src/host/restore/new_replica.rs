@@ -4,7 +4,7 @@ use super::error::{RecoveryError, io};
 use crate::{
     host::HostInner,
     rebalance::reconciler::wall_ms,
-    recovery::{force_new_group, replay::ShardReplay},
+    recovery::{force_new_group, replay::ShardReplay, survivor},
     state::LostAuctions,
     storage::log_store::RecoveredLog,
 };
@@ -62,11 +62,9 @@ pub(super) async fn write_replica_from_survivor(
     let nothing = || RecoveryError::NoData(format!("this node has no replica of shard {}", shard.0));
     let ours = map.replica_on(shard, fence.node).ok_or_else(nothing)?;
     let before = before.filter(|log| log.owner() == Some(ours.0)).ok_or_else(nothing)?;
-    let (state, before, lost) = force_new_group::load_survivor(&inner.context, shard, before)
-        .await
-        .map_err(io)?;
+    let (state, before, lost) = survivor::load(&inner.context, shard, before).await.map_err(io)?;
     if !lost.is_subset_of(plan) {
-        // More auctions are unreadable than the operator agreed to lose.
+        // More is unreadable than the operator agreed to lose.
         return Err(RecoveryError::Unreadable(lost));
     }
     write_replica(inner, shard, fence, state, None, Some(&before)).await
@@ -81,7 +79,7 @@ pub(super) async fn write_meta_replica(
 ) -> Result<(RecoveredLog, ReplicaId), RecoveryError> {
     let me = inner.options.node;
     inner.lock_out_older_builds().await.map_err(io)?;
-    let (mut source, before, _) = force_new_group::load_survivor(&inner.context, ShardId::META, before)
+    let (mut source, before, _) = survivor::load(&inner.context, ShardId::META, before)
         .await
         .map_err(io)?;
     let state = &mut source.state;

@@ -1,4 +1,4 @@
-//! A host with corrupt files: only the affected replica closes, and unsafe recovery keeps the readable auctions.
+//! A host with corrupt files: only the affected replica stops serving, and unsafe recovery keeps the readable auctions.
 
 use super::{
     ONE, TWO, close, cold_files, command, create_cold_auction, definition, local_replica, open, start, status, submit,
@@ -27,35 +27,24 @@ fn corrupt_cold_file(dir: &Path, shard: ShardId) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn corruption_found_while_applying_closes_only_that_replica() {
+async fn a_corrupt_record_that_no_snapshot_covers_is_written_again_from_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let host = open(dir.path()).await;
     let name = create_cold_auction(&host, ONE).await;
     corrupt_cold_file(dir.path(), ONE);
-    let reply = submit_unchecked(local_replica(&host, ONE).proposer.as_ref().unwrap(), &name, "late").await;
+    let stalled = local_replica(&host, ONE);
+    let reply = submit_unchecked(stalled.proposer.as_ref().unwrap(), &name, "late").await;
     assert!(!matches!(reply, Reply::Verdict(_)), "{reply:?}");
-    wait_until("the replica is closed", || status(&host, ONE).is_none()).await;
-    assert_eq!(
-        host.read(ONE, &name, ReadConsistency::AtLeast(0)).await,
-        Err(ReadError::NoLocalReplica)
-    );
-    assert!(!host.ready(), "a closed replica makes the node unready");
-    assert_eq!(host.failed().now_or_never(), None, "the node keeps running");
-    let other = start(&host, TWO, 1).await;
-    let seen = host.read(TWO, &other, ReadConsistency::Linearizable).await.unwrap();
-    assert_eq!(seen.seq, 1, "with its other shards");
-    close(host).await;
-
-    // No snapshot refers to the record yet, so log replay rewrites it.
-    let host = open(dir.path()).await;
-    wait_until("both lead again", || host.ready()).await;
-    assert_eq!(host.read(TWO, &other, ReadConsistency::AtLeast(1)).await, Ok(seen));
+    assert!(stalled.group.is_stalled());
+    wait_until("the replica has reopened", || host.ready()).await;
+    assert_eq!(local_replica(&host, ONE).group.id, stalled.group.id);
     assert_eq!(host.read(ONE, &name, ReadConsistency::AtLeast(3)).await.unwrap().seq, 3);
+    assert_eq!(host.damaged_replicas(), [""; 0]);
     close(host).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn corruption_found_at_startup_closes_only_that_replica() {
+async fn corruption_found_at_startup_stalls_only_that_replica() {
     let dir = tempfile::tempdir().unwrap();
     let [_, lot, _] = corrupt_second_auction(dir.path(), true).await;
     let host = open(dir.path()).await;
@@ -73,6 +62,10 @@ async fn corruption_found_at_startup_closes_only_that_replica() {
         Err(ReadError::NoLocalReplica)
     );
     assert_eq!(host.failed().now_or_never(), None, "the node keeps running");
+    assert!(!host.ready() && host.damaged_replicas().concat().contains("serves nothing"));
+    let outcome = host.recover_shard(ONE, RestoreSource::PartialSurvivor, "test", Some("no backup"));
+    assert_eq!(Vec::from_iter(outcome.await.unwrap().lost.auctions.into_keys()), [lot]);
+    wait_until("the host is ready", || host.ready()).await;
     close(host).await;
 }
 
@@ -165,7 +158,7 @@ async fn assert_only_replica_stays_open(host: &Host, lots: &[AuctionId; 3]) {
     assert_eq!(
         declined.err(),
         Some(ReadError::Corrupt),
-        "applying it would stop the replica"
+        "applying it would stall the replica"
     );
     assert!(host.events(ONE, &lots[2], 0, 9).await.is_ok());
     let problems = host.damaged_replicas().concat();
@@ -182,8 +175,19 @@ async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     let host = open(dir.path()).await;
     wait_until("the host is ready", || host.ready()).await;
     assert_eq!(host.events(ONE, &lots[1], 0, 9).await, Err(ReadError::Corrupt));
+    let is_marked = || cold_files(dir.path()).iter().any(|name| name.ends_with(".suspect"));
+    wait_until("the replica is marked", is_marked).await;
     close(host).await;
+    // Release 0.5.0 marks it by the name of the index instead.
+    for name in cold_files(dir.path()) {
+        let path = dir.path().join("cold").join(&name);
+        if name.ends_with(".suspect") {
+            std::fs::rename(path.with_extension("cidx"), path.with_extension("damaged")).unwrap();
+            std::fs::remove_file(path).unwrap();
+        }
+    }
     let host = open(dir.path()).await;
+    wait_until("it is marked again", is_marked).await;
     assert_only_replica_stays_open(&host, &lots).await;
     let kept = cold_files(dir.path());
 

@@ -290,6 +290,9 @@ async fn the_verifier_repairs_what_it_can_and_reports_the_rest() {
         let cold = create_merged_auction(&host).await;
         corrupt(&dir.path().join(directory), extension);
         verify(&host, u64::MAX).await;
+        let damage = host.group(ONE).unwrap().replica.damage.clone();
+        let has_settled = || damage.cause().is_none() || damage.state().is_persistent;
+        wait_until("the repair has ended or failed", has_settled).await;
         assert_eq!(
             host.damaged_replicas().is_empty(),
             is_repaired,
@@ -315,7 +318,7 @@ async fn the_verifier_replaces_deleted_heads() {
         verify(&host, u64::MAX).await;
         wait_until("the head is back", || head.exists()).await;
     }
-    assert!(host.damaged_replicas().is_empty());
+    wait_until("nothing is damaged", || host.damaged_replicas().is_empty()).await;
     close(host).await;
 }
 

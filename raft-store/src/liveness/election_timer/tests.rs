@@ -162,6 +162,7 @@ fn first_campaign(leader: Option<PeerLiveness>, rank: u64) -> Option<(TimerActio
         leader,
         rank,
         has_longer_log: false,
+        is_stalled: false,
         leaving: false,
         jitter: 0,
     };
@@ -207,6 +208,7 @@ fn node_that_is_shutting_down_never_campaigns() {
             leader: None,
             rank: 0,
             has_longer_log: true,
+            is_stalled: false,
             leaving,
             jitter: 0,
         };
@@ -238,6 +240,7 @@ fn failed_campaign_backs_off_with_jitter() {
         leader: None,
         rank: 0,
         has_longer_log: false,
+        is_stalled: false,
         leaving: false,
         jitter,
     };
@@ -261,6 +264,7 @@ fn next_campaign_after_forced(rank: u64, has_longer_log: bool, jitter: u64) -> O
         leader,
         rank,
         has_longer_log,
+        is_stalled: false,
         leaving: false,
         jitter,
     };
@@ -303,6 +307,7 @@ fn ignored_forced_campaign_falls_back_to_a_normal_one() {
             leader: Some(PeerLiveness::Lost { at, exited: true }),
             rank: 0,
             has_longer_log: false,
+            is_stalled: false,
             leaving: false,
             jitter: 0,
         };
@@ -335,6 +340,7 @@ fn former_leader_waits_for_its_successor() {
         leader: None,
         rank: 0,
         has_longer_log,
+        is_stalled: false,
         leaving: false,
         jitter: 0,
     };
@@ -374,6 +380,7 @@ fn longer_log_campaigns_early_only_without_a_leader() {
             leader,
             rank: 0,
             has_longer_log: true,
+            is_stalled: false,
             leaving: false,
             jitter: 0,
         };
@@ -416,6 +423,7 @@ fn a_distant_replica_with_the_longer_log_lets_its_campaign_finish() {
         leader: None,
         rank: 0,
         has_longer_log: true,
+        is_stalled: false,
         leaving: false,
         jitter: 0,
     };

@@ -3,7 +3,7 @@
 //! A leaf is a zstd stream of length-delimited `log.v1.AuctionSnapshot`s. The other blocks are empty. Finalized auctions
 //! never change within a feed epoch, so a block is identified by its range, without reading its records.
 
-use super::{CheckpointBlock, SharedBlock};
+use super::{CheckpointBlock, LostRange, SharedBlock, salvage::PartialBlocks};
 use crate::{
     codec::ProtoCodec,
     recovery::{backup::verify_auction, replay::StagedAuctions},
@@ -130,11 +130,9 @@ pub(super) fn export(store: Arc<ColdStore>, count: u64) -> io::Result<Option<Sha
 /// Verifies and stages the auctions in all remaining blocks. Blocks.
 pub(super) fn import(staged: &mut StagedAuctions, blocks: &mut dyn Iterator<Item = Bytes>) -> io::Result<ColdSummary> {
     let mut summary = ColdSummary::default();
-    for leaf in blocks.filter(|block| !block.is_empty()) {
-        let mut records = Bytes::from(zstd::decode_all(&leaf[..]).map_err(malformed)?);
-        while !records.is_empty() {
-            let auction = pb::AuctionSnapshot::decode_length_delimited(&mut records).map_err(malformed)?;
-            let finalized = verified(AuctionSnapshot::from_proto(auction).map_err(malformed)?)?;
+    for block in blocks {
+        for auction in decode_block(&block)? {
+            let finalized = verified(auction)?;
             if finalized.number() != summary.count {
                 return Err(malformed("finalized auctions are not numbered consecutively"));
             }
@@ -143,6 +141,63 @@ pub(super) fn import(staged: &mut StagedAuctions, blocks: &mut dyn Iterator<Item
         }
     }
     Ok(summary)
+}
+
+/// Like `import`, but numbers the auctions anew, and adds the gaps between them to `lost`. Blocks.
+pub(super) fn salvage(
+    staged: &mut StagedAuctions,
+    blocks: PartialBlocks<'_>,
+    stored: ColdSummary,
+    lost: &mut Vec<LostRange>,
+) -> io::Result<ColdSummary> {
+    let gap = |after, count| LostRange {
+        table: "auctions",
+        after,
+        last: None,
+        count,
+    };
+    let mut summary = ColdSummary::default();
+    let mut next_number = 0;
+    let mut previous_id = None;
+    for block in blocks.flatten() {
+        for auction in decode_block(&block)? {
+            let number = auction
+                .finalized
+                .filter(|number| (next_number..stored.count).contains(number));
+            let number = number.ok_or_else(|| malformed("finalized auctions are out of order"))?;
+            if number > next_number {
+                lost.push(gap(previous_id, number - next_number));
+            }
+            let finalized = verified(AuctionSnapshot {
+                finalized: Some(summary.count),
+                ..auction
+            })?;
+            staged.push(&finalized)?;
+            summary = summary.plus(finalized.digest());
+            next_number = number + 1;
+            previous_id = Some(Bytes::copy_from_slice(finalized.id().as_str().as_bytes()));
+        }
+    }
+    if next_number < stored.count {
+        lost.push(gap(previous_id, stored.count - next_number));
+    }
+    if summary.count == stored.count && summary != stored {
+        return Err(malformed("the checkpoint's cold auctions do not match its head"));
+    }
+    Ok(summary)
+}
+
+fn decode_block(block: &[u8]) -> io::Result<Vec<AuctionSnapshot>> {
+    let mut auctions = Vec::new();
+    if block.is_empty() {
+        return Ok(auctions);
+    }
+    let mut records = Bytes::from(zstd::decode_all(block).map_err(malformed)?);
+    while !records.is_empty() {
+        let auction = pb::AuctionSnapshot::decode_length_delimited(&mut records).map_err(malformed)?;
+        auctions.push(AuctionSnapshot::from_proto(auction).map_err(malformed)?);
+    }
+    Ok(auctions)
 }
 
 #[cfg(test)]

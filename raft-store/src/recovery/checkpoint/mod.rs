@@ -5,10 +5,13 @@
 //!                                      '--> the cold auctions, by sequence number (`cold`)
 //! ```
 //!
-//! `ShardReplay::from_checkpoint` takes the contents of all blocks in pre-order.
+//! `ShardReplay::from_checkpoint` takes the contents of all blocks in pre-order. `salvage` does without some.
 
 mod cold;
+mod salvage;
 mod tables;
+
+pub use salvage::LostRange;
 
 use super::{
     backup::{VerifiedBackup, verify_state},

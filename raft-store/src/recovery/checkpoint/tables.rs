@@ -3,7 +3,7 @@
 
 use super::{CheckpointBlock, DamageReporter, SharedBlock, TableCheck};
 use crate::{state::snapshot::TABLES, storage::snapshot::fields::malformed};
-use block_tree::{BlockRef, BlockSummary, Transaction, Tree, View};
+use block_tree::{BlockRef, BlockSummary, Table, Transaction, Tree, View};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use std::{io, sync::Arc};
 
@@ -77,10 +77,7 @@ pub(super) fn import(
     let mut next = || blocks.next().ok_or_else(|| malformed("the checkpoint is truncated"));
     let mut roots = next()?;
     while !roots.is_empty() {
-        let name = take_field(&mut roots)?;
-        let root = BlockSummary::from_bytes(&take_field(&mut roots)?).map_err(malformed)?;
-        let table = TABLES.into_iter().find(|table| name == table.name);
-        let table = table.ok_or_else(|| malformed(format_args!("the checkpoint has an unknown table {name:?}")))?;
+        let (table, root) = take_root(&mut roots)?;
         let digest = table.digest.filter(|_| check == TableCheck::Digests);
         let imported = transaction.import(table.name, Some(&root), digest, |_| next());
         imported.map_err(|error| match error.kind() {
@@ -89,6 +86,15 @@ pub(super) fn import(
         })?;
     }
     Ok(())
+}
+
+/// Takes the next table off the contents of the checkpoint's root.
+pub(super) fn take_root(roots: &mut Bytes) -> io::Result<(Table, BlockSummary)> {
+    let name = take_field(roots)?;
+    let root = BlockSummary::from_bytes(&take_field(roots)?).map_err(malformed)?;
+    let table = TABLES.into_iter().find(|table| name == table.name);
+    let table = table.ok_or_else(|| malformed(format_args!("the checkpoint has an unknown table {name:?}")))?;
+    Ok((table, root))
 }
 
 fn put_field(out: &mut Vec<u8>, field: &[u8]) {

@@ -8,8 +8,12 @@
 //! `AppliedReplica` is the applied state that the rest of the node sees between entries. It is shared with the proposer
 //! (through `ReplicatedLog`), readers and feed subscribers. Only this module applies entries to it.
 //!
+//! An entry that needs corrupt data stalls the replica. It then discards committed entries, which stay in its log, so
+//! that openraft keeps voting and appending. openraft's applied index is meaningless from then on. See `host::repair`.
+//!
 //! The business rules are in `ReplicatedState` and `auction`. `group::compaction` decides when to take a snapshot.
 
+mod damage;
 mod snapshots;
 mod table_reads;
 
@@ -28,7 +32,7 @@ use crate::{
         term_jumps::TermJump,
         watchers::Watchers,
     },
-    storage::{cold::ColdStore, log_store::LogStore, run_blocking},
+    storage::{cold::ColdStore, damage::Damage, log_store::LogStore, run_blocking},
     types::{
         ApplyResponse, LogEntry, LogId, LogPayload, Payload, SnapshotMeta, StoredMembership, TraceContext, TypeConfig,
     },
@@ -42,11 +46,7 @@ use openraft::{
 use parking_lot::{Mutex, RwLock};
 use placement::ClusterMap;
 use snapshots::SnapshotBuilder;
-use std::{
-    io,
-    sync::{Arc, OnceLock},
-    time::Instant,
-};
+use std::{io, sync::Arc, time::Instant};
 use tokio::sync::{Notify, watch};
 
 /// Commands to apply before yielding to the runtime, a few tenths of a millisecond of work. Replaying a long log at
@@ -74,12 +74,7 @@ pub(crate) struct AppliedReplica {
     pub(crate) captures: Captures,
     /// The auctions paged out of `state`.
     pub(crate) cold: Arc<ColdStore>,
-    /// The corruption error that stopped this replica. The node's other replicas keep running.
-    pub(crate) corruption: OnceLock<String>,
-    /// `GroupContext::corruptions`, once the replica belongs to a host.
-    pub(crate) corruptions: OnceLock<watch::Sender<u64>>,
-    /// The corruption in its trees that a shard's only replica keeps running with.
-    pub(crate) tree_damage: OnceLock<String>,
+    pub(crate) damage: Arc<Damage>,
     /// When a failed access to the trees was last logged.
     damage_logged_at: Mutex<Option<Instant>>,
     pub(crate) store: Arc<ReplicaStore>,
@@ -98,20 +93,11 @@ impl AppliedReplica {
             consistency: Mutex::default(),
             backlog_audit: Mutex::default(),
             captures: Captures::default(),
+            damage: cold.damage.clone(),
             cold: Arc::new(cold),
-            corruption: OnceLock::new(),
-            corruptions: OnceLock::new(),
-            tree_damage: OnceLock::new(),
             damage_logged_at: Mutex::default(),
             store: Arc::new(store),
             state: RwLock::new(state),
-        }
-    }
-
-    /// Records a corruption error, so that only this replica stops and not the whole node.
-    pub(crate) fn note_corruption(&self, error: &io::Error) {
-        if error.kind() == io::ErrorKind::InvalidData {
-            let _ = self.corruption.set(error.to_string());
         }
     }
 }
@@ -120,6 +106,8 @@ impl AppliedReplica {
 pub(crate) struct StateMachine {
     /// The node's clock, which observes each entry before its effects become visible.
     pub(crate) clock: HybridClock,
+    /// Otherwise corruption stops the group. A node cannot run without the state of shard 0.
+    pub(crate) may_stall: bool,
     replica: Arc<AppliedReplica>,
     log: LogStore,
     /// Commands applied since the last yield.
@@ -131,6 +119,7 @@ impl StateMachine {
     pub(crate) fn new(log: LogStore, store: ReplicaStore, state: ReplicatedState, cold: ColdStore) -> StateMachine {
         StateMachine {
             clock: HybridClock::default(),
+            may_stall: false,
             replica: Arc::new(AppliedReplica::new(store, state, cold)),
             log,
             commands_since_yield: 0,
@@ -147,9 +136,7 @@ impl StateMachine {
         #[cfg(feature = "sim")]
         cold.iter().for_each(|_| crate::testing::count_cold_access("entry"));
         let load = move || cold.into_iter().map(|number| store.load(number)).collect();
-        let paged_in: Vec<_> = run_blocking(load)
-            .await
-            .inspect_err(|error| self.replica.note_corruption(error))?;
+        let paged_in: Vec<_> = run_blocking(load).await?;
         let mut state = self.replica.state.write();
         paged_in.into_iter().for_each(|auction| state.shard.page_in(auction));
         Ok(())
@@ -184,10 +171,34 @@ impl StateMachine {
         }
     }
 
+    /// Applies an entry, after reading what it needs. Returns `None` if the replica has stalled.
+    async fn read_and_apply(&self, entry: &LogEntry, paged_in: &mut Vec<u64>) -> io::Result<Option<ApplyResponse>> {
+        let mut tree_pins = Vec::new();
+        let mut lookups = Vec::new();
+        loop {
+            match self.apply_one(entry) {
+                Ok(response) => return Ok(response),
+                Err(NeedsPageIn::Trees(page_in)) => {
+                    let read = page_in.finish(&self.replica.state).await;
+                    tree_pins.push(read.inspect_err(|error| self.replica.report_damage(error))?);
+                }
+                Err(NeedsPageIn::Lookups(auctions)) => lookups.extend(self.replica.pin_lookups(auctions).await?),
+                Err(NeedsPageIn::Auctions(cold)) => {
+                    self.page_in(cold.clone()).await?;
+                    paged_in.extend(cold);
+                }
+            }
+        }
+    }
+
     /// Applies an entry. If it refers to auctions or records that are not in memory, changes nothing and returns them.
-    fn apply_one(&self, entry: &LogEntry) -> Result<ApplyResponse, NeedsPageIn> {
+    fn apply_one(&self, entry: &LogEntry) -> Result<Option<ApplyResponse>, NeedsPageIn> {
         let LogEntry { log_id, payload } = entry;
         let mut position = self.replica.store.position.lock();
+        // Under the lock, because a snapshot may replace the state of a stalled replica at any time.
+        if self.replica.damage.is_stalled() {
+            return Ok(None);
+        }
         let response = match payload {
             LogPayload::Blank => self.apply_no_op(log_id.index),
             LogPayload::Membership(membership) => {
@@ -210,7 +221,7 @@ impl StateMachine {
         let urgency = Urgency::of(log_id.index, payload, &response);
         self.replica.commit_urgency.record(log_id.index, urgency);
         self.replica.applied.send_replace(log_id.index);
-        Ok(response)
+        Ok(Some(response))
     }
 
     fn apply_no_op(&self, index: u64) -> ApplyResponse {
@@ -295,7 +306,7 @@ fn publish_span(trace: TraceContext) -> tracing::Span {
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
-    type SnapshotData = SnapshotData;
+    type SnapshotData = StoredSnapshot;
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
@@ -311,23 +322,17 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let (entry, responder) = item?;
             let index = entry.log_id.index;
             let mut paged_in = Vec::new();
-            let mut tree_pins = Vec::new();
-            let mut lookups = Vec::new();
-            let response = loop {
-                match self.apply_one(&entry) {
-                    Ok(response) => break response,
-                    Err(NeedsPageIn::Trees(page_in)) => {
-                        let read = page_in.finish(&self.replica.state).await;
-                        tree_pins.push(read.inspect_err(|error| self.replica.note_corruption(error))?);
-                    }
-                    Err(NeedsPageIn::Lookups(auctions)) => lookups.extend(self.replica.pin_lookups(auctions).await?),
-                    Err(NeedsPageIn::Auctions(cold)) => {
-                        paged_in.extend_from_slice(&cold);
-                        self.page_in(cold).await?;
-                    }
-                }
-            };
+            let applied = self.read_and_apply(&entry, &mut paged_in).await;
             self.evict(paged_in);
+            let response = match applied {
+                Ok(Some(response)) => response,
+                Ok(None) => continue,
+                Err(error) if error.kind() == io::ErrorKind::InvalidData && self.may_stall => {
+                    self.replica.stall(&error);
+                    continue;
+                }
+                Err(error) => return Err(self.replica.stop_if_corrupt(error)),
+            };
             if index.is_multiple_of(consistency_check::DIGEST_INTERVAL) {
                 let digest = self.replica.state.read().digest();
                 // A diverged replica must stop, because its state cannot be trusted.
@@ -361,8 +366,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         }
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> Result<(), io::Error> {
-        self.replica.install(meta.clone(), snapshot).await
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: StoredSnapshot) -> Result<(), io::Error> {
+        let snapshot = snapshot.ok_or_else(|| io::Error::other("the snapshot to install has no data"))?;
+        let installed = self.replica.install(meta.clone(), snapshot).await;
+        installed.map_err(|error| self.replica.stop_if_corrupt(error))
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot>, io::Error> {
@@ -370,7 +377,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotData>;
+/// `None` stands for a corrupt file. openraft stops a replica whose purged log has no snapshot.
+pub(crate) type StoredSnapshot = Option<SnapshotData>;
+
+type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, StoredSnapshot>;
 
 #[cfg(test)]
 mod tests;

@@ -1,25 +1,18 @@
-//! Builds and installs a replica's snapshots on blocking threads, and reports damage to its trees.
+//! Builds and installs a replica's snapshots on blocking threads.
 
-use super::{AppliedReplica, RaftSnapshot};
+use super::{AppliedReplica, RaftSnapshot, StoredSnapshot};
 use crate::{
-    metrics,
+    metrics::{self, DamageKind},
     state::{
         ReplicatedState,
         snapshot::StateSnapshot,
         store::{SnapshotData, WAL_HEADROOM_BYTES, WriteReason, Written},
     },
-    storage::run_blocking,
+    storage::{damage::DamageOutcome, run_blocking},
     types::{SnapshotMeta, TypeConfig},
 };
 use openraft::{RaftSnapshotBuilder, storage::Snapshot};
-use std::{
-    io,
-    sync::Arc,
-    time::{Duration, Instant},
-};
-
-/// Callers retry a failed read, so a line for each could fill the disk.
-const DAMAGE_LOG_INTERVAL: Duration = Duration::from_secs(60);
+use std::{io, sync::Arc, time::Instant};
 
 impl AppliedReplica {
     /// Fails with `StorageFull` if a snapshot might fill the disk. The log has `log_bytes`.
@@ -38,14 +31,7 @@ impl AppliedReplica {
         let writer = self.store.writer().await;
         let replica = self.clone();
         run_blocking(move || {
-            // A replica that caught up from the log never installs a snapshot, so its predecessor's files go here.
-            let on_commit = |copy: &StateSnapshot| {
-                replica.cold.note_snapshot(copy.cold().count);
-                if copy.cold().count > 0 {
-                    replica.cold.remove_predecessors();
-                }
-            };
-            let written = writer.write(&replica.state, reason, on_commit)?;
+            let written = writer.write(&replica.state, reason, |copy| replica.note_snapshot(copy))?;
             if let Some(error) = &written.merge_error {
                 metrics::merge_failed();
                 replica.report_damage(error);
@@ -55,45 +41,34 @@ impl AppliedReplica {
         .await
     }
 
-    /// Reports a failed access to the trees. Corruption takes the replica offline, so that another one leads and it is
-    /// rebuilt. A shard's only replica keeps serving what it can read. The caller must not hold the state lock.
-    pub(crate) fn report_damage(&self, error: &io::Error) {
-        if block_tree::is_revoked(error) {
-            return;
-        }
-        self.log_damage(error);
-        if error.kind() != io::ErrorKind::InvalidData {
-            return;
-        }
-        metrics::block_corrupt();
-        let voters = self.store.position.lock().last_membership.voter_ids().count();
-        if voters <= 1 {
-            let _ = self.tree_damage.set(error.to_string());
-            return;
-        }
-        self.note_corruption(error);
-        if let Some(corruptions) = self.corruptions.get() {
-            corruptions.send_modify(|count| *count += 1);
+    /// Runs once a snapshot of `copy` is durable. Blocks.
+    pub(crate) fn note_snapshot(&self, copy: &StateSnapshot) {
+        self.cold.note_snapshot(copy.cold().count);
+        // A replica that caught up from the log never installs a snapshot, so its predecessor's files go here.
+        if copy.cold().count > 0 {
+            self.cold.remove_predecessors();
         }
     }
 
-    fn log_damage(&self, error: &io::Error) {
-        let mut logged_at = self.damage_logged_at.lock();
-        if logged_at.is_none_or(|at| at.elapsed() >= DAMAGE_LOG_INTERVAL) {
-            *logged_at = Some(Instant::now());
-            let replica = &self.store.blocks.config().name;
-            tracing::error!(%replica, %error, "cannot read or write a shard's stored records and accounts");
-        }
-    }
-
-    pub(super) async fn current_snapshot(&self) -> io::Result<Option<RaftSnapshot>> {
+    pub(crate) async fn current_snapshot(&self) -> io::Result<Option<RaftSnapshot>> {
         let store = self.store.clone();
-        let found = run_blocking(move || store.current()).await;
-        let found = found.inspect_err(|error| self.note_corruption(error))?;
-        Ok(found.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
+        match run_blocking(move || store.current()).await {
+            Ok(Some((meta, snapshot))) => {
+                return Ok(Some(Snapshot {
+                    meta,
+                    snapshot: Some(snapshot),
+                }));
+            }
+            Ok(None) if !self.store.lacks_state => return Ok(None),
+            Ok(None) => {}
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => self.damage.report(DamageKind::Snapshot, error),
+            Err(error) => return Err(error),
+        }
+        let meta = self.store.position.lock().clone();
+        Ok(Some(Snapshot { meta, snapshot: None }))
     }
 
-    pub(super) async fn install(self: &Arc<Self>, meta: SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
+    pub(crate) async fn install(self: &Arc<Self>, meta: SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
         let cold = snapshot.file.cold;
         let prepared = match snapshot.take_prepared() {
             Some(prepared) => prepared,
@@ -117,11 +92,12 @@ impl AppliedReplica {
                 |state| replica.replace_state(state),
             )
         });
-        installed.await.inspect_err(|error| {
-            if self.cold.damage().is_some() {
-                self.note_corruption(error);
-            }
-        })
+        installed.await?;
+        if self.damage.is_stalled() {
+            self.damage.count_repaired();
+            self.damage.conclude(DamageOutcome::Reopen);
+        }
+        Ok(())
     }
 
     fn replace_state(&self, state: ReplicatedState) {
@@ -144,12 +120,12 @@ pub(crate) struct SnapshotBuilder {
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    type SnapshotData = SnapshotData;
+    type SnapshotData = StoredSnapshot;
 
     async fn build_snapshot(&mut self) -> Result<RaftSnapshot, io::Error> {
         let replica = &self.replica;
         let written = replica.persist(WriteReason::Snapshot).await.map(drop);
-        written.inspect_err(|error| replica.note_corruption(error))?;
+        written.map_err(|error| replica.stop_if_corrupt(error))?;
         let current = replica.current_snapshot().await?;
         current.ok_or_else(|| io::Error::other("the new snapshot is missing"))
     }

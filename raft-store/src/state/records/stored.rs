@@ -2,8 +2,9 @@
 //! by the record's value. Records of resident kinds are never in it.
 
 use crate::storage::snapshot::fields::malformed;
-use auction::Id;
+use auction::{DigestSum, Id};
 use block_tree::{BlockSource, Reader, Table, Transaction, View, join_key, split_key};
+use bytes::Bytes;
 use marketplace::record::{Record, RecordTable, is_resident};
 use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
 use std::{io, ops::Range};
@@ -38,10 +39,30 @@ pub(crate) fn decode_entry(key: &[u8], mut value: &[u8]) -> io::Result<Record> {
 
 /// Writes one record. Keys must ascend within a transaction. Blocks.
 pub(crate) fn put(transaction: &mut Transaction, record: &Record) -> io::Result<()> {
+    transaction
+        .put(&RECORDS, &encode_key(record.key()), &encode_value(record))
+        .map(drop)
+}
+
+fn encode_value(record: &Record) -> Vec<u8> {
     let mut value = Vec::with_capacity(encoded_len_varint(record.version) + record.value.len());
     encode_varint(record.version, &mut value);
     value.extend_from_slice(&record.value);
-    transaction.put(&RECORDS, &encode_key(record.key()), &value).map(drop)
+    value
+}
+
+/// The table's overlay as keys and values of the tree. `None` deletes its key, unless the key occurs again later.
+pub(crate) fn changes(table: &RecordTable) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
+    let superseded = table.superseded_keys();
+    let deleted = superseded.map(|(kind, partition, name)| (encode_key((kind, partition.as_str(), name)).into(), None));
+    let written = table.iter().filter(|record| !is_resident(&record.kind));
+    deleted.chain(written.map(|record| (encode_key(record.key()).into(), Some(encode_value(record).into()))))
+}
+
+/// The digest sum that the tree has once the table's overlay is merged.
+pub(crate) fn merged_sum(table: &RecordTable) -> DigestSum {
+    let resident = table.iter().filter(|record| is_resident(&record.kind));
+    resident.fold(table.digest_sum(), |sum, record| sum.minus(&record.digest()))
 }
 
 /// Merges the table's overlay into the tree. Blocks.

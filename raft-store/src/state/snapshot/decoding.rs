@@ -92,6 +92,17 @@ pub(crate) fn from_decoded_head(
     })
 }
 
+/// Lets a head decode over trees that lack some entries. `record_sum` is the digest sum of the lost records.
+pub(crate) fn subtract_lost(head: &mut log_pb::State, record_sum: &DigestSum) -> io::Result<()> {
+    if let Some(overlay) = &mut head.record_overlay {
+        let sum = DigestSum(overlay.digest_sum[..].try_into().map_err(malformed)?);
+        overlay.digest_sum = Bytes::copy_from_slice(&sum.minus(&record_sum.0).0);
+    }
+    // The head's copies of these orders then count, whether or not the tree still has them.
+    head.merged_orders.clear();
+    Ok(())
+}
+
 fn take_records(head: &mut log_pb::State, trees: &View) -> io::Result<RecordTable> {
     let overlay = head.record_overlay.take();
     let overlay = overlay.ok_or_else(|| malformed("the head has no record overlay"))?;

@@ -12,7 +12,7 @@ mod decoding;
 pub(crate) use bulk_load::{BulkLoader, load_into_memory, load_into_trees};
 #[cfg(test)]
 pub(crate) use decoding::decode;
-pub(crate) use decoding::{from_decoded_head, from_head, has_lost_auctions, read_head};
+pub(crate) use decoding::{from_decoded_head, from_head, has_lost_auctions, read_head, subtract_lost};
 
 use super::{
     FIRST_FEED_EPOCH, HistoryGap, LostAuctions, Overlays, ReplicatedState,

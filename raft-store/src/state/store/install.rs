@@ -113,6 +113,11 @@ impl From<PreparedInstall> for SnapshotData {
 }
 
 impl SnapshotData {
+    /// Whether the first step has run, and the second has not.
+    pub(crate) fn is_prepared(&self) -> bool {
+        self.prepared.lock().is_some()
+    }
+
     /// The result of the first step, if that has run.
     pub(crate) fn take_prepared(&self) -> Option<PreparedInstall> {
         self.prepared.lock().take()

@@ -14,6 +14,7 @@
 
 mod install;
 mod open;
+mod refill;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -28,6 +29,7 @@ use parking_lot::Mutex;
 use std::{fmt, io, sync::Arc};
 use tokio::sync::OwnedMutexGuard;
 
+pub(crate) use refill::{LostBlocks, RangeRead};
 pub(crate) use writer::{WriteReason, Written};
 
 /// Disk space that a snapshot must leave free for the WAL.
@@ -65,6 +67,8 @@ pub(crate) struct ReplicaStore {
     /// The last applied log id and the membership. The state machine holds the lock while it applies an entry, and
     /// takes it before the state's.
     pub(crate) position: Mutex<SnapshotMeta>,
+    /// The snapshot was corrupt at the start, so the state is empty although `position` is not.
+    pub(crate) lacks_state: bool,
     options: StoreOptions,
     turn: Arc<tokio::sync::Mutex<()>>,
     /// The file as it was last loaded, written or installed.

@@ -4,7 +4,7 @@ use super::{ReplicaStore, StoreOptions, WAL_HEADROOM_BYTES, begin_transaction, i
 use crate::{
     state::{ReplicatedState, snapshot},
     storage::snapshot::{SnapshotFile, SnapshotFormat, VerifiedSnapshot},
-    types::LogId,
+    types::{LogId, SnapshotMeta},
 };
 use auction::RejectionLimits;
 use block_tree::{Store, StoreConfig};
@@ -34,6 +34,7 @@ impl ReplicaStore {
             file,
             blocks,
             position: Mutex::new(position),
+            lacks_state: false,
             options,
             turn: Arc::default(),
             current: Mutex::default(),
@@ -42,6 +43,30 @@ impl ReplicaStore {
             store.set_current(meta, Arc::new(stored), &state.trees);
         }
         Ok((store, state))
+    }
+
+    /// A store that ignores its corrupt files, and changes none until it installs a snapshot. The replica's log begins
+    /// after `purged`.
+    pub(crate) fn without_state(
+        file: SnapshotFile,
+        config: StoreConfig,
+        options: StoreOptions,
+        purged: Option<LogId>,
+    ) -> (ReplicaStore, ReplicatedState) {
+        let position = SnapshotMeta {
+            last_log_id: purged,
+            ..SnapshotMeta::default()
+        };
+        let store = ReplicaStore {
+            file,
+            blocks: Store::empty(config),
+            position: Mutex::new(position),
+            lacks_state: true,
+            options,
+            turn: Arc::default(),
+            current: Mutex::default(),
+        };
+        (store, ReplicatedState::new(options.limits))
     }
 }
 

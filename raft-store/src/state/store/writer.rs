@@ -6,7 +6,7 @@ use crate::{
     storage::snapshot::VerifiedSnapshot,
     types::SnapshotMeta,
 };
-use block_tree::Prepared;
+use block_tree::{Prepared, Transaction};
 use parking_lot::{RwLock, RwLockWriteGuard};
 use std::{io, sync::Arc};
 
@@ -27,13 +27,26 @@ pub(crate) struct Written {
     pub(crate) merge_error: Option<io::Error>,
 }
 
+/// The state between two entries.
+pub(super) struct CapturedState {
+    meta: SnapshotMeta,
+    copy: StateSnapshot,
+    /// Present if a merge began at the same point.
+    pub(super) overlays: Option<Overlays>,
+}
+
+/// Trees that are synced, but not committed.
+pub(super) struct MergedTrees {
+    pub(super) prepared: Prepared,
+    /// The changes that they include.
+    pub(super) overlays: Option<Overlays>,
+}
+
 /// A write that is synced, but not committed.
-struct StagedWrite {
+pub(super) struct StagedWrite {
     meta: SnapshotMeta,
     file: VerifiedSnapshot,
-    prepared: Prepared,
-    /// The changes that `prepared` includes.
-    merged: Option<Overlays>,
+    merged: MergedTrees,
     written: Written,
 }
 
@@ -60,65 +73,100 @@ impl StoreWriter {
             }
             staged => staged?,
         };
-        let written = staged.written;
-        let trees = store.commit(staged.meta, Arc::new(staged.file), staged.prepared, || {
-            on_success(&written.copy);
-        })?;
+        self.switch(state, staged, on_success)
+    }
+
+    /// Commits a staged write, and makes the state read from its trees.
+    pub(super) fn switch(
+        &self,
+        state: &RwLock<ReplicatedState>,
+        staged: StagedWrite,
+        on_success: impl FnOnce(&StateSnapshot),
+    ) -> io::Result<Written> {
+        let StagedWrite {
+            meta,
+            file,
+            merged,
+            written,
+        } = staged;
+        let trees = self
+            .store
+            .commit(meta, Arc::new(file), merged.prepared, || on_success(&written.copy))?;
         // `overlays` still refers to the merged values, so they are freed outside the lock.
-        match staged.merged {
+        match merged.overlays {
             Some(overlays) => state.write().finish_merge(&overlays, trees),
             None => state.write().set_trees(trees),
         }
-        store.reclaim();
+        self.store.reclaim();
         Ok(written)
     }
 
     /// Writes the new blocks, and a temporary file. An error leaves neither.
     fn stage(&self, state: &RwLock<ReplicatedState>, should_merge: bool) -> io::Result<StagedWrite> {
-        let store = &self.store;
-        let (meta, mut copy, overlays) = self.capture(state, should_merge);
-        let (prepared, merged, merge_error) = match overlays.as_ref().map(|overlays| self.merge(overlays)) {
-            Some(Ok(prepared)) => (prepared, overlays, None),
-            unmerged => (store.blocks.begin()?.prepare()?, None, unmerged.and_then(Result::err)),
-        };
-        if let Some(overlays) = &merged {
-            #[cfg(feature = "sim")]
-            crate::testing::count_merge(&prepared.view());
-            copy.finish_merge(overlays, prepared.view());
+        let mut captured = self.capture(state, should_merge)?;
+        let overlays = captured.overlays.take();
+        match overlays.as_ref().map(|overlays| self.merge(overlays)) {
+            Some(Ok(prepared)) => self.write_head(captured, MergedTrees { prepared, overlays }, None),
+            unmerged => {
+                let unchanged = MergedTrees {
+                    prepared: self.store.blocks.begin()?.prepare()?,
+                    overlays: None,
+                };
+                self.write_head(captured, unchanged, unmerged.and_then(Result::err))
+            }
         }
-        match copy.write_temporary(&store.file, &meta, prepared.state()) {
+    }
+
+    /// Writes the temporary file. An error removes the new blocks.
+    pub(super) fn write_head(
+        &self,
+        captured: CapturedState,
+        merged: MergedTrees,
+        merge_error: Option<io::Error>,
+    ) -> io::Result<StagedWrite> {
+        let CapturedState { meta, mut copy, .. } = captured;
+        if let Some(overlays) = &merged.overlays {
+            #[cfg(feature = "sim")]
+            crate::testing::count_merge(&merged.prepared.view());
+            copy.finish_merge(overlays, merged.prepared.view());
+        }
+        match copy.write_temporary(&self.store.file, &meta, merged.prepared.state()) {
             Ok(file) => Ok(StagedWrite {
                 meta,
                 file,
-                prepared,
                 merged,
                 written: Written { copy, merge_error },
             }),
             Err(error) => {
-                prepared.abort();
+                merged.prepared.abort();
                 Err(error)
             }
         }
     }
 
-    /// Copies the state between two entries. A merge begins at the same point.
-    fn capture(
-        &self,
-        state: &RwLock<ReplicatedState>,
-        should_merge: bool,
-    ) -> (SnapshotMeta, StateSnapshot, Option<Overlays>) {
+    pub(super) fn capture(&self, state: &RwLock<ReplicatedState>, should_merge: bool) -> io::Result<CapturedState> {
+        if self.store.lacks_state {
+            return Err(io::Error::other("the replica has no state until it gets a snapshot"));
+        }
         let position = self.store.position.lock();
         let mut state = state.write();
         let overlays = should_merge.then(|| state.begin_merge());
-        let copy = StateSnapshot::capture(&RwLockWriteGuard::downgrade(state));
-        (position.clone(), copy, overlays)
+        Ok(CapturedState {
+            meta: position.clone(),
+            copy: StateSnapshot::capture(&RwLockWriteGuard::downgrade(state)),
+            overlays,
+        })
     }
 
-    fn merge(&self, overlays: &Overlays) -> io::Result<Prepared> {
+    pub(super) fn begin_merge(&self) -> io::Result<Transaction> {
         let store = &self.store;
         // The file comes next, and a replica that cannot write it stops.
         let reserved_bytes = 2 * store.file_bytes() + WAL_HEADROOM_BYTES;
-        let mut transaction = begin_transaction(&store.blocks, &store.file, reserved_bytes)?;
+        begin_transaction(&store.blocks, &store.file, reserved_bytes)
+    }
+
+    fn merge(&self, overlays: &Overlays) -> io::Result<Prepared> {
+        let mut transaction = self.begin_merge()?;
         overlays.write_changes(&mut transaction)?;
         transaction.prepare()
     }

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::codec::ProtoCodec;
 use auction::Id;
-use block_tree::{BlockSource, Table, Transaction, Tree, View};
+use block_tree::{BlockSource, Table, Transaction, Tree, UnreadableBlock, View};
 use bytes::Bytes;
 use marketplace::account::{
     Account, AccountCommand, AccountResult, PushChanges, PushCursor, PushSubscribers, SellerNames,
@@ -54,6 +54,29 @@ impl TreeValue for Account {
         let sessions = (self.sessions.len() + self.linked.len()) * SESSION_BYTES;
         size_of::<Account>() + sessions + self.auctions.len() * RELATION_BYTES
     }
+}
+
+/// An account's value in `SUBSCRIBERS` or `SELLERS`, if it has one.
+fn derived_value(table: &Table, account: &Account) -> Option<Bytes> {
+    if table.name == SUBSCRIBERS.name {
+        account.has_push_subscription().then(|| account.to_bytes())
+    } else {
+        account.seller_name().map(|name| name.clone().into())
+    }
+}
+
+/// Derives the entries of a corrupt block of `SUBSCRIBERS` or `SELLERS` again, from the accounts in `txn`. Blocks.
+pub(crate) fn rederive(txn: &mut Transaction, lost: &UnreadableBlock) -> io::Result<()> {
+    let mut reader = txn.tree(ACCOUNTS.name)?.reader(BlockSource::File);
+    let start = reader.partition_point(|key| Some(key) <= lost.after.as_deref())?;
+    let end = reader.partition_point(|key| *key <= *lost.block.summary.last_key)?;
+    for entry in reader.entries(start..end) {
+        let (id, account) = Account::decode(entry?.value)?;
+        if let Some(value) = derived_value(&lost.table, &account) {
+            txn.put(&lost.table, key_of(&id), &value)?;
+        }
+    }
+    txn.end_run(lost.table.name)
 }
 
 /// All accounts of a shard.
@@ -199,6 +222,11 @@ impl PagedAccounts {
         txn.map_or(Ok(()), |txn| self.write_derived(&id, Some(&account), txn))
     }
 
+    /// See `PagedMap::changes`.
+    pub(crate) fn changes(&self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
+        self.all.changes()
+    }
+
     /// Writes the overlay to the trees. Blocks.
     pub(crate) fn write_changes(&self, txn: &mut Transaction) -> io::Result<()> {
         self.all.write_changes(txn)?;
@@ -209,16 +237,15 @@ impl PagedAccounts {
     }
 
     fn write_derived(&self, id: &Id, account: Option<&Account>, txn: &mut Transaction) -> io::Result<()> {
-        let subscriber = account.filter(|account| account.has_push_subscription());
-        let subscriber = subscriber.map(Account::to_bytes);
-        let seller_name = account.and_then(Account::seller_name).map(String::as_bytes);
-        for (table, tree, value) in [
-            (&SUBSCRIBERS, &self.subscriber_tree, subscriber.as_deref()),
-            (&SELLERS, &self.seller_tree, seller_name),
-        ] {
-            if let Some(value) = value {
-                txn.put(table, key_of(id), value)?;
-            } else if tree.reader(BlockSource::CacheOrFile).may_contain(key_of(id))? {
+        for (table, tree) in [(&SUBSCRIBERS, &self.subscriber_tree), (&SELLERS, &self.seller_tree)] {
+            if let Some(value) = account.and_then(|account| derived_value(table, account)) {
+                txn.put(table, key_of(id), &value)?;
+            // A repair has replaced an unreadable block in `txn`, and any other transaction meets it again.
+            } else if tree
+                .reader(BlockSource::CacheOrFile)
+                .may_contain(key_of(id))
+                .unwrap_or(true)
+            {
                 txn.delete(table, key_of(id))?;
             }
         }

@@ -9,7 +9,7 @@ mod orders;
 mod paged_map;
 mod pins;
 
-pub(crate) use accounts::{ACCOUNTS, PagedAccounts, SELLERS, SUBSCRIBERS};
+pub(crate) use accounts::{ACCOUNTS, PagedAccounts, SELLERS, SUBSCRIBERS, rederive};
 pub(crate) use lazy_index::{AccountIndex, IndexRead};
 pub(crate) use orders::{ORDERS, PagedOrders};
 pub(crate) use paged_map::PinnedEntry;

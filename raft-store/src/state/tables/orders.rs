@@ -178,6 +178,11 @@ impl PagedOrders {
         Ok(())
     }
 
+    /// See `PagedMap::changes`.
+    pub(crate) fn changes(&self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
+        self.all.changes()
+    }
+
     /// Writes the overlay to the tree. Blocks.
     pub(crate) fn write_changes(&self, txn: &mut Transaction) -> io::Result<()> {
         self.all.write_changes(txn)

@@ -235,6 +235,14 @@ impl<V: TreeValue> PagedMap<V> {
         Ok(())
     }
 
+    /// The overlay as keys and values of the tree. `None` deletes its key.
+    pub(super) fn changes(&self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
+        self.overlay.iter().map(|(id, value)| {
+            let value = value.as_ref().map(|value| value.encode(id));
+            (Bytes::copy_from_slice(key_of(id)), value)
+        })
+    }
+
     /// Writes the overlay to the tree. Blocks.
     pub(super) fn write_changes(&self, txn: &mut Transaction) -> io::Result<()> {
         for (id, value) in &self.overlay {

@@ -1,6 +1,9 @@
 //! The format of an entry in the index file, which locates one record and lets a reader verify it.
 
-use super::{lookup::sellers::SellerTag, record};
+use super::{
+    lookup::sellers::{self, SellerTag},
+    record,
+};
 use auction::{AuctionId, FinalizedAuction};
 
 /// Size of an index entry, and of the index file's header.
@@ -19,6 +22,19 @@ pub(crate) struct IndexEntry {
 }
 
 impl IndexEntry {
+    /// The entry for `record`, which encodes `finalized` and is stored at `offset`.
+    pub(super) fn of(finalized: &FinalizedAuction, offset: u64, record: &[u8], header_len: u32) -> IndexEntry {
+        IndexEntry {
+            id: finalized.id().clone(),
+            digest: *finalized.digest(),
+            offset,
+            len: record.len() as u64,
+            header_len,
+            seller: sellers::tag_of(finalized.seller()),
+            header_crc32c: crc32c::crc32c(&record[..header_len as usize]),
+        }
+    }
+
     pub(super) fn to_bytes(&self) -> [u8; INDEX_ENTRY_LEN] {
         let mut out = [0; INDEX_ENTRY_LEN];
         out[..8].copy_from_slice(&self.offset.to_le_bytes());

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! **Why no database.** Records are immutable, are appended once and in order, and are deleted only with their replica.
-//! Two append-only files need no in-place updates and no repair after a crash. They confine corruption to one replica,
+//! Two append-only files need no repair after a crash. They confine corruption to one replica,
 //! and simulations can run them unchanged. `lookup` finds a record by its auction id or seller.
 //!
 //! **Uncommitted tail.** The state's count F defines which records are valid. Records from F on are never read: they
@@ -21,7 +21,7 @@
 //!
 //! **Corruption.** Startup verifies the index entries below F that `lookup` does not cover, and the snapshot's digest
 //! sum. Each part of a record has a checksum that is verified on read. A corrupt record is never served
-//! (`[cold_damaged]`). The store is marked (`damage`), and the replica is replaced under a new id when that is safe.
+//! (`[cold_damaged]`). `damage` tracks it until another replica's copy has overwritten it.
 //!
 //! A failed write is rolled back and retried later. After a failed fsync the contents on disk are unknown, so the store
 //! is read-only until restart. Auctions then stay in memory, and bidding is unaffected.
@@ -41,19 +41,21 @@ mod uncommitted_tail;
 
 pub(crate) use lookup::{ColdTable, LookupPin};
 
+use super::damage::Damage;
 use auction::{AuctionSnapshot, AuctionView, ColdSummary, Event, FinalizedAuction};
 use block_tree::{BlockCache, StoreConfig};
 use bytes::Bytes;
 use cache::AuctionCache;
 use disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at};
 use index_entry::{INDEX_ENTRY_LEN, IndexEntry};
-use lookup::{ColdLookup, sellers};
+use lookup::ColdLookup;
 use parking_lot::Mutex;
 use std::{
+    collections::BTreeSet,
     io,
     ops::Range,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::Arc,
 };
 
 const MAGIC: [u8; 8] = *b"RUSHCOLD";
@@ -119,6 +121,26 @@ struct ColdState {
     has_uncommitted_tail: bool,
     /// The fsync error that made the store read-only.
     sync_error: Option<String>,
+    /// The records that may be corrupt.
+    suspects: BTreeSet<u64>,
+    /// The files exist, but are too corrupt to open.
+    is_unopened: bool,
+}
+
+impl ColdState {
+    fn empty() -> ColdState {
+        ColdState {
+            files: None,
+            count: 0,
+            durable: 0,
+            end: FILE_HEADER_LEN,
+            cache: AuctionCache::default(),
+            has_uncommitted_tail: false,
+            sync_error: None,
+            suspects: BTreeSet::new(),
+            is_unopened: false,
+        }
+    }
 }
 
 /// One replica's finalized auctions on disk.
@@ -133,7 +155,8 @@ pub(crate) struct ColdStore {
     lookup: ColdLookup,
     /// Serializes writers.
     writing: Mutex<()>,
-    damage: OnceLock<String>,
+    /// Shared with the rest of the replica.
+    pub(crate) damage: Arc<Damage>,
     /// The number of index lookups.
     #[cfg(test)]
     pub(crate) index_lookups: std::sync::atomic::AtomicUsize,
@@ -203,9 +226,9 @@ impl ColdStore {
     /// The files of the group's earlier replicas stay until this one has caught up (`remove_other_replicas`). The
     /// replacement of a corrupt replica starts empty, and unsafe recovery may still need the old records (`salvage`).
     pub(crate) fn open(dir: &ColdDir, group: u32, replica: u64, cold: &ColdSummary) -> io::Result<ColdStore> {
-        let mut store = ColdStore::without_files(dir, group, replica);
+        let store = ColdStore::without_files(dir, group, replica);
         if cold.count > 0 {
-            store.recover_marked(cold)?;
+            store.recover(cold)?;
             store.remove_predecessors();
         } else if let Ok(files) = store.open_existing_files() {
             let mut inner = store.inner.lock();
@@ -236,17 +259,9 @@ impl ColdStore {
             disk,
             group,
             replica,
-            inner: Mutex::new(ColdState {
-                files: None,
-                count: 0,
-                durable: 0,
-                end: FILE_HEADER_LEN,
-                cache: AuctionCache::default(),
-                has_uncommitted_tail: false,
-                sync_error: None,
-            }),
+            inner: Mutex::new(ColdState::empty()),
             writing: Mutex::new(()),
-            damage: OnceLock::new(),
+            damage: Arc::default(),
             #[cfg(test)]
             index_lookups: std::sync::atomic::AtomicUsize::default(),
         }
@@ -312,13 +327,13 @@ impl ColdStore {
                 .unwrap_or(ENTRIES_PER_READ)
                 .min(ENTRIES_PER_READ);
             let chunk = &mut vec![0; limit * INDEX_ENTRY_LEN];
-            read_exact_at(&files.index, chunk, INDEX_ENTRY_LEN as u64 * (1 + number)).map_err(|error| {
-                corruption_error(format!("{} is truncated or unreadable: {error}", self.index.display()))
-            })?;
+            let is_read = read_exact_at(&files.index, chunk, INDEX_ENTRY_LEN as u64 * (1 + number)).is_ok();
             for bytes in chunk.chunks_exact(INDEX_ENTRY_LEN) {
-                let entry = IndexEntry::from_bytes(bytes).ok_or_else(|| {
-                    corruption_error(format!("{}: index entry {number} is corrupt", self.index.display()))
-                })?;
+                // Reading a single entry tells which one is corrupt.
+                let entry = match IndexEntry::from_bytes(bytes).filter(|_| is_read) {
+                    Some(entry) => entry,
+                    None => self.index_entry(number)?,
+                };
                 each(number, entry)?;
                 number += 1;
             }
@@ -408,15 +423,7 @@ impl ColdStore {
                 finalized.number()
             )));
         }
-        let entry = IndexEntry {
-            id: finalized.id().clone(),
-            digest: *finalized.digest(),
-            offset: at,
-            len: record.len() as u64,
-            header_len: header,
-            seller: sellers::tag_of(finalized.seller()),
-            header_crc32c: crc32c::crc32c(&record[..header as usize]),
-        };
+        let entry = IndexEntry::of(finalized, at, record, header);
         let written = files.records.write_at(record, at).and_then(|()| {
             files
                 .index
@@ -450,13 +457,20 @@ impl ColdStore {
         }
         let files = self.writable_files()?;
         if let Err(error) = files.records.sync().and_then(|()| files.index.sync()) {
-            self.inner.lock().sync_error = Some(format!("the cold store is read-only after a failed fsync: {error}"));
-            // The page cache may show data that never reached the disk. Keep `adopt_uncommitted_tail` from adopting it.
-            let _ = files.index.set_len(INDEX_ENTRY_LEN as u64 * (1 + durable));
+            self.note_failed_sync(&files, &error);
             return Err(error);
         }
         self.inner.lock().durable = count;
         Ok(count)
+    }
+
+    fn note_failed_sync(&self, files: &ColdFiles, error: &io::Error) {
+        let mut inner = self.inner.lock();
+        inner.sync_error = Some(format!("the cold store is read-only after a failed fsync: {error}"));
+        let durable = inner.durable;
+        drop(inner);
+        // The page cache may show data that never reached the disk. Keep `adopt_uncommitted_tail` from adopting it.
+        let _ = files.index.set_len(INDEX_ENTRY_LEN as u64 * (1 + durable));
     }
 
     /// Syncs the store and checks that it has every record of a snapshot that is about to be installed. Blocks.
@@ -476,7 +490,6 @@ impl ColdStore {
             );
             return Err(io::Error::other(message));
         }
-        // A corrupt entry marks the replica. Otherwise the leader would resend this snapshot forever.
         if self.summary_of(cold.count)? == *cold {
             Ok(())
         } else {
@@ -487,7 +500,7 @@ impl ColdStore {
     /// Deletes the files of earlier replicas, once this store has all records that its snapshot refers to. Blocks.
     pub(crate) fn remove_predecessors(&self) {
         // They may hold the only good copy of a record that is corrupt here.
-        if self.damage().is_none() {
+        if !self.is_damaged() {
             // Best effort: the next startup tries again.
             let _ = remove_other_replicas(&self.disk, &self.dir, self.group, self.replica);
         }

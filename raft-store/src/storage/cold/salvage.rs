@@ -1,7 +1,7 @@
 //! Salvages the readable records of a possibly corrupt cold store, for unsafe recovery from a last surviving replica.
 //!
 //! ```text
-//!   own files, even if marked corrupt --each cold number--> the record, if it matches its index entry
+//!   own files, even if known corrupt  --each cold number--> the record, if it matches its index entry
 //!                                                       '--> else the same record from an earlier replica's files
 //!                                                       '--> else a gap: the auction's id and the error
 //! ```
@@ -78,6 +78,15 @@ pub(crate) fn salvage(
     Ok(gaps)
 }
 
+/// One verified record from the files of the replica, or of an earlier one. Blocks.
+pub(super) fn find(cold_dir: &ColdDir, group: u32, replica: u64, number: u64) -> io::Result<FinalizedAuction> {
+    let own = ReplicaFiles::open(cold_dir, own_prefix(group, replica).trim_end_matches('.'));
+    let predecessors = open_predecessors(cold_dir, group, replica)?;
+    let mut copies = std::iter::once(&own).chain(&predecessors);
+    let found = copies.find_map(|files| files.read(number).ok());
+    found.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no readable copy of record {number}")))
+}
+
 /// Opens the files that earlier replicas of the group left on this node.
 fn open_predecessors(cold_dir: &ColdDir, group: u32, replica: u64) -> io::Result<Vec<ReplicaFiles>> {
     let names = match cold_dir.disk.list_dir(&cold_dir.dir) {
@@ -111,7 +120,7 @@ impl ReplicaFiles {
         };
         ReplicaFiles {
             records: open("cold"),
-            // `damage` renames the index of a corrupt store.
+            // Releases up to 0.5.0 rename the index of a corrupt store.
             index: open("damaged").or_else(|_| open("cidx")),
             next: Cell::new((0, FILE_HEADER_LEN)),
         }

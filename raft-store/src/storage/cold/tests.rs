@@ -467,11 +467,12 @@ fn transferred_records_are_verified_by_sender_and_receiver() {
     let file = there.open(&from.records).unwrap();
     file.write_at(&[0; 8], victim.offset + victim.len / 2).unwrap();
     assert_eq!(from.read_encoded(1).unwrap_err().kind(), io::ErrorKind::InvalidData);
-    assert!(
-        there.open(&from.index).is_err(),
-        "the index is renamed to mark the replica as corrupt"
-    );
+    assert_eq!(from.next_corrupt(0), Some(1));
     assert!(from.read_encoded(0).is_ok() && from.read_encoded(2).is_ok());
+    let another = from.overwrite(1, &to.read_for_repair(2).unwrap());
+    assert_eq!(another.unwrap_err().kind(), io::ErrorKind::InvalidData);
+    from.overwrite(1, &to.read_for_repair(1).unwrap()).unwrap();
+    assert_eq!(from.next_corrupt(0), None);
 }
 
 #[test]

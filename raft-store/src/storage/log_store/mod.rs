@@ -341,6 +341,20 @@ impl LogStore {
         self.last_log_id().map_or((0, 0), |id| (id.leader_id.term, id.index))
     }
 
+    /// Waits until the vote and all entries are durable.
+    pub(crate) async fn flush(&self) -> io::Result<()> {
+        let Some(vote) = self.memory.lock().vote else {
+            return Ok(());
+        };
+        let record = self.record(RecordKind::Vote, payload::write_vote(&vote));
+        self.wal.write(vec![record]).await
+    }
+
+    /// The id of the last entry that only a snapshot has.
+    pub(crate) fn last_purged(&self) -> Option<LogId> {
+        self.memory.lock().purged
+    }
+
     /// Copies the log into the form that recovery would return for `replica`. The group must have stopped.
     pub(crate) fn to_recovered(&self, replica: u64) -> RecoveredLog {
         let memory = self.memory.lock();

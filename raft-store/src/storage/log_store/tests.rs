@@ -352,7 +352,7 @@ async fn corrupt_snapshot_is_refused_at_every_byte() {
     assert!(machine.get_current_snapshot().await.unwrap().is_none());
     machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
     let current = machine.get_current_snapshot().await.unwrap().unwrap();
-    current.snapshot.file.mark_suspect();
+    current.snapshot.unwrap().file.mark_suspect();
     let path = guard._dir.path().join("shard-0004.snap");
     let (disk, dir) = (disk::AnyDisk::Os, guard._dir.path().to_owned());
     let file = SnapshotFile::new(&crate::storage::snapshot::SnapshotDir { disk, dir }, GROUP);
@@ -361,7 +361,8 @@ async fn corrupt_snapshot_is_refused_at_every_byte() {
         let mut damaged = whole.clone();
         damaged[at] ^= 1;
         std::fs::write(&path, damaged).unwrap();
-        assert!(machine.get_current_snapshot().await.is_err(), "byte {at}");
+        let offered = machine.get_current_snapshot().await;
+        assert!(!offered.is_ok_and(|offered| offered.unwrap().snapshot.is_some()), "byte {at}");
         let at_startup = crate::state::store::ReplicaStore::beside(
             file.clone(),
             RejectionLimits::default(),
@@ -375,7 +376,8 @@ async fn corrupt_snapshot_is_refused_at_every_byte() {
         );
     }
     std::fs::write(&path, &whole[..whole.len() - 1]).unwrap();
-    assert!(machine.get_current_snapshot().await.is_err(), "shorter");
+    let offered = machine.get_current_snapshot().await.unwrap().unwrap();
+    assert!(offered.snapshot.is_none(), "shorter");
 }
 
 #[test]

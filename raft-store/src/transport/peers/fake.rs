@@ -93,6 +93,7 @@ impl Raft for FakePeer {
     type ControlStream = ResponseStream;
     type AppendStream = ResponseStream;
     type TreeSnapshotStream = BoxStream<'static, Result<pb::TreeSnapshotResponse, Status>>;
+    type ReadColdRecordStream = BoxStream<'static, Result<pb::ColdRecordPart, Status>>;
 
     async fn control(&self, requests: Request<Streaming<pb::Requests>>) -> Result<Response<ResponseStream>, Status> {
         Ok(self.serve(requests))
@@ -127,6 +128,21 @@ impl Raft for FakePeer {
 
     async fn check_history(&self, _: Request<pb::HistoryRequest>) -> Result<Response<pb::HistoryReply>, Status> {
         Err(Status::unimplemented("the fake peer has no replicas"))
+    }
+
+    async fn read_range(&self, _: Request<pb::RangeRequest>) -> Result<Response<pb::RangePage>, Status> {
+        Err(Status::unimplemented("the fake peer has no replicas"))
+    }
+
+    async fn read_cold_record(
+        &self,
+        _: Request<pb::ColdRecordRequest>,
+    ) -> Result<Response<Self::ReadColdRecordStream>, Status> {
+        Err(Status::unimplemented("the fake peer has no replicas"))
+    }
+
+    async fn request_snapshot(&self, _: Request<pb::SnapshotRequest>) -> Result<Response<pb::Blank>, Status> {
+        Err(Status::unimplemented("no snapshots here"))
     }
 
     async fn pulse(

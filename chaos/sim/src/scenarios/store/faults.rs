@@ -48,7 +48,7 @@ fn applied_indexes(load: &Load) -> Vec<Option<u64>> {
         .collect()
 }
 
-fn restart(load: &mut Load, at: usize) -> Result<(), String> {
+pub(super) fn restart(load: &mut Load, at: usize) -> Result<(), String> {
     let restarted = load.script.cluster.restart(at, true);
     restarted.map_err(|error| format!("S5: node {} failed to boot: {error}", at + 1))
 }
@@ -127,22 +127,5 @@ pub(super) fn run_nemesis(load: &mut Load, seconds: u64) -> Result<(), String> {
     // A replica with bit rot may not have been open when that fault ended.
     nemesis::scrub(&load.script.cluster);
     load.faults += nemesis.count.values().sum::<u64>();
-    wait_until_healthy(load)
-}
-
-/// K5. All replaced blocks must have been zeroed, so that the bit is in a live one.
-pub(super) fn flip_a_bit(load: &mut Load, at: usize, is_read: bool) -> Result<(), String> {
-    let before = replicas(load);
-    if !load.disk(at).corrupt_block() {
-        return Err(format!("K7: node {} has no block", at + 1));
-    }
-    load.faults += 1;
-    if is_read {
-        load.audit()?;
-    }
-    let damaged = before.into_iter().find(|(node, _)| node.0 == at as u64 + 1);
-    load.run_until("K5: waiting for the damaged replica to be replaced", |load| {
-        damaged.is_some_and(|damaged| !replicas(load).contains(&damaged))
-    })?;
     wait_until_healthy(load)
 }

@@ -3,14 +3,16 @@
 //! | check | property |
 //! |---|---|
 //! | K1 | every response equals the model's, and so do the contents of each replica at the end |
-//! | K2 | a torn write or a full disk costs no replica, although a rebuild would hide that |
+//! | K2 | a torn write or a full disk corrupts nothing, although a repair would hide that |
 //! | K3 | an erased name or value is in no file after `erase_within`, compressed or not |
 //! | K4 | bids get their verdicts while reads of packs are slow, and no such read blocks an async thread |
-//! | K5 | a replica with a flipped bit is replaced, whether or not a client reads the block |
+//! | K5 | a flipped bit is repaired in place, on all replicas at once, whether or not a client reads the block |
 //! | K6 | a scrubbed replica has every current value in its packs, which shows that K3 can find one |
 //! | K7 | the run had merges, trees of three levels, block transfers, scrub rounds and each fault |
+//! | K8 | bids continue beside damage on one node and another fault on a second, and the nodes report just that |
 //! | S2 | all replicas have the same digest |
 
+mod damage;
 mod faults;
 mod load;
 mod model;
@@ -24,6 +26,7 @@ use model::Model;
 use raft_store::{
     RaftOptions,
     clock::ClockOptions,
+    metrics::DamageEvent,
     storage::PackCounts,
     testing::{self, StoreEvent},
 };
@@ -82,6 +85,7 @@ fn exercise(load: &mut Load, findings: &mut Findings, seconds: u64) -> Result<()
     check_erasure(load)?;
     // The nemesis may replace a disk, and its counters with it.
     check_disk_coverage(load, findings);
+    damage::check_pairs_of_faults(load)?;
     faults::run_nemesis(load, seconds)?;
     load.pause()?;
     check_erasure(load)?;
@@ -90,9 +94,11 @@ fn exercise(load: &mut Load, findings: &mut Findings, seconds: u64) -> Result<()
     replicas::compare(&mut load.script.cluster)?;
 
     let leader = load.script.leader(SHARD).ok_or("S1: the shard has no leader")?;
-    faults::flip_a_bit(load, (leader + 1) % NODES, false)?;
-    faults::flip_a_bit(load, leader, true)?;
-    audit_replica(load, leader)?;
+    damage::flip_bits(load, &[(leader + 1) % NODES], false)?;
+    damage::flip_bits(load, &[leader], true)?;
+    load.run_for(ERASE_WITHIN_MS)?;
+    damage::flip_bits(load, &Vec::from_iter(0..NODES), false)?;
+    (0..NODES).try_for_each(|at| audit_replica(load, at))?;
     load.script.stop_bidding()?;
     replicas::compare(&mut load.script.cluster)?;
     check_async_thread_reads(load, findings);
@@ -192,6 +198,9 @@ fn check_write_faults(load: &mut Load) -> Result<(), String> {
         let at = any_machine();
         faults::fall_behind(load, at)?;
         interrupt_install(load, at)?;
+    }
+    if damage::count(DamageEvent::Found) > 0 {
+        return Err("K2: a node has found a corrupt block or snapshot".into());
     }
     let after = faults::replicas(load);
     if after != before {

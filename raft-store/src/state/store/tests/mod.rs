@@ -260,15 +260,13 @@ fn a_snapshot_keeps_the_overlay_if_a_damaged_block_prevents_its_merge() {
 }
 
 #[test]
-fn a_missing_pack_makes_a_head_corrupt_but_not_an_older_file() {
-    for (format, expected) in [
-        (SnapshotFormat::Full, None),
-        (SnapshotFormat::Head, Some(io::ErrorKind::InvalidData)),
-    ] {
+fn a_missing_pack_loses_the_blocks_of_a_head_but_not_of_an_older_file() {
+    for (format, is_lost) in [(SnapshotFormat::Full, false), (SnapshotFormat::Head, true)] {
         let disk = TestReplica::with_users(9).stored_as(format).disk.after_process_crash();
         disk.delete_file(&disk.files_with_extension("pack")[0].0);
-        let error = TestReplica::open(disk).err();
-        assert_eq!(error.map(|error| error.kind()), expected);
+        let replica = TestReplica::open(disk).unwrap();
+        let lost = replica.store.blocks.find_unreadable(&crate::state::snapshot::TABLES);
+        assert_eq!(!lost.unwrap().is_empty(), is_lost);
     }
 }
 

@@ -24,8 +24,8 @@ mod trees;
 pub(crate) use pins::LookupPin;
 pub(crate) use trees::ColdTable;
 
-use super::{ColdStore, FILE_HEADER_LEN, IndexEntry, corruption_error, remove};
-use crate::metrics;
+use super::{ColdStore, FILE_HEADER_LEN, IndexEntry, remove};
+use crate::metrics::{self, DamageKind};
 use auction::{AuctionId, ColdSummary};
 use block_tree::{BlockSource, Store, StoreConfig, Tree};
 use parking_lot::Mutex;
@@ -203,10 +203,7 @@ impl ColdStore {
         } else {
             ColdSummary::default()
         };
-        let extended = self.extend_summary(known, count);
-        extended
-            .map(|(summary, _)| summary)
-            .map_err(|error| self.report_if_corrupt(error))
+        Ok(self.extend_summary(known, count)?.0)
     }
 
     /// Adds the index entries up to `count` to `known`. Also returns where the last of their records ends.
@@ -216,9 +213,7 @@ impl ColdStore {
         self.for_each_entry(known.count.saturating_sub(1)..count, |number, entry| {
             if number >= known.count {
                 if entry.offset != end || u64::from(entry.header_len) > entry.len {
-                    return Err(corruption_error(format!(
-                        "record {number} does not start where the previous one ends"
-                    )));
+                    return Err(self.corrupt_record(number, "it does not start where the previous one ends"));
                 }
                 summary = summary.plus(&entry.digest);
             }
@@ -258,12 +253,19 @@ impl ColdStore {
             _ => Err(self.snapshot_mismatch(cold)),
         };
         self.note_snapshot(cold.count);
-        let stored = ColdTrees::open(self.close_trees()?).and_then(|trees| Ok((end_after(trees.covered())?, trees)));
-        match stored {
+        let opened = ColdTrees::open(self.close_trees()?);
+        // Trees that are missing or stale are normal after a crash.
+        let is_corrupt = opened.as_ref().is_err_and(needs_rebuild);
+        match opened.and_then(|trees| Ok((end_after(trees.covered())?, trees))) {
             Ok((end, trees)) => self.install_trees(trees, cold.count).map(|()| end),
             Err(cause) => {
                 let end = end_after(ColdSummary::default())?;
-                self.rebuild_trees(cold.count, &cause).map(|()| end)
+                self.rebuild_trees(cold.count, &cause)?;
+                if is_corrupt {
+                    DamageKind::ColdIndex.count_found();
+                    DamageKind::ColdIndex.count_repaired();
+                }
+                Ok(end)
             }
         }
     }
@@ -279,9 +281,17 @@ impl ColdStore {
             }
         };
         // If the index file is corrupt too, the trees stay, and keep finding the auctions in their other blocks.
-        self.extend_summary(ColdSummary::default(), count)
-            .and_then(|_| self.rebuild_trees(count, cause))
-            .map_err(|error| self.report_if_corrupt(error))
+        self.extend_summary(ColdSummary::default(), count)?;
+        DamageKind::ColdIndex.count_found();
+        self.rebuild_trees(count, cause)?;
+        DamageKind::ColdIndex.count_repaired();
+        Ok(())
+    }
+
+    /// Forgets all records. The caller has deleted the files.
+    pub(super) fn clear_trees(&self) -> io::Result<()> {
+        self.lookup.in_snapshot.store(0, Ordering::Relaxed);
+        self.install_trees(ColdTrees::empty(self.close_trees()?), 0)
     }
 
     fn rebuild_trees(&self, count: u64, cause: &io::Error) -> io::Result<()> {
@@ -290,6 +300,8 @@ impl ColdStore {
             metrics::cold_trees_rebuilt();
             tracing::warn!(shard = self.group, %cause, "rebuilding the lookup trees of finished auctions; no data is lost");
         }
+        // A head without its packs would look corrupt after a crash, so it goes first.
+        remove(&config.disk, &config.dir, |name| name == config.name)?;
         remove(&config.disk, &config.dir, |name| name.starts_with(&config.name))?;
         self.install_trees(ColdTrees::empty(config), count)
     }

@@ -154,7 +154,7 @@ fn damaged_trees_are_rebuilt_without_marking_the_replica() {
             disk.flip_bit(&path, at, at as u8);
             let store = open(&disk, &auctions);
             assert_finds_exactly(&store, &auctions);
-            assert_eq!(store.damage(), None);
+            assert!(!store.is_damaged());
         }
         for fault in SectorFault::ALL {
             let disk = intact.after_process_crash();
@@ -194,7 +194,7 @@ fn a_lookup_that_cannot_be_repaired_is_an_error_and_not_a_miss() {
         store.find(auctions[3].id(), 20).unwrap_err().kind(),
         io::ErrorKind::InvalidData
     );
-    assert!(store.damage().is_some());
+    assert!(store.is_damaged());
 }
 
 #[test]

@@ -84,7 +84,11 @@ impl ColdTrees {
     pub(super) fn open(config: StoreConfig) -> io::Result<ColdTrees> {
         let (covered, state) = read_head(&config)?;
         config.disk.sync_dir(&config.dir)?;
-        Ok(ColdTrees::new(Store::open(config, &state)?, covered, true))
+        let store = Store::open(config, &state)?;
+        if store.has_suspect_packs() {
+            return Err(corruption_error("a pack of the lookup trees is missing or truncated"));
+        }
+        Ok(ColdTrees::new(store, covered, true))
     }
 
     /// The location of the files, unless this is a scratch store.

@@ -6,7 +6,7 @@
 use super::SnapshotId;
 use crate::storage::snapshot::SnapshotDir;
 use block_tree::{
-    Store, Transaction,
+    Store, Transaction, View,
     sync::{BlockReceiver, Download, Spool, TreeBlock},
 };
 use disk::{Disk, DiskFile, remove_matching};
@@ -53,7 +53,8 @@ impl SnapshotDir {
 pub(crate) struct IncomingBlocks {
     dir: SnapshotDir,
     group: u32,
-    store: Store,
+    /// `None` if the replica's own blocks cannot be trusted, so that all are downloaded.
+    store: Option<Store>,
     receiver: BlockReceiver,
     /// The free space that the WAL needs.
     reserved_bytes: u64,
@@ -64,11 +65,12 @@ impl IncomingBlocks {
     pub(crate) fn open(
         dir: SnapshotDir,
         id: SnapshotId,
-        store: Store,
+        store: Option<Store>,
         roots: Vec<TreeBlock>,
         reserved_bytes: u64,
     ) -> io::Result<IncomingBlocks> {
-        let download = Download::new(dir.open_spool(id)?, store.view(), roots);
+        let base = store.as_ref().map(Store::view).unwrap_or_default();
+        let download = Download::new(dir.open_spool(id)?, base, roots);
         Ok(IncomingBlocks {
             dir,
             group: id.group,
@@ -99,7 +101,11 @@ impl IncomingBlocks {
 
     /// Replaces the store's trees by the received ones. Blocks.
     pub(crate) fn import(self, transaction: &mut Transaction) -> io::Result<()> {
-        self.receiver.download().import(transaction, &self.store.view())
+        let current = match &self.store {
+            Some(store) => store.view(),
+            None => transaction.clear_all().map(|()| View::default())?,
+        };
+        self.receiver.download().import(transaction, &current)
     }
 }
 
@@ -151,7 +157,13 @@ mod tests {
             size: 0,
             crc32c: 0,
         };
-        let mut blocks = IncomingBlocks::open(snapshot_dir(disk), id, empty_store(), roots(&view), RESERVED_BYTES)?;
+        let mut blocks = IncomingBlocks::open(
+            snapshot_dir(disk),
+            id,
+            Some(empty_store()),
+            roots(&view),
+            RESERVED_BYTES,
+        )?;
         let mut sender = BlockSender::new(view);
         let mut sent = 0;
         while !blocks.is_complete() {

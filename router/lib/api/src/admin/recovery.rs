@@ -102,7 +102,7 @@ pub struct ReplicaReport {
     pub last_index: Option<u64>,
 }
 
-/// Closed auctions whose records are unreadable.
+/// The closed auctions and other data that are unreadable.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LostAuctions {
@@ -110,6 +110,9 @@ pub struct LostAuctions {
     pub auctions: BTreeMap<String, String>,
     /// The number of further lost auctions, whose ids are unknown.
     pub unnamed: u64,
+    /// The unreadable ranges of records, accounts and orders, each with its table, bounds and number of entries.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
 }
 
 /// A shard that a restore or unsafe recovery has recreated.
