@@ -3,6 +3,7 @@
 
 use crate::common::{ClockSample, Cluster, SHARDS, assert_clock_continuous, auction, create_users, s3::S3, sample_bid};
 use object_store::ObjectStoreExt as _;
+use rushroom_storage::backup::second_copy;
 use std::{path::Path, process::Command};
 use testkit::polling::{Poller, retry};
 
@@ -26,12 +27,14 @@ fn admin(s3: &S3, node: &str, args: &[&str]) -> (i32, String) {
     )
 }
 
-/// Modifies a stored object in place.
+/// Modifies both copies of a stored object in place.
 async fn tamper(s3: &S3, object: &str, change: impl FnOnce(&mut Vec<u8>)) {
     let (store, path) = (s3.store(), object_store::path::Path::from(object));
     let mut bytes = store.get(&path).await.unwrap().bytes().await.unwrap().to_vec();
     change(&mut bytes);
-    store.put(&path, bytes.into()).await.unwrap();
+    for copy in [second_copy(&path), path] {
+        store.put(&copy, bytes.clone().into()).await.unwrap();
+    }
 }
 
 /// Starts an auction and places one bid. Returns the shard and the bid.

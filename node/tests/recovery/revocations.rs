@@ -26,7 +26,7 @@ fn has_address(path: &Path) -> bool {
         Ok(mut entries) => entries.any(|entry| has_address(&entry.unwrap().path())),
         Err(_) => {
             let mut bytes = std::fs::read(path).unwrap();
-            if path.ends_with("part-00000") {
+            if path.to_string_lossy().contains("part-00000") {
                 bytes = zstd::decode_all(&bytes[..]).unwrap();
             }
             String::from_utf8_lossy(&bytes).contains("Elm Street")

@@ -1,6 +1,7 @@
 //! The backup manifest: lists a backup's parts with their checksums, and the state that they must decode to.
 
 use super::{BackupError, run_blocking};
+use bytes::Bytes;
 use raft_store::{BackupFile, ScratchDir, ShardReplay, VerifiedBackup};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,21 @@ pub(crate) struct BackupPart {
     pub(crate) sha256: String,
 }
 
+impl BackupPart {
+    /// Returns the bytes if they are this part's.
+    pub(super) fn check(&self, bytes: Bytes) -> Result<Bytes, BackupError> {
+        let name = &self.name;
+        if bytes.len() as u64 != self.bytes {
+            let message = format!("{name} has {} of {} bytes", bytes.len(), self.bytes);
+            return Err(BackupError::Corrupt(message));
+        }
+        if sha256(&bytes) != self.sha256 {
+            return Err(BackupError::Corrupt(format!("{name} fails its checksum")));
+        }
+        Ok(bytes)
+    }
+}
+
 /// Where a checkpoint's blocks are, and whether the next checkpoint can share them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -47,9 +63,9 @@ pub(crate) struct CheckpointInfo {
     pub(crate) anchor: u64,
     /// The fingerprint of the key that names the blocks.
     pub(crate) key: String,
-    /// When all blocks were last known to exist.
+    /// The time of the last checkpoint whose expiry sweeps the blocks.
     pub(crate) checked_ms: u64,
-    /// Where the next checkpoint continues to read the blocks back.
+    /// Only release 0.5.0 uses this field, and it requires it.
     pub(crate) read_cursor: Vec<usize>,
 }
 
@@ -80,6 +96,15 @@ pub struct BackupManifest {
 
 pub(super) fn backup_name(shard: u32, taken_ms: u64, index: u64) -> String {
     format!("shard-{shard:04}/{taken_ms:018}-{index:020}")
+}
+
+/// Decodes a manifest, and checks that it belongs to the directory `name`.
+pub(super) fn decode_manifest_of(name: &str, bytes: &[u8]) -> Result<BackupManifest, BackupError> {
+    let manifest = BackupManifest::decode(bytes)?;
+    match manifest.name() {
+        own if own == name => Ok(manifest),
+        own => Err(BackupError::Corrupt(format!("its manifest belongs to {own}"))),
+    }
 }
 
 /// Lower-case hex of SHA-256.

@@ -14,14 +14,19 @@
 //! A manifest is created only if absent, so it is never overwritten. A writer that crashes leaves parts without a
 //! manifest. `list` shows them, and they are safe to delete.
 //!
+//! `redundancy` stores each object twice, and `patrol` compares the copies.
+//!
 //! Backups contain personal data, and data that is hidden from bidders (maximum bids and reserves). With `encryption`,
 //! each part is an age file. `continuous` stores its snapshots in this format too, beside the shards' logs.
 
+mod checked_json;
 mod cluster;
 pub mod continuous;
 mod encryption;
 mod location;
 mod manifest;
+mod patrol;
+mod redundancy;
 mod status;
 mod store;
 #[cfg(test)]
@@ -37,6 +42,8 @@ pub use encryption::{Identities, Recipients};
 pub use location::BackupLocation;
 pub use manifest::BackupManifest;
 pub(crate) use manifest::BackupPart;
+pub use patrol::{Findings, PatrolOptions, PatrolReport, Selection};
+pub use redundancy::{COPIES, first_copy, second_copy};
 pub use status::BackupStatus;
 pub use store::{BackupEntry, BackupStore};
 
@@ -79,6 +86,14 @@ impl BackupError {
         match error.kind() {
             std::io::ErrorKind::InvalidData => BackupError::Corrupt(format!("{context}: {error}")),
             _ => BackupError::Disk(error),
+        }
+    }
+
+    /// Names the corrupt object.
+    fn in_object(self, name: impl std::fmt::Display) -> BackupError {
+        match self {
+            BackupError::Corrupt(message) => BackupError::Corrupt(format!("{name}: {message}")),
+            other => other,
         }
     }
 

@@ -1,12 +1,14 @@
 //! Writes, lists, reads and verifies the backups in one object store location.
 
-use super::manifest::{MAX_MANIFEST_BYTES, backup_name, format_of, sha256};
+use super::checked_json::{self, MAX_JSON_BYTES};
+use super::manifest::{MAX_MANIFEST_BYTES, backup_name, decode_manifest_of, format_of, sha256};
+use super::redundancy::{first_copy, join_copies};
 use super::{BackupError, BackupManifest, BackupPart, ClusterManifest, Identities, Recipients, cluster, run_blocking};
 use crate::location;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions, PutPayload};
+use object_store::{ObjectStore, PutMode};
 use placement::MAX_SHARDS;
 use raft_store::{BackupFile, IncomingBackup, ScratchDir, ShardReplay, VerifiedBackup};
 use std::collections::BTreeMap;
@@ -117,7 +119,7 @@ impl BackupStore {
                 sha256,
             };
             let path = dir.clone().join(part.name.as_str());
-            self.store.put(&path, PutPayload::from_bytes(chunk)).await?;
+            self.put_copies(&path, chunk, PutMode::Overwrite).await?;
             parts.push(part);
         }
         Ok(BackupManifest {
@@ -139,9 +141,8 @@ impl BackupStore {
 
     pub(super) async fn put_manifest(&self, manifest: BackupManifest) -> Result<BackupManifest, BackupError> {
         let (manifest, bytes) = manifest.encode()?;
-        let only_new = PutOptions::from(PutMode::Create);
         let path = self.path(&manifest.name()).join(MANIFEST);
-        self.store.put_opts(&path, PutPayload::from(bytes), only_new).await?;
+        self.put_copies(&path, bytes.into(), PutMode::Create).await?;
         Ok(manifest)
     }
 
@@ -167,17 +168,21 @@ impl BackupStore {
             taken_ms,
             consistent,
         };
-        let bytes = serde_json::to_vec_pretty(&manifest).map_err(|error| BackupError::Corrupt(error.to_string()))?;
+        let bytes = checked_json::encode(&manifest)?;
         let path = self.path(&format!("{CLUSTER}/{taken_ms:018}.json"));
-        self.store.put_opts(&path, bytes.into(), PutMode::Create.into()).await?;
+        self.put_copies(&path, bytes, PutMode::Create).await?;
         Ok(())
+    }
+
+    pub(super) async fn cluster_manifests(&self) -> Result<Vec<Path>, BackupError> {
+        let objects = join_copies(self.store.list(Some(&self.path(CLUSTER))), Some).await?;
+        Ok(objects.into_keys().collect())
     }
 
     /// The manifest of the newest `backup --all` in this location, among those up to `until_ms`.
     #[erased::boxed]
     pub async fn latest_cluster_backup(&self, until_ms: u64) -> Result<Option<ClusterManifest>, BackupError> {
-        let objects = self.store.list(Some(&self.path(CLUSTER)));
-        let paths: Vec<Path> = objects.map_ok(|object| object.location).try_collect().await?;
+        let paths = self.cluster_manifests().await?;
         let is_candidate = |path: &Path| {
             let taken_ms = path.filename().and_then(|name| name.strip_suffix(".json"));
             taken_ms.is_some_and(|taken_ms| taken_ms.parse().unwrap_or(0) <= until_ms)
@@ -185,14 +190,19 @@ impl BackupStore {
         let Some(path) = paths.into_iter().filter(is_candidate).max() else {
             return Ok(None);
         };
-        let corrupt = |message: String| BackupError::Corrupt(format!("{path}: {message}"));
-        let bytes = self.read_object(&path, MAX_MANIFEST_BYTES as u64).await?;
-        let manifest: ClusterManifest = serde_json::from_slice(&bytes).map_err(|error| corrupt(error.to_string()))?;
-        let named_after_it = path.filename() == Some(format!("{:018}.json", manifest.taken_ms).as_str());
-        if manifest.format != cluster::FORMAT || !named_after_it || !(1..=MAX_SHARDS).contains(&manifest.shards) {
-            return Err(corrupt(format!("not a valid {} manifest", cluster::FORMAT)));
-        }
-        Ok(Some(manifest))
+        let decode = |bytes| {
+            let manifest: ClusterManifest = checked_json::decode(bytes)?;
+            let named_after_it = path.filename() == Some(format!("{:018}.json", manifest.taken_ms).as_str());
+            if manifest.format != cluster::FORMAT || !named_after_it || !(1..=MAX_SHARDS).contains(&manifest.shards) {
+                return Err(BackupError::Corrupt(format!(
+                    "not a valid {} manifest",
+                    cluster::FORMAT
+                )));
+            }
+            Ok(Some(manifest))
+        };
+        let manifest = self.read_intact(&path, MAX_JSON_BYTES, decode).await;
+        manifest.map_err(|error| error.in_object(&path))
     }
 
     /// Lists the backups, including unfinished ones, oldest first within each shard.
@@ -206,7 +216,8 @@ impl BackupStore {
         let listings: Vec<_> = shards.iter().map(|dir| self.store.list(Some(dir))).collect();
         let mut objects = stream::iter(listings).flatten();
         while let Some(object) = objects.try_next().await? {
-            let Some(parts) = object.location.prefix_match(&self.prefix) else {
+            let path = first_copy(object.location);
+            let Some(parts) = path.prefix_match(&self.prefix) else {
                 continue;
             };
             let parts: Vec<String> = parts.map(|part| part.as_ref().to_owned()).collect();
@@ -246,60 +257,28 @@ impl BackupStore {
     /// Reads and validates a manifest, and checks that it belongs to the directory `name`.
     #[erased::boxed]
     pub async fn manifest(&self, name: &str) -> Result<BackupManifest, BackupError> {
-        let bytes = self
-            .read_object(&self.path(name).join(MANIFEST), MAX_MANIFEST_BYTES as u64)
-            .await?;
-        let in_name = |error| match error {
-            BackupError::Corrupt(message) => BackupError::Corrupt(format!("{name}: {message}")),
-            other => other,
-        };
-        let manifest = BackupManifest::decode(&bytes).map_err(in_name)?;
-        let own = manifest.name();
-        if own != name {
-            return Err(BackupError::Corrupt(format!("{name}: its manifest belongs to {own}")));
-        }
-        Ok(manifest)
+        let path = self.path(name).join(MANIFEST);
+        let decode = |bytes: Bytes| decode_manifest_of(name, &bytes);
+        let manifest = self.read_intact(&path, MAX_MANIFEST_BYTES as u64, decode).await;
+        manifest.map_err(|error| error.in_object(name))
     }
 
-    pub(super) async fn read_object(&self, path: &Path, max: u64) -> Result<Bytes, BackupError> {
-        let got = self.store.get(path).await.map_err(|error| match error {
-            object_store::Error::NotFound { .. } => BackupError::Missing(path.to_string()),
-            other => BackupError::Store(other),
-        })?;
-        if got.meta.size > max {
-            let size = got.meta.size;
-            return Err(BackupError::Corrupt(format!(
-                "{path}: has {size} bytes, expected at most {max}"
-            )));
-        }
-        Ok(got.bytes().await?)
+    pub(super) async fn has_manifest(&self, name: &str) -> Result<bool, BackupError> {
+        self.exists(&self.path(name).join(MANIFEST)).await
     }
 
     /// Downloads and decrypts a backup to a temporary file, and verifies its checksums.
     pub(super) async fn download(&self, name: &str) -> Result<(BackupManifest, BackupFile), BackupError> {
         let manifest = self.manifest(name).await?;
-        let corrupt = |message: String| BackupError::Corrupt(format!("{name}: {message}"));
         let dir = self.path(name);
         let mut body = IncomingBackup::new(ScratchDir::system(), manifest.bytes)?;
         for part in &manifest.parts {
-            let bytes = match self
-                .read_object(&dir.clone().join(part.name.as_str()), part.bytes)
-                .await
-            {
-                Err(BackupError::Missing(path)) => return Err(corrupt(format!("{path} is missing"))),
-                other => other?,
+            let path = dir.clone().join(part.name.as_str());
+            let bytes = match self.read_intact(&path, part.bytes, |bytes| part.check(bytes)).await {
+                Err(BackupError::Missing(path)) => Err(BackupError::Corrupt(format!("{path} is missing"))),
+                read => read,
             };
-            if bytes.len() as u64 != part.bytes {
-                return Err(corrupt(format!(
-                    "{} has {} of {} bytes",
-                    part.name,
-                    bytes.len(),
-                    part.bytes
-                )));
-            }
-            if sha256(&bytes) != part.sha256 {
-                return Err(corrupt(format!("{} fails its checksum", part.name)));
-            }
+            let bytes = bytes.map_err(|error| error.in_object(name))?;
             if manifest.is_encrypted() {
                 body.append(self.identities.decrypt(&bytes)?).await?;
             } else {

@@ -128,6 +128,15 @@ impl StoredBackup {
         self.dir.path().join(&self.name).join(name)
     }
 
+    /// Leaves the backup as release 0.5.0 writes it.
+    fn without_second_copies(self) -> StoredBackup {
+        let parts = self.manifest.parts.iter().map(|part| part.name.as_str());
+        for name in parts.chain(["manifest.json"]) {
+            std::fs::remove_file(self.file(&format!("copy.{name}.2"))).unwrap();
+        }
+        self
+    }
+
     async fn error_code(&self) -> String {
         match self.store.read(&self.name).await {
             Ok(_) => "valid".into(),
@@ -203,7 +212,7 @@ async fn a_backup_round_trips_and_any_corruption_is_detected() {
     let files: Vec<String> = manifest.parts.iter().map(|part| part.name.clone()).collect();
     for name in files.iter().map(String::as_str).chain(["manifest.json"]) {
         let check = async |what: &str, corrupt: &dyn Fn(&File)| {
-            let stored = StoredBackup::new(&image).await;
+            let stored = StoredBackup::new(&image).await.without_second_copies();
             corrupt(&stored.file(name));
             assert_eq!(stored.error_code().await, "backup_damaged", "{name}: {what}");
         };
@@ -226,10 +235,10 @@ async fn a_backup_round_trips_and_any_corruption_is_detected() {
             check(&format!("a bit at {at}/7"), &|file| change(file, flip)).await;
         }
     }
-    let stored = StoredBackup::new(&image).await;
+    let stored = StoredBackup::new(&image).await.without_second_copies();
     std::fs::remove_file(stored.file("part-00001")).unwrap();
     assert_eq!(stored.error_code().await, "backup_damaged", "a missing part");
-    let stored = StoredBackup::new(&image).await;
+    let stored = StoredBackup::new(&image).await.without_second_copies();
     let [a, b] = ["part-00000", "part-00001"].map(|name| stored.file(name));
     std::fs::copy(&a, stored.file("x")).unwrap();
     std::fs::rename(&b, &a).unwrap();
@@ -320,8 +329,8 @@ impl ObjectStore for CrashingStore {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_interrupted_write_leaves_no_backup() {
     let image = image().await;
-    let parts = (image.1.size() as usize).div_ceil(PART);
-    for puts in 0..=parts + 1 {
+    let parts = 2 * (image.1.size() as usize).div_ceil(PART);
+    for puts in 0..=parts + 2 {
         let dir = tempfile::tempdir().unwrap();
         let inner = LocalFileSystem::new_with_prefix(dir.path()).unwrap();
         let left = AtomicUsize::new(puts);
@@ -332,7 +341,7 @@ async fn an_interrupted_write_leaves_no_backup() {
         let finished = listed.iter().filter(|l| l.manifest.is_some()).count();
         assert_eq!(
             (put.is_ok(), finished),
-            if puts > parts { (true, 1) } else { (false, 0) },
+            (puts == parts + 2, usize::from(puts > parts)),
             "after {puts} puts"
         );
         assert_eq!(listed.len(), usize::from(puts > 0), "an unfinished backup is listed");

@@ -11,11 +11,17 @@ use anyhow::Result;
 use bytes::Bytes;
 use erased::spawn_blocking;
 use object_store::memory::InMemory;
+use rustix::io::Errno;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Once};
 
 fn checksum(key: &str, content: &[u8]) -> [u8; 4] {
     crc32c::crc32c_append(crc32c::crc32c(key.as_bytes()), content).to_be_bytes()
+}
+
+fn is_bad_sector(error: &anyhow::Error) -> bool {
+    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<std::io::Error>());
+    causes.any(|cause| Errno::from_io_error(cause) == Some(Errno::IO))
 }
 
 pub struct CopyStore {
@@ -95,7 +101,10 @@ impl CopyStore {
     /// Reads the file `key` from the object `copy`. A `BackupError` means that only this copy is unusable.
     #[erased::boxed]
     pub async fn get(&self, key: &str, copy: &str, identities: &Identities) -> Result<Bytes> {
-        let stored = self.tree.read(copy).await?;
+        let stored = match self.tree.read(copy).await {
+            Err(error) if is_bad_sector(&error) => return Err(BackupError::Corrupt(error.to_string()).into()),
+            stored => stored?,
+        };
         let stored = stored.ok_or_else(|| BackupError::Missing(format!("{copy} has just expired")))?;
         let (key, identities) = (key.to_owned(), identities.clone());
         let decode = move || {

@@ -41,6 +41,8 @@ enum Fault {
     /// Writes fail if their key contains this text.
     Reject(&'static str),
     DenyDeletes,
+    /// Reads fail with `EIO` if their key contains this text.
+    BadSector(&'static str),
 }
 
 /// An in-memory bucket that counts its reads and writes.
@@ -79,6 +81,10 @@ impl ObjectStore for Bucket {
     }
     async fn get_opts(&self, from: &Path, options: GetOptions) -> object_store::Result<GetResult> {
         self.requests.fetch_add(1, Relaxed);
+        if matches!(*self.fault.borrow(), Fault::BadSector(text) if from.as_ref().contains(text)) {
+            let source = Box::new(std::io::Error::from(rustix::io::Errno::IO));
+            return Err(object_store::Error::Generic { store: "disk", source });
+        }
         self.objects.get_opts(from, options).await
     }
     fn delete_stream(
@@ -223,9 +229,10 @@ async fn one_failing_file_does_not_block_the_others_and_the_next_run_resumes() {
 }
 
 #[tokio::test]
-async fn a_corrupt_truncated_or_misplaced_copy_is_not_restored() {
+async fn a_corrupt_truncated_misplaced_or_unreadable_copy_costs_only_its_file() {
     let (old, new) = (live_store(&Arc::default()), live_store(&Arc::default()));
-    let copies = copy_store(&Arc::default(), Recipients::default());
+    let bucket = Arc::default();
+    let copies = copy_store(&bucket, Recipients::default());
     fill(&old, &KEYS).await;
     transfer(&old, &copies, false).back_up().await.unwrap();
     let stored = keys(&copies.tree).await;
@@ -234,9 +241,10 @@ async fn a_corrupt_truncated_or_misplaced_copy_is_not_restored() {
     for (index, bytes) in [(0, Bytes::new()), (2, intact), (4, flipped)] {
         copies.tree.write(&stored[index], bytes).await.unwrap();
     }
+    bucket.fault.send_replace(Fault::BadSector(KEYS[3]));
     let restored = restore(&new, &copies, &Identities::default()).await;
-    assert_eq!((restored.copied, restored.unreadable), (2, 3));
-    assert_eq!(keys(&new.tree).await, [KEYS[1], KEYS[3]]);
+    assert_eq!((restored.copied, restored.unreadable), (1, 4));
+    assert_eq!(keys(&new.tree).await, [KEYS[1]]);
 }
 
 struct Cluster(u64);

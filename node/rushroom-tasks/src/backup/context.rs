@@ -6,8 +6,9 @@ use parking_lot::Mutex;
 use placement::ShardId;
 use raft_store::Host;
 use rushroom_storage::backup::continuous::SnapshotName;
-use rushroom_storage::backup::{BackupError, BackupStatus};
+use rushroom_storage::backup::{BackupError, BackupStatus, COPIES};
 use rushroom_storage::location::SpaceReserve;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -18,6 +19,7 @@ pub(super) enum Work {
     Snapshots,
     Audit,
     Retention,
+    Patrol,
 }
 
 pub(super) struct BackupSettings {
@@ -42,7 +44,7 @@ pub(super) struct SessionView {
     /// The end of the last restore window.
     pub(super) last_until_ms: Option<u64>,
     /// The current failure of each kind of `Work`.
-    errors: [Option<String>; 4],
+    errors: [Option<String>; 5],
 }
 
 pub(super) struct BackupContext {
@@ -51,6 +53,8 @@ pub(super) struct BackupContext {
     pub(super) started_ms: u64,
     pub(super) view: Mutex<SessionView>,
     pub(super) status: watch::Sender<BackupStatus>,
+    /// See `PatrolOptions`.
+    pub(super) retention_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl BackupContext {
@@ -70,6 +74,7 @@ impl BackupContext {
                 settings,
                 view,
                 status,
+                retention_lock: Arc::default(),
             },
             receiver,
         )
@@ -126,10 +131,11 @@ impl BackupContext {
         Ok(tokio::time::timeout(limit, request).await.map_err(late)??)
     }
 
+    /// Fails unless both copies of `more` bytes fit.
     pub(super) async fn check_free_space(&self, more: u64) -> Result<()> {
         let reserve = self.reserve();
         if reserve.directory.is_some() {
-            erased::spawn_blocking(move || reserve.check(more)).await??;
+            erased::spawn_blocking(move || reserve.check(more * COPIES)).await??;
         }
         Ok(())
     }
@@ -139,6 +145,11 @@ impl BackupContext {
             directory: self.directory().map(Into::into),
             bytes: self.settings.min_free_bytes,
         }
+    }
+
+    pub(super) fn leads_meta(&self) -> bool {
+        let mut leaders = self.host.leaders().into_iter();
+        leaders.any(|(shard, _, leader)| shard == ShardId::META && leader == Some(self.host.node()))
     }
 
     pub(super) fn shard_count(&self) -> u32 {

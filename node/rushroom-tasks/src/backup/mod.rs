@@ -1,15 +1,17 @@
 //! Continuous backup on a shard node: uploads the log and the snapshots of the shards that it leads.
 //!
 //! ```text
-//!   session:    join the cluster's, or compare the store with the log and begin one --> run both loops until it ends
+//!   session:    join the cluster's, or compare the store with the log and begin one --> run the loops until it ends
 //!   shipper:    audit the store now and then --> Host::collect_log --> one segment --> Host::log_stored
 //!   snapshots:  list them --> the leader of shard 0 applies retention --> `uploader` stores those that are due
+//!   patrol:     the leader of shard 0 compares the two copies of the stored objects, and replaces a damaged one
 //! ```
 //!
-//! Neither loop is on the path of a command, and neither queues anything. Entries that are not uploaded stay in the Raft
+//! No loop is on the path of a command, and none queues anything. Entries that are not uploaded stay in the Raft
 //! log, which compaction purges when it must. The backup then has a gap, and a new snapshot ends it.
 
 mod context;
+mod patrol;
 mod schedule;
 mod session;
 mod shipper;

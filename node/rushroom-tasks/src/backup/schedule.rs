@@ -16,8 +16,8 @@ const MAX_STEP_BACK_MS: u64 = 4_000;
 const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(16);
 /// How long a node waits before it repeats a request that the store has denied.
 pub(super) const DENIED_BACKOFF: Duration = Duration::from_secs(86_400);
-/// S3 lists 1,000 objects per request, and a checkpoint has three.
-const SNAPSHOTS_PER_PAGE: usize = 333;
+/// S3 lists 1,000 objects per request, and a checkpoint has two copies of three.
+const SNAPSHOTS_PER_PAGE: usize = 166;
 
 /// The settings that time the backup. The other periods are multiples of `interval`.
 #[derive(Clone, Copy)]
@@ -45,6 +45,21 @@ impl Schedule {
 
     pub(super) fn retention_period(self) -> Duration {
         (self.audit_period() * 10).min(Duration::from_millis(self.snapshot_interval_ms / 2))
+    }
+
+    /// The time between two passes of the patrol that read objects: 6 hours by default.
+    pub(super) fn patrol_period(self) -> Duration {
+        self.audit_period() * 360
+    }
+
+    /// The longest time until another pass, after one that failed or had to add second copies.
+    pub(super) fn patrol_retry_period(self) -> Duration {
+        self.audit_period() * 10
+    }
+
+    /// The pause after each batch of the patrol, which limits it to 80 objects or 5 MiB a second by default.
+    pub(super) fn patrol_pause(self) -> Duration {
+        self.interval / 10
     }
 
     /// The earliest time that must stay restorable, or `None` if nothing may expire. It is never after `until_ms`, the

@@ -4,6 +4,7 @@
 //! an object that nothing refers to. Raft decides races within a cluster, so the store needs no conditional write.
 
 use super::context::{BackupContext, Work};
+use super::patrol;
 use super::schedule::has_clock_gone_back;
 use super::shipper::LogShipper;
 use super::snapshots::SnapshotKeeper;
@@ -11,7 +12,7 @@ use crate::migration::wait_for_served_version;
 use anyhow::Result;
 use placement::ShardId;
 use raft_store::{BackupPosition, BackupSession, Continuity, Host, SessionState};
-use rushroom_storage::backup::continuous::{ContinuousStore, Origin, OriginReason};
+use rushroom_storage::backup::continuous::{ContinuousStore, LogHead, Origin, OriginReason};
 use rushroom_storage::backup::{BackupStore, ClusterId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -55,11 +56,15 @@ async fn write(backup: &BackupContext, location: &BackupStore, session: BackupSe
     tracing::info!(cluster = %store.cluster, "continuous backup has started");
     let departure = tokio::select! {
         departure = LogShipper::new(backup, &store, session).run() => departure,
-        () = SnapshotKeeper::new(backup, location, store.clone(), session).run() => None,
+        () = SnapshotKeeper::new(backup, store.clone(), session).run() => None,
+        () = Box::pin(patrol::run(backup, &store)) => None,
     };
     backup.reset();
     if let Some(origin) = departure {
-        let origin = check_origin(&backup.host, origin, &backup.host.backup_positions()).await;
+        let mut origin = check_origin(&backup.host, origin, &backup.host.backup_positions()).await;
+        if origin.reason == OriginReason::SecondWriter {
+            origin = check_late_uploads(&backup.host, origin, &read_head(backup, &store).await).await;
+        }
         begin_history(backup, location, origin).await;
     }
     Ok(())
@@ -72,6 +77,8 @@ async fn resume(backup: &BackupContext, location: &BackupStore, ended: BackupSes
     let reason = if head.has_foreign_segments || host.compare_with_backup(&head.positions).await == Continuity::Diverged
     {
         OriginReason::Diverged
+    } else if head.late_positions.is_some() {
+        OriginReason::SecondWriter
     } else if has_clock_gone_back(head.end_ms, backup.now_ms()) {
         OriginReason::Clock
     } else {
@@ -89,8 +96,28 @@ async fn resume(backup: &BackupContext, location: &BackupStore, ended: BackupSes
         reason,
     };
     let origin = check_origin(host, origin, &head.positions).await;
+    let origin = check_late_uploads(host, origin, &head).await;
     begin_history(backup, location, origin).await;
     Ok(())
+}
+
+/// Retries until the store responds.
+async fn read_head(backup: &BackupContext, store: &ContinuousStore) -> LogHead {
+    loop {
+        match store.head(backup.shard_count()).await {
+            Ok(head) => return head,
+            Err(error) => backup.report(Work::Log, Err(error.into())),
+        }
+        sleep(backup.settings.schedule.interval).await;
+    }
+}
+
+/// A segment that the store completed after its session had ended is a rollback only if the cluster lacks its entries.
+async fn check_late_uploads(host: &Host, origin: Origin, head: &LogHead) -> Origin {
+    match &head.late_positions {
+        Some(positions) => check_origin(host, origin, positions).await,
+        None => origin,
+    }
 }
 
 /// A new history hides a rollback. So before leaving one for another reason, this waits until each local replica has

@@ -4,13 +4,15 @@ use super::context::{BackupContext, Work};
 use super::schedule::{IdlePacer, has_clock_gone_back};
 use anyhow::Result;
 use raft_store::{BackupSession, LogBatch};
+use rushroom_storage::backup::COPIES;
 use rushroom_storage::backup::continuous::{ContinuousStore, Origin, OriginReason, UploadLedger, of_shard};
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// The size of the entries in one segment. A backlog is uploaded as several in a row.
 const MAX_BATCH_BYTES: usize = 32 << 20;
-/// An upload is abandoned after this time plus one second for each MiB, and its entries go into the next segment.
+/// An upload is abandoned after this time plus one second for each MiB of each copy, and its entries go into the
+/// next segment.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// One in this many audits covers a whole snapshot interval.
 const FULL_AUDIT_EVERY: u64 = 60;
@@ -134,7 +136,7 @@ impl<'a> LogShipper<'a> {
             schedule.idle_interval(),
             batch,
         );
-        let limit = REQUEST_TIMEOUT + Duration::from_secs(size >> 20);
+        let limit = REQUEST_TIMEOUT + Duration::from_secs((size * COPIES) >> 20);
         let stored = backup.within(limit, "accept a log segment", upload).await;
         self.ledger.record(batch.collected_ms, stored.is_ok());
         backup.count_uploaded(stored?);

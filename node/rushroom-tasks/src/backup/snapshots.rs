@@ -6,8 +6,9 @@ use super::uploader::SnapshotUploader;
 use anyhow::Result;
 use placement::ShardId;
 use raft_store::BackupSession;
+use raft_store::metrics::DamageKind;
+use rushroom_storage::backup::BackupError;
 use rushroom_storage::backup::continuous::ContinuousStore;
-use rushroom_storage::backup::{BackupError, BackupStore};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -16,7 +17,6 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 pub(super) struct SnapshotKeeper<'a> {
     backup: &'a BackupContext,
-    location: &'a BackupStore,
     store: ContinuousStore,
     session: BackupSession,
     uploader: SnapshotUploader<'a>,
@@ -27,15 +27,9 @@ pub(super) struct SnapshotKeeper<'a> {
 }
 
 impl<'a> SnapshotKeeper<'a> {
-    pub(super) fn new(
-        backup: &'a BackupContext,
-        location: &'a BackupStore,
-        store: ContinuousStore,
-        session: BackupSession,
-    ) -> SnapshotKeeper<'a> {
+    pub(super) fn new(backup: &'a BackupContext, store: ContinuousStore, session: BackupSession) -> SnapshotKeeper<'a> {
         SnapshotKeeper {
             backup,
-            location,
             store,
             session,
             uploader: SnapshotUploader::new(backup),
@@ -52,7 +46,9 @@ impl<'a> SnapshotKeeper<'a> {
         loop {
             sleep(pause).await;
             // Retention goes first, because a full store may have no space for a snapshot without it.
-            if Instant::now() >= self.next_retention {
+            if Instant::now() >= self.next_retention
+                && let Ok(_retention) = backup.retention_lock.try_lock()
+            {
                 let result = self.apply_retention().await;
                 if result.is_err() {
                     self.next_retention = Instant::now() + schedule.audit_period();
@@ -84,17 +80,13 @@ impl<'a> SnapshotKeeper<'a> {
         self.next_retention = Instant::now() + schedule.retention_period();
         // A lifecycle rule may have deleted a link, and readers would then not find the earlier sessions' snapshots.
         self.store = self.store.in_session(self.session.id).await?;
-        let (leaders, me) = (backup.host.leaders(), Some(backup.host.node()));
-        let leads_meta = leaders
-            .into_iter()
-            .any(|(shard, _, leader)| shard == ShardId::META && leader == me);
         let horizon_ms = {
             let view = backup.view.lock();
             let horizon =
                 |until_ms| schedule.horizon_ms(&view.snapshots, self.grown_at.elapsed(), backup.now_ms(), until_ms);
             view.last_until_ms.and_then(horizon)
         };
-        let Some(horizon_ms) = horizon_ms.filter(|_| leads_meta) else {
+        let Some(horizon_ms) = horizon_ms.filter(|_| backup.leads_meta()) else {
             return Ok(());
         };
         match self.expire(horizon_ms).await {
@@ -114,7 +106,7 @@ impl<'a> SnapshotKeeper<'a> {
         self.store.expire(horizon_ms).await?;
         let restorable_from_ms = self.backup.status.borrow().restorable_from_ms;
         if restorable_from_ms.is_some_and(|from_ms| from_ms <= horizon_ms) {
-            self.store.expire_predecessors(self.location).await?;
+            self.store.expire_predecessors().await?;
         }
         Ok(())
     }
@@ -140,6 +132,7 @@ impl<'a> SnapshotKeeper<'a> {
                 "the backup store has lost objects in blocks/, so these snapshots are replaced by full uploads. Check \
                  the bucket's lifecycle rules, and run `admin backup verify`"
             );
+            DamageKind::Backup.count_found();
             self.backup.status.send_modify(|status| status.failures += 1);
         }
         let listed = snapshots.intact;

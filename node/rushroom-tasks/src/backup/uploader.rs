@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use placement::ShardId;
 use rushroom_storage::backup::BackupError;
 use rushroom_storage::backup::continuous::{
-    Anchors, ContinuousStore, UploadError, UploadProgress, UploadRequest, Uploaded, of_shard,
+    Anchors, ContinuousStore, UploadError, UploadProgress, UploadRequest, of_shard,
 };
 use std::collections::BTreeMap;
 use tokio::time::Instant;
@@ -98,26 +98,12 @@ impl<'a> SnapshotUploader<'a> {
             .put_checkpoint(&request, self.progress.entry(shard).or_default())
             .await;
         match result {
-            Ok(uploaded) => self.report(shard, &uploaded),
+            Ok(bytes) => backup.count_uploaded(bytes),
             Err(UploadError::Superseded) => {}
             Err(UploadError::Replica(error)) => bail!("cannot take a snapshot of shard {}: {error}", shard.0),
             Err(UploadError::Store(error)) => return Err(error.into()),
         }
         Ok(())
-    }
-
-    fn report(&self, shard: ShardId, uploaded: &Uploaded) {
-        self.backup.count_uploaded(uploaded.bytes);
-        if uploaded.lost_objects > 0 {
-            tracing::error!(
-                shard = shard.0,
-                lost = uploaded.lost_objects,
-                repaired = uploaded.repaired_objects,
-                "the backup store has lost objects in blocks/. Run `admin backup verify`, which shows the times that \
-                 can be restored"
-            );
-            self.backup.status.send_modify(|status| status.failures += 1);
-        }
     }
 
     async fn secret(&self) -> Result<[u8; 32]> {

@@ -7,7 +7,9 @@ use crate::{print_stderr, print_stdout};
 use anyhow::Result;
 use placement::ShardId;
 use rushroom_storage::backup::continuous::{ClusterSurvey, Window};
-use rushroom_storage::backup::{BackupEntry, BackupError, BackupStore, Identities, missing_shards, shard_ranges};
+use rushroom_storage::backup::{
+    BackupEntry, BackupError, BackupManifest, BackupStore, Identities, PatrolReport, missing_shards, shard_ranges,
+};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -131,6 +133,30 @@ fn window_lines(windows: &[Window], verb: &str) -> String {
     windows.iter().map(line).collect()
 }
 
+fn has_damage(copies: &PatrolReport) -> bool {
+    copies.damaged.count + copies.lost.count > 0
+}
+
+fn copy_lines(copies: &PatrolReport) -> String {
+    let mut text = String::new();
+    for (findings, label, note) in [
+        (&copies.lost, "LOST", "no copy is intact"),
+        (&copies.damaged, "DAMAGED", "the other copy is intact"),
+    ] {
+        for example in &findings.examples {
+            let _ = writeln!(text, "  {label:<7}  {example} ({note})");
+        }
+        let more = findings.count - findings.examples.len() as u64;
+        if more > 0 {
+            let _ = writeln!(text, "  {label:<7}  {more} more objects ({note})");
+        }
+    }
+    if copies.unpaired.count > 0 {
+        let _ = writeln!(text, "  {} objects have no second copy", copies.unpaired.count);
+    }
+    text
+}
+
 /// The outcome of verifying all continuous backups in a location.
 #[derive(Default)]
 struct ContinuousOutcome {
@@ -147,7 +173,7 @@ async fn verify_continuous(store: &BackupStore, shard: Option<u32>, as_json: boo
     for cluster in clusters {
         let verified = cluster.verify(shard.map(ShardId)).await?;
         outcome.has_window |= !verified.windows.is_empty();
-        outcome.has_problems |= !verified.problems.is_empty();
+        outcome.has_problems |= !verified.problems.is_empty() || has_damage(&verified.copies);
         if !as_json {
             let (snapshots, segments, entries) = (verified.snapshots, verified.segments, verified.entries);
             let mut text = heading(&cluster);
@@ -158,6 +184,7 @@ async fn verify_continuous(store: &BackupStore, shard: Option<u32>, as_json: boo
             for problem in &verified.problems {
                 let _ = writeln!(text, "  CORRUPT  {problem}");
             }
+            text += &copy_lines(&verified.copies);
             print_stdout(&(text + &window_lines(&verified.windows, "verified")))?;
         }
         let mut row = json!(verified);
@@ -170,34 +197,55 @@ async fn verify_continuous(store: &BackupStore, shard: Option<u32>, as_json: boo
     Ok(outcome)
 }
 
+/// The outcome of verifying one manual backup.
+struct ManualOutcome {
+    row: Value,
+    /// `None` if it cannot be restored.
+    manifest: Option<BackupManifest>,
+    has_damage: bool,
+}
+
+async fn verify_manual(store: &BackupStore, name: &str, as_json: bool) -> Result<ManualOutcome> {
+    let read = store.read(name).await;
+    if let Err(error @ BackupError::Key(_)) = read {
+        return Err(error.into());
+    }
+    let copies = match &read {
+        Ok(_) => store.compare_copies(name).await?,
+        Err(_) => PatrolReport::default(),
+    };
+    if !as_json {
+        let line = match &read {
+            Ok((manifest, summary, _)) => format!(
+                "valid    {}  {} auctions, {} events verified\n",
+                summary_line(name, manifest),
+                summary.auctions,
+                summary.events
+            ),
+            Err(error) => format!("CORRUPT  {name}  {error}\n"),
+        };
+        print_stdout(&(line + &copy_lines(&copies)))?;
+    }
+    let failure = read.as_ref().err().map(ToString::to_string);
+    Ok(ManualOutcome {
+        row: json!({"name": name, "sound": failure.is_none(), "why": failure, "copies": copies}),
+        manifest: read.ok().map(|(manifest, ..)| manifest),
+        has_damage: has_damage(&copies),
+    })
+}
+
 async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Result<ExitCode> {
     let continuous = verify_continuous(store, shard, as_json).await?;
     let listed = store.list(shard).await?;
     let (mut valid, mut rows) = (Vec::new(), Vec::new());
     let finished: Vec<&BackupEntry> = listed.iter().filter(|l| l.manifest.is_some()).collect();
+    let runs = store.compare_cluster_manifests().await?;
+    let mut is_damaged = has_damage(&runs);
     for listed in &finished {
-        let read = store.read(&listed.name).await;
-        if let Err(error @ BackupError::Key(_)) = read {
-            return Err(error.into());
-        }
-        let failure = read.as_ref().err().map(ToString::to_string);
-        match &read {
-            Ok((manifest, summary, _)) => {
-                valid.push(manifest.clone());
-                if !as_json {
-                    let (auctions, events) = (summary.auctions, summary.events);
-                    print_stdout(&format!(
-                        "valid    {}  {auctions} auctions, {events} events verified\n",
-                        summary_line(&listed.name, manifest)
-                    ))?;
-                }
-            }
-            Err(error) if !as_json => {
-                print_stdout(&format!("CORRUPT  {}  {error}\n", listed.name))?;
-            }
-            Err(_) => {}
-        }
-        rows.push(json!({"name": listed.name, "sound": failure.is_none(), "why": failure}));
+        let outcome = verify_manual(store, &listed.name, as_json).await?;
+        rows.push(outcome.row);
+        valid.extend(outcome.manifest);
+        is_damaged |= outcome.has_damage;
     }
     let unfinished = listed.len() - finished.len();
     let missing = match shard {
@@ -206,9 +254,13 @@ async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Resul
     };
     let (valid, found) = (valid.len(), finished.len());
     if as_json {
-        let report = json!({"verified": rows, "unfinished": unfinished, "missing_shards": missing, "continuous": continuous.rows});
+        let report = json!({
+            "verified": rows, "unfinished": unfinished, "missing_shards": missing, "continuous": continuous.rows,
+            "copies": runs,
+        });
         print_stdout(&format!("{report:#}\n"))?;
     } else if found + unfinished > 0 || continuous.rows.is_empty() {
+        print_stdout(&copy_lines(&runs))?;
         print_stdout(&format!("{valid} of {found} backups valid, {unfinished} unfinished\n"))?;
     }
     if !missing.is_empty() {
@@ -218,7 +270,7 @@ async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Resul
         ));
     }
     // An empty location fails verification.
-    let is_sound = valid == found && missing.is_empty() && !continuous.has_problems;
+    let is_sound = valid == found && missing.is_empty() && !continuous.has_problems && !is_damaged;
     Ok(exit_code(is_sound && (valid > 0 || continuous.has_window)))
 }
 

@@ -55,14 +55,14 @@ pub(crate) async fn all_shards(client: &NodeClient, request: &RestoreArgs, args:
     if !request.dry_run {
         restore.fence_all(true).await?;
     }
-    let changes_mode = mode::is_involved(request, &map);
+    let changes_mode = mode::is_involved(request, &restore.prepared, &map);
     if changes_mode {
         mode::begin(client, request, &args.who).await?;
     }
     let source = restore.prepared.history.zip(restore.prepared.at_ms);
     let media = media::run(client, request, &restore.prepared.identities, source).await?;
     if changes_mode {
-        mode::pause(client, request, &args.who).await?;
+        mode::pause(client, &restore.prepared, &args.who).await?;
     }
     if !request.dry_run {
         restore.fence_all(false).await?;
@@ -146,7 +146,7 @@ impl Restore<'_> {
                 let error = failures.get(&shard.shard.0);
                 json!({
                     "shard": shard.shard.0, "backup": shard.name, "taken_ms": shard.taken_ms, "auctions": shard.auctions,
-                    "done": error.is_none() && !self.request.dry_run, "error": error,
+                    "done": error.is_none() && !self.request.dry_run, "error": error, "given_up": shard.given_up_json(),
                 })
             };
             output["shards"] = prepared.shards.iter().map(row).collect();

@@ -40,14 +40,14 @@ pub(crate) async fn one_shard(
         if args.json {
             let output = json!({
                 "shard": shard.0, "node": node.0, "backup": backup.name, "taken_ms": backup.taken_ms, "index": index,
-                "auctions": auctions, "done": false,
+                "auctions": auctions, "done": false, "given_up": backup.given_up_json(),
             });
             print_stdout(&format!("{output:#}\n"))?;
         }
         return Ok(ExitCode::SUCCESS);
     }
     let head = request_header(shard, request.force.as_deref(), args);
-    if mode::is_involved(request, &overview.map) {
+    if mode::is_involved(request, &prepared, &overview.map) {
         // A refused restore must leave the run state as it is.
         let mut check = head.clone();
         (check.fence_only, check.dry_run) = (true, true);
@@ -56,14 +56,15 @@ pub(crate) async fn one_shard(
             return report(shard, node, &reply, Value::Null, args);
         }
         mode::begin(client, request, &args.who).await?;
-        mode::pause(client, request, &args.who).await?;
+        mode::pause(client, &prepared, &args.who).await?;
     }
     let reply = send(client, &overview, node, head, Some(backup.body.clone())).await?;
     if !reply.refused.is_empty() {
         return report(shard, node, &reply, Value::Null, args);
     }
     mode::finish(client, &args.who).await?;
-    let (code, follow_up) = follow_up(client, backup.taken_ms, false, args).await;
+    let (code, mut follow_up) = follow_up(client, backup.taken_ms, false, args).await;
+    follow_up["given_up"] = backup.given_up_json();
     report(shard, node, &reply, follow_up, args)?;
     Ok(code)
 }

@@ -10,10 +10,13 @@ use crate::print_stderr;
 use anyhow::Result;
 use placement::{ClusterMap, RegionLayout, ShardId};
 use raft_store::BackupFile;
+use raft_store::metrics::{DamageEvent, DamageKind};
+use raft_store::recovery::checkpoint::LostRange;
 use raft_store::recovery::pause::pause_open_auctions;
 use raft_store::recovery::replay::ReplayedShard;
 use raft_store::recovery::revocations::Reapplied;
 use rushroom_storage::backup::{BackupError, BackupStore, Identities};
+use serde_json::{Value, json};
 
 /// One shard, ready to be installed.
 pub(super) struct PreparedShard {
@@ -25,6 +28,18 @@ pub(super) struct PreparedShard {
     pub(super) index: u64,
     pub(super) auctions: u64,
     pub(super) body: BackupFile,
+    /// What it lacks because of `--give-up-unreadable`.
+    given_up: Vec<LostRange>,
+}
+
+impl PreparedShard {
+    pub(super) fn given_up_json(&self) -> Value {
+        let range = |lost: &LostRange| {
+            let [after, last] = [&lost.after, &lost.last].map(|key| key.as_deref().map(LostRange::format_key));
+            json!({"table": lost.table, "after": after, "last": last, "count": lost.count})
+        };
+        self.given_up.iter().map(range).collect()
+    }
 }
 
 /// The shards to install. Each waits in a temporary file.
@@ -32,7 +47,7 @@ pub(super) struct PreparedRestore {
     pub(super) shards: Vec<PreparedShard>,
     /// The moment of all shards. `None` if they were backed up one after another.
     pub(super) at_ms: Option<u64>,
-    /// There is such a moment, and no step of the clock casts doubt on it.
+    /// There is such a moment, no step of the clock casts doubt on it, and nothing is given up.
     pub(super) is_consistent_cut: bool,
     /// The cluster whose continuous backup they come from.
     pub(super) source: Option<rushroom_storage::backup::ClusterId>,
@@ -42,6 +57,8 @@ pub(super) struct PreparedRestore {
     pub(super) regions: Result<Option<RegionLayout>>,
     pub(super) reapplied: Reapplied,
     pub(super) paused: u64,
+    /// Whether the cluster comes back paused.
+    pub(super) holds_jobs: bool,
     pub(super) identities: Identities,
 }
 
@@ -70,39 +87,59 @@ impl PreparedRestore {
             regions: catalog.regions(&store, &source).await,
             reapplied: Reapplied::default(),
             paused: 0,
+            holds_jobs: request.pause,
             identities,
         };
         let later = match request.skip_revocations {
             true => Vec::new(),
             false => catalog.later_than(&source),
         };
-        let mut reader = SourceReader::open(store, &source, &later, shards).await?;
+        let mut reader = SourceReader::open(store, &source, &later, shards, request.give_up_unreadable).await?;
         for shard in shards.iter().copied() {
-            let BackedUpShard {
-                name,
-                taken_ms,
-                mut replay,
-                reapplied,
-            } = Box::pin(reader.shard(shard)).await?;
-            prepared.reapplied.add(reapplied);
-            if request.pause {
-                prepared.paused += pause_open_auctions(&mut replay.state);
-            }
-            let (summary, body) = encode(replay, &name).await?;
-            prepared.shards.push(PreparedShard {
-                shard,
-                name,
-                taken_ms,
-                index: summary.index,
-                auctions: summary.auctions,
-                body,
-            });
+            let backed_up = Box::pin(reader.shard(shard)).await?;
+            prepared.add(shard, backed_up, request.pause).await?;
+        }
+        if DamageKind::Backup.total(DamageEvent::Found) > 0 {
+            print_stderr("warning: some objects were read from their second copies. `backup verify` lists the damage");
         }
         print_reapplied(prepared.reapplied);
         if request.pause {
             print_stderr(&format!("{} live auctions will come back paused", prepared.paused));
+        } else if prepared.holds_jobs {
+            print_stderr("jobs and payments will wait for `admin cluster resume`, because a paid order may be lost");
         }
         Ok(prepared)
+    }
+
+    async fn add(&mut self, shard: ShardId, backed_up: BackedUpShard, pauses: bool) -> Result<()> {
+        let BackedUpShard {
+            name,
+            taken_ms,
+            mut replay,
+            reapplied,
+            given_up,
+        } = backed_up;
+        for lost in &given_up {
+            print_stderr(&format!("shard {} gives up {lost}", shard.0));
+        }
+        // A past sale may now lack its order. The check must find it, and its new order must not be charged unseen.
+        self.is_consistent_cut &= given_up.is_empty();
+        self.holds_jobs |= !given_up.is_empty();
+        self.reapplied.add(reapplied);
+        if pauses {
+            self.paused += pause_open_auctions(&mut replay.state);
+        }
+        let (summary, body) = encode(replay, &name).await?;
+        self.shards.push(PreparedShard {
+            shard,
+            name,
+            taken_ms,
+            index: summary.index,
+            auctions: summary.auctions,
+            body,
+            given_up,
+        });
+        Ok(())
     }
 }
 

@@ -6,6 +6,7 @@ use crate::print_stderr;
 use anyhow::{Context as _, Result};
 use placement::ShardId;
 use raft_store::ShardReplay;
+use raft_store::recovery::checkpoint::LostRange;
 use raft_store::recovery::replay::ReplayedShard;
 use raft_store::recovery::revocations::{Reapplied, Revocations};
 use rushroom_storage::backup::continuous::{ContinuousStore, LogReader};
@@ -20,6 +21,7 @@ pub(super) struct BackedUpShard {
     pub(super) taken_ms: u64,
     pub(super) replay: ReplayedShard,
     pub(super) reapplied: Reapplied,
+    pub(super) given_up: Vec<LostRange>,
 }
 
 pub(super) struct SourceReader<'a> {
@@ -28,6 +30,7 @@ pub(super) struct SourceReader<'a> {
     later: &'a [Source],
     /// One for each history, so that no segment is downloaded twice.
     logs: Vec<LogReader>,
+    gives_up_unreadable: bool,
 }
 
 impl<'a> SourceReader<'a> {
@@ -37,6 +40,7 @@ impl<'a> SourceReader<'a> {
         source: &'a Source,
         later: &'a [Source],
         shards: &[ShardId],
+        gives_up_unreadable: bool,
     ) -> Result<SourceReader<'a>> {
         let logs = Vec::new();
         let mut reader = SourceReader {
@@ -44,6 +48,7 @@ impl<'a> SourceReader<'a> {
             source,
             later,
             logs,
+            gives_up_unreadable,
         };
         for latest in later {
             if let Source::Continuous { store, .. } = latest {
@@ -64,6 +69,7 @@ impl<'a> SourceReader<'a> {
     pub(super) async fn shard(&mut self, shard: ShardId) -> Result<BackedUpShard> {
         let source = self.source;
         let replay = Box::pin(self.state(source, shard)).await?;
+        let given_up = replay.lost_ranges().to_vec();
         let (name, taken_ms) = self.name_and_time(shard).await?;
         let (mut replay, mut at_own_end) = self.stop(shard, replay)?;
         let mut reapplied = Reapplied::default();
@@ -72,7 +78,7 @@ impl<'a> SourceReader<'a> {
                 Some(revocations) => Ok(revocations),
                 None => Box::pin(self.state(latest, shard))
                     .await
-                    .map(|latest| Revocations::of(&latest.state)),
+                    .map(|latest| revocations_of(shard, &latest)),
             };
             match revocations {
                 Ok(revocations) => reapplied.add(revocations.apply(&mut replay.state)?),
@@ -91,6 +97,7 @@ impl<'a> SourceReader<'a> {
             taken_ms,
             replay,
             reapplied,
+            given_up,
         })
     }
 
@@ -105,7 +112,7 @@ impl<'a> SourceReader<'a> {
             let log = self.logs.iter().find(|log| log.store.history == store.history)?;
             // After a failure, the caller reads the latest state by itself, and reports the cause.
             let has_reached_end = log.replay_to_end(shard, *at_ms, later).ok()?;
-            has_reached_end.then(|| Revocations::of(&later.state))
+            has_reached_end.then(|| revocations_of(shard, later))
         })?)
     }
 
@@ -120,6 +127,9 @@ impl<'a> SourceReader<'a> {
 
     async fn state(&mut self, source: &Source, shard: ShardId) -> Result<ShardReplay, BackupError> {
         match source {
+            Source::Continuous { store, at_ms } if self.gives_up_unreadable => {
+                self.log(store).await?.salvage_at(shard, *at_ms).await
+            }
             Source::Continuous { store, at_ms } => self.log(store).await?.state_at(shard, *at_ms).await,
             Source::Manual(backups) => self.store.read(&backups[&shard].0).await.map(|(.., replay)| replay),
         }
@@ -141,6 +151,16 @@ impl<'a> SourceReader<'a> {
             }
         }
     }
+}
+
+fn revocations_of(shard: ShardId, latest: &ShardReplay) -> Revocations {
+    if !latest.lost_ranges().is_empty() {
+        print_stderr(&format!(
+            "warning: shard {} may lack later erasures and bans, because its latest state has unreadable blocks",
+            shard.0
+        ));
+    }
+    Revocations::of(&latest.state)
 }
 
 fn is_same_history(one: &Source, other: &Source) -> bool {

@@ -1,9 +1,12 @@
 //! Compares a listing of the log with what this node has uploaded, to find a second writer or a deleted segment.
+//!
+//! A segment counts as deleted only if both copies are gone. `patrol` replaces a single one.
 
 use super::{ContinuousStore, HOUR_MS, OriginReason, SegmentName};
 use crate::backup::BackupError;
-use object_store::ObjectStoreExt as _;
+use crate::backup::redundancy::SECOND_NODE_BIT;
 use placement::NodeId;
+use raft_store::metrics::DamageKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// About a day of uploads at the default interval.
@@ -52,7 +55,7 @@ impl ContinuousStore {
         from_ms: u64,
         now_ms: u64,
     ) -> Result<Option<OriginReason>, BackupError> {
-        let (node, session) = (ledger.node.0, self.lineage.session);
+        let (node, session) = (ledger.node.0 & !SECOND_NODE_BIT, self.lineage.session);
         let times_ms = from_ms.min(now_ms)..=(now_ms / HOUR_MS + 1) * HOUR_MS - 1;
         let listed = self.segments(times_ms.clone()).await?;
         let own = listed
@@ -84,12 +87,12 @@ impl ContinuousStore {
             collected_ms,
             node,
             session,
-            bytes: 0,
+            ..SegmentName::default()
         };
-        match self.location.store.head(&self.path(&missing)).await {
-            Ok(_) => Ok(None),
-            Err(object_store::Error::NotFound { .. }) => Ok(Some(OriginReason::Damaged)),
-            Err(error) => Err(error.into()),
+        if self.location.exists(&self.path(&missing)).await? {
+            return Ok(None);
         }
+        DamageKind::Backup.count_found();
+        Ok(Some(OriginReason::Damaged))
     }
 }

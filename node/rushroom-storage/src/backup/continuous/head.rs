@@ -19,37 +19,54 @@ const SEGMENTS_PER_NODE: usize = 3;
 /// The longest `backup.interval_ms` of release 0.3.0, whose segments do not state an idle interval.
 const RELEASED_MAX_INTERVAL: Duration = Duration::from_secs(5);
 
+type Positions = BTreeMap<ShardId, BackupPosition>;
+
 /// The end of one history's stored log.
 #[derive(Default, Debug)]
 pub struct LogHead {
-    pub positions: BTreeMap<ShardId, BackupPosition>,
+    pub positions: Positions,
     /// The time of its last segment, or 0.
     pub end_ms: u64,
-    /// Whether the directory's last segments include those of another history.
+    /// Whether the directory's last segments include those of another writer.
     pub has_foreign_segments: bool,
+    /// The positions in those that may instead be late uploads of this history's earlier sessions, if there are any.
+    pub late_positions: Option<Positions>,
 }
 
 impl ContinuousStore {
     #[erased::boxed]
     pub async fn head(&self, shards: u32) -> Result<LogHead, BackupError> {
         let mut head = LogHead::default();
+        let mut own = Vec::new();
+        let mut others = Vec::new();
         for hour in self.hours().await?.into_iter().rev().take(MAX_HOURS) {
             let mut segments = self.segments_of_hour(hour, 0).await?;
-            let listed = segments.len();
-            segments.retain(|segment| self.lineage.has_segment(segment));
-            head.has_foreign_segments |= segments.len() < listed;
+            others.extend(segments.extract_if(.., |segment| !self.lineage.has_segment(segment)));
+            own.extend_from_slice(&segments);
             head.end_ms = head.end_ms.max(segments.last().map_or(0, |last| last.collected_ms));
-            for header in self.last_headers(segments).await? {
-                for (shard, position) in header.positions.iter().map(BackupPosition::from_proto) {
-                    let known = head.positions.entry(shard).or_default();
-                    *known = std::cmp::max_by_key(*known, position, |position| position.rank());
-                }
-            }
+            self.advance(&mut head.positions, segments).await?;
             if head.positions.len() >= shards as usize {
                 break;
             }
         }
+        head.has_foreign_segments = !others.iter().all(|segment| self.lineage.may_be_late(segment, &own));
+        if !head.has_foreign_segments && !others.is_empty() {
+            others.sort();
+            self.advance(head.late_positions.insert(Positions::new()), others)
+                .await?;
+        }
         Ok(head)
+    }
+
+    /// Raises `positions` to those in the last of the sorted `segments`.
+    async fn advance(&self, positions: &mut Positions, segments: Vec<SegmentName>) -> Result<(), BackupError> {
+        for header in self.last_headers(segments).await? {
+            for (shard, position) in header.positions.iter().map(BackupPosition::from_proto) {
+                let known = positions.entry(shard).or_default();
+                *known = std::cmp::max_by_key(*known, position, |position| position.rank());
+            }
+        }
+        Ok(())
     }
 
     /// Records that a new session continues this history from `head`.

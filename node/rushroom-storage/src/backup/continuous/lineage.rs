@@ -8,14 +8,15 @@
 
 use super::{ContinuousStore, SegmentName, SnapshotName};
 use crate::backup::BackupError;
-use futures_util::TryStreamExt as _;
-use object_store::{ObjectStoreExt as _, PutPayload};
+use crate::backup::redundancy::join_copies;
+use bytes::Bytes;
+use object_store::{PutMode, path::Path};
 use std::collections::BTreeMap;
 
 const SESSIONS: &str = "sessions";
 
 /// The objects that a session inherits from its parent: those with times up to these in their names.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Link {
     pub(super) parent: u64,
     pub(super) log_end_ms: u64,
@@ -72,6 +73,16 @@ impl Lineage {
         self.has(segment.session, |link| segment.collected_ms <= link.log_end_ms)
     }
 
+    /// Whether a segment of another history may be an upload that the store completed after its session had ended:
+    /// it is from an ancestor, and older than whatever continues that ancestor among the `own` segments.
+    pub(super) fn may_be_late(&self, segment: &SegmentName, own: &[SegmentName]) -> bool {
+        let link = self.ancestors.as_ref().and_then(|links| links.get(&segment.session));
+        link.is_some_and(|link| {
+            let in_between = link.log_end_ms + 1..segment.collected_ms;
+            !own.iter().any(|other| in_between.contains(&other.collected_ms))
+        })
+    }
+
     pub(super) fn has_snapshot(&self, snapshot: &SnapshotName) -> bool {
         self.has(snapshot.session, |link| snapshot.taken_ms <= link.snapshots_end_ms)
     }
@@ -96,23 +107,26 @@ impl ContinuousStore {
     /// The link of each session that has a parent.
     pub(super) async fn links(&self) -> Result<BTreeMap<u64, Link>, BackupError> {
         let objects = self.location.store.list(Some(&self.location.path(SESSIONS)));
-        let links =
-            objects.try_filter_map(|object| std::future::ready(Ok(object.location.filename().and_then(parse_link))));
-        Ok(links.try_collect().await?)
+        let links = join_copies(objects, |path| parse_link(path.filename()?)).await?;
+        Ok(links.into_keys().collect())
     }
 
     pub(super) async fn put_link(&self, session: u64, link: Link) -> Result<(), BackupError> {
+        let path = self.link_path(session, link);
+        self.location
+            .put_copies(&path, Bytes::new(), PutMode::Overwrite)
+            .await?;
+        Ok(())
+    }
+
+    pub(super) fn link_path(&self, session: u64, link: Link) -> Path {
         let Link {
             parent,
             log_end_ms,
             snapshots_end_ms,
         } = link;
         let name = format!("{SESSIONS}/{session:016x}-{parent:016x}-{log_end_ms}-{snapshots_end_ms}");
-        self.location
-            .store
-            .put(&self.location.path(&name), PutPayload::new())
-            .await?;
-        Ok(())
+        self.location.path(&name)
     }
 }
 
@@ -127,7 +141,7 @@ mod tests {
             collected_ms,
             node: 1,
             session,
-            bytes: 1,
+            ..SegmentName::default()
         };
         let segments: Vec<SegmentName> = segments.iter().map(name).collect();
         let times = |lineage: &Lineage| {

@@ -7,9 +7,10 @@
 //!                          origin.json                                      see `origin`
 //! ```
 //!
-//! Objects are never changed, and only the cluster that wrote them deletes them. Segments may overlap, for example after
-//! a leader change, which is harmless because committed entries are immutable. Names hold everything that retention
-//! needs, and segment headers everything that a listing needs, so neither takes the secret key.
+//! Each object has two copies (`redundancy`). Objects are never changed, and only the cluster that wrote them deletes
+//! them. Segments may overlap, for example after a leader change, which is harmless because committed entries are
+//! immutable. Names hold everything that retention needs, and segment headers everything that a listing needs, so
+//! neither takes the secret key.
 //!
 //! `window` derives the restorable moments, `reader` rebuilds a shard at one of them, and `verify` proves them.
 
@@ -20,6 +21,7 @@ mod head;
 mod lineage;
 mod names;
 mod origin;
+mod patrol;
 mod reader;
 mod retention;
 mod segment;
@@ -31,7 +33,7 @@ mod window;
 
 pub use audit::UploadLedger;
 pub(crate) use checkpoint::BLOCKS;
-pub use checkpoint::{AnchoredSnapshots, Anchors, UploadError, UploadProgress, UploadRequest, Uploaded};
+pub use checkpoint::{AnchoredSnapshots, Anchors, UploadError, UploadProgress, UploadRequest};
 pub use head::LogHead;
 pub use names::{ClusterId, SnapshotName};
 pub use origin::{Origin, OriginReason};
@@ -40,13 +42,14 @@ pub(crate) use segment::SEGMENT_FORMAT;
 pub use survey::ClusterSurvey;
 pub use window::{Window, of_shard};
 
+use super::redundancy::{COPIES, Listed, SECOND_NODE_BIT, join_copies};
 use super::store::MANIFEST;
 use super::{BackupError, BackupManifest, BackupStore, run_blocking};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use lineage::Lineage;
 use names::{HOUR_MS, LOG, SNAPSHOTS, SegmentName};
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStoreExt as _};
+use object_store::{ObjectStoreExt as _, PutMode};
 use placement::{NodeId, ShardId};
 use proto::log::v1 as pb;
 use raft_store::{BackupFile, LogBatch, VerifiedBackup};
@@ -56,14 +59,25 @@ use std::str::FromStr;
 use std::time::Duration;
 
 pub(crate) const CONTINUOUS: &str = "continuous";
-/// An empty object in the directory of a checkpoint that has lost a block.
+/// An empty object in the directory of a snapshot that cannot be read. It has no second copy.
 const DAMAGED: &str = "damaged";
 /// Concurrent requests to the store.
 const CONCURRENCY: usize = 16;
 /// The entries after a snapshot are in segments later than the snapshot, give or take this much clock error.
 const CLOCK_MARGIN_MS: u64 = 5_000;
 
-type SnapshotFiles = BTreeMap<SnapshotName, Vec<ObjectMeta>>;
+struct SnapshotFile {
+    location: Path,
+    listed: Listed,
+}
+
+impl SnapshotFile {
+    fn marks_damage(&self) -> bool {
+        self.location.filename() == Some(DAMAGED)
+    }
+}
+
+type SnapshotFiles = BTreeMap<SnapshotName, Vec<SnapshotFile>>;
 
 /// The continuous backup of one history.
 #[derive(Clone)]
@@ -75,6 +89,8 @@ pub struct ContinuousStore {
     lineage: Lineage,
     /// Whether its times go backwards, which a clock step causes below cluster version 7.
     pub has_unordered_times: bool,
+    /// The location that holds all histories.
+    root: BackupStore,
     location: BackupStore,
     /// The blocks of its checkpoints.
     blocks: BackupStore,
@@ -88,6 +104,7 @@ impl BackupStore {
             history: cluster,
             lineage: Lineage::default(),
             has_unordered_times: false,
+            root: self.clone(),
             location: self.child(&format!("{CONTINUOUS}/{cluster}")),
             blocks: self.child(&format!("{BLOCKS}/{cluster}")),
         }
@@ -109,7 +126,7 @@ impl BackupStore {
 }
 
 impl ContinuousStore {
-    /// Uploads one segment, and returns its size.
+    /// Uploads one segment, and returns the number of bytes written.
     #[erased::boxed]
     pub async fn put_segment(
         &self,
@@ -122,15 +139,16 @@ impl ContinuousStore {
         let encoded = run_blocking(move || segment::encode(cluster, shards, idle_interval, owned, &recipients)).await?;
         let name = SegmentName {
             collected_ms: batch.collected_ms,
-            node: node.0,
+            node: node.0 & !SECOND_NODE_BIT,
             session: self.lineage.session,
-            bytes: encoded.len() as u64,
+            ..SegmentName::default()
         };
-        self.location.store.put(&self.path(&name), encoded.into()).await?;
-        Ok(name.bytes)
+        self.location
+            .put_copies(&self.path(&name), encoded, PutMode::Overwrite)
+            .await
     }
 
-    /// Uploads a self-contained snapshot, and returns its size.
+    /// Uploads a self-contained snapshot, and returns the number of bytes written.
     #[erased::boxed]
     pub async fn put_snapshot(
         &self,
@@ -149,7 +167,7 @@ impl ContinuousStore {
             let files = self.snapshot_files().await.ok().and_then(|mut all| all.remove(&name));
             let _ = self.delete_snapshots(files.into_iter().flatten()).await;
         }
-        Ok(stored?.1.bytes)
+        Ok(stored?.1.bytes * COPIES)
     }
 
     fn snapshot_name(&self, shard: ShardId, taken_ms: u64, summary: &VerifiedBackup) -> SnapshotName {
@@ -178,7 +196,7 @@ impl ContinuousStore {
         Ok(self.select(&self.snapshot_files().await?, is_usable))
     }
 
-    fn select(&self, all: &SnapshotFiles, is_wanted: fn(&[ObjectMeta]) -> bool) -> Vec<SnapshotName> {
+    fn select(&self, all: &SnapshotFiles, is_wanted: fn(&[SnapshotFile]) -> bool) -> Vec<SnapshotName> {
         let own = all.iter().filter(|(name, _)| self.lineage.has_snapshot(name));
         own.filter(|(_, files)| is_wanted(files))
             .map(|(name, _)| *name)
@@ -188,12 +206,11 @@ impl ContinuousStore {
     /// The objects of each snapshot of any session, including unfinished ones.
     async fn snapshot_files(&self) -> Result<SnapshotFiles, BackupError> {
         let root = self.location.path(SNAPSHOTS);
-        let mut objects = self.location.store.list(Some(&root));
         let mut found = SnapshotFiles::new();
-        while let Some(object) = objects.try_next().await? {
-            let parts: Vec<&str> = object.location.as_ref().split('/').skip(root.parts().count()).collect();
+        for (location, listed) in join_copies(self.location.store.list(Some(&root)), Some).await? {
+            let parts: Vec<&str> = location.as_ref().split('/').skip(root.parts().count()).collect();
             if let Some(name) = SnapshotName::parse(&parts) {
-                found.entry(name).or_default().push(object);
+                found.entry(name).or_default().push(SnapshotFile { location, listed });
             }
         }
         Ok(found)
@@ -222,22 +239,29 @@ impl ContinuousStore {
         let directory = self.location.path(&format!("{LOG}/{hour:08}"));
         let offset = directory.clone().join(format!("{from_ms:018}"));
         let objects = self.location.store.list_with_offset(Some(&directory), &offset);
-        let segments = objects.try_filter_map(|object| std::future::ready(Ok(SegmentName::parse(&object))));
-        let mut segments: Vec<SegmentName> = segments.try_collect().await?;
-        segments.sort();
-        Ok(segments)
+        let segments = join_copies(objects, |path| SegmentName::parse(&path)).await?;
+        let with_copies = |(name, Listed { bytes, is_pair })| SegmentName { bytes, is_pair, ..name };
+        Ok(segments.into_iter().map(with_copies).collect())
     }
 
-    /// `None` if the header is corrupt, or if retention has just deleted the segment.
+    /// `None` if the header is corrupt in both copies, or if retention has just deleted the segment.
     async fn read_header(&self, name: SegmentName) -> Result<Option<pb::SegmentHeader>, BackupError> {
-        if name.bytes == 0 {
-            return Ok(None);
-        }
+        let path = self.path(&name);
+        let decode = |mut bytes| segment::take_header(&mut bytes, self.cluster);
         let prefix = 0..name.bytes.min(segment::MAX_HEADER_BYTES);
-        match self.location.store.get_range(&self.path(&name), prefix).await {
-            Ok(mut bytes) => Ok(segment::take_header(&mut bytes, self.cluster).ok()),
-            Err(object_store::Error::NotFound { .. }) => Ok(None),
-            Err(error) => Err(error.into()),
+        if !prefix.is_empty()
+            && let Ok(bytes) = self.location.store.get_range(&path, prefix).await
+            && let Ok(header) = decode(bytes)
+        {
+            return Ok(Some(header));
+        }
+        match self
+            .location
+            .read_intact(&path, segment::MAX_SEGMENT_BYTES, decode)
+            .await
+        {
+            Err(BackupError::Missing(_) | BackupError::Corrupt(_)) => Ok(None),
+            header => header.map(Some),
         }
     }
 
@@ -254,16 +278,16 @@ fn is_manifest(path: &Path) -> bool {
     path.filename() == Some(MANIFEST)
 }
 
-fn is_finished(files: &[ObjectMeta]) -> bool {
+fn is_finished(files: &[SnapshotFile]) -> bool {
     files.iter().any(|file| is_manifest(&file.location))
 }
 
 /// Whether a snapshot is finished, is not marked as damaged, and has parts without a hole in their numbers.
-fn is_usable(files: &[ObjectMeta]) -> bool {
-    let number = |file: &ObjectMeta| file.location.filename()?.strip_prefix("part-")?.parse::<usize>().ok();
+fn is_usable(files: &[SnapshotFile]) -> bool {
+    let number = |file: &SnapshotFile| file.location.filename()?.strip_prefix("part-")?.parse::<usize>().ok();
     let parts = || files.iter().filter(|file| number(file).is_some());
     is_finished(files)
-        && files.iter().all(|file| file.location.filename() != Some(DAMAGED))
+        && !files.iter().any(SnapshotFile::marks_damage)
         && parts()
             .filter_map(number)
             .max()

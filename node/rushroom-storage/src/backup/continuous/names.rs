@@ -1,7 +1,7 @@
 //! The names of a continuous backup's directories and objects. Session 0, that of cluster version 6, is left out.
 
 use crate::backup::manifest::backup_name;
-use object_store::ObjectMeta;
+use object_store::path::Path;
 use placement::ShardId;
 use std::fmt;
 use std::str::FromStr;
@@ -96,23 +96,25 @@ impl fmt::Display for SnapshotName {
 }
 
 /// A log segment in the store. Segments sort by age.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(super) struct SegmentName {
     pub(super) collected_ms: u64,
     pub(super) node: u64,
     pub(super) session: u64,
     pub(super) bytes: u64,
+    /// See `Listed`.
+    pub(super) is_pair: bool,
 }
 
 impl SegmentName {
-    pub(super) fn parse(object: &ObjectMeta) -> Option<SegmentName> {
-        let (collected_ms, writer) = object.location.filename()?.strip_suffix(".seg")?.split_once('-')?;
+    pub(super) fn parse(path: &Path) -> Option<SegmentName> {
+        let (collected_ms, writer) = path.filename()?.strip_suffix(".seg")?.split_once('-')?;
         let (node, session) = split_session(writer)?;
         Some(SegmentName {
             collected_ms: collected_ms.parse().ok()?,
             node,
             session,
-            bytes: object.size,
+            ..SegmentName::default()
         })
     }
 }

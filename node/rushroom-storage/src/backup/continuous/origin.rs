@@ -2,12 +2,12 @@
 
 use super::{ClusterId, ContinuousStore};
 use crate::backup::BackupError;
-use object_store::ObjectStoreExt as _;
+use crate::backup::checked_json::{self, MAX_JSON_BYTES};
+use object_store::{PutMode, path::Path};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 
 const ORIGIN: &str = "origin.json";
-const MAX_ORIGIN_BYTES: u64 = 4_096;
 
 /// Why a cluster could not go on writing to a history.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let reason = match self.reason {
             OriginReason::Diverged => "it has writes that the cluster lacks, as after a disk rollback or on a clone",
-            OriginReason::SecondWriter => "a copy of the cluster also wrote to it",
+            OriginReason::SecondWriter => "a copy of the cluster also wrote to it, or an upload arrived late",
             OriginReason::Clock => "the wall clock went back",
             OriginReason::Damaged => "one of its log segments was deleted",
         };
@@ -67,27 +67,30 @@ impl<'de> Deserialize<'de> for ClusterId {
 }
 
 impl ContinuousStore {
-    /// `None` for a cluster's first history. A corrupt file counts as none, so that it cannot prevent a restore.
+    /// `None` for a cluster's first history. Two corrupt copies count as none, so that they cannot prevent a restore.
     #[erased::boxed]
     pub async fn origin(&self) -> Result<Option<Origin>, BackupError> {
+        let path = self.origin_path();
         match self
             .location
-            .read_object(&self.location.path(ORIGIN), MAX_ORIGIN_BYTES)
+            .read_intact(&path, MAX_JSON_BYTES, checked_json::decode)
             .await
         {
-            Ok(bytes) => Ok(serde_json::from_slice(&bytes).ok()),
             Err(BackupError::Missing(_) | BackupError::Corrupt(_)) => Ok(None),
-            Err(error) => Err(error),
+            origin => origin.map(Some),
         }
     }
 
     #[erased::boxed]
     pub async fn put_origin(&self, origin: Origin) -> Result<(), BackupError> {
-        let bytes = serde_json::to_vec_pretty(&origin).map_err(|error| BackupError::Corrupt(error.to_string()))?;
+        let bytes = checked_json::encode(&origin)?;
         self.location
-            .store
-            .put(&self.location.path(ORIGIN), bytes.into())
+            .put_copies(&self.origin_path(), bytes, PutMode::Overwrite)
             .await?;
         Ok(())
+    }
+
+    pub(super) fn origin_path(&self) -> Path {
+        self.location.path(ORIGIN)
     }
 }

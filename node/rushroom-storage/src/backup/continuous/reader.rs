@@ -9,7 +9,7 @@ use super::window::{Coverage, of_shard};
 use super::{CLOCK_MARGIN_MS, CONCURRENCY, ClusterId, ContinuousStore, SegmentName, SnapshotName};
 use crate::backup::{BackupError, run_blocking};
 use crate::spool::Spool;
-use futures_util::{StreamExt as _, stream};
+use futures_util::{StreamExt as _, future::BoxFuture, stream};
 use placement::ShardId;
 use raft_store::{LogBatch, ShardLog, ShardReplay, TableCheck};
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,24 +113,52 @@ impl LogReader {
         base.ok_or_else(|| BackupError::Missing(format!("shard {} has no snapshot that is old enough", shard.0)))
     }
 
-    /// The shard's state after its entries up to a time. If its snapshot is corrupt, an older one is used.
+    /// The shard's state after its entries up to a time. If its snapshot is corrupt, an older one is used. If all are,
+    /// the error lists what `salvage_at` would give up.
     #[erased::boxed]
     pub async fn state_at(&mut self, shard: ShardId, at_ms: u64) -> Result<ShardReplay, BackupError> {
-        loop {
+        let replay = self.salvage_at(shard, at_ms).await?;
+        if replay.lost_ranges().is_empty() {
+            return Ok(replay);
+        }
+        let lines: String = replay.lost_ranges().iter().map(|lost| format!("\n  {lost}")).collect();
+        Err(BackupError::Corrupt(format!(
+            "shard {} has blocks of which no copy is readable. --give-up-unreadable restores it without:{lines}",
+            shard.0
+        )))
+    }
+
+    /// Like `state_at`, but if every snapshot is corrupt, it leaves out the unreadable blocks of the newest one.
+    #[erased::boxed]
+    pub async fn salvage_at(&mut self, shard: ShardId, at_ms: u64) -> Result<ShardReplay, BackupError> {
+        let mut corrupt = Vec::new();
+        let error = loop {
             let base = self.base(shard, at_ms)?;
-            let error = match self.state_from(base, at_ms).await {
+            let read = self.store.read_snapshot(&base, TableCheck::Hashes, None);
+            let error = match self.state_from(base, at_ms, read).await {
                 Err(error @ (BackupError::Corrupt(_) | BackupError::Missing(_))) => error,
                 result => return result,
             };
+            corrupt.push(base);
             self.snapshots.retain(|snapshot| *snapshot != base);
             let older = match at_ms {
                 u64::MAX => self.prepare_newest(&[shard]).await,
                 _ => self.prepare(&[shard], at_ms).await,
             };
             if older.is_err() || self.base(shard, at_ms).is_err() {
-                return Err(error);
+                break error;
             }
+        };
+        for base in corrupt {
+            let replay = match self.state_from(base, at_ms, self.store.salvage_snapshot(&base)).await {
+                Err(BackupError::Corrupt(_) | BackupError::Missing(_)) => continue,
+                replay => replay?,
+            };
+            self.snapshots.push(base);
+            self.snapshots.sort();
+            return Ok(replay);
         }
+        Err(error)
     }
 
     /// Advances the result of `state_at(shard, at_ms)` to that of `state_at(shard, u64::MAX)`. Returns `false`, and does
@@ -144,9 +172,14 @@ impl LogReader {
         self.replay(&base, replay, Until::Time(u64::MAX)).map(|()| true)
     }
 
-    async fn state_from(&self, base: SnapshotName, at_ms: u64) -> Result<ShardReplay, BackupError> {
+    async fn state_from(
+        &self,
+        base: SnapshotName,
+        at_ms: u64,
+        read: BoxFuture<'_, Result<ShardReplay, BackupError>>,
+    ) -> Result<ShardReplay, BackupError> {
         self.check_no_fork(&base, at_ms)?;
-        let mut replay = self.store.read_snapshot(&base, TableCheck::Hashes, None).await?;
+        let mut replay = read.await?;
         // After a clock step, the end of the window stands for the end of the log.
         let end_ms = self.coverage.run_after(&base).map_or(u64::MAX, |run| run.resolved_ms);
         let is_end = self.store.has_unordered_times && at_ms >= end_ms.saturating_sub(CLOCK_MARGIN_MS);
@@ -271,8 +304,13 @@ impl LogReader {
 
 async fn read_segment(store: &ContinuousStore, name: SegmentName) -> (SegmentName, Result<LogBatch, BackupError>) {
     let (cluster, identities) = (store.cluster, store.location.identities.clone());
-    let batch = match store.location.read_object(&store.path(&name), MAX_SEGMENT_BYTES).await {
-        Ok(bytes) => run_blocking(move || segment::decode(bytes, cluster, &identities)).await,
+    let check = |bytes| segment::check(bytes, cluster);
+    let batch = match store
+        .location
+        .read_intact(&store.path(&name), MAX_SEGMENT_BYTES, check)
+        .await
+    {
+        Ok(checked) => run_blocking(move || segment::decode(checked, &identities)).await,
         Err(error) => Err(error),
     };
     (name, batch)

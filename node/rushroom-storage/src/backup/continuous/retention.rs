@@ -4,16 +4,15 @@
 
 use super::checkpoint::Marker;
 use super::lineage::Lineage;
-use super::{CLOCK_MARGIN_MS, ContinuousStore, HOUR_MS, SnapshotName, is_manifest, is_usable, of_shard};
-use crate::backup::{BackupError, BackupStore};
-use object_store::ObjectMeta;
+use super::{CLOCK_MARGIN_MS, ContinuousStore, HOUR_MS, SnapshotFile, SnapshotName, is_manifest, is_usable, of_shard};
+use crate::backup::BackupError;
 use std::collections::BTreeSet;
 
 /// A longer backlog is left for the next pass, so that it does not delay the snapshots.
 const MAX_HOURS_PER_PASS: usize = 6;
 
 /// The snapshots that are needed to restore any time from `horizon_ms` on. `snapshots` must be sorted.
-fn needed(snapshots: &[SnapshotName], horizon_ms: u64) -> impl Iterator<Item = &SnapshotName> {
+pub(super) fn needed(snapshots: &[SnapshotName], horizon_ms: u64) -> impl Iterator<Item = &SnapshotName> {
     snapshots.chunk_by(|a, b| a.shard == b.shard).flat_map(move |own| {
         let (older, newer) = own.split_at(own.partition_point(|snapshot| snapshot.taken_ms <= horizon_ms));
         older
@@ -66,13 +65,13 @@ impl ContinuousStore {
     /// It stops at a fork, whose other side may be the live site, or the only copy of acknowledged writes. Each
     /// `origin.json` stays, because a restore follows them to find the deletions of media.
     #[erased::boxed]
-    pub async fn expire_predecessors(&self, location: &BackupStore) -> Result<(), BackupError> {
+    pub async fn expire_predecessors(&self) -> Result<(), BackupError> {
         let (mut child, mut visited) = (self.clone(), BTreeSet::from([self.cluster]));
         while let Some(origin) = child.origin().await? {
             if !origin.reason.is_only_branch() || !visited.insert(origin.parent) {
                 break;
             }
-            let parent = location.continuous(origin.parent);
+            let parent = self.root.continuous(origin.parent);
             let segments = parent.segments(0..=u64::MAX).await?;
             let own = Lineage::of(origin.parent_session, &parent.links().await?);
             let end_ms = origin.parent_end_ms.saturating_add(CLOCK_MARGIN_MS);
@@ -82,7 +81,7 @@ impl ContinuousStore {
             {
                 break;
             }
-            let files: Vec<ObjectMeta> = parent.snapshot_files().await?.into_values().flatten().collect();
+            let files: Vec<SnapshotFile> = parent.snapshot_files().await?.into_values().flatten().collect();
             parent.delete_snapshots(files.into_iter()).await?;
             parent.delete_segments_before(end_ms.saturating_add(1)).await?;
             parent.delete_all_blocks().await?;
@@ -100,7 +99,7 @@ impl ContinuousStore {
             segments.retain(|segment| segment.collected_ms < keep_from_ms);
             expired_hours += usize::from(!segments.is_empty());
             self.location
-                .delete_all(segments.iter().map(|segment| self.path(segment)).collect())
+                .delete_copies(segments.iter().map(|segment| self.path(segment)).collect())
                 .await?;
             if expired_hours == MAX_HOURS_PER_PASS {
                 break;
@@ -110,9 +109,9 @@ impl ContinuousStore {
     }
 
     /// Deletes the manifests first, so that no snapshot looks finished without its parts.
-    pub(super) async fn delete_snapshots(&self, files: impl Iterator<Item = ObjectMeta>) -> Result<(), BackupError> {
+    pub(super) async fn delete_snapshots(&self, files: impl Iterator<Item = SnapshotFile>) -> Result<(), BackupError> {
         let (manifests, parts) = files.map(|file| file.location).partition(is_manifest);
-        self.location.delete_all(manifests).await?;
-        self.location.delete_all(parts).await
+        self.location.delete_copies(manifests).await?;
+        self.location.delete_copies(parts).await
     }
 }

@@ -90,15 +90,29 @@ pub(super) fn take_header(bytes: &mut Bytes, cluster: ClusterId) -> Result<pb::S
     Ok(header)
 }
 
-/// Decodes a whole segment. Each position of the result covers only the entries that the segment holds.
-pub(super) fn decode(mut bytes: Bytes, cluster: ClusterId, identities: &Identities) -> Result<LogBatch, BackupError> {
+/// A whole segment whose checksums are right.
+pub(super) struct CheckedSegment {
+    header: pb::SegmentHeader,
+    body: Bytes,
+}
+
+/// Needs no secret key.
+pub(super) fn check(mut bytes: Bytes, cluster: ClusterId) -> Result<CheckedSegment, BackupError> {
     let header = take_header(&mut bytes, cluster)?;
     if crc32c::crc32c(&bytes) != header.body_crc32c {
         return Err(corrupt("the body fails its checksum"));
     }
-    if header.encrypted {
-        bytes = identities.decrypt(&bytes)?;
-    }
+    Ok(CheckedSegment { header, body: bytes })
+}
+
+/// Each position of the result covers only the entries that the segment holds.
+pub(super) fn decode(segment: CheckedSegment, identities: &Identities) -> Result<LogBatch, BackupError> {
+    let CheckedSegment { header, body } = segment;
+    let bytes = if header.encrypted {
+        identities.decrypt(&body)?
+    } else {
+        body
+    };
     let mut plain = Vec::new();
     let mut gzip = GzDecoder::new(&bytes[..]).take(MAX_SEGMENT_BYTES);
     gzip.read_to_end(&mut plain).map_err(corrupt)?;

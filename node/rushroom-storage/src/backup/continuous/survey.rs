@@ -223,7 +223,7 @@ mod tests {
             collected_ms: n * 667,
             node: if n < 400_000 { n % 3 } else { n % 2 },
             session: 0,
-            bytes: 1,
+            ..SegmentName::default()
         };
         let segments: Vec<SegmentName> = (0..900_000).map(segment).collect();
         let sampled = sample(&segments);

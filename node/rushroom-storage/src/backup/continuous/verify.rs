@@ -1,13 +1,14 @@
 //! Proves a continuous backup's windows by restoring through them.
 //!
 //! Every segment and snapshot is read. Each snapshot is verified as a manual backup is, and the log after it is replayed.
-//! The result must have the next snapshot's digest, or pass the same verification where the log ends.
+//! The result must have the next snapshot's digest, or pass the same verification where the log ends. A restore
+//! reads only one copy of an object, so a `patrol` compares both.
 
 use super::checkpoint::DownloadCache;
 use super::reader::{Until, describe_fork};
 use super::window::{Window, of_shard};
 use super::{ClusterSurvey, LogReader, SnapshotName};
-use crate::backup::BackupError;
+use crate::backup::{BackupError, PatrolOptions, PatrolReport};
 use placement::ShardId;
 use raft_store::TableCheck;
 use serde::Serialize;
@@ -22,6 +23,8 @@ pub struct Verification {
     /// The log entries that were replayed.
     pub entries: u64,
     pub problems: Vec<String>,
+    /// The damage that the restore could read around, or did not meet.
+    pub copies: PatrolReport,
 }
 
 impl ClusterSurvey {
@@ -38,6 +41,7 @@ impl ClusterSurvey {
         let mut result = Verification {
             segments: reader.downloaded.len(),
             problems: reader.damaged.clone(),
+            copies: self.store.patrol(only, 0..=u64::MAX, &PatrolOptions::default()).await?,
             ..Verification::default()
         };
         let mut valid = reader.snapshots.clone();

@@ -15,6 +15,8 @@ pub(super) struct Bucket {
     /// Direct access, which is neither counted nor denied.
     pub(super) objects: Arc<InMemory>,
     pub(super) requests: AtomicU64,
+    /// How many of the requests were reads, which cost a twelfth of the others.
+    pub(super) reads: AtomicU64,
     pub(super) denies_deletes: AtomicBool,
     /// The number of denied deletes.
     pub(super) deletes: Arc<AtomicU64>,
@@ -67,6 +69,7 @@ impl ObjectStore for Bucket {
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        self.reads.fetch_add(1, SeqCst);
         self.counted().get_opts(path, options).await
     }
 

@@ -9,7 +9,7 @@ async fn successive_checkpoints_continue_the_history() {
     site.schedule.snapshot_interval_ms = 200;
     let node = site.start("disk").await;
     node.write("a").await;
-    wait_until("several checkpoints", async || site.blocks().await.len() > 3).await;
+    wait_until("several checkpoints", async || site.blocks().await.len() > 6).await;
     node.write("b").await;
     assert_eq!(node.reason(), None);
     node.stop().await;

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod checkpoints;
+mod patrol;
 mod rollback;
 mod upgrade;
 
@@ -14,7 +15,7 @@ use object_store::{ObjectStore as _, ObjectStoreExt as _, path::Path};
 use placement::{Node, NodeId, ShardId};
 use raft_store::{Host, Options};
 use rushroom_storage::backup::continuous::{ClusterSurvey, LogReader, OriginReason};
-use rushroom_storage::backup::{BackupStatus, BackupStore};
+use rushroom_storage::backup::{BackupStatus, BackupStore, COPIES, first_copy, second_copy};
 use std::sync::{Arc, atomic::Ordering::SeqCst};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -121,6 +122,13 @@ impl Site {
         let paths = self.bucket.objects.list(None).map_ok(|object| object.location);
         let mut paths: Vec<Path> = paths.try_collect().await.unwrap();
         paths.retain(|path| path.as_ref().ends_with(suffix));
+        paths
+    }
+
+    /// The objects whose names have this suffix, and their second copies.
+    async fn copies(&self, suffix: &str) -> Vec<Path> {
+        let mut paths = self.objects("").await;
+        paths.retain(|path| first_copy(path.clone()).as_ref().ends_with(suffix));
         paths
     }
 
@@ -312,7 +320,9 @@ async fn deleted_objects_are_noticed_and_replaced() {
     let node = site.start("disk").await;
     node.write("a").await;
     let part = site.objects("part-00000").await.remove(0);
-    site.bucket.objects.delete(&part).await.unwrap();
+    for copy in [second_copy(&part), part] {
+        site.bucket.objects.delete(&copy).await.unwrap();
+    }
     wait_until("a new snapshot", async || {
         site.objects("manifest.json").await.len() == 2
     })
@@ -330,17 +340,18 @@ async fn deleted_objects_are_noticed_and_replaced() {
 
 /// In 30 intervals, a single node of release 0.3.0 makes 30 uploads and at least 3 listings, apart from its deletes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_node_makes_at_most_a_fifth_of_the_requests_of_release_0_3_0() {
+async fn an_idle_node_makes_at_most_a_fifth_of_the_requests_of_release_0_3_0_for_each_copy() {
     let site = Site::new();
     let node = site.start("disk").await;
     node.write("a").await;
     node.wait_until_backed_up().await;
-    let (started, before) = (Instant::now(), site.bucket.requests.load(SeqCst));
+    let billed = || site.bucket.requests.load(SeqCst) - site.bucket.reads.load(SeqCst) * 11 / 12;
+    let (started, before) = (Instant::now(), billed());
     sleep(INTERVAL * 300).await;
-    let requests = site.bucket.requests.load(SeqCst) - before;
+    let requests = billed() - before;
     let released = (started.elapsed().as_millis() / INTERVAL.as_millis()) as u64 * 33 / 30;
     eprintln!("{requests} requests, against {released}");
-    assert!(requests > 0 && requests * 5 <= released);
+    assert!(requests > 0 && requests * 5 <= released * COPIES);
     node.wait_until_backed_up().await;
     node.stop().await;
 }

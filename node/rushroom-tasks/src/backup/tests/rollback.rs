@@ -5,6 +5,7 @@ use crate::backup::session::check_origin;
 use auction::Id;
 use futures_util::StreamExt as _;
 use marketplace::outbox::RESTORE_KIND;
+use object_store::{ObjectStoreExt as _, PutPayload, path::Path};
 use placement::RunState;
 use raft_store::{Continuity, Host};
 use rushroom_storage::backup::ClusterId;
@@ -111,4 +112,93 @@ async fn neither_a_log_that_overtakes_the_store_nor_a_restart_nor_a_clock_step_h
         assert_eq!(check_origin(&host, clock_step, &stored).await.reason, reason);
         host.shutdown().await;
     }
+}
+
+/// The segments of a write that the store has yet to complete.
+struct LateUpload(Vec<(Path, PutPayload)>);
+
+impl LateUpload {
+    /// Leaves a disk `disk` that has the auctions `a` and `late`, and a disk `snapshot` that has only `a`.
+    async fn begin(site: &Site) -> LateUpload {
+        let node = site.start("disk").await;
+        node.write("a").await;
+        let host = node.disconnect().await;
+        site.copy_disk("disk", "snapshot");
+        let stored = site.copies(".seg").await;
+        create_auction(&host, "late").await;
+        site.back_up(host).await.stop().await;
+        let mut late = Vec::new();
+        for path in site.copies(".seg").await {
+            if !stored.contains(&path) {
+                let objects = &site.bucket.objects;
+                let bytes = objects.get(&path).await.unwrap().bytes().await.unwrap();
+                objects.delete(&path).await.unwrap();
+                late.push((path, bytes.into()));
+            }
+        }
+        LateUpload(late)
+    }
+
+    async fn complete(self, site: &Site) {
+        for (path, bytes) in self.0 {
+            site.bucket.objects.put(&path, bytes).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_upload_pauses_a_restarted_cluster_only_if_that_lacks_its_writes() {
+    for (disk, is_rolled_back) in [("disk", false), ("snapshot", true)] {
+        let site = Site::new();
+        let late = LateUpload::begin(&site).await;
+        let node = site.start(disk).await;
+        node.write("b").await;
+        assert_eq!(verified_state(&node.host).await, RunState::default());
+        node.stop().await;
+        late.complete(&site).await;
+
+        let node = site.start(disk).await;
+        assert_eq!(verified_state(&node.host).await.is_paused, is_rolled_back, "{disk}");
+        node.write("c").await;
+        node.stop().await;
+        let expected = if is_rolled_back { "a b c" } else { "a b c late" };
+        assert!(site.restore_all().await.contains(&expected.to_owned()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_upload_pauses_a_running_cluster_only_if_that_lacks_its_writes() {
+    for (disk, reason) in [
+        ("disk", OriginReason::SecondWriter),
+        ("snapshot", OriginReason::Diverged),
+    ] {
+        let mut site = Site::new();
+        let late = LateUpload::begin(&site).await;
+        // The first audit looks 6 s back.
+        site.schedule.interval = Duration::from_millis(200);
+        let node = site.start(disk).await;
+        late.complete(&site).await;
+        wait_until("a new history", async || node.reason().is_some()).await;
+        assert_eq!(node.reason(), Some(reason));
+        let is_paused = node.host.map().borrow().run_state.is_paused;
+        assert_eq!(is_paused, reason == OriginReason::Diverged);
+        node.stop().await;
+    }
+}
+
+/// The source's segments are in a session that the clone continues, as a late upload is.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_clone_whose_source_still_writes_is_paused() {
+    let mut site = Site::new();
+    let source = site.start("disk").await;
+    source.write("a").await;
+    let source = source.disconnect().await;
+    site.copy_disk("disk", "clone");
+    site.start("clone").await.stop().await;
+    // The source's first audit is 15 s away.
+    site.schedule.interval = Duration::from_millis(500);
+    site.back_up(source).await.stop().await;
+    let clone = site.start("clone").await;
+    assert!(verified_state(&clone.host).await.is_paused);
+    clone.stop().await;
 }

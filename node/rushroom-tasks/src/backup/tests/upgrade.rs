@@ -5,6 +5,7 @@ use object_store::{ObjectStoreExt as _, path::Path};
 use placement::MapChange;
 use raft_store::state::cluster_version::MIN_CLUSTER_VERSION;
 use raft_store::{BackupSession, ChangeRequest};
+use rushroom_storage::backup::first_copy;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::SeqCst;
 use tokio::time::sleep;
@@ -50,7 +51,9 @@ async fn a_history_with_the_names_of_release_0_3_0_is_continued() {
     drop(host);
     let suffix = format!("-{:016x}", session.id);
     for path in site.objects("").await {
-        if path.as_ref().contains(&suffix) {
+        if first_copy(path.clone()) != path {
+            site.bucket.objects.delete(&path).await.unwrap();
+        } else if path.as_ref().contains(&suffix) {
             let old_path = Path::from(path.as_ref().replace(&suffix, ""));
             site.bucket.objects.rename(&path, &old_path).await.unwrap();
         }

@@ -2,13 +2,13 @@
 //!
 //! An anchor is an object that is older than every block of the checkpoints that name it. A rule that expires objects by
 //! age, or the deletion of the directory, therefore removes it too. One short listing then shows which checkpoints must
-//! be replaced by a full upload.
+//! be replaced by a full upload. No restore needs an anchor, so it has no second copy.
 
 use super::{BLOCKS, Marker, parse_id, random_id};
 use crate::backup::continuous::{CONTINUOUS, ContinuousStore, SnapshotName, is_usable};
 use crate::backup::{BackupError, BackupStore, ClusterId};
 use futures_util::TryStreamExt as _;
-use object_store::ObjectStoreExt as _;
+use object_store::{ObjectStoreExt as _, path::Path};
 use std::collections::BTreeSet;
 
 const ANCHORS: &str = "anchors";
@@ -49,10 +49,20 @@ impl ContinuousStore {
             return Ok(Anchors { all, first });
         }
         let first = random_id()?;
-        let path = self.blocks.path(&format!("{ANCHORS}/{first:016x}"));
-        self.blocks.store.put(&path, ANCHOR_TEXT.into()).await?;
+        self.blocks
+            .store
+            .put(&self.anchor_path(first), ANCHOR_TEXT.into())
+            .await?;
         all.insert(first);
         Ok(Anchors { all, first })
+    }
+
+    pub(super) async fn delete_anchor(&self, anchor: u64) -> Result<(), BackupError> {
+        self.blocks.delete_all(vec![self.anchor_path(anchor)]).await
+    }
+
+    fn anchor_path(&self, anchor: u64) -> Path {
+        self.blocks.path(&format!("{ANCHORS}/{anchor:016x}"))
     }
 
     async fn anchors(&self) -> Result<BTreeSet<u64>, BackupError> {

@@ -41,6 +41,21 @@ impl Uploads {
     }
 }
 
+/// The objects that a shard's checkpoints and running uploads need.
+pub(super) struct RetainedBlocks {
+    uploads: Uploads,
+    /// The objects of the retained trees.
+    pub(super) reached: BTreeSet<ObjectName>,
+    is_incomplete: bool,
+}
+
+impl RetainedBlocks {
+    /// The object must have been listed before these were, because a marker is stored before its blocks.
+    pub(super) fn is_garbage(&self, name: &ObjectName) -> bool {
+        !self.is_incomplete && !self.reached.contains(name) && !self.uploads.is_kept(name.upload)
+    }
+}
+
 #[derive(PartialEq, Eq)]
 enum Outcome {
     Collected,
@@ -73,7 +88,7 @@ impl ContinuousStore {
                 );
             }
             let markers = uploads.expired.into_iter().map(|(path, _)| path).collect();
-            self.location.delete_all(markers).await?;
+            self.location.delete_copies(markers).await?;
         }
         Ok(())
     }
@@ -134,21 +149,31 @@ impl ContinuousStore {
         Ok(())
     }
 
-    async fn sweep(&self, shard: ShardId, expired: &BTreeSet<SnapshotName>) -> Result<Outcome, BackupError> {
-        let directory = BlockDirectory::of(self, shard);
-        // A marker is stored before its blocks, so it must be listed after them.
-        let mut garbage = directory.list(None).await?;
+    /// The mark phase of a sweep.
+    pub(super) async fn retained_blocks(
+        &self,
+        shard: ShardId,
+        expired: &BTreeSet<SnapshotName>,
+    ) -> Result<RetainedBlocks, BackupError> {
         let uploads = self.uploads(shard, &self.snapshot_files().await?, expired).await?;
         let roots: Vec<ObjectName> = uploads.retained.keys().copied().map(ObjectName::root).collect();
-        let reached = directory.walk(roots).await?;
-        if uploads.has_unknown || !reached.unreadable.is_empty() {
+        let trees = BlockDirectory::of(self, shard).walk(roots).await?;
+        Ok(RetainedBlocks {
+            is_incomplete: uploads.has_unknown || trees.is_incomplete,
+            reached: trees.reached,
+            uploads,
+        })
+    }
+
+    async fn sweep(&self, shard: ShardId, expired: &BTreeSet<SnapshotName>) -> Result<Outcome, BackupError> {
+        let directory = BlockDirectory::of(self, shard);
+        let listed = directory.list(None).await?;
+        let retained = self.retained_blocks(shard, expired).await?;
+        if retained.is_incomplete {
             return Ok(Outcome::RetainedTreeIsDamaged);
         }
-        for name in reached.children() {
-            garbage.remove(&name);
-        }
-        garbage.retain(|name| !uploads.is_kept(name.upload));
-        directory.delete(Vec::from_iter(garbage)).await?;
+        let garbage = listed.into_keys().filter(|name| retained.is_garbage(name));
+        directory.delete(garbage.collect()).await?;
         Ok(Outcome::Collected)
     }
 
@@ -214,15 +239,15 @@ async fn find_garbage(
         garbage.extend(only_expired.iter().copied());
 
         let below_expired = directory.expand(only_expired).await?;
-        if !below_expired.unreadable.is_empty() {
+        if below_expired.is_incomplete {
             return Ok(Outcome::NeedsSweep);
         }
         let below_retained = directory.expand(only_retained).await?;
-        if !below_retained.unreadable.is_empty() {
+        if below_retained.is_incomplete {
             return Ok(Outcome::RetainedTreeIsDamaged);
         }
-        expired.extend(below_expired.children());
-        retained.extend(below_retained.children());
+        expired.extend(below_expired.children);
+        retained.extend(below_retained.children);
     }
     Ok(Outcome::Collected)
 }

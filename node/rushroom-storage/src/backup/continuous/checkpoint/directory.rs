@@ -3,30 +3,32 @@
 use super::BLOCK_CONCURRENCY;
 use super::object::{BlockObject, ObjectName};
 use crate::backup::continuous::ContinuousStore;
+use crate::backup::patrol::Target;
+use crate::backup::redundancy::{Listed, MAX_OBJECT_BYTES, join_copies};
 use crate::backup::{BackupError, BackupStore};
 use bytes::Bytes;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::ObjectStoreExt as _;
+use futures_util::{StreamExt as _, stream};
+use object_store::PutMode;
 use object_store::path::Path;
 use placement::ShardId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// S3's limit for one request. Only a single large auction makes an object of more than a few megabytes.
-const MAX_OBJECT_BYTES: u64 = 5 << 30;
 const DELETES_PER_BATCH: usize = 10_000;
 
 /// The children of some stored objects.
 #[derive(Default)]
 pub(super) struct Expansion {
-    pub(super) edges: Vec<(ObjectName, Vec<ObjectName>)>,
-    /// The objects that are missing or corrupt.
-    pub(super) unreadable: Vec<ObjectName>,
+    pub(super) children: Vec<ObjectName>,
+    /// Whether one of the objects is missing or corrupt.
+    pub(super) is_incomplete: bool,
 }
 
-impl Expansion {
-    pub(super) fn children(&self) -> Vec<ObjectName> {
-        self.edges.iter().flat_map(|(_, children)| children).copied().collect()
-    }
+/// The objects of some trees.
+pub(super) struct Trees {
+    /// Includes the roots, and the objects that are missing or corrupt.
+    pub(super) reached: BTreeSet<ObjectName>,
+    /// Whether an index object is missing or corrupt, so that there may be more.
+    pub(super) is_incomplete: bool,
 }
 
 #[derive(Clone)]
@@ -44,37 +46,42 @@ impl BlockDirectory {
         self.location.path(&name.to_string())
     }
 
-    /// Returns the object's size.
+    /// Returns the number of bytes written.
     pub(super) async fn put(&self, name: ObjectName, object: BlockObject) -> Result<u64, BackupError> {
         let encoded = object.encode(name);
-        let bytes = encoded.len() as u64;
-        self.location.store.put(&self.path(name), encoded.into()).await?;
-        Ok(bytes)
+        self.location
+            .put_copies(&self.path(name), encoded, PutMode::Overwrite)
+            .await
     }
 
     /// A missing object is `Corrupt`, because its parent refers to it.
     pub(super) async fn get(&self, name: ObjectName) -> Result<BlockObject, BackupError> {
-        match self.location.read_object(&self.path(name), MAX_OBJECT_BYTES).await {
+        let path = self.path(name);
+        match self
+            .location
+            .read_intact(&path, MAX_OBJECT_BYTES, |stored| decode(name, &stored))
+            .await
+        {
             Err(BackupError::Missing(path)) => Err(BackupError::Corrupt(format!("{path} is missing"))),
-            stored => self.decode(name, &stored?),
+            object => object.map_err(|error| error.in_object(&path)),
         }
     }
 
-    pub(super) fn decode(&self, name: ObjectName, stored: &Bytes) -> Result<BlockObject, BackupError> {
-        let corrupt = || BackupError::Corrupt(format!("{} fails its checksum", self.path(name)));
-        BlockObject::decode(name, stored).ok_or_else(corrupt)
+    pub(super) fn target(&self, name: ObjectName, listed_bytes: u64) -> Target {
+        Target::new(self.path(name), listed_bytes, move |stored| decode(name, &stored))
     }
 
     /// Reads the index objects among `names`.
     pub(super) async fn expand(&self, mut names: Vec<ObjectName>) -> Result<Expansion, BackupError> {
         names.retain(|name| name.level > 0);
-        let reads = stream::iter(names).map(|name| async move { (name, self.get(name).await) });
-        let mut reads = reads.buffered(BLOCK_CONCURRENCY);
+        let mut reads = stream::iter(names)
+            .map(|name| self.get(name))
+            .buffered(BLOCK_CONCURRENCY);
         let mut expansion = Expansion::default();
-        while let Some((name, object)) = reads.next().await {
+        while let Some(object) = reads.next().await {
             match object {
-                Ok(object) => expansion.edges.push((name, object.children)),
-                Err(BackupError::Corrupt(_)) => expansion.unreadable.push(name),
+                Ok(object) => expansion.children.extend(object.children),
+                Err(BackupError::Corrupt(_)) => expansion.is_incomplete = true,
                 Err(error) => return Err(error),
             }
         }
@@ -82,39 +89,39 @@ impl BlockDirectory {
     }
 
     /// Reads each index object that `roots` reach once.
-    pub(super) async fn walk(&self, roots: Vec<ObjectName>) -> Result<Expansion, BackupError> {
-        let mut all = Expansion::default();
-        let mut visited = BTreeSet::new();
+    pub(super) async fn walk(&self, roots: Vec<ObjectName>) -> Result<Trees, BackupError> {
+        let mut trees = Trees {
+            reached: roots.iter().copied().collect(),
+            is_incomplete: false,
+        };
         let mut frontier = roots;
         while !frontier.is_empty() {
             let expansion = self.expand(frontier).await?;
-            frontier = expansion.children();
-            frontier.retain(|name| name.level > 0 && visited.insert(*name));
-            all.edges.extend(expansion.edges);
-            all.unreadable.extend(expansion.unreadable);
+            trees.is_incomplete |= expansion.is_incomplete;
+            frontier = expansion.children;
+            frontier.retain(|name| trees.reached.insert(*name));
         }
-        Ok(all)
+        Ok(trees)
     }
 
     /// The objects of one upload, or of all.
-    pub(super) async fn list(&self, upload: Option<u64>) -> Result<BTreeSet<ObjectName>, BackupError> {
+    pub(super) async fn list(&self, upload: Option<u64>) -> Result<BTreeMap<ObjectName, Listed>, BackupError> {
         let prefix = match upload {
             Some(upload) => self.location.path(&format!("{upload:016x}")),
             None => self.location.prefix.clone(),
         };
-        let mut objects = self.location.store.list(Some(&prefix));
-        let mut names = BTreeSet::new();
-        while let Some(object) = objects.try_next().await? {
-            names.extend(ObjectName::parse(&object.location));
-        }
-        Ok(names)
+        join_copies(self.location.store.list(Some(&prefix)), |path| ObjectName::parse(&path)).await
     }
 
     pub(super) async fn delete(&self, names: Vec<ObjectName>) -> Result<(), BackupError> {
         for batch in names.chunks(DELETES_PER_BATCH) {
             let paths = batch.iter().map(|name| self.path(*name)).collect();
-            self.location.delete_all(paths).await?;
+            self.location.delete_copies(paths).await?;
         }
         Ok(())
     }
+}
+
+pub(super) fn decode(name: ObjectName, stored: &Bytes) -> Result<BlockObject, BackupError> {
+    BlockObject::decode(name, stored).ok_or_else(|| BackupError::Corrupt("the block fails its checksum".into()))
 }

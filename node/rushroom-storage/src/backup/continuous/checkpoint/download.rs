@@ -4,7 +4,7 @@
 //! of its level by their contents and their children's names. Memory thus depends only on the height.
 
 use super::BLOCK_CONCURRENCY;
-use super::directory::BlockDirectory;
+use super::directory::{BlockDirectory, decode};
 use super::object::{BlockObject, ObjectName};
 use crate::backup::continuous::{ContinuousStore, SnapshotName};
 use crate::backup::{BackupError, run_blocking};
@@ -55,7 +55,8 @@ impl DownloadCache {
 
 enum Slot {
     Named(ObjectName),
-    Loaded(Bytes),
+    /// `None` for an unreadable block and everything below it.
+    Loaded(Option<Bytes>),
 }
 
 type Slots = BoxStream<'static, Result<Slot, BackupError>>;
@@ -64,11 +65,13 @@ pub(super) struct BlockReader {
     pub(super) directory: BlockDirectory,
     pub(super) is_encrypted: bool,
     pub(super) cache: Option<DownloadCache>,
+    /// Whether a block of which no copy is intact is sent as `None`. The root must be readable either way.
+    pub(super) skips_unreadable: bool,
 }
 
 impl BlockReader {
     /// Sends the contents of an upload's tree in pre-order, until the receiver is dropped.
-    pub(super) async fn send_tree(self, upload: u64, sender: mpsc::Sender<Bytes>) -> Result<(), BackupError> {
+    pub(super) async fn send_tree(self, upload: u64, sender: mpsc::Sender<Option<Bytes>>) -> Result<(), BackupError> {
         let root = self.load(ObjectName::root(upload)).await?;
         let top_level = root.children.iter().map(|child| child.level).max().unwrap_or(0);
         let reader = Arc::new(self);
@@ -84,11 +87,24 @@ impl BlockReader {
         Ok(())
     }
 
+    /// Passes the contents of an upload's tree to `open`, which may block.
+    async fn stream_into<T: Send + 'static>(
+        self,
+        upload: u64,
+        open: impl FnOnce(&mut dyn Iterator<Item = Option<Bytes>>) -> T + Send + 'static,
+    ) -> Result<T, BackupError> {
+        let (sender, mut receiver) = mpsc::channel(BLOCK_CONCURRENCY);
+        let open = run_blocking(move || Ok(open(&mut std::iter::from_fn(|| receiver.blocking_recv()))));
+        let (sent, opened) = tokio::join!(self.send_tree(upload, sender), open);
+        // To the replay, a failed download looks like a truncated checkpoint.
+        sent.and(opened)
+    }
+
     async fn load(&self, name: ObjectName) -> Result<BlockObject, BackupError> {
         if let Some(cache) = &self.cache
             && let Some(cached) = cache.get(name).await?
         {
-            return self.directory.decode(name, &cached);
+            return decode(name, &cached);
         }
         let mut object = self.directory.get(name).await?;
         if self.is_encrypted {
@@ -102,7 +118,7 @@ impl BlockReader {
 }
 
 fn slots_of(object: BlockObject) -> Slots {
-    let mut slots = vec![Ok(Slot::Loaded(object.body))];
+    let mut slots = vec![Ok(Slot::Loaded(Some(object.body)))];
     slots.extend(object.children.into_iter().map(|child| Ok(Slot::Named(child))));
     stream::iter(slots).boxed()
 }
@@ -116,8 +132,12 @@ async fn load_slot(reader: Arc<BlockReader>, level: u8, slot: Slot) -> Result<Sl
     match slot {
         Slot::Named(name) if name.level == level => {
             // A task, because an upper stage is polled so rarely that its requests would time out.
+            let skips_unreadable = reader.skips_unreadable;
             let loaded = tokio::spawn(async move { reader.load(name).await }).await;
-            Ok(slots_of(loaded.map_err(io::Error::other)??))
+            match loaded.map_err(io::Error::other)? {
+                Err(BackupError::Corrupt(_)) if skips_unreadable => Ok(stream::iter([Ok(Slot::Loaded(None))]).boxed()),
+                object => Ok(slots_of(object?)),
+            }
         }
         other => Ok(stream::iter([Ok(other)]).boxed()),
     }
@@ -141,21 +161,34 @@ impl ContinuousStore {
             directory: BlockDirectory::of(self, name.shard),
             is_encrypted: manifest.is_encrypted(),
             cache,
+            skips_unreadable: false,
         };
-        let (sender, mut receiver) = mpsc::channel(BLOCK_CONCURRENCY);
-        let open = run_blocking(move || {
-            let mut blocks = std::iter::from_fn(|| receiver.blocking_recv());
-            Ok(ShardReplay::from_checkpoint(
-                &body,
-                &mut blocks,
-                check,
-                &ScratchDir::system(),
-            ))
+        let opened = reader.stream_into(upload, move |blocks| {
+            ShardReplay::from_checkpoint(&body, &mut blocks.flatten(), check, &ScratchDir::system())
         });
-        let (sent, opened) = tokio::join!(reader.send_tree(upload, sender), open);
-        // To the replay, a failed download looks like a truncated checkpoint.
-        sent?;
-        let (_, replay) = manifest.check(opened?)?;
+        let (_, replay) = manifest.check(opened.await?)?;
         Ok(replay)
+    }
+
+    /// Reads a checkpoint without its unreadable blocks. The result lacks the digest that the manifest declares.
+    #[erased::boxed]
+    pub(in crate::backup::continuous) async fn salvage_snapshot(
+        &self,
+        name: &SnapshotName,
+    ) -> Result<ShardReplay, BackupError> {
+        let (manifest, head) = self.epoch_directory(name).download(&name.in_epoch()).await?;
+        let Some(upload) = manifest.checkpoint.as_ref().map(|info| info.upload) else {
+            return Err(BackupError::Corrupt(format!("{name} has no blocks to leave out")));
+        };
+        let reader = BlockReader {
+            directory: BlockDirectory::of(self, name.shard),
+            is_encrypted: manifest.is_encrypted(),
+            cache: None,
+            skips_unreadable: true,
+        };
+        let opened = reader.stream_into(upload, move |blocks| {
+            ShardReplay::salvage_checkpoint(&head, blocks, &ScratchDir::system())
+        });
+        opened.await?.map_err(|error| BackupError::from_replay(name, error))
     }
 }

@@ -1,7 +1,7 @@
 //! The empty object that ties a snapshot's directory to its blocks. One listing of the snapshots reads all markers.
 
 use super::parse_id;
-use object_store::ObjectMeta;
+use crate::backup::continuous::SnapshotFile;
 use std::fmt;
 
 /// `upload-UPLOAD-BASE-ANCHOR`, optionally followed by `-sweep`.
@@ -17,7 +17,7 @@ pub(in crate::backup::continuous) struct Marker {
 }
 
 impl Marker {
-    pub(in crate::backup::continuous) fn parse(file: &ObjectMeta) -> Option<Marker> {
+    pub(in crate::backup::continuous) fn parse(file: &SnapshotFile) -> Option<Marker> {
         let mut parts = file.location.filename()?.strip_prefix("upload-")?.split('-');
         Some(Marker {
             upload: parse_id(parts.next()?)?,

@@ -13,12 +13,11 @@
 
 mod anchor;
 mod collect;
-mod damage;
 mod directory;
 mod download;
 mod marker;
 mod object;
-mod read_back;
+mod patrol;
 mod reuse;
 #[cfg(test)]
 mod tests;
@@ -28,7 +27,7 @@ mod writer;
 pub use anchor::{AnchoredSnapshots, Anchors};
 pub(super) use download::DownloadCache;
 pub(super) use marker::Marker;
-pub use upload::{UploadProgress, UploadRequest, Uploaded};
+pub use upload::{UploadProgress, UploadRequest};
 
 use crate::backup::BackupError;
 use ring::rand::{SecureRandom as _, SystemRandom};

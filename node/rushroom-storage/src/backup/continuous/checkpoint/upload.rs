@@ -5,24 +5,24 @@
 
 use super::directory::BlockDirectory;
 use super::object::{NamingKey, ObjectName};
-use super::read_back;
-use super::reuse::{self, Reuse};
+use super::reuse::{self, SharedRoots};
 use super::writer::BlockWriter;
 use super::{Anchors, Marker, UploadError, random_id};
-use crate::backup::BackupError;
 use crate::backup::continuous::{ContinuousStore, SnapshotName, of_shard};
 use crate::backup::manifest::CheckpointInfo;
 use crate::backup::store::MANIFEST;
+use crate::backup::{BackupError, COPIES};
 use crate::location::SpaceReserve;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use object_store::PutMode;
 use object_store::path::Path;
-use object_store::{ObjectStoreExt as _, PutPayload};
 use placement::ShardId;
 use raft_store::Checkpoint;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-/// How often an upload checks that all objects of its base exist.
-pub(super) const CHECK_INTERVAL_MS: u64 = 7 * 86_400_000;
+/// The time between two checkpoints whose expiry sweeps the blocks.
+pub(super) const SWEEP_INTERVAL_MS: u64 = 7 * 86_400_000;
 
 pub struct UploadRequest<'a> {
     pub shard: ShardId,
@@ -35,15 +35,6 @@ pub struct UploadRequest<'a> {
     /// The cluster's secret.
     pub secret: [u8; 32],
     pub reserve: SpaceReserve,
-}
-
-#[derive(Debug)]
-pub struct Uploaded {
-    pub bytes: u64,
-    /// The objects of the previous checkpoint that were found missing or corrupt. The new one lacks none of them.
-    pub lost_objects: usize,
-    /// How many of them were stored again.
-    pub repaired_objects: usize,
 }
 
 /// Lets the next attempt for a shard keep the blocks that a failed one has stored.
@@ -65,11 +56,9 @@ struct Attempt {
     marker: Marker,
     info: CheckpointInfo,
     is_resumed: bool,
-    /// How many leaves of the base to read back.
-    leaves_due: usize,
 }
 
-fn newest_of(snapshots: &[SnapshotName], shard: ShardId) -> Option<SnapshotName> {
+pub(super) fn newest_of(snapshots: &[SnapshotName], shard: ShardId) -> Option<SnapshotName> {
     of_shard(snapshots, shard)
         .iter()
         .copied()
@@ -77,49 +66,36 @@ fn newest_of(snapshots: &[SnapshotName], shard: ShardId) -> Option<SnapshotName>
 }
 
 impl ContinuousStore {
-    /// Uploads what the shard's newest snapshot lacks. Retention deletes the objects of an abandoned upload.
+    /// Uploads what the shard's newest snapshot lacks, and returns the number of bytes written. Retention deletes the
+    /// objects of an abandoned upload.
     pub fn put_checkpoint<'a>(
         &'a self,
         request: &'a UploadRequest<'a>,
         progress: &'a mut UploadProgress,
-    ) -> BoxFuture<'a, Result<Uploaded, UploadError>> {
+    ) -> BoxFuture<'a, Result<u64, UploadError>> {
         Box::pin(self.upload(request, progress))
     }
 
-    async fn upload(
-        &self,
-        request: &UploadRequest<'_>,
-        progress: &mut UploadProgress,
-    ) -> Result<Uploaded, UploadError> {
+    async fn upload(&self, request: &UploadRequest<'_>, progress: &mut UploadProgress) -> Result<u64, UploadError> {
         let checkpoint = request.checkpoint;
         let name = self.snapshot_name(request.shard, checkpoint.taken_ms, &checkpoint.summary);
         let key = NamingKey::new(&request.secret, &self.location.recipients, self.cluster, name.shard);
-        let mut attempt = self.begin_upload(&name, &key, request, progress).await?;
+        let attempt = self.begin_upload(&name, &key, request, progress).await?;
         let marker = attempt.marker;
         let directory = BlockDirectory::of(self, name.shard);
-        let mut reuse = Reuse::default();
-        let mut unreadable = BTreeSet::new();
-        if let Some(base) = marker.base {
-            let cursor = attempt.info.read_cursor.clone();
-            let slice = read_back::read_slice(&directory, base, cursor, attempt.leaves_due).await?;
-            attempt.info.read_cursor = slice.cursor;
-            unreadable = slice.unreadable;
-            reuse = reuse::find(&directory, &key, base, &checkpoint.root, marker.sweeps, &unreadable).await?;
-        }
-        for (repaired, _) in &reuse.repairs {
-            unreadable.remove(repaired);
-        }
-        let lost_objects = reuse.lost;
-        let repaired_objects = reuse.repairs.len();
+        let shared = match marker.base {
+            Some(base) => reuse::find(&directory, &key, base, &checkpoint.root).await?,
+            None => SharedRoots::new(),
+        };
         let earlier = match attempt.is_resumed {
             true => directory.list(Some(marker.upload)).await?,
-            false => BTreeSet::new(),
+            false => BTreeMap::new(),
         };
         let writer = BlockWriter {
             directory: directory.clone(),
             key,
             upload: marker.upload,
-            reuse,
+            shared,
             earlier,
             reserve: request.reserve.clone(),
         };
@@ -134,20 +110,12 @@ impl ContinuousStore {
         );
         let manifest = head.await?.with_checkpoint(attempt.info);
         self.require(&name, &marker.to_string()).await?;
-        // Before the manifest, because no upload looks at this base afterwards.
-        if lost_objects > 0 {
-            self.mark_damaged(name.shard, &unreadable).await?;
-        }
 
         // A failed request may still take effect, and the root is never overwritten.
         progress.0 = None;
         bytes += directory.put(ObjectName::root(marker.upload), root).await?;
-        bytes += snapshots.put_manifest(manifest).await?.bytes;
-        Ok(Uploaded {
-            bytes,
-            lost_objects,
-            repaired_objects,
-        })
+        bytes += snapshots.put_manifest(manifest).await?.bytes * COPIES;
+        Ok(bytes)
     }
 
     async fn begin_upload(
@@ -174,7 +142,7 @@ impl ContinuousStore {
         let is_resumed = resumed.is_some();
         let upload = resumed.map_or_else(random_id, |(upload, _)| Ok(upload))?;
         let checked_ms = base.as_ref().map(|base| base.checked_ms);
-        let checked_ms = checked_ms.filter(|checked_ms| checked_ms.abs_diff(name.taken_ms) < CHECK_INTERVAL_MS);
+        let checked_ms = checked_ms.filter(|checked_ms| checked_ms.abs_diff(name.taken_ms) < SWEEP_INTERVAL_MS);
         let marker = Marker {
             upload,
             base: start.base,
@@ -184,8 +152,9 @@ impl ContinuousStore {
         progress.0 = Some((upload, start));
 
         let path = self.snapshot_file(name, &marker.to_string());
-        let stored = self.location.store.put(&path, PutPayload::new()).await;
-        stored.map_err(BackupError::Store)?;
+        self.location
+            .put_copies(&path, Bytes::new(), PutMode::Overwrite)
+            .await?;
         if let Some(base) = newest.filter(|_| marker.base.is_some()) {
             self.require(&base, MANIFEST).await?;
         }
@@ -198,13 +167,12 @@ impl ContinuousStore {
             anchor: marker.anchor,
             key: key.fingerprint(),
             checked_ms: checked_ms.unwrap_or(name.taken_ms),
-            read_cursor: base.map(|base| base.read_cursor).unwrap_or_default(),
+            read_cursor: Vec::new(),
         };
         Ok(Attempt {
             marker,
             info,
             is_resumed,
-            leaves_due: newest.map_or(0, |base| read_back::leaves_due(base.taken_ms, name.taken_ms)),
         })
     }
 
@@ -220,11 +188,8 @@ impl ContinuousStore {
 
     /// Fails if retention has deleted this file of a snapshot.
     async fn require(&self, name: &SnapshotName, file: &str) -> Result<(), UploadError> {
-        match self.location.store.head(&self.snapshot_file(name, file)).await {
-            Ok(_) => Ok(()),
-            Err(object_store::Error::NotFound { .. }) => Err(UploadError::Superseded),
-            Err(error) => Err(BackupError::Store(error).into()),
-        }
+        let exists = self.location.exists(&self.snapshot_file(name, file)).await?;
+        exists.then_some(()).ok_or(UploadError::Superseded)
     }
 
     fn snapshot_file(&self, name: &SnapshotName, file: &str) -> Path {

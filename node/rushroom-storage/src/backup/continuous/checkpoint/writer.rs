@@ -2,13 +2,14 @@
 
 use super::directory::BlockDirectory;
 use super::object::{BlockObject, NamingKey, ObjectName};
-use super::reuse::Reuse;
+use super::reuse::SharedRoots;
 use super::{BLOCK_CONCURRENCY, UploadError};
+use crate::backup::redundancy::{COPIES, Listed};
 use crate::backup::{BackupError, run_blocking};
 use crate::location::SpaceReserve;
 use futures_util::{StreamExt as _, stream};
 use raft_store::SharedBlock;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 const BATCH_OBJECTS: usize = 256;
 const BATCH_BYTES: usize = 4 << 20;
@@ -17,9 +18,9 @@ pub(super) struct BlockWriter {
     pub(super) directory: BlockDirectory,
     pub(super) key: NamingKey,
     pub(super) upload: u64,
-    pub(super) reuse: Reuse,
+    pub(super) shared: SharedRoots,
     /// The objects of earlier attempts that the walk has not reached.
-    pub(super) earlier: BTreeSet<ObjectName>,
+    pub(super) earlier: BTreeMap<ObjectName, Listed>,
     pub(super) reserve: SpaceReserve,
 }
 
@@ -32,14 +33,14 @@ struct Walk {
 struct PreparedObject {
     name: ObjectName,
     object: BlockObject,
-    /// It is a repair, or an earlier attempt has stored an object of this name.
-    may_exist: bool,
+    /// What an earlier attempt has stored under this name.
+    earlier: Option<Listed>,
 }
 
 impl BlockWriter {
     /// Stores everything below `root`. Returns the root's object, which is not stored yet, and the bytes written.
-    pub(super) async fn write_below(mut self, root: SharedBlock) -> Result<(BlockObject, u64), UploadError> {
-        let pending = std::mem::take(&mut self.reuse.repairs);
+    pub(super) async fn write_below(self, root: SharedBlock) -> Result<(BlockObject, u64), UploadError> {
+        let pending = Vec::new();
         let directory = self.directory.clone();
         let walk = Walk { writer: self, pending };
         let (mut walk, root) = walk.step(move |walk| walk.visit(&root)).await?;
@@ -50,7 +51,7 @@ impl BlockWriter {
             bytes += store_batch(&directory, batch).await?;
         }
         // These hold values that have changed since, and retention would not reach them.
-        directory.delete(Vec::from_iter(walk.writer.earlier)).await?;
+        directory.delete(walk.writer.earlier.into_keys().collect()).await?;
         Ok((root, bytes))
     }
 }
@@ -71,20 +72,18 @@ impl Walk {
             && bytes < BATCH_BYTES
             && let Some((name, block)) = self.pending.pop()
         {
-            let exists = self.writer.earlier.remove(&name);
-            if exists && name.level == 0 {
+            let earlier = self.writer.earlier.remove(&name);
+            if earlier.is_some_and(|earlier| earlier.is_pair) && name.level == 0 {
                 continue;
             }
             let object = self.visit(&block)?;
             bytes += object.body.len();
-            let may_exist = exists || name.upload != self.writer.upload;
-            batch.push(PreparedObject {
-                name,
-                object,
-                may_exist,
-            });
+            batch.push(PreparedObject { name, object, earlier });
         }
-        self.writer.reserve.check(bytes as u64).map_err(BackupError::Disk)?;
+        self.writer
+            .reserve
+            .check(bytes as u64 * COPIES)
+            .map_err(BackupError::Disk)?;
         Ok(batch)
     }
 
@@ -94,7 +93,7 @@ impl Walk {
         let mut children = Vec::new();
         for child in block.children().map_err(UploadError::Replica)? {
             let id = writer.key.id_of(&*child);
-            if let Some(shared) = writer.reuse.shared.get(&id) {
+            if let Some(shared) = writer.shared.get(&id) {
                 children.push(*shared);
                 continue;
             }
@@ -123,15 +122,11 @@ async fn store_batch(directory: &BlockDirectory, batch: Vec<PreparedObject>) -> 
 }
 
 async fn store(directory: &BlockDirectory, prepared: PreparedObject) -> Result<u64, BackupError> {
-    let PreparedObject {
-        name,
-        object,
-        may_exist,
-    } = prepared;
-    if may_exist {
+    let PreparedObject { name, object, earlier } = prepared;
+    if let Some(earlier) = earlier {
         match directory.get(name).await {
             // Its children have other names if the base has lost objects since.
-            Ok(stored) if stored.children == object.children => return Ok(0),
+            Ok(stored) if earlier.is_pair && stored.children == object.children => return Ok(0),
             Ok(_) | Err(BackupError::Corrupt(_)) => {}
             Err(error) => return Err(error),
         }

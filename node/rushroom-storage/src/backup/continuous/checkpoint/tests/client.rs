@@ -21,6 +21,8 @@ pub(super) struct Client {
     stalled: Arc<Notify>,
     cost: Arc<AtomicUsize>,
     denied_directory: Option<Path>,
+    /// Reads fail below this path.
+    unreadable: Option<Path>,
 }
 
 impl Client {
@@ -31,12 +33,18 @@ impl Client {
             stalled: Arc::default(),
             cost: Arc::default(),
             denied_directory: None,
+            unreadable: None,
         }
     }
 
     /// Denies deletes and listings in a directory.
     pub(super) fn denied_in(mut self, directory: &str) -> Client {
         self.denied_directory = Some(Path::from(directory));
+        self
+    }
+
+    pub(super) fn unable_to_read(mut self, prefix: Path) -> Client {
+        self.unreadable = Some(prefix);
         self
     }
 
@@ -124,6 +132,16 @@ impl ObjectStore for Client {
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
+        if self
+            .unreadable
+            .as_ref()
+            .is_some_and(|prefix| path.prefix_matches(prefix))
+        {
+            return Err(Error::Generic {
+                store: "disk",
+                source: "Input/output error".into(),
+            });
+        }
         self.admit().await.get_opts(path, options).await
     }
 

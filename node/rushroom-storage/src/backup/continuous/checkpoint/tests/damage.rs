@@ -1,17 +1,18 @@
-//! Corrupt shared objects heal, and the checkpoints that cannot heal leave the restore window.
+//! The patrol of shared blocks, and keys that lack a permission.
 
-use super::super::read_back::MS_PER_LEAF;
 use super::site::{Site, UNLIMITED};
 use super::values;
-use object_store::ObjectStoreExt as _;
+use crate::backup::{BackupError, first_copy, second_copy};
+use object_store::{ObjectStoreExt as _, path::Path};
 
-const HOUR_MS: u64 = 3_600_000;
+async fn leaf(site: &Site, text: &str) -> Path {
+    site.find("", text).await.pop_first().unwrap()
+}
 
-async fn corrupt(site: &Site, text: &str) {
-    let path = site.find("", text).await.pop_first().unwrap();
-    let mut bytes = site.objects.get(&path).await.unwrap().bytes().await.unwrap().to_vec();
+async fn corrupt(site: &Site, path: &Path) {
+    let mut bytes = site.objects.get(path).await.unwrap().bytes().await.unwrap().to_vec();
     bytes[500] ^= 1;
-    site.objects.put(&path, bytes.into()).await.unwrap();
+    site.objects.put(path, bytes.into()).await.unwrap();
 }
 
 /// The times of the checkpoints from which a node derives its status.
@@ -20,60 +21,92 @@ async fn claimed(site: &Site) -> Vec<u64> {
     intact.iter().map(|name| name.taken_ms).collect()
 }
 
+/// The bucket refuses overwrites, so a repair deletes the corrupt copy first.
 #[tokio::test]
-async fn the_next_checkpoint_repairs_a_corrupt_leaf_in_all_checkpoints() {
-    let site = Site::default();
-    site.upload(1, &values(0, 0)).await;
-    corrupt(&site, "<7=0>").await;
-    assert!(site.complete().await.is_empty());
-    let uploaded = site.upload(HOUR_MS, &values(1, 0)).await;
-    assert_eq!((uploaded.lost_objects, uploaded.repaired_objects), (1, 1));
-    assert_eq!(site.complete().await, [1, HOUR_MS]);
-    assert_eq!(claimed(&site).await, [1, HOUR_MS]);
-}
-
-#[tokio::test]
-async fn a_large_shard_is_read_back_in_slices_that_miss_no_leaf() {
-    let site = Site::default();
-    let values = [0; 50];
-    let mut time = 1;
-    site.upload(time, &values).await;
-    for _pass in 0..2 {
-        for key in 0..values.len() {
-            corrupt(&site, &format!("<{key}=0>")).await;
-        }
-        for _slice in 0..5 {
-            time += 10 * MS_PER_LEAF;
-            assert_eq!(site.upload(time, &values).await.repaired_objects, 10);
-            // One with no leaf due keeps the cursor.
-            site.upload(time + 1, &values).await;
-        }
-        assert_eq!(site.complete().await, site.finished().await);
-    }
-}
-
-#[tokio::test]
-async fn a_checkpoint_beyond_repair_is_not_claimed_and_does_not_displace_a_complete_one() {
+async fn a_patrol_that_crashes_at_any_point_loses_nothing_and_the_next_one_finishes() {
     for requests in 0.. {
         let site = Site::default();
-        for (time, first) in [(1, 0), (2, 1), (3, 1)] {
-            site.upload(time, &values(first, 0)).await;
-        }
-        corrupt(&site, "<0=1>").await;
+        site.upload(1, &values(0, 0)).await;
+        let first = leaf(&site, "<7=0>").await;
+        corrupt(&site, &first).await;
         let client = site.client(requests);
-        let newest = values(2, 0);
-        let upload = Box::pin(site.upload_to(site.through(&client), HOUR_MS, &newest));
-        let has_crashed = client.until_stalled(upload).await.is_none();
-        site.upload(2 * HOUR_MS, &newest).await;
-        site.expire(3).await;
-        assert_eq!(claimed(&site).await, site.complete().await, "after {requests} requests");
-        assert_eq!(site.complete().await[0], 1);
-        site.expire(2 * HOUR_MS).await;
-        site.assert_holds_only(2 * HOUR_MS).await;
+        let has_crashed = client.until_stalled(site.patrol(site.through(&client))).await.is_none();
+        assert_eq!(site.complete().await, [1], "after {requests} requests");
+        site.patrol(site.store()).await.unwrap();
+        corrupt(&site, &second_copy(&first)).await;
+        assert_eq!(site.complete().await, [1], "after {requests} requests");
         if !has_crashed {
             break;
         }
     }
+}
+
+#[tokio::test]
+async fn a_read_error_of_one_copy_is_damage_and_an_outage_is_not() {
+    let site = Site::default();
+    site.upload(1, &values(0, 0)).await;
+    let bad_sector = site.client(UNLIMITED).unable_to_read(leaf(&site, "<7=0>").await);
+    let report = site.patrol(site.through(&bad_sector)).await.unwrap();
+    assert_eq!((report.damaged.count, report.repaired), (1, 1));
+    let outage = site.client(UNLIMITED).unable_to_read("blocks".into());
+    assert!(matches!(
+        site.patrol(site.through(&outage)).await,
+        Err(BackupError::Store(_))
+    ));
+    assert_eq!(claimed(&site).await, [1]);
+}
+
+#[tokio::test]
+async fn the_loss_of_both_copies_of_a_block_starts_one_full_upload() {
+    for part in ["/0-", "/1-", "/255-"] {
+        let site = Site::default();
+        site.upload(1, &values(0, 0)).await;
+        site.lose(part, "").await;
+        assert!(site.patrol(site.store()).await.unwrap().lost.count > 0);
+        assert!(claimed(&site).await.is_empty());
+        site.upload(2, &values(0, 0)).await;
+        assert!(site.patrol(site.store()).await.unwrap().lost.count > 0);
+        assert_eq!(claimed(&site).await, [2]);
+        site.expire(2).await;
+        site.assert_holds_only(2).await;
+    }
+}
+
+#[tokio::test]
+async fn a_snapshot_whose_head_is_corrupt_in_both_copies_is_not_claimed_and_displaces_no_other() {
+    let site = Site::default();
+    site.upload(1, &values(0, 0)).await;
+    site.upload(2, &values(1, 0)).await;
+    for path in site.find_copies("02/part-", "").await {
+        site.objects.put(&path, "dead".into()).await.unwrap();
+    }
+    assert_eq!(site.patrol(site.store()).await.unwrap().lost.count, 1);
+    site.expire(2).await;
+    assert_eq!(claimed(&site).await, [1]);
+    assert_eq!(site.complete().await, [1]);
+}
+
+/// Release 0.5.0 expires a checkpoint without the second copies of its blocks.
+#[tokio::test]
+async fn a_second_copy_that_outlived_its_checkpoint_is_deleted_and_never_restored() {
+    let site = Site::default();
+    site.upload(1, &values(9, 0)).await;
+    site.upload(2, &values(0, 0)).await;
+    let mut seconds = Vec::new();
+    for path in site.find_copies("blocks/", "").await {
+        if first_copy(path.clone()) != path {
+            let bytes = site.objects.get(&path).await.unwrap().bytes().await.unwrap();
+            seconds.push((path, bytes));
+        }
+    }
+    site.expire(2).await;
+    for (path, bytes) in seconds {
+        site.objects.put(&path, bytes.into()).await.unwrap();
+    }
+    assert_eq!(site.find_copies("", "<0=9>").await.len(), 1);
+    let report = site.patrol(site.store()).await.unwrap();
+    assert_eq!((report.damaged.count, report.written_bytes), (0, 0));
+    site.assert_holds_only(2).await;
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ mod damage;
 mod site;
 
 use super::UploadProgress;
-use super::upload::CHECK_INTERVAL_MS as WEEK_MS;
+use super::upload::SWEEP_INTERVAL_MS as WEEK_MS;
 use crate::backup::continuous::LogHead;
 use crate::backup::test_keys;
 use site::{Site, UNLIMITED};
@@ -26,7 +26,7 @@ async fn routine_cost(leaves: usize) -> (u64, usize) {
         let client = site.client(UNLIMITED);
         let uploaded = site.upload_to(site.through(&client), time, &values).await.unwrap();
         site.through(&client).expire(time.saturating_sub(2)).await.unwrap();
-        cost = (uploaded.bytes, client.cost());
+        cost = (uploaded, client.cost());
     }
     assert_eq!(site.complete().await, [4, 5, 6]);
     cost
@@ -133,7 +133,7 @@ async fn each_retained_checkpoint_stays_complete_under_random_uploads_crashes_an
             values.resize(1 + below(14), 0);
             let changed = below(values.len());
             values[changed] = below(3) as u8;
-            let client = site.client(below(45));
+            let client = site.client(below(80));
             let store = site.through(&client);
             if below(2) == 0 {
                 let attempt = site.attempt(store, time, &values, &mut progress);
@@ -153,7 +153,7 @@ async fn each_retained_checkpoint_stays_complete_under_random_uploads_crashes_an
             horizon = time.saturating_sub(below(6) as u64).max(horizon);
             let finished = site.finished().await;
             let retained = &finished[finished.partition_point(|time| *time <= horizon).saturating_sub(1)..];
-            let client = site.client(below(60));
+            let client = site.client(below(110));
             client
                 .until_stalled(site.through(&client).expire(horizon))
                 .await
@@ -173,29 +173,18 @@ async fn each_retained_checkpoint_stays_complete_under_random_uploads_crashes_an
 async fn a_failed_upload_keeps_its_blocks_for_a_later_state() {
     let site = Site::default();
     let mut values = [0; 60];
-    let full_bytes = Site::default().upload(1, &values).await.bytes;
+    let full_bytes = Site::default().upload(1, &values).await;
     let mut progress = UploadProgress::default();
-    let client = site.client(70);
+    let client = site.client(135);
     let attempt = site.attempt(site.through(&client), 1, &values, &mut progress);
     assert!(client.until_stalled(attempt).await.is_none());
     assert_eq!(site.find("", "<59=0>").await.len(), 1);
     values[59] = 1;
     let resumed = site.attempt(site.store(), 2, &values, &mut progress).await.unwrap();
-    assert!(resumed.bytes < full_bytes / 4, "{} of {full_bytes}", resumed.bytes);
+    assert!(resumed < full_bytes / 4, "{resumed} of {full_bytes}");
+    assert_eq!(site.patrol(site.store()).await.unwrap().unpaired.count, 0);
     site.expire(2).await;
     site.assert_holds_only(2).await;
-}
-
-#[tokio::test]
-async fn the_weekly_check_repairs_a_lost_leaf_in_all_checkpoints() {
-    let site = Site::default();
-    site.upload(1, &values(0, 0)).await;
-    site.lose("", "<7=0>").await;
-    site.upload(2, &values(1, 0)).await;
-    assert!(site.complete().await.is_empty());
-    let uploaded = site.upload(WEEK_MS + 1, &values(2, 0)).await;
-    assert_eq!((uploaded.lost_objects, uploaded.repaired_objects), (1, 1));
-    assert_eq!(site.complete().await, [1, 2, WEEK_MS + 1]);
 }
 
 #[tokio::test]
@@ -251,7 +240,7 @@ async fn a_new_secret_epoch_or_recipient_shares_nothing_and_nodes_need_no_secret
     assert_eq!(site.find("", "<7=0>").await.len(), 3);
     site.recipients = recipients;
     let full = site.upload(4, &values(0, 0)).await;
-    assert!(site.upload(5, &values(1, 0)).await.bytes < full.bytes / 2);
+    assert!(site.upload(5, &values(1, 0)).await < full / 2);
     site.expire(5).await;
     assert!(site.find("", "<7=0>").await.is_empty());
     site.identities = identities;

@@ -2,10 +2,12 @@
 
 use super::super::directory::BlockDirectory;
 use super::super::download::BlockReader;
-use super::super::{UploadError, UploadProgress, UploadRequest, Uploaded};
+use super::super::{UploadError, UploadProgress, UploadRequest};
 use super::client::Client;
 use crate::backup::continuous::{ContinuousStore, SnapshotName};
-use crate::backup::{BackupError, BackupStore, ClusterId, Identities, Recipients};
+use crate::backup::{
+    BackupError, BackupStore, ClusterId, Identities, PatrolOptions, PatrolReport, Recipients, Selection, first_copy,
+};
 use crate::location::SpaceReserve;
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
@@ -106,7 +108,7 @@ impl Site {
         taken_ms: u64,
         values: &[u8],
         progress: &mut UploadProgress,
-    ) -> Result<Uploaded, UploadError> {
+    ) -> Result<u64, UploadError> {
         self.states.borrow_mut().insert(taken_ms, values.to_vec());
         let checkpoint = Checkpoint {
             taken_ms,
@@ -135,7 +137,7 @@ impl Site {
         store.put_checkpoint(&request, progress).await
     }
 
-    pub(super) async fn upload_to(&self, store: ContinuousStore, taken_ms: u64, values: &[u8]) -> Option<Uploaded> {
+    pub(super) async fn upload_to(&self, store: ContinuousStore, taken_ms: u64, values: &[u8]) -> Option<u64> {
         match self
             .attempt(store, taken_ms, values, &mut UploadProgress::default())
             .await
@@ -145,12 +147,21 @@ impl Site {
         }
     }
 
-    pub(super) async fn upload(&self, taken_ms: u64, values: &[u8]) -> Uploaded {
+    pub(super) async fn upload(&self, taken_ms: u64, values: &[u8]) -> u64 {
         self.upload_to(self.store(), taken_ms, values).await.unwrap()
     }
 
     pub(super) async fn expire(&self, horizon_ms: u64) {
         self.store().expire(horizon_ms).await.unwrap();
+    }
+
+    pub(super) async fn patrol(&self, store: ContinuousStore) -> Result<PatrolReport, BackupError> {
+        let options = PatrolOptions {
+            repairs: Some(SpaceReserve::default()),
+            selection: Selection::Round(0),
+            ..PatrolOptions::default()
+        };
+        store.patrol(None, 0..=u64::MAX, &options).await
     }
 
     async fn read_leaves(&self, name: &SnapshotName) -> Result<Vec<Bytes>, BackupError> {
@@ -160,11 +171,12 @@ impl Site {
             directory: BlockDirectory::of(&store, SHARD),
             is_encrypted: manifest.is_encrypted(),
             cache: None,
+            skips_unreadable: false,
         };
         let (sender, mut receiver) = tokio::sync::mpsc::channel(UNLIMITED);
         reader.send_tree(manifest.checkpoint.unwrap().upload, sender).await?;
         let blocks = std::iter::from_fn(|| receiver.try_recv().ok());
-        Ok(blocks.filter(|block| !block.is_empty()).collect())
+        Ok(blocks.flatten().filter(|block| !block.is_empty()).collect())
     }
 
     /// The times of the finished checkpoints.
@@ -186,21 +198,28 @@ impl Site {
         times
     }
 
-    /// The objects with `part` in their paths and `text` in their contents.
+    /// The objects with `part` in their paths and `text` in the contents of either copy.
     pub(super) async fn find(&self, part: &str, text: &str) -> BTreeSet<Path> {
+        self.find_copies(part, text).await.into_iter().map(first_copy).collect()
+    }
+
+    pub(super) async fn find_copies(&self, part: &str, text: &str) -> BTreeSet<Path> {
         let mut found = BTreeSet::new();
         let mut objects = self.objects.list(None);
         while let Some(object) = objects.try_next().await.unwrap() {
             let bytes = self.objects.get(&object.location).await.unwrap().bytes().await.unwrap();
-            if object.location.as_ref().contains(part) && String::from_utf8_lossy(&bytes).contains(text) {
+            if first_copy(object.location.clone()).as_ref().contains(part)
+                && String::from_utf8_lossy(&bytes).contains(text)
+            {
                 found.insert(object.location);
             }
         }
         found
     }
 
+    /// Deletes both copies.
     pub(super) async fn lose(&self, part: &str, text: &str) {
-        let paths = self.find(part, text).await;
+        let paths = self.find_copies(part, text).await;
         assert!(!paths.is_empty(), "{part} {text}");
         for path in paths {
             self.objects.delete(&path).await.unwrap();
@@ -214,7 +233,8 @@ impl Site {
         }
         assert_eq!(self.complete().await, [taken_ms]);
         let blocks = count(&tree(&self.states.borrow()[&taken_ms]));
-        assert_eq!(self.find("blocks/", "RUSHBLK1").await.len(), blocks);
-        assert_eq!(self.find("snapshots/", "").await.len(), 3);
+        for (part, text, objects) in [("blocks/", "RUSHBLK1", blocks), ("snapshots/", "", 3)] {
+            assert_eq!(self.find(part, text).await.len(), objects);
+        }
     }
 }

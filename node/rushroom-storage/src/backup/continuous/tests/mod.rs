@@ -1,13 +1,17 @@
 //! A real shard's continuous backup in a temporary directory: restores, damage, encryption and retention.
 
+mod redundancy;
+
 use super::{
     ClusterId, ClusterSurvey, ContinuousStore, LogReader, Origin, OriginReason, UploadLedger, UploadProgress,
     UploadRequest,
 };
 use crate::backup::encryption::test_keys;
 use crate::backup::tests::{bid, host_with_auction};
-use crate::backup::{BackupError, BackupStore};
+use crate::backup::{BackupError, BackupStore, first_copy};
 use crate::location::SpaceReserve;
+use futures_util::TryStreamExt as _;
+use object_store::{ObjectStoreExt as _, path::Path};
 use placement::ShardId;
 use raft_store::Host;
 use std::path::PathBuf;
@@ -17,7 +21,7 @@ const SHARD: ShardId = ShardId(1);
 const CLUSTER: ClusterId = ClusterId(7);
 
 /// An encrypted backup of six bids, each in a segment of its own, with a full snapshot before the first and a
-/// checkpoint before the fourth.
+/// checkpoint before the fourth. It has no second copies, like one of release 0.5.0.
 struct Fixture {
     dir: tempfile::TempDir,
     location: BackupStore,
@@ -78,6 +82,9 @@ impl Fixture {
             segments.push(dir.path().join(format!("backup/continuous/{CLUSTER}/{name}")));
         }
         host.shutdown().await;
+        for second in second_copies(&location).await {
+            location.store.delete(&second).await.unwrap();
+        }
         Fixture {
             dir,
             location,
@@ -115,7 +122,8 @@ impl Fixture {
     /// The segment that holds bid `n`.
     fn batch(&self, n: usize) -> raft_store::LogBatch {
         let bytes = std::fs::read(&self.segments[n]).unwrap();
-        super::segment::decode(bytes.into(), CLUSTER, &self.location.identities).unwrap()
+        let checked = super::segment::check(bytes.into(), CLUSTER).unwrap();
+        super::segment::decode(checked, &self.location.identities).unwrap()
     }
 
     async fn put(&self, batch: &raft_store::LogBatch) {
@@ -137,6 +145,13 @@ impl Fixture {
         let proven = (0..6).filter(is_proven).collect();
         (verified.problems, proven)
     }
+}
+
+async fn second_copies(location: &BackupStore) -> Vec<Path> {
+    let paths = location.store.list(None).map_ok(|object| object.location);
+    let mut paths: Vec<Path> = paths.try_collect().await.unwrap();
+    paths.retain(|path| first_copy(path.clone()) != *path);
+    paths
 }
 
 fn open(dir: &tempfile::TempDir) -> BackupStore {
@@ -318,7 +333,7 @@ async fn a_history_expires_only_if_its_successor_has_all_of_its_writes() {
             reason,
         };
         successor.put_origin(origin).await.unwrap();
-        successor.expire_predecessors(&fixture.location).await.unwrap();
+        successor.expire_predecessors().await.unwrap();
         assert_eq!(fixture.restorable().await.len(), restorable, "{origin:?}");
     }
     assert!(fixture.location.survey_continuous().await.unwrap().is_empty());
