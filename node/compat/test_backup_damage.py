@@ -3,8 +3,8 @@
 import json
 
 from cluster import run
-from stored.fixtures import Fixture, fixture_paths
-from stored.site import LATER_S, Site, SiteCase
+from stored.fixtures import Fixture, fixture_paths, restartable
+from stored.site import SiteCase
 
 DAMAGED_SHARD = 3
 NEEDS_ATTENTION = 5
@@ -16,12 +16,11 @@ class LostLeaves(SiteCase):
         backup, key = self.encrypted_backup(fixture, "earnings-backup")
         for leaf in backup.glob(f"blocks/*/shard-{DAMAGED_SHARD:04}/*/0-*"):
             leaf.unlink()
-        site = Site(fixture, fixture.empty_cluster(self.scratch(), 1))
-        site.set_clock(LATER_S)
-        offset_s = site.cluster.clock_offset_s
+        cluster = restartable(self.scratch(), 1, {"cluster.shards": fixture.manifest.settings["cluster.shards"]})
+        offset_s = cluster.clock_offset_s = fixture.clock_offset_s()
         source = ("--from", backup.as_uri(), *key, "--allow-running-source", "test")
-        with self.provider_up(site), site.cluster:
-            restore = ("admin", "--node", site.node.grpc, "--json", "restore", "--all", *source)
+        with cluster:
+            restore = ("admin", "--node", cluster.nodes[0].grpc, "--json", "restore", "--all", *source)
             refused = run(*restore, clock_offset_s=offset_s)
             restored = run(*restore, "--give-up-unreadable", clock_offset_s=offset_s)
 
@@ -33,7 +32,7 @@ class LostLeaves(SiteCase):
         self.assertTrue(report["run_state"]["paused"])
         given_up = {shard["shard"]: shard["given_up"] for shard in report["shards"] if shard["given_up"]}
         self.assertEqual(list(given_up), [DAMAGED_SHARD])
-        prefix = f"shard {DAMAGED_SHARD} gives up "
+        prefix = f"rushroom: shard {DAMAGED_SHARD} gives up "
         listed = [line.removeprefix(prefix) for line in restored.stderr.splitlines() if line.startswith(prefix)]
         self.assertEqual(len(listed), len(given_up[DAMAGED_SHARD]))
         for line in listed:
