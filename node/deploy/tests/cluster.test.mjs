@@ -204,7 +204,7 @@ test('three hosts form a cluster from the files and instructions of cluster init
 
   hosts.forEach(startService);
   await Promise.all(hosts.map(isReady));
-  await eventually(() => assert.match(admin('status'), /17 of 17 have a leader, 17 have all replicas up/));
+  await eventually(() => assert.match(admin('status'), /17 of 17 can commit, 17 have all replicas up/));
 });
 
 test('the doctor passes a healthy host, and names a port that a firewall drops', () => {

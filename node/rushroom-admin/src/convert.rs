@@ -70,9 +70,15 @@ pub fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOverview, Deco
     let alive = proto.alive.into_iter().map(NodeId).collect();
     let leaders = proto.leaders.iter().map(|l| (ShardId(l.shard), NodeId(l.node)));
     let leaders = leaders.collect();
-    let health = match proto.health.is_empty() {
-        true => presumed_health(&map, &alive, &leaders),
-        false => decode_health(&proto.health, &leaders),
+    let mut warnings = proto.warnings;
+    let health = if proto.health.is_empty() && !map.placement.is_empty() {
+        warnings.push(format!(
+            "node {}: runs an older release, which counts every replica on a live node as up; ask an upgraded node",
+            proto.node
+        ));
+        presumed_health(&map, &alive, &leaders)
+    } else {
+        decode_health(&proto.health, &leaders)
     };
     Ok(ClusterOverview {
         node: NodeId(proto.node),
@@ -84,7 +90,7 @@ pub fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOverview, Deco
         holds: proto.holds,
         blocked: proto.blocked.into_iter().map(|w| (ShardId(w.shard), w.why)).collect(),
         may_be_stale: proto.may_be_stale,
-        warnings: proto.warnings,
+        warnings,
         backup: proto.backup.unwrap_or_default(),
     })
 }

@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// The start of the message of [`HoldKind::Upgrading`].
 pub const UPGRADING_CODE: &str = "[upgrading]";
+/// The start of the message of [`HoldKind::VoterWait`], here and in release 0.5.0.
+pub const VOTER_WAIT_PREFIX: &str = "restarted replicas are waiting for";
 /// A shorter wait for voters is part of every start.
 const VOTER_WAIT_MIN: Duration = Duration::from_secs(2);
 
@@ -126,6 +128,17 @@ pub fn holds(map: &ClusterMap, context: &HoldContext<'_>) -> Vec<Hold> {
     holds
 }
 
+/// The hold of a node whose own replicas have a lasting wait for voters.
+pub fn local_voter_wait(host: &raft_store::Host) -> Option<Hold> {
+    let context = HoldContext {
+        voter_waits: &host.voter_waits(),
+        ..HoldContext::default()
+    };
+    let map = host.map().borrow().clone();
+    let mut holds = holds(&map, &context).into_iter();
+    holds.find(|hold| hold.kind == HoldKind::VoterWait)
+}
+
 fn join(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     items.join(separator)
@@ -146,8 +159,8 @@ fn voter_wait(waits: &[VoterWait]) -> Option<Hold> {
     let missing = shards_by_node.iter();
     let missing = missing.map(|(node, shards)| format!("node {node} (shards {})", join(shards, ", ")));
     let message = format!(
-        "restarted replicas are waiting for {} to confirm that they have lost no writes. Start the missing nodes if \
-         you can: giving them up loses writes if the disk of node {} was rolled back",
+        "{VOTER_WAIT_PREFIX} {} to confirm that they have lost no writes. Start the missing nodes if you \
+         can: giving them up loses writes if the disk of node {} was rolled back",
         join(missing, " and "),
         join(waiting, " or ")
     );

@@ -521,6 +521,9 @@ impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
     fn settings(&self) -> Option<SettingsReport> {
         let mut report = self.settings.report();
         report.warnings.extend(overview::host_warnings(&self.host));
+        // A node of release 0.5.0 learns of the wait only from this.
+        let voter_wait = rushroom_tasks::holds::local_voter_wait(&self.host);
+        report.warnings.extend(voter_wait.as_ref().map(ToString::to_string));
         Some(SettingsReport {
             backup_error: self.backup.health().error,
             backup_history: self.host.joined_backup_history().unwrap_or(0),

@@ -6,7 +6,7 @@ use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
 use proto::cluster::v1 as pb;
 use raft_store::{ClusterHealth, HealthProblem, Host};
 use router::ports::ShardClocks as _;
-use rushroom_tasks::holds::{Hold, HoldContext, holds};
+use rushroom_tasks::holds::{Hold, HoldContext, HoldKind, VOTER_WAIT_PREFIX, holds};
 
 impl NodeAdmin {
     /// This node's view of the cluster. Unless `local_only` is set, it polls the other nodes, and fetches the latest map
@@ -38,7 +38,9 @@ impl NodeAdmin {
         let own_warnings = host_warnings(&self.host).into_iter();
         warnings.extend(own_warnings.map(|text| format!("node {}: {text}", self.shards.me.0)));
         warnings.extend(self.given_up_warnings(&map));
-        warnings.extend(self.settings.cluster_warnings(&map));
+        let lists_voter_wait = holds.iter().any(|hold| hold.kind == HoldKind::VoterWait);
+        let reported = self.settings.cluster_warnings(&map).into_iter();
+        warnings.extend(reported.filter(|text| !(lists_voter_wait && text.contains(VOTER_WAIT_PREFIX))));
         warnings.extend(stateless_warnings);
         warnings.extend(placement::region_warnings(&map, placement::PlacementRules::default()));
         let leader_of = |shard: &ShardId| Some((*shard, health.leader(*shard)?));

@@ -5,7 +5,7 @@ mod pending_audit;
 mod policy;
 
 use self::pending_audit::{PendingAudit, WaitOverride};
-use crate::holds::{HoldContext, HoldKind, holds};
+use crate::holds::local_voter_wait;
 use placement::{NodeId, ShardId};
 use raft_store::Host;
 use rushroom_config::Config;
@@ -54,13 +54,8 @@ impl VoterWaitMonitor {
         loop {
             let waits = self.host.voter_waits();
             rushroom_metrics::waiting_replicas(waits.len());
-            let context = HoldContext {
-                voter_waits: &waits,
-                ..HoldContext::default()
-            };
-            let holds = holds(&self.host.map().borrow(), &context);
             if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL)
-                && let Some(hold) = holds.iter().find(|hold| hold.kind == HoldKind::VoterWait)
+                && let Some(hold) = local_voter_wait(&self.host)
             {
                 tracing::warn!("{hold}");
                 logged_at = Some(Instant::now());

@@ -14,6 +14,7 @@ export type PlannedMove = Omit<Schemas['PlannedMove'], 'reason'>;
 export type Override = Schemas['PlacementOverride'];
 export type AuditEntry = Pick<Schemas['MapAuditEntry'], 'at_ms' | 'who' | 'what'> &
   Partial<Pick<Schemas['MapAuditEntry'], 'why'>>;
+export type Hold = Schemas['ClusterHold'];
 export type BackupHealth = Schemas['BackupHealth'];
 
 /** A move in progress, or with `ended_ms` a finished one. */
@@ -107,14 +108,18 @@ export function nodesOf(overview: Overview): NodeView[] {
 
 export type ShardHealth = 'healthy' | 'degraded' | 'unavailable';
 
-/** A shard is unavailable without a live leader or a majority, and degraded if any replica is down. */
-export function shardHealth(shard: Shard, overview: Overview): ShardHealth {
-  const isAlive = (id: number | null): boolean => overview.nodes.some((node) => node.id === id && node.alive);
-  const up = shard.replicas.filter(isAlive).length;
-  const isFenced = overview.sealed.some((fence) => fence.shard === shard.id);
-  if (isFenced || !isAlive(shard.leader) || up * 2 <= shard.replicas.length) return 'unavailable';
-  return up < shard.replicas.length ? 'degraded' : 'healthy';
+/** The server names a leader only for a shard that can commit. */
+export function shardHealth(shard: Shard): ShardHealth {
+  if (shard.leader === null) return 'unavailable';
+  return shard.offline?.length ? 'degraded' : 'healthy';
 }
+
+/** Whether a node is up, and so is its replica of the shard if it has one. */
+export const isReplicaUp = (shard: Shard, node: NodeView): boolean => node.alive && !shard.offline?.includes(node.id);
+
+/** The warnings that no hold repeats. */
+export const otherWarnings = (warnings: string[], holds: Hold[]): string[] =>
+  warnings.filter((text) => !holds.some((hold) => text.startsWith(hold.message)));
 
 export type ReplicaState = 'leader' | 'follower' | 'incoming' | 'planned' | 'outgoing';
 

@@ -7092,6 +7092,18 @@ export interface components {
             /** @description The 100 most watched streams, most watched first. */
             streams: components["schemas"]["StreamActivity"][];
         };
+        /** @description A state that stops part of the cluster's work until an operator, or a missing node, ends it. */
+        ClusterHold: {
+            /** @description The command that ends the hold. `null` while no command is needed. */
+            exit: string | null;
+            /**
+             * @description `voter_wait`, `upgrading`, `checking`, `awaiting_restore`, `restoring`, `drill`, `backup_unchecked`,
+             *     `rolled_back`, `paused`, `shard_offline` or `moves_paused`. Later releases may add kinds.
+             */
+            kind: string;
+            /** @description What waits, and why. */
+            message: string;
+        };
         /** @description The cluster map, with node liveness, leaders and moves in progress. */
         ClusterOverview: {
             /** @description Recent changes of the map, oldest first. */
@@ -7104,6 +7116,8 @@ export interface components {
             epoch: number;
             /** @description Recently finished moves, oldest first. */
             history: components["schemas"]["FinishedMove"][];
+            /** @description Everything that holds the cluster. Absent from releases up to 0.5.0. */
+            holds?: components["schemas"]["ClusterHold"][] | null;
             /** @description The meta shard's leader did not respond, so the map may be stale. */
             may_be_old: boolean;
             /** @description Replica moves in progress. */
@@ -7134,7 +7148,7 @@ export interface components {
             version: number;
             /** @description Shards whose next move has to wait. */
             waits: components["schemas"]["BlockedShard"][];
-            /** @description Problems with the nodes' configuration or regions. */
+            /** @description Problems with the nodes' configuration, disks or regions. Each hold is repeated here, starting with its message. */
             warnings: string[];
         };
         /** @description One node's view of the nodes, shards and streams. */
@@ -8402,12 +8416,14 @@ export interface components {
             /** @description For `/auth/{provider}?link=`. Valid for ten minutes. */
             ticket: string;
         };
-        /** @description Closed auctions whose records are unreadable. */
+        /** @description The closed auctions and other data that are unreadable. */
         LostAuctions: {
             /** @description What is missing from each, by auction id. */
             auctions: {
                 [key: string]: string;
             };
+            /** @description The unreadable ranges of records, accounts and orders, each with its table, bounds and number of entries. */
+            keys?: string[];
             /**
              * Format: int64
              * @description The number of further lost auctions, whose ids are unknown.
@@ -12217,6 +12233,13 @@ export interface components {
         };
         /** @description The nodes that hold a shard. */
         ShardPlacement: {
+            /**
+             * @description `available`, or why it cannot commit: `no_leader`, `unconfirmed`, `no_quorum`, `restoring` or `upgrading`. Absent
+             *     from releases up to 0.5.0.
+             */
+            availability?: string | null;
+            /** @description Whether its leader reaches a quorum of open, confirmed voters. Absent from releases up to 0.5.0. */
+            can_commit?: boolean | null;
             /** @description The target nodes, until the shard has reached them. */
             goal: number[] | null;
             /** @description The region that leads it under the region policy. */
@@ -12228,9 +12251,11 @@ export interface components {
             id: number;
             /**
              * Format: int64
-             * @description The leader, if it is known.
+             * @description The leader. `null` unless the shard can commit.
              */
             leader: number | null;
+            /** @description The nodes whose replica is unreachable, closed or unconfirmed. Absent from releases up to 0.5.0. */
+            offline?: number[] | null;
             /** @description The Raft ids of those replicas, in the same order. */
             replica_ids: number[];
             /** @description The nodes that hold a replica. */
@@ -12283,7 +12308,7 @@ export interface components {
             id: number;
             /**
              * Format: int64
-             * @description The leader, if it is known.
+             * @description The leader. `null` unless the shard can commit.
              */
             leader: number | null;
             /**
@@ -12291,6 +12316,8 @@ export interface components {
              * @description The current shard time, if it is known.
              */
             now: number | null;
+            /** @description The nodes whose replica is unreachable, closed or unconfirmed. Absent from releases up to 0.5.0. */
+            offline?: number[] | null;
             /** @description The nodes that hold a replica. */
             replicas: number[];
             /** @description The Raft role of the responding node's replica, if it has one. */

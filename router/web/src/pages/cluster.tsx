@@ -1,7 +1,7 @@
 /** The operator console: its heading, warnings and tabs, and the dialog that is open. */
 import type { VNode } from 'preact';
-import { type Overview, shardHealth } from '../core/cluster';
-import { t } from '../i18n';
+import { type Hold, otherWarnings, type Overview, shardHealth } from '../core/cluster';
+import { isKey, t } from '../i18n';
 import { apiToken, setApiToken } from '../net/admin';
 import { useTitle } from '../state/chrome';
 import { access, canChange, canRead, denial, dialog, hasScope, isStale, nodeWarnings, overview, useClusterFeed } from '../state/cluster';
@@ -37,7 +37,7 @@ function allowedTabs(): Tab[] {
 
 function Heading(): VNode {
   const now = overview.value;
-  const health = now?.shards.map((shard) => shardHealth(shard, now));
+  const health = now?.shards.map((shard) => shardHealth(shard));
   const worst = (['unavailable', 'degraded', 'healthy'] as const).find((one) => health?.includes(one));
   return (
     <div class="ops-head">
@@ -67,14 +67,26 @@ function Heading(): VNode {
   );
 }
 
+function HoldNotice({ hold }: { hold: Hold }): VNode {
+  const title = `cluster.hold.${hold.kind}`;
+  return (
+    <div class="banner warn ops-note" data-hold={hold.kind}>
+      {isKey(title) && <p>{t(title)}</p>}
+      <span lang="en">{hold.message}</span>
+      {hold.exit !== null && <span>{t('cluster.holdExit')} <code>{hold.exit}</code></span>}
+    </div>
+  );
+}
+
 function Notices(): VNode {
   const now = overview.value;
-  const reported = [...(now?.warnings ?? []), ...nodeWarnings.value];
+  const holds = now?.holds ?? [];
+  const reported = otherWarnings([...(now?.warnings ?? []), ...nodeWarnings.value], holds);
   const warnings = [...new Map(reported.map((text) => [translateReport(text) ?? text, text])).values()];
   return (
     <>
       {isStale.value && <p class="banner bad" role="status">{t('cluster.stale')}</p>}
-      {now?.paused && <p class="banner warn">{t('cluster.pausedNote')}</p>}
+      {holds.map((hold) => <HoldNotice key={hold.message} hold={hold} />)}
       {access.value?.enabled === false && <p class="banner" data-testid="disabled">{t('cluster.disabled')}</p>}
       {warnings.length > 0 && (
         <div class="banner warn ops-warnings" data-testid="missing">

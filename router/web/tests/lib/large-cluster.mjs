@@ -16,7 +16,8 @@ function shard(id) {
   const replicas = [0, 1 + (id % 7), 9 + (id % 11)].map((offset) => 1 + ((first + offset) % 20));
   const spare = range(20, (index) => 1 + ((index + id) % 20)).find((node) => ![...replicas, DOWN].includes(node));
   const goal = replicas.includes(DRAINING) ? replicas.map((node) => (node === DRAINING ? spare : node)) : null;
-  return { id, replicas, goal, leader: replicas.find((node) => node !== DOWN && node !== DRAINING) };
+  const offline = replicas.filter((node) => node === DOWN);
+  return { id, replicas, goal, offline, leader: replicas.find((node) => node !== DOWN && node !== DRAINING) };
 }
 
 const shards = range(129, shard);

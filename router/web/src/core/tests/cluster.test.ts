@@ -4,10 +4,12 @@ import {
   type BackupHealth,
   backupState,
   isCoveredBy,
+  isReplicaUp,
   type MapNode,
   mergeSamples,
   type Move,
   nodesOf,
+  otherWarnings,
   type Overview,
   pendingShards,
   type Relay,
@@ -69,12 +71,22 @@ const sample = (second: number, accepted: number): Sample => ({
 });
 
 it.each([
-  [[], 'healthy'],
-  [[3], 'degraded'],
-  [[1], 'unavailable'],
-  [[2, 3], 'unavailable'],
-])('with nodes %o down, a shard led by node 1 is %s', (down: number[], health) => {
-  expect(shardHealth(shard, cluster([1, 2, 3].map((id) => node(id, { alive: !down.includes(id) }))))).toBe(health);
+  [1, [], 'healthy'],
+  [1, [3], 'degraded'],
+  [null, [], 'unavailable'],
+  [null, [2, 3], 'unavailable'],
+])('a shard with leader %o and offline replicas %o is %s', (leader: number | null, offline: number[], health) => {
+  expect(shardHealth({ ...shard, leader, offline })).toBe(health);
+});
+
+it('shows a closed replica on a live node as offline', () => {
+  const nodes = nodesOf(cluster([node(1), node(2), node(4, { alive: false })]));
+  expect(nodes.map((one) => isReplicaUp({ ...shard, offline: [2] }, one))).toEqual([true, false, false]);
+});
+
+it('does not repeat a hold among the warnings', () => {
+  const holds = [{ kind: 'paused', message: 'jobs are paused', exit: null }];
+  expect(otherWarnings(['jobs are paused. To end this, resume', 'other'], holds)).toEqual(['other']);
 });
 
 it('tells nodes that still have shards to give up from those that are done', () => {

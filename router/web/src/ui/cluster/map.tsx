@@ -1,7 +1,7 @@
 /** The placement map: a row for each shard node, a column for each shard, and the stateless nodes below. */
 import { signal } from '@preact/signals';
 import type { VNode } from 'preact';
-import { type NodeView, type Overview, replicaState, shardHealth } from '../../core/cluster';
+import { isReplicaUp, type NodeView, type Overview, replicaState, shardHealth } from '../../core/cluster';
 import { t } from '../../i18n';
 import { nodes, openDialog, traffic } from '../../state/cluster';
 import { formatNumber, nodeName, Section, shardName, StatusBadge, StatusDot } from './parts';
@@ -35,7 +35,7 @@ function NodeRow({ node, overview }: { node: NodeView; overview: Overview }): VN
       node.id,
       overview.moves.find((move) => move.shard === shard.id),
     );
-    const look = node.alive || state === 'planned' ? state : 'offline';
+    const look = isReplicaUp(shard, node) || state === 'planned' ? state : 'offline';
     return state ? [<i key={shard.id} class={`ops-cell ${look}`} style={{ gridColumn: String(shard.id + 1) }} />] : [];
   });
   return (
@@ -77,7 +77,7 @@ function ShardHeader({ overview }: { overview: Overview }): VNode {
         {overview.shards.map((shard) => (
           <span
             key={shard.id}
-            class={`ops-column ${shardHealth(shard, overview)}`}
+            class={`ops-column ${shardHealth(shard)}`}
             data-shard={shard.id}
             data-leader={shard.leader ?? ''}
           >
@@ -100,7 +100,7 @@ function ShardCursor({ overview }: { overview: Overview }): VNode | null {
     <div class="ops-cursor" style={{ left: `${(shard.id / count) * 100}%`, width: `${100 / count}%` }}>
       <div class={`ops-tip ${shard.id > count / 2 ? 'before' : ''}`}>
         <p>
-          <strong>{shardName(shard.id)}</strong> <StatusBadge status={shardHealth(shard, overview)} />
+          <strong>{shardName(shard.id)}</strong> <StatusBadge status={shardHealth(shard)} />
         </p>
         <dl class="facts">
           <dt>{t('cluster.leader')}</dt>

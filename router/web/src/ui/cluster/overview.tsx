@@ -41,8 +41,8 @@ function Tile({
 function Summary({ overview }: { overview: Overview }): VNode {
   const members = nodes.value.filter((node) => node.status !== 'removed');
   const down = members.filter((node) => !node.alive).length;
-  const health = overview.shards.filter(({ id }) => id !== 0).map((shard) => shardHealth(shard, overview));
-  const isMapDown = overview.shards.some((shard) => shard.id === 0 && shardHealth(shard, overview) === 'unavailable');
+  const health = overview.shards.filter(({ id }) => id !== 0).map((shard) => shardHealth(shard));
+  const isMapDown = overview.shards.some((shard) => shard.id === 0 && shardHealth(shard) === 'unavailable');
   const [degraded, unavailable] = [
     health.filter((one) => one === 'degraded').length,
     health.filter((one) => one === 'unavailable').length,

@@ -12,6 +12,7 @@ const WAIT_REASONS: [RegExp, Key][] = [
   [/node (\d+) (?:is catching up|has not opened)/, 'cluster.wait.copying'],
   [/node (\d+) has not deleted/, 'cluster.wait.deleting'],
   [/node (\d+) is unreachable/, 'cluster.wait.unreachable'],
+  [/node (\d+) is short of disk/, 'cluster.wait.disk'],
   [/no reachable leader/, 'cluster.wait.leader'],
   [/membership change/, 'cluster.wait.membership'],
 ];

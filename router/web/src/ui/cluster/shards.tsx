@@ -1,7 +1,7 @@
 /** The list of shards, and one shard's panel, from which its leadership and replicas are moved. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { type Overview, replicaState, type Shard, shardHealth } from '../../core/cluster';
+import { isReplicaUp, type Overview, replicaState, type Shard, shardHealth } from '../../core/cluster';
 import { t } from '../../i18n';
 import { getStatus, type ShardStatus } from '../../net/admin';
 import { canChange, closeDialog, nodes, openOperation, pending, traffic } from '../../state/cluster';
@@ -27,7 +27,7 @@ export function ShardsTab({ overview }: { overview: Overview }): VNode {
     all: overview.shards,
     active: [...traffic.value.keys()].flatMap((id) => overview.shards.filter((shard) => shard.id === id)),
     moving: pending.value,
-    unhealthy: overview.shards.filter((shard) => shardHealth(shard, overview) !== 'healthy'),
+    unhealthy: overview.shards.filter((shard) => shardHealth(shard) !== 'healthy'),
   };
   const filters = (
     <div class="chips" role="group" aria-label={t('cluster.filter')}>
@@ -58,7 +58,7 @@ export function ShardsTab({ overview }: { overview: Overview }): VNode {
               <ShardLink id={shard.id} />
             </th>
             <td>
-              <StatusBadge status={shardHealth(shard, overview)} />
+              <StatusBadge status={shardHealth(shard)} />
             </td>
             {overview.region_policy && <td>{shard.home_region ?? '–'}</td>}
             <td>{nodeName(shard.leader)}</td>
@@ -93,13 +93,13 @@ function Replicas({ shard, overview }: { shard: Shard; overview: Overview }): VN
                     {node.region} · {node.zone}
                   </span>
                 </p>
-                {state === 'follower' && node.alive && canChange.value ? (
+                {state === 'follower' && isReplicaUp(shard, node) && canChange.value ? (
                   <OperationButton operation={{ kind: 'transfer', shard: shard.id, to: node.id }}>
                     {t('cluster.action.transfer')}
                   </OperationButton>
                 ) : (
                   <span class={`badge ${state === 'leader' ? 'accent' : ''}`}>
-                    {t(`cluster.replica.${node.alive ? state : 'offline'}`)}
+                    {t(`cluster.replica.${isReplicaUp(shard, node) ? state : 'offline'}`)}
                   </span>
                 )}
               </li>,
@@ -169,7 +169,7 @@ export function ShardPanel({ id, overview }: { id: number; overview: Overview })
       <dl class="facts ops-facts">
         <dt>{t('cluster.col.status')}</dt>
         <dd>
-          <StatusBadge status={shardHealth(shard, overview)} />
+          <StatusBadge status={shardHealth(shard)} />
         </dd>
         {shard.home_region && (
           <>

@@ -39,6 +39,7 @@ const PHRASES: [RegExp, Key][] = [
   [/^shards are copied into a backup$/, 'cluster.text.backup'],
   [/^cluster version (?<version>\d+)$/, 'cluster.text.upgraded'],
 
+  [/^shards? (?<shards>[\d, ]+): cannot commit/, 'cluster.text.cannotCommit'],
   [/^a shard on this node has no leader/, 'cluster.text.noLeader'],
   [/^this node cannot reach the leader or a quorum/, 'cluster.text.noQuorum'],
   [/^no shard node is reachable/, 'cluster.text.noShardNode'],
