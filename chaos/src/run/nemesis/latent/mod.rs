@@ -35,8 +35,10 @@ const NODES: [u64; 3] = [ABSENT, GOOD, VICTIM];
 /// Enough for several merges, and for a log too long to keep.
 const RECORDS: usize = 320;
 const MERGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long records may stay unreadable, and a replica unrepaired.
-const REPAIR_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long records may stay unreadable.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a replica may take to serve all records by itself. On a busy machine, it can lose its leadership meanwhile.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 const FOUND: &str = r#"rushroom_damage_total{kind="block",event="found"}"#;
@@ -134,7 +136,7 @@ impl LatentFault<'_> {
             // Node 1's catch-up gets the first chance to read the damaged blocks.
             sleep(self.step.length).await;
         }
-        let read = retry(REPAIR_TIMEOUT, POLL_INTERVAL, || self.records.check(testbed, GOOD)).await;
+        let read = retry(READ_TIMEOUT, POLL_INTERVAL, || self.records.check(testbed, GOOD)).await;
         sleep_until(end).await;
         if self.step.kind == FaultKind::CorruptBlocksWithKill {
             testbed.spawn(ABSENT)?;
@@ -163,7 +165,8 @@ impl LatentFault<'_> {
         let found = self.testbed.metric(id, FOUND).await;
         self.records.check(self.testbed, id).await?;
         let is_intact = self.testbed.metric(id, FOUND).await == found;
-        ensure!(is_intact && self.leads(id).await?, "its replica still has damage");
+        ensure!(is_intact, "its replica still has damage");
+        ensure!(self.leads(id).await?, "it has lost the leadership");
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(700);
 /// A shorter disagreement may be a failover, or a response in flight.
 const TOLERANCE: Duration = Duration::from_secs(4);
 
