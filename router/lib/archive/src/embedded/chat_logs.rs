@@ -97,6 +97,8 @@ impl ChatLogs {
                     merge(&mut table, &record)?;
                 }
             }
+            // Creating the new file has shown that the device works.
+            damaged.confirm_read_errors()?;
             if !is_complete {
                 self.damaged_pages.append(damaged.unverified_text())?;
             }

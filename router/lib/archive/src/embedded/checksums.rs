@@ -10,12 +10,30 @@ use std::{
     },
 };
 use tantivy::{
-    Index, SegmentMeta,
+    Index, SegmentMeta, TantivyError,
+    directory::error::{LockError, OpenDirectoryError, OpenReadError},
     indexer::{LogMergePolicy, MergeCandidate, MergePolicy},
 };
 
 /// The extensions of a segment's immutable files.
 const SEGMENT_FILES: [&str; 6] = ["idx", "pos", "term", "store", "fast", "fieldnorm"];
+
+/// `ENOMEM`, `ENFILE`, `EMFILE` and `ENOSPC`.
+const SHORTAGE_ERRNOS: [i32; 4] = [12, 23, 24, 28];
+
+/// Whether a lack of memory, file descriptors or space causes an error, which then says nothing about the files.
+pub(super) fn is_shortage(error: &TantivyError) -> bool {
+    let (TantivyError::IoError(io_error)
+    | TantivyError::LockFailure(LockError::IoError(io_error), _)
+    | TantivyError::OpenReadError(OpenReadError::IoError { io_error, .. })
+    | TantivyError::OpenDirectoryError(OpenDirectoryError::IoError { io_error, .. })) = error
+    else {
+        return false;
+    };
+    io_error
+        .raw_os_error()
+        .is_some_and(|errno| SHORTAGE_ERRNOS.contains(&errno))
+}
 
 /// An index with the path of its directory, which tantivy does not expose.
 #[derive(Clone, Debug)]
@@ -65,5 +83,20 @@ impl MergePolicy for VerifyingMergePolicy {
         }
         self.found_corruption.store(true, Ordering::Relaxed);
         Vec::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lack_of_file_descriptors_is_no_damage_but_a_bad_sector_is() {
+        for (errno, expected) in [(24, true), (5, false)] {
+            let error = || io::Error::from_raw_os_error(errno);
+            assert_eq!(is_shortage(&error().into()), expected);
+            let unopened = OpenReadError::wrap_io_error(error(), "meta.json".into());
+            assert_eq!(is_shortage(&unopened.into()), expected);
+        }
     }
 }

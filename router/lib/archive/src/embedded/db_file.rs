@@ -21,6 +21,8 @@ use tokio::sync::watch;
 const REOPEN_DELAY: Duration = Duration::from_secs(1);
 /// Bit 0 of this header byte selects one of redb's last two commits. None of redb's checksums covers it.
 const COMMIT_SELECTOR_OFFSET: usize = 9;
+/// Where the header has the transaction id of each of those commits.
+const COMMIT_ID_OFFSETS: [usize; 2] = [168, 296];
 const EIO: i32 = 5;
 const BEING_CHECKED: &str = "the file is being verified, repaired or upgraded";
 
@@ -39,6 +41,8 @@ pub(super) struct DbFile {
     must_reopen: AtomicBool,
     /// Set by a sign of corruption, until the file has been verified or replaced.
     is_suspect: Arc<AtomicBool>,
+    /// An operation failed although its blocks matched their checksums, so it may fail again after the scan.
+    may_fail_again: AtomicBool,
     /// The earliest time of the next attempt to reopen. `None` during one.
     next_attempt: Mutex<Option<Instant>>,
 }
@@ -61,6 +65,12 @@ pub(super) fn is_damage(error: &redb::Error) -> bool {
     }
 }
 
+fn selects_older_commit(header: &[u8; BLOCK_BYTES]) -> bool {
+    let ids = COMMIT_ID_OFFSETS.map(|offset| header[offset..].first_chunk().copied().map(u64::from_le_bytes));
+    let selected = usize::from(header[COMMIT_SELECTOR_OFFSET] & 1);
+    ids[selected] < ids[1 - selected]
+}
+
 fn begin(db: &Database, durability: Durability) -> Result<WriteTransaction, redb::Error> {
     let mut txn = db.begin_write()?;
     txn.set_durability(durability)?;
@@ -79,6 +89,7 @@ impl DbFile {
             close_count: Arc::default(),
             must_reopen: AtomicBool::new(true),
             is_suspect: Arc::default(),
+            may_fail_again: AtomicBool::new(false),
             next_attempt: Mutex::new(Some(Instant::now())),
         }
     }
@@ -98,7 +109,10 @@ impl DbFile {
         let _unchanged = self.state.read();
         catch_panic(work).inspect_err(|error| match error {
             redb::Error::Io(_) | redb::Error::PreviousIo => self.must_reopen.store(true, Ordering::Relaxed),
-            error if is_damage(error) => self.is_suspect.store(true, Ordering::Relaxed),
+            error if is_damage(error) => {
+                self.may_fail_again.store(true, Ordering::Relaxed);
+                self.is_suspect.store(true, Ordering::Relaxed);
+            }
             _ => {}
         })
     }
@@ -136,9 +150,13 @@ impl DbFile {
         fs::metadata(&self.path).map_or(0, |metadata| metadata.len())
     }
 
-    /// True also if only the checksums are left.
+    /// True also if only the checksums are left, or if the file cannot be examined: an empty one must not replace it.
     pub(super) fn was_created(&self) -> bool {
-        self.size_bytes() > 0 || checked_file::checksums_path(&self.path).exists()
+        let has_data = match fs::metadata(&self.path) {
+            Ok(metadata) => metadata.len() > 0,
+            Err(error) => error.kind() != ErrorKind::NotFound,
+        };
+        has_data || checked_file::checksums_path(&self.path).exists()
     }
 
     pub(super) fn is_locked_elsewhere(&self) -> bool {
@@ -169,7 +187,10 @@ impl DbFile {
     }
 
     pub(super) fn end_attempt(&self, began: Instant, result: Result<(), redb::Error>) {
+        // The attempt may have scanned the whole file on the WAL's disk, so back off in proportion.
+        let backoff = REOPEN_DELAY.max(began.elapsed() * 10);
         let delay = match result {
+            Ok(()) if self.may_fail_again.swap(false, Ordering::Relaxed) => backoff,
             Ok(()) if *self.close_count.borrow() == 0 => Duration::ZERO,
             Ok(()) => REOPEN_DELAY,
             Err(error) => {
@@ -178,8 +199,7 @@ impl DbFile {
                 if previous.err().as_ref() != Some(&error) {
                     tracing::warn!(file = %self.path.display(), error, "cannot open an archive file; will retry");
                 }
-                // The attempt may have scanned the whole file on the WAL's disk, so back off in proportion.
-                REOPEN_DELAY.max(began.elapsed() * 10)
+                backoff
             }
         };
         *self.next_attempt.lock() = Some(Instant::now() + delay);
@@ -227,8 +247,10 @@ impl DbFile {
         }
         let mut header = [0; BLOCK_BYTES];
         File::open(&self.path)?.read_exact_at(&mut header, 0)?;
+        // A commit ends by flipping the selector to the newer one, and a crash can leave the checksum from before that.
+        let is_stale = selects_older_commit(&header);
         header[COMMIT_SELECTOR_OFFSET] ^= 1;
-        if checked_file::read_checksums(&self.path).first() == Some(&checked_file::checksum(&header)) {
+        if is_stale && checked_file::read_checksums(&self.path).first() == Some(&checked_file::checksum(&header)) {
             return Err(redb::Error::Corrupted("its header selects the wrong commit".into()));
         }
         catch_panic(|| Ok(self.builder().set_check_integrity_on_open(true).open(&self.path)?))
@@ -265,5 +287,34 @@ impl DbFile {
         checked_file::write_checksums(&self.path)?;
         self.is_suspect.store(false, Ordering::Relaxed);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_cannot_be_examined_is_not_taken_for_a_new_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = DbFile::new(dir.path().join("test.redb"), 1 << 20);
+        assert!(!file.was_created());
+        std::os::unix::fs::symlink(&file.path, &file.path).unwrap();
+        assert!(file.was_created());
+    }
+
+    #[test]
+    fn an_operation_that_always_panics_does_not_keep_the_file_closed_for_scans() {
+        let scan_time = Duration::from_secs(30);
+        let dir = tempfile::tempdir().unwrap();
+        let file = DbFile::new(dir.path().join("test.redb"), 1 << 20);
+        file.replace(|_| Ok(())).unwrap();
+        file.open(|_| Ok(())).unwrap();
+        file.run::<()>(|| panic!("injected")).unwrap_err();
+        let began = file.begin_attempt().unwrap().checked_sub(scan_time).unwrap();
+        file.accept(file.verify().unwrap()).unwrap();
+        let ended = Instant::now();
+        file.end_attempt(began, file.open(|_| Ok(())));
+        assert!(file.next_attempt.lock().unwrap() > ended + scan_time);
     }
 }

@@ -4,6 +4,7 @@
 //! it to readers, and only then acknowledges it, by dequeuing the keys and storing a new random generation. A crash in
 //! between repeats the batch. An index that does not name the archive's generation belongs to other data, and is rebuilt.
 
+use super::checksums::is_shortage;
 use super::rows::{self, INDEXED_LISTS};
 use super::segments::{Progress, RowChange, RowKey, Segments};
 use super::{EVENTS, Embedded, GENERATION, Inner, LISTS, UNINDEXED};
@@ -121,6 +122,7 @@ impl Inner {
         let damage = match opened {
             Ok(Ok(Some(segments))) if segments.progress.generations.contains(&generation) => return Ok(segments),
             Ok(Ok(_)) => None,
+            Ok(Err(error)) if is_shortage(&error) => return Err(error),
             Ok(Err(error)) => Some(error.to_string()),
             Err(_) => Some("reading its files panicked".to_owned()),
         };

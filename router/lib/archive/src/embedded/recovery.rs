@@ -57,6 +57,8 @@ pub(super) struct RecoveryState {
     /// The lists have no file yet. The first attempt to open the chat logs creates it, because they may be in that
     /// file.
     pub(super) awaits_upgrade: AtomicBool,
+    /// From the start of a salvage until the file is open again. A failed attempt may have replaced the file already.
+    is_salvaging: AtomicBool,
     /// Counts the times that the chat logs were salvaged.
     pub(super) salvage_count: watch::Sender<u64>,
 }
@@ -108,6 +110,10 @@ impl Inner {
     }
 
     fn end_attempt(self: &Arc<Self>, kind: FileKind, began: Instant, result: Result<(), redb::Error>) {
+        let has_chat_logs_again = kind == FileKind::ChatLogs && result.is_ok();
+        if has_chat_logs_again && self.recovery.is_salvaging.swap(false, Ordering::Relaxed) {
+            self.recovery.salvage_count.send_modify(|count| *count += 1);
+        }
         self.file(kind).end_attempt(began, result);
         if kind == FileKind::ChatLogs && self.recovery.awaits_upgrade.swap(false, Ordering::Relaxed) {
             self.recover(FileKind::Lists);
@@ -184,10 +190,10 @@ impl Inner {
         if awaits_upgrade && !self.lists.was_created() {
             self.empty_lists(EmptyCause::Damage)?;
         }
+        self.recovery.is_salvaging.store(true, Ordering::Relaxed);
         if self.chat_logs.salvage()? {
             DamageKind::ChatLog.count_repaired();
         }
-        self.recovery.salvage_count.send_modify(|count| *count += 1);
         Ok(())
     }
 

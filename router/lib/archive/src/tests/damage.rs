@@ -12,6 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tempfile::TempDir;
+use xxhash_rust::xxh3::xxh3_64;
 
 const BLOCK: usize = 4_096;
 pub(super) const LISTS: &str = "lists.redb";
@@ -317,6 +318,38 @@ async fn checksums_that_a_power_failure_left_stale_cause_no_repair() {
     assert_eq!(lists(&archive).await, image.lists);
     assert_eq!(chat(&archive).await.unwrap(), messages());
     assert_eq!(archive.warning(), None);
+}
+
+#[tokio::test]
+async fn a_crash_between_the_last_write_of_a_commit_and_its_checksum_causes_no_repair() {
+    let mut image = Image::new().await;
+    for name in [LISTS, CHAT_LOGS] {
+        // That write flips only the bit that selects the commit.
+        let mut previous_header = image.file(name)[..BLOCK].to_vec();
+        previous_header[9] ^= 1;
+        let checksum = xxh3_64(&previous_header) ^ xxh3_64(&[0; BLOCK]);
+        image.file(Path::new(name).with_extension("sums"))[..8].copy_from_slice(&checksum.to_le_bytes());
+    }
+    let dir = image.unpack();
+    let archive = Archive::embedded(dir.path()).unwrap();
+    assert_eq!(once_available(async || archive.checkpoint(1).await).await, CHECKPOINT);
+    assert_eq!(once_available(async || chat(&archive).await).await, messages());
+    assert_eq!(*archive.chat_logs_salvaged().unwrap().borrow(), 0);
+}
+
+#[tokio::test]
+async fn a_salvage_that_fails_after_it_has_replaced_the_file_still_requests_the_wipes() {
+    let dir = Image::new().await.unpack();
+    let archive = Archive::embedded(dir.path()).unwrap();
+    let checksums = dir.path().join("archive.sums");
+    fs::remove_file(&checksums).unwrap();
+    fs::create_dir(&checksums).unwrap();
+    flip_text(&dir.path().join(CHAT_LOGS), "redb\x1a");
+    archive.put_records(vec![message(200)]).await.unwrap_err();
+    assert!(fs::read(dir.path().join(CHAT_LOGS)).unwrap().starts_with(b"redb"));
+    fs::remove_dir(&checksums).unwrap();
+    assert_eq!(once_available(async || chat(&archive).await).await, messages());
+    assert_eq!(*archive.chat_logs_salvaged().unwrap().borrow(), 1);
 }
 
 #[tokio::test]

@@ -26,17 +26,18 @@ const LEAF: u8 = 1;
 const BRANCH: u8 = 2;
 /// Each attempt hashes a block up to 32,768 times.
 const CORRECTION_ATTEMPTS_MAX: usize = 1_000;
-/// More read errors than this mean that the device is failing, so a later attempt may save more.
-const READ_ERRORS_MAX: usize = 16;
 /// Far above any record's size. It bounds what a corrupt length can allocate.
 const LEAF_BYTES_MAX: usize = 1 << 20;
 
+/// Fills a buffer from an offset of the file.
+type ReadAt = Box<dyn Fn(&mut [u8], u64) -> io::Result<()>>;
+
 pub(super) struct DamagedFile {
-    /// `None` if the file is missing.
-    data: Option<File>,
+    read_at: ReadAt,
     block_count: usize,
-    /// Blocks that are not read from the file: corrected ones, and zeros in place of unreadable ones.
-    replaced: HashMap<usize, Vec<u8>>,
+    corrected: HashMap<usize, Vec<u8>>,
+    /// Blocks whose read has failed. They count as zeros.
+    unreadable: BTreeSet<usize>,
     /// Blocks that do not match their checksums, or have none.
     unverified: BTreeSet<usize>,
     /// The page hashes that branches and table definitions hold.
@@ -47,43 +48,51 @@ pub(super) struct DamagedFile {
 impl DamagedFile {
     pub(super) fn scan(path: &Path) -> io::Result<DamagedFile> {
         let data = match File::open(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => None,
-            data => Some(data?),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                return Ok(DamagedFile::scan_blocks(Box::new(|_, _| Ok(())), 0, &[]));
+            }
+            data => data?,
         };
-        let len = data.as_ref().map_or(Ok(0), |data| data.metadata().map(|of| of.len()))?;
-        let block_count = len as usize / BLOCK_BYTES;
-        let checksums = read_checksums(path);
+        let block_count = data.metadata()?.len() as usize / BLOCK_BYTES;
+        let read_at = Box::new(move |block: &mut [u8], offset| data.read_exact_at(block, offset));
+        Ok(DamagedFile::scan_blocks(read_at, block_count, &read_checksums(path)))
+    }
+
+    fn scan_blocks(read_at: ReadAt, block_count: usize, checksums: &[u64]) -> DamagedFile {
         let mut file = DamagedFile {
-            data,
+            read_at,
             block_count,
-            replaced: HashMap::new(),
+            corrected: HashMap::new(),
+            unreadable: BTreeSet::new(),
             unverified: BTreeSet::new(),
             referenced: HashSet::new(),
             has_all_blocks: block_count > 1 && block_count == checksums.len(),
         };
         let mut attempts = 0..CORRECTION_ATTEMPTS_MAX;
-        let mut read_errors = 0;
         for number in file.blocks() {
-            let mut block = match file.read(number) {
-                Ok(block) => block,
-                Err(error) if read_errors == READ_ERRORS_MAX.min(block_count / 4) => return Err(error),
-                Err(_) => {
-                    read_errors += 1;
-                    file.replaced.insert(number, vec![0; BLOCK_BYTES]);
-                    file.unverified.insert(number);
-                    continue;
-                }
+            let Ok(mut block) = file.read(number) else {
+                file.unreadable.insert(number);
+                file.unverified.insert(number);
+                continue;
             };
             match checksums.get(number) {
                 Some(stored) if *stored == checksum(&block) => {}
                 Some(stored) if attempts.next().is_some() && correct_one_bit(&mut block, *stored) => {
-                    file.replaced.insert(number, block.clone());
+                    file.corrected.insert(number, block.clone());
                 }
                 _ => drop(file.unverified.insert(number)),
             }
             file.referenced.extend(page_hashes(&block));
         }
-        Ok(file)
+        file
+    }
+
+    /// Fails if a block that was unreadable can be read now, because another attempt would then save its records.
+    pub(super) fn confirm_read_errors(&self) -> io::Result<()> {
+        if self.unreadable.iter().any(|number| self.read_stored(*number).is_ok()) {
+            return Err(io::Error::other("reads of the file fail intermittently"));
+        }
+        Ok(())
     }
 
     /// All blocks but the header, which has no records.
@@ -97,13 +106,16 @@ impl DamagedFile {
     }
 
     fn read(&self, number: usize) -> io::Result<Vec<u8>> {
-        if let Some(block) = self.replaced.get(&number) {
-            return Ok(block.clone());
+        match self.corrected.get(&number) {
+            Some(block) => Ok(block.clone()),
+            None if self.unreadable.contains(&number) => Ok(vec![0; BLOCK_BYTES]),
+            None => self.read_stored(number),
         }
+    }
+
+    fn read_stored(&self, number: usize) -> io::Result<Vec<u8>> {
         let mut block = vec![0; BLOCK_BYTES];
-        if let Some(data) = &self.data {
-            data.read_exact_at(&mut block, (number * BLOCK_BYTES) as u64)?;
-        }
+        (self.read_at)(&mut block, (number * BLOCK_BYTES) as u64)?;
         Ok(block)
     }
 
@@ -210,4 +222,31 @@ fn chat_record((key, value): (&[u8], &[u8])) -> Option<Record> {
     let value = (u64::from_le_bytes(*order), str::from_utf8(body).ok()?);
     let at_ms = !u64::from_le_bytes(*inverted_ms);
     Some(record(list, at_ms, str::from_utf8(id).ok()?, value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{cell::Cell, rc::Rc};
+
+    /// One bad record of ZFS makes 32 blocks unreadable.
+    #[test]
+    fn any_number_of_unreadable_blocks_is_given_up_but_only_while_they_stay_unreadable() {
+        let is_failing = Rc::new(Cell::new(true));
+        let fails = is_failing.clone();
+        let read_at = Box::new(move |_: &mut [u8], offset: u64| {
+            if fails.get() && (32..64).contains(&(offset as usize / BLOCK_BYTES)) {
+                return Err(io::Error::other("a bad sector"));
+            }
+            Ok(())
+        });
+        let mut file = DamagedFile::scan_blocks(read_at, 100, &[0; 100]);
+        assert!(!file.is_complete());
+        for block in file.blocks() {
+            file.take_records(block).unwrap();
+        }
+        file.confirm_read_errors().unwrap();
+        is_failing.set(false);
+        file.confirm_read_errors().unwrap_err();
+    }
 }
