@@ -4,11 +4,8 @@
 //! and confirmed. A live node proves nothing about its replicas, and neither does a remembered leader: a quiesced one
 //! keeps its role after it has lost its followers.
 
-use crate::{ClusterMap, NodeId, ObservedCluster, ObservedGroup, ReplicaId, ShardId};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use crate::{ClusterMap, NodeId, ObservedCluster, ObservedGroup, ReplicaId, ShardId, quorum::is_quorum};
+use std::{collections::BTreeMap, time::Duration};
 
 /// Whether a shard can commit, or the reason why it cannot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -178,12 +175,6 @@ pub fn describe_problems<'a>(shards: impl IntoIterator<Item = (&'a ShardId, &'a 
     by_problem.into_iter().map(describe).collect()
 }
 
-/// Whether `counts` holds for a majority of every voter set.
-pub(crate) fn is_quorum(configs: &[BTreeSet<ReplicaId>], counts: impl Fn(ReplicaId) -> bool) -> bool {
-    let is_majority = |voters: &BTreeSet<ReplicaId>| voters.iter().filter(|id| counts(**id)).count() * 2 > voters.len();
-    !configs.is_empty() && configs.iter().all(is_majority)
-}
-
 impl ObservedCluster {
     /// The reports that the nodes would give if they ran those of the map's replicas for which `is_up` holds.
     #[must_use]
@@ -228,6 +219,7 @@ mod tests {
     use super::Availability::{Available, Fenced, Migrating, NoLeader, NoQuorum, Unconfirmed};
     use super::*;
     use crate::{Placement, RecoveryFence, RecoverySource};
+    use std::collections::BTreeSet;
 
     const SHARD: ShardId = ShardId(1);
 

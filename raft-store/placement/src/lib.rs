@@ -21,6 +21,7 @@ mod id;
 mod map;
 pub mod place;
 pub mod plan;
+mod quorum;
 pub mod rank;
 pub mod reconciler;
 mod restart;

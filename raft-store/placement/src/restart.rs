@@ -7,7 +7,7 @@
 //! An operator can force either check by giving a reason. The checks do not wait: the caller retries.
 
 use crate::{
-    ChangeRejection, ClusterMap, NodeId, ObservedCluster, ObservedGroup, ReplicaId, ShardId, health::is_quorum,
+    ChangeRejection, ClusterMap, NodeId, ObservedCluster, ObservedGroup, ReplicaId, ShardId, quorum::is_quorum,
     reconciler::MoveLimits,
 };
 
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn node_may_stop_only_if_every_quorum_survives() {
         type Fault = fn(&mut ObservedCluster, ReplicaId);
-        let rows: [(&str, Fault, &str, &str); 9] = [
+        let rows: [(&str, Fault, &str, &str); 8] = [
             ("nothing", |_, _| {}, "", ""),
             (
                 "node 3 is unreachable",
@@ -134,12 +134,6 @@ mod tests {
             (
                 "node 3 is reachable, but its replica is not open",
                 |observed, _| observed.open_replicas.get_mut(&NodeId(3)).unwrap().clear(),
-                "not_whole",
-                "not_whole",
-            ),
-            (
-                "node 3 has restarted, and is not confirmed",
-                |observed, third| observed.unconfirmed.extend([third]),
                 "not_whole",
                 "not_whole",
             ),
@@ -192,6 +186,14 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn an_unconfirmed_voter_does_not_keep_the_quorum() {
+        let (map, mut observed) = healthy_cluster();
+        observed.unconfirmed.extend(map.replica_on(ShardId(1), NodeId(3)));
+        let result = check_safe_to_stop(&map, &observed, &MoveLimits::default(), NodeId(2));
+        assert_eq!(result.unwrap_err().code(), "not_whole");
     }
 
     fn group(observed: &mut ObservedCluster) -> &mut ObservedGroup {

@@ -153,11 +153,7 @@ async fn reconcile(
     let elapsed_ms = last_poll.map_or(0, |at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX));
     timers.quiet_waits.record(map, &facts, &decision, limits, elapsed_ms);
     metrics::moves_in_progress(map.rebalance.moves.len(), map.rebalance.target.len());
-    blockers.send_if_modified(|current| {
-        let changed = *current != decision.waits;
-        current.clone_from(&decision.waits);
-        changed
-    });
+    blockers.send_if_modified(|current| std::mem::replace(current, decision.waits.clone()) != decision.waits);
     let mut acted = false;
     if let Some(next) = decision.map {
         let command = MetaCommand::UpdateMap {

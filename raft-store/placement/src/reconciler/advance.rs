@@ -213,11 +213,14 @@ impl ReconcilePass<'_> {
         }
     }
 
-    /// Whether one of these replicas is corrupt: assigned to its node, which does not open it.
+    /// Whether one of these replicas is corrupt: stalled, or assigned to a node that does not open it.
     pub(super) fn has_corrupt_replica(&self, shard: ShardId, of: &BTreeSet<ReplicaId>) -> bool {
         let version = self.map.rebalance.version;
         let mut replicas = self.map.replicas_of(shard).iter();
-        replicas.any(|(node, replica)| of.contains(replica) && self.is_corrupt(shard, *node, *replica, version))
+        replicas.any(|(node, replica)| {
+            let is_stalled = self.observed.stalled.contains(replica);
+            of.contains(replica) && (is_stalled || self.is_corrupt(shard, *node, *replica, version))
+        })
     }
 
     /// Rolls back a cancelled move: removes the new replica and keeps the old one.

@@ -32,7 +32,7 @@ mod tests;
 
 pub use quiet::QuietWaits;
 
-use crate::{AuditEntry, ClusterMap, NodeId, NodeState, PlacementRules, ReplicaId, ShardId, health::is_quorum};
+use crate::{AuditEntry, ClusterMap, NodeId, NodeState, PlacementRules, ReplicaId, ShardId, quorum::is_quorum};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The wait reason for a shard with an imminent close.
