@@ -84,7 +84,7 @@ pub enum Mutant {
     QueueUnbounded,
     /// An initial member that has lost its disk starts again under its old replica ids.
     LostReplicaReused,
-    /// A replica with a corrupt cold record never asks to be replaced.
+    /// No corrupt block, cold record or snapshot is repaired.
     DamageNotRepaired,
     /// A restarted replica votes and acknowledges without asking the other voters what it may have forgotten.
     RestartedReplicaVotes,

@@ -202,6 +202,23 @@ fn a_missing_or_short_pack_is_corruption() {
     }
 }
 
+#[test]
+fn a_pack_that_has_lost_only_garbage_is_evacuated() {
+    let replica = Replica::with(&puts(0..40, "a"));
+    // Blocks that were synced for a head that never became durable.
+    drop(replica.begin(&puts(0..1, "b")).unwrap().prepare().unwrap());
+    replica.merge(&Changes::new()).unwrap();
+    let (path, mut pack) = replica.packs().pop_last().unwrap();
+    pack.pop();
+    replica.disk.overwrite(&path, pack);
+    let reopened = replica.restarted();
+    assert!(reopened.store.find_unreadable(&[RECORDS]).unwrap().is_empty());
+    assert!(!reopened.store.has_suspect_packs() && reopened.store.needs_evacuation());
+    reopened.merge(&Changes::new()).unwrap();
+    reopened.assert_erases_to(&replica.contents());
+    assert!(!reopened.restarted().store.has_suspect_packs());
+}
+
 /// Replaces the replica's corrupt blocks by the entries that `healthy` has for their keys.
 fn assert_refills_to(replica: &Replica, healthy: &Replica) {
     let lost = replica.store.find_unreadable(&[RECORDS]).unwrap();

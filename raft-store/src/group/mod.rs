@@ -411,10 +411,11 @@ impl Group {
         if let Err(error) = self.raft.shutdown().await {
             tracing::error!(shard = self.shard.0, %error, "the Raft group did not shut down cleanly");
         }
-        let store = self.replica.store.clone();
+        let replica = self.replica.clone();
         // openraft does not wait for a snapshot write in progress, and the next replica may reuse the file name.
         let close = move || {
-            store.close();
+            replica.store.close();
+            replica.cold.close();
             Ok(())
         };
         let _ = run_blocking(close).await;

@@ -75,7 +75,7 @@ pub(crate) async fn run(after: Duration, groups: impl Fn() -> Vec<Arc<Group>> + 
         let groups = groups();
         ages.retain(|(shard, id), _| groups.iter().any(|group| (group.shard.0, group.id) == (*shard, *id)));
         let (mut auctions, mut bytes) = (0, 0);
-        for group in groups {
+        for group in groups.into_iter().filter(|group| !group.is_stalled()) {
             let ages = ages.entry((group.shard.0, group.id)).or_default();
             page_out_group(&group, ages, after).await;
             merge_lookup_trees(&group, ages).await;

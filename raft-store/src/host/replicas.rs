@@ -218,8 +218,12 @@ async fn reopen_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<
     let map = inner.map.borrow().clone();
     open_assigned(inner, &map, group.shard, ReplicaId(group.id)).await?;
     // This process has forgotten nothing, so the replica need not wait for voters that may be down.
-    if let Some(reopened) = inner.open_replica(group.shard).filter(|_| group.is_confirmed()) {
-        reopened.group.set_participation(Participation::Confirmed);
+    let participation = group.participation();
+    if let Some(reopened) = inner
+        .open_replica(group.shard)
+        .filter(|_| participation != Participation::Unconfirmed)
+    {
+        reopened.group.set_participation(participation);
     }
     Ok(())
 }

@@ -18,6 +18,9 @@ const COLD_PART_BYTES: usize = 256 * 1024;
 
 pub(super) async fn read_range(groups: &GroupRegistry, request: pb::RangeRequest) -> Result<pb::RangePage, Status> {
     let group = groups.find(request.group, request.to)?;
+    if group.replica.store.lacks_state {
+        return Err(Status::unavailable("this replica has no state"));
+    }
     let (read, applied) = {
         let state = group.replica.state.read();
         (
@@ -43,7 +46,7 @@ pub(super) async fn read_cold_record(
     request: pb::ColdRecordRequest,
 ) -> Result<BoxStream<'static, Result<pb::ColdRecordPart, Status>>, Status> {
     let cold = groups.find(request.group, request.to)?.replica.cold.clone();
-    let record = run_blocking(move || cold.read_for_repair(request.number)).await;
+    let record = run_blocking(move || cold.read_for_repair(request.number, request.digest.as_deref())).await;
     let record = record.map_err(|error| disk_error(&error))?;
     let parts = (0..record.len()).step_by(COLD_PART_BYTES).map(move |at| {
         let data = record.slice(at..record.len().min(at + COLD_PART_BYTES));
@@ -53,7 +56,7 @@ pub(super) async fn read_cold_record(
 }
 
 pub(super) async fn send_snapshot(group: &Group, request: pb::SnapshotRequest) -> Result<(), Status> {
-    let sending = group.send_requested_snapshot(request.from, request.min_index);
+    let sending = group.send_requested_snapshot(&request);
     match group.stopping.run_until_cancelled(sending).await {
         Some(sent) => sent.map_err(|error| Status::unavailable(error.to_string())),
         None => Err(Status::unavailable("this replica is stopping")),

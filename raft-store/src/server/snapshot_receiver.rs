@@ -10,6 +10,8 @@
 //! A snapshot that would leave less free space than the low-water mark is rejected up front, because the WAL needs that
 //! space.
 //!
+//! A damaged replica can also request a snapshot from any peer (`host::repair`). That transfer has no vote.
+//!
 //! `snapshot::incoming` manages the file. The sender does the rate limiting.
 
 use super::{
@@ -29,7 +31,7 @@ use crate::{
         },
     },
     transport::connector::PeerIdentity,
-    types::SnapshotMeta,
+    types::{SnapshotMeta, Vote},
 };
 use block_tree::Transaction;
 use bytes::Bytes;
@@ -59,6 +61,12 @@ struct OpenTransfer {
     spool_bytes: u64,
 }
 
+/// `None` for a snapshot that this replica has requested.
+fn leader_vote(head: &pb::SnapshotHead) -> Result<Option<Vote>, Status> {
+    let vote = head.vote.map(|vote| raft_proto::vote_from(Some(vote)));
+    vote.transpose().map_err(|error| invalid(error.to_string()))
+}
+
 /// Checks the sender and the free space, supersedes earlier transfers, and opens the partial file for `head`.
 async fn open(
     groups: &GroupRegistry,
@@ -69,19 +77,20 @@ async fn open(
     groups.authorize(peer, &group, head.vote.as_ref())?;
     group.quiescence.wake();
     let last = head.meta.as_ref().and_then(|meta| meta.last_log_id.as_ref());
-    let vote = raft_proto::vote_from(head.vote).map_err(|error| invalid(error.to_string()))?;
     let last_id = last.and_then(|id| raft_proto::log_id_from(*id).ok());
-    let checked = group.check_snapshot(&vote, last_id).await;
-    checked.map_err(|error| Status::failed_precondition(error.to_string()))?;
+    let needs_snapshot = group.is_stalled() || group.replica.damage.state().needs_snapshot;
+    if let Some(vote) = leader_vote(head)? {
+        let checked = group.check_snapshot(&vote, last_id).await;
+        checked.map_err(|error| Status::failed_precondition(error.to_string()))?;
+    } else if !needs_snapshot {
+        return Err(Status::failed_precondition("this replica has not requested a snapshot"));
+    }
     let id = SnapshotId {
         group: head.group,
         index: last.ok_or_else(|| invalid("the snapshot has no last log id"))?.index,
         size: head.size,
         crc32c: head.crc32c,
     };
-    if group.replica.damage.state().needs_snapshot {
-        group.replica.stall(&"its cold records are being replaced");
-    }
     let cold_bytes = head.cold_bytes;
     // A lower bound. The download checks the space again as it learns which blocks differ.
     let blocks_missing = head
@@ -94,17 +103,23 @@ async fn open(
         let dir = &group.snapshots;
         let file = IncomingSnapshot::open(dir.disk.clone(), &dir.dir, id)?;
         drop(writer);
-        if group.is_stalled() && group.replica.cold.is_damaged() {
-            group.replica.cold.set_aside()?;
+        let cold = &group.replica.cold;
+        let replaces_cold = needs_snapshot && cold.is_damaged();
+        if !replaces_cold {
+            cold.adopt_uncommitted_tail()?;
         }
-        group.replica.cold.adopt_uncommitted_tail()?;
+        let kept_cold_bytes = if replaces_cold { 0 } else { cold.bytes() };
         let spool_bytes = dir.spool_bytes(id.group);
         // A missing block is written to the spool, and then to a pack.
         let missing = (id.size - file.received())
-            .saturating_add(cold_bytes.saturating_sub(group.replica.cold.bytes()))
+            .saturating_add(cold_bytes.saturating_sub(kept_cold_bytes))
             .saturating_add(blocks_missing.saturating_sub(spool_bytes))
             .saturating_add(blocks_missing);
         dir.check_space_for_transfer(missing, group.low_water_bytes)?;
+        if replaces_cold {
+            group.replica.stall(&"its cold records are being replaced");
+            cold.set_aside()?;
+        }
         Ok(OpenTransfer {
             group,
             id,
@@ -247,14 +262,30 @@ async fn prepare(
     prepared.map(SnapshotData::from).map_err(|error| disk_error(&error))
 }
 
-/// openraft ignores a snapshot of entries that are committed here. A stalled replica needs it, if its log continues it.
-async fn install_if_stalled(group: &Group, meta: SnapshotMeta, data: SnapshotData) -> Result<(), Status> {
-    let continuable = group.log.last_purged()..=group.log.last_committed();
-    if group.is_stalled() && data.is_prepared() && continuable.contains(&meta.last_log_id) {
+/// Installs a prepared snapshot. Returns this replica's vote, if the sender is a leader.
+async fn finish(
+    group: &Group,
+    leader_vote: Option<Vote>,
+    meta: SnapshotMeta,
+    data: SnapshotData,
+) -> Result<Option<Vote>, Status> {
+    let mut own_vote = None;
+    if let Some(vote) = leader_vote {
+        let snapshot = openraft::storage::Snapshot {
+            snapshot: Some(data.clone()),
+            meta: meta.clone(),
+        };
+        let response = group.raft.install_full_snapshot(vote, snapshot).await;
+        group.quiescence.reset_election_timer();
+        // A stopping replica installs nothing. The files are kept for after the restart.
+        own_vote = Some(response.map_err(|fatal| Status::unavailable(fatal.to_string()))?.vote);
+    }
+    // openraft takes only a leader's snapshot, and only of entries that it has not committed.
+    if group.is_stalled() && data.is_prepared() && meta.last_log_id.is_some_and(|id| group.log.continues_from(id)) {
         let installed = group.replica.install(meta, data).await;
         installed.map_err(|error| disk_error(&error))?;
     }
-    Ok(())
+    Ok(own_vote)
 }
 
 /// Receives what is missing and installs the snapshot. `responses` is the return stream of a `TreeSnapshot` call.
@@ -286,7 +317,7 @@ async fn receive_and_install(
         file,
         ..
     } = open(groups, peer, &head).await?;
-    let vote = raft_proto::vote_from(head.vote).map_err(|bad| invalid(bad.to_string()))?;
+    let vote = leader_vote(&head)?;
     let mut stream = SnapshotStream::new(groups.clone(), group.clone(), generation, chunks);
     let (meta, file) = receive_file(&group, &head, file, &mut stream).await?;
     let blocks = if file.format == SnapshotFormat::Head {
@@ -300,15 +331,7 @@ async fn receive_and_install(
     tracing::info!(group = id.group, bytes = file.size, "installing a snapshot");
     let path = file.path().to_owned();
     let data = prepare(&group, writer, meta.clone(), file, blocks).await?;
-    let snapshot = openraft::storage::Snapshot {
-        snapshot: Some(data.clone()),
-        meta: meta.clone(),
-    };
-    let response = group.raft.install_full_snapshot(vote, snapshot).await;
-    group.quiescence.reset_election_timer();
-    // A stopping replica installs nothing. The files are kept for after the restart.
-    let response = response.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
-    install_if_stalled(&group, meta, data).await?;
+    let own_vote = finish(&group, vote, meta, data).await?;
     // A deposed leader's snapshot was not installed, and its successor can use the blocks.
     let is_caught_up = group.replica.state.read().applied >= id.index;
     let dir = group.snapshots.clone();
@@ -325,6 +348,6 @@ async fn receive_and_install(
         tracing::warn!(group = id.group, %error, "cannot delete the received blocks; the next scrub round will retry");
     }
     Ok(pb::SnapshotReply {
-        vote: Some(raft_proto::vote_to(&response.vote)),
+        vote: own_vote.as_ref().map(raft_proto::vote_to),
     })
 }

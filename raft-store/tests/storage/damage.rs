@@ -5,7 +5,7 @@ use crate::common::{TestCluster, bid, id, open_auction};
 use auction::AuctionId;
 use marketplace::record::{Change, RecordCommit, RecordQuery, RecordRequest, RecordWrite, Selection};
 use placement::{NodeId, ShardId};
-use raft_store::{Host, RaftOptions, ReadError, RecoveryError, RestoreSource};
+use raft_store::{Host, RaftOptions, ReadConsistency, ReadError, RecoveryError, RestoreSource};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::{
     os::unix::fs::FileExt,
@@ -233,6 +233,33 @@ async fn a_replica_that_starts_with_a_lost_file_keeps_voting_while_another_node_
     }
 }
 
+/// Without its snapshot it knows no members, so it cannot campaign, and its longer log denies the other its vote.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_only_holder_of_a_bid_gets_a_snapshot_from_a_follower() {
+    let mut cluster = filled(3, uncached()).await;
+    let replicas = cluster.map().replicas_of(SHARD).to_vec();
+    let (_, lot) = open_auction(&cluster, "lamp", 600_000).await;
+    wait_for_snapshots(&cluster).await;
+    cluster.raft.snapshot_bytes = u64::MAX;
+    cluster.stop(2).await;
+    cluster.start(2).await;
+    wait_until_repaired(&cluster, &replicas).await;
+    cluster.crash(3).await;
+    assert_takes_bids(&cluster, &lot, 0..3).await;
+    cluster.crash(1).await;
+    cluster.crash(2).await;
+    std::fs::remove_file(cluster.data_dir(2).join("snapshots/shard-0001.snap")).unwrap();
+    cluster.start(2).await;
+    cluster.start(3).await;
+    let is_repaired = |cluster: &TestCluster| group(cluster, 2).is_some();
+    cluster.wait_until("the holder has a state", is_repaired).await;
+    cluster.stop_waiting_for(1, 4).await;
+    assert_takes_bids(&cluster, &lot, 3..4).await;
+    wait_until_repaired(&cluster, &replicas).await;
+    let view = cluster.running[&3].host.read(SHARD, &lot, ReadConsistency::AtLeast(0));
+    assert_eq!(view.await.unwrap().bids, 4);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_only_replica_remembers_a_corrupt_block_and_gives_up_its_keys_only_on_request() {
     let mut cluster = filled(1, uncached()).await;
@@ -271,6 +298,7 @@ async fn an_only_replica_remembers_a_corrupt_block_and_gives_up_its_keys_only_on
     );
     let outcome = host.recover_shard(SHARD, RestoreSource::PartialSurvivor, "test", reason);
     assert_eq!(outcome.await.unwrap().lost.keys, [expected]);
+    assert!(cluster.map().run_state.is_paused);
     for number in 0..RECORDS {
         let kept = (!unreadable.contains(&number)).then(|| value(number, u64::from(number == 0)));
         assert!(on_leader(&cluster, async |host| read(host, number).await).await == kept);

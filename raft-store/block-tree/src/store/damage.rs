@@ -52,7 +52,23 @@ impl Store {
                 return Err(error);
             }
         }
+        self.retire_short_packs(&suspects, &found);
         Ok(found)
+    }
+
+    /// A pack can lose its end without losing a live block. It must take no more, and the next compaction deletes it.
+    fn retire_short_packs(&self, suspects: &BTreeSet<u32>, found: &[UnreadableBlock]) {
+        let mut lengths = self.ledger.lock().file_lengths();
+        let has_lost_nothing = |pack: u32| found.iter().all(|lost| lost.block.location.pack != pack);
+        lengths.retain(|pack, _| suspects.contains(pack) && has_lost_nothing(*pack));
+        for (pack, len) in lengths {
+            if self.files.open_checked(pack, len).is_err() {
+                self.files.suspects.lock().remove(&pack);
+                let mut ledger = self.ledger.lock();
+                ledger.seal(pack);
+                ledger.unzeroable.insert(pack);
+            }
+        }
     }
 }
 

@@ -46,7 +46,10 @@ pub(crate) async fn run(wal: Wal, options: RaftOptions, groups: impl Fn() -> Vec
         let pinned = wal.pinning_groups();
         // Allow one age-triggered snapshot per poll: all groups' timers start together when the node starts.
         let mut one_aged = false;
-        let mut groups = groups();
+        let (stalled, mut groups): (Vec<_>, Vec<_>) = groups().into_iter().partition(|group| group.is_stalled());
+        for group in stalled.iter().filter(|group| pinned.contains(&group.shard.0)) {
+            rewrite_log(group).await;
+        }
         groups.sort_by_key(|group| last_snapshot.get(&group.shard.0).copied());
         let logs: Vec<LogSize> = groups.iter().map(|group| log_size(group)).collect();
         metrics::log_memory(logs.iter().map(LogSize::memory_bytes).sum());
@@ -143,11 +146,17 @@ async fn compact_group(
     {
         let _ = group.raft.trigger().purge_log(upto).await;
     }
-    if pins
-        && !pins_with_long_log
+    if pins && !pins_with_long_log {
+        rewrite_log(group).await;
+    }
+    take_snapshot
+}
+
+async fn rewrite_log(group: &Group) {
+    // The log of a stopped replica may already have been discarded, and must not be written again.
+    if !group.stopping.is_cancelled()
         && let Err(error) = group.log.rewrite().await
     {
         tracing::debug!(shard = group.shard.0, %error, "the WAL is closed");
     }
-    take_snapshot
 }

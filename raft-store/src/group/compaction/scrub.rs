@@ -87,6 +87,10 @@ impl<G: Fn() -> Vec<Arc<Group>>> Scrubber<G> {
         let mut pinned = Vec::new();
         for shard in shards {
             let Some(group) = self.group(shard) else { continue };
+            if group.is_stalled() {
+                result = result.and(Err(io::Error::other(format!("shard {shard} waits for a repair"))));
+                continue;
+            }
             let applied = group.replica.state.read().applied;
             if let Some(index) = group.log.last_erasable_index(applied) {
                 wal_is_dirty = true;
@@ -231,7 +235,7 @@ async fn purge(group: &Group, index: u64) -> io::Result<()> {
 
 /// Rewrites the group's log at the tail of the WAL. A long log is purged first, because bids would wait for the write.
 async fn release_segments(group: &Group) -> io::Result<()> {
-    if group.log.bytes() > REWRITE_MAX {
+    if group.log.bytes() > REWRITE_MAX && !group.is_stalled() {
         let applied = group.replica.state.read().applied;
         let (snapshot, _) = snapshot_and_purged(group);
         let is_recent = |index: &u64| group.log.bytes_after(*index) <= REWRITE_MAX;

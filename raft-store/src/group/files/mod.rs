@@ -141,12 +141,15 @@ impl FileOpener {
                 ReplicaStore::without_state(file, config, self.options(), self.purged)
             }
         };
-        let cold = match ColdStore::open(cold_dir, shard, self.id, &state.shard.cold()) {
-            Ok(cold) => cold,
-            Err(error) => {
+        let unopened = || ColdStore::unopened(cold_dir, shard, self.id);
+        // Without the snapshot's count, opening would truncate records that may be the last good copies.
+        let cold = match (!store.lacks_state).then(|| ColdStore::open(cold_dir, shard, self.id, &state.shard.cold())) {
+            Some(Ok(cold)) => cold,
+            Some(Err(error)) => {
                 finding = Some(self.tolerate(DamageKind::ColdIndex, error)?);
-                ColdStore::unopened(cold_dir, shard, self.id)
+                unopened()
             }
+            None => unopened(),
         };
         if let Some((kind, error)) = &finding {
             cold.damage.report(*kind, error);

@@ -30,7 +30,6 @@ use block_tree::{
 };
 use bytes::Bytes;
 use futures_util::future::{Either, select};
-use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1::{self as pb, raft_client::RaftClient, snapshot_chunk::Part, tree_snapshot_response::Body};
 use std::{io, pin::pin, sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::timeout};
@@ -65,62 +64,58 @@ impl OutgoingChunk {
 }
 
 impl Group {
-    /// Sends a snapshot up to at least `min_index` to a follower that has asked for one, although it has the log.
-    pub(crate) async fn send_requested_snapshot(&self, target: u64, min_index: u64) -> Result<(), CallError> {
+    /// Sends a snapshot to a damaged replica that has asked for one. Any replica can, as it has only committed entries.
+    pub(crate) async fn send_requested_snapshot(&self, request: &pb::SnapshotRequest) -> Result<(), CallError> {
         let refused = |reason: &str| CallError::Refused(reason.into());
         let node = self
-            .node_of(target)
+            .node_of(request.from)
             .ok_or_else(|| refused("the caller is not a member"))?;
-        let replication = self.raft.data_metrics().borrow_watched().replication.clone();
-        let matched = replication.and_then(|matched| *matched.get(&target)?);
-        if !self.current_leadership().leading {
-            return Err(refused("this replica does not lead"));
+        if self.is_stalled() || *self.replica.applied.borrow() < request.min_index {
+            return Err(refused("this replica is stalled, or behind the caller"));
         }
         // Two transfers would supersede each other.
-        if matched < self.log.last_purged() {
-            return Err(refused("the caller lacks purged entries, and gets a snapshot anyway"));
+        if self.log.last_purged().is_some_and(|id| id.index > request.last_index) {
+            return Err(refused(
+                "the caller lacks purged entries, and gets the leader's snapshot",
+            ));
         }
         let mut snapshot = self.replica.current_snapshot().await.map_err(read_error)?;
-        if snapshot
-            .as_ref()
-            .and_then(|snapshot| snapshot.meta.last_log_id)
-            .is_none_or(|id| id.index < min_index)
-        {
+        let last = snapshot.as_ref().and_then(|snapshot| snapshot.meta.last_log_id);
+        if last.is_none_or(|id| id.index < request.min_index) {
             self.persist(WriteReason::Snapshot).await.map_err(read_error)?;
             snapshot = self.replica.current_snapshot().await.map_err(read_error)?;
         }
         let snapshot = snapshot.ok_or_else(|| refused("this replica has no snapshot"))?;
-        // Read after the snapshot, which must have no entry of a later leader.
-        let vote = self.raft.server_metrics().borrow_watched().vote;
-        let is_covered = snapshot
-            .meta
-            .last_log_id
-            .is_some_and(|id| id.leader_id <= vote.leader_id);
-        if !(vote.committed && vote.leader_id.node_id == self.id && is_covered) {
-            return Err(refused("this replica no longer leads"));
-        }
         let client = self
             .network
-            .client(target, &ReplicaNode(node.0), TrafficClass::Snapshot);
-        client
-            .send_snapshot(vote, &snapshot.meta, snapshot.snapshot)
-            .await
-            .map(drop)
+            .client(request.from, &ReplicaNode(node.0), TrafficClass::Snapshot);
+        client.transfer(None, &snapshot.meta, snapshot.snapshot).await.map(drop)
     }
 }
 
 impl ReplicaClient {
-    /// Sends the part of a snapshot that the peer lacks, and waits until it is installed.
+    /// Sends the leader's snapshot, and returns the peer's vote.
     pub(super) async fn send_snapshot(
         &self,
         vote: Vote,
         meta: &SnapshotMeta,
         snapshot: StoredSnapshot,
     ) -> Result<Vote, CallError> {
+        let reply = self.transfer(Some(vote), meta, snapshot).await?;
+        raft_proto::vote_from(reply.vote).map_err(|error| CallError::Refused(error.to_string()))
+    }
+
+    /// Sends the part of a snapshot that the peer lacks, and waits until it is installed.
+    async fn transfer(
+        &self,
+        vote: Option<Vote>,
+        meta: &SnapshotMeta,
+        snapshot: StoredSnapshot,
+    ) -> Result<pb::SnapshotReply, CallError> {
         let snapshot = snapshot.ok_or_else(|| CallError::Refused("this replica's snapshot is corrupt".into()))?;
         self.wake_group();
         let mut client = RaftClient::new(self.peers.channel(self.node, TrafficClass::Snapshot)?);
-        let head = self.snapshot_head(&vote, meta, &snapshot);
+        let head = self.snapshot_head(vote, meta, &snapshot);
         let progress = self.query_progress(&mut client, &head).await?;
         // A retry would start again while the peer is still verifying and loading the snapshot.
         let load_bytes = (head.size + head.tree_bytes) * EXPANSION + head.cold_bytes + progress.block_bytes;
@@ -156,11 +151,10 @@ impl ReplicaClient {
         {
             snapshot.file.mark_suspect();
         }
-        let reply = reply.map_err(status_error)?;
-        raft_proto::vote_from(reply.vote).map_err(|error| CallError::Refused(error.to_string()))
+        reply.map_err(status_error)
     }
 
-    fn snapshot_head(&self, vote: &Vote, meta: &SnapshotMeta, snapshot: &SnapshotData) -> pb::SnapshotHead {
+    fn snapshot_head(&self, vote: Option<Vote>, meta: &SnapshotMeta, snapshot: &SnapshotData) -> pb::SnapshotHead {
         let roots = snapshot.trees.as_ref().map(sync::roots).unwrap_or_default();
         let tree_bytes = match self.replica.upgrade() {
             Some(replica) if !roots.is_empty() => replica.store.blocks.stats().live_bytes,
@@ -169,7 +163,7 @@ impl ReplicaClient {
         pb::SnapshotHead {
             group: self.group,
             to: self.target,
-            vote: Some(raft_proto::vote_to(vote)),
+            vote: vote.as_ref().map(raft_proto::vote_to),
             meta: Some(raft_proto::snapshot_meta_to(meta, &snapshot.file.cold)),
             size: snapshot.file.size,
             crc32c: snapshot.file.crc32c,

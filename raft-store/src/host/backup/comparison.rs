@@ -22,7 +22,7 @@ impl Host {
         for _ in 0..COMPARE_ATTEMPTS {
             let map = self.map().borrow().clone();
             let reports: Vec<NodeReport> = self.poll_live_nodes().await.into_iter().flatten().collect();
-            let mut locals = self.inner.replicas();
+            let mut locals = self.inner.serving_replicas();
             locals.retain(|local| stored.contains_key(&local.group.shard));
             let current = join_all(locals.iter().map(|local| is_current(&local.group, &map, &reports))).await;
             let mut is_decided = true;

@@ -92,7 +92,7 @@ impl Host {
         if !has_history || is_turned_off {
             return true;
         }
-        let locals = self.inner.replicas();
+        let locals = self.inner.serving_replicas();
         let is_writer = |report: &&NodeReport| report.backup.session == Some(map.backup_session);
         let writers: Vec<&NodeReport> = reports.iter().filter(is_writer).collect();
         !writers.is_empty()

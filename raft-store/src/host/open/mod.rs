@@ -356,16 +356,12 @@ async fn open_meta(inner: &Arc<HostInner>, me: u64, members: BTreeMap<u64, Repli
     Ok(())
 }
 
-/// The groups that the maintenance tasks work on.
+/// The groups that the maintenance tasks work on. A stalled one only has its log rewritten, to release the WAL.
 fn groups(inner: &HostInner) -> Vec<Arc<Group>> {
     if !inner.may_write_snapshots() {
         return Vec::new();
     }
-    inner
-        .serving_replicas()
-        .iter()
-        .map(|local| local.group.clone())
-        .collect()
+    inner.replicas().iter().map(|local| local.group.clone()).collect()
 }
 
 /// Applies each new cluster map: first the peer addresses, then the replica assignments. Also restarts damaged replicas.

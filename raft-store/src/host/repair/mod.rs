@@ -6,11 +6,11 @@
 //!   a read fails --> fetch that data from any peer, and replace it in place (`round`)
 //!   an entry needs corrupt data --> stall: vote and append, but apply and serve nothing
 //!       repaired in place         --> reopen, which applies the log again
-//!       otherwise                 --> request a snapshot from the leader --> reopen
+//!       otherwise                 --> request a snapshot from any peer --> reopen
 //! ```
 //!
 //! While a replica is stalled or its repair keeps failing, its node is unhealthy, so others lead. Only a corrupt log
-//! makes the mover replace a replica, or a stall that lasts until the log exceeds its memory budget.
+//! makes the mover replace a replica, or a stall that no snapshot ends while the others are a quorum.
 
 mod cursor;
 mod peers;

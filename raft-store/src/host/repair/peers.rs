@@ -2,6 +2,7 @@
 
 use crate::{
     group::Group,
+    storage::run_blocking,
     transport::peers::{MESSAGE_MAX, TrafficClass},
 };
 use block_tree::UnreadableBlock;
@@ -9,11 +10,11 @@ use bytes::Bytes;
 use placement::{NodeId, ReplicaId};
 use proto::raft::v1::{self as pb, raft_client::RaftClient};
 use std::{io, time::Duration};
-use tonic::{Status, transport::Channel};
+use tonic::{Code, Status, transport::Channel};
 
 /// The time for one page, or for one part of a record. The caller may be delaying the replica's snapshots.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often a request for a snapshot checks that the leader's node is still up.
+/// How often a request for a snapshot checks that the peer's node is still up.
 const LIVENESS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Another replica of the shard.
@@ -30,8 +31,16 @@ impl RepairPeer {
         Ok(RaftClient::new(channel).max_decoding_message_size(MESSAGE_MAX))
     }
 
+    /// `Unsupported` means that the peer runs release 0.5.0.
     fn call_error(self, status: &Status) -> io::Error {
-        io::Error::other(format!("node {}: {}: {}", self.node.0, status.code(), status.message()))
+        let kind = match status.code() {
+            Code::Unimplemented => io::ErrorKind::Unsupported,
+            _ => io::ErrorKind::Other,
+        };
+        io::Error::new(
+            kind,
+            format!("node {}: {}: {}", self.node.0, status.code(), status.message()),
+        )
     }
 
     async fn in_time<T>(self, call: impl Future<Output = Result<T, Status>>) -> io::Result<T> {
@@ -67,7 +76,10 @@ impl RepairPeer {
     }
 
     pub(super) async fn read_cold_record(self, group: &Group, number: u64) -> io::Result<Vec<u8>> {
+        let cold = group.replica.cold.clone();
+        let known = run_blocking(move || cold.index_entry(number)).await.ok();
         let request = pb::ColdRecordRequest {
+            digest: known.map(|entry| Bytes::copy_from_slice(&entry.digest)),
             group: group.shard.0,
             to: self.replica.0,
             number,
@@ -83,13 +95,14 @@ impl RepairPeer {
         Ok(record)
     }
 
-    /// Returns when the peer has sent a snapshot. A peer that does not lead refuses.
+    /// Returns when the peer has sent a snapshot.
     pub(super) async fn request_snapshot(self, group: &Group) -> io::Result<()> {
         let request = pb::SnapshotRequest {
             group: group.shard.0,
             to: self.replica.0,
             from: group.id,
             min_index: group.replica.store.position.lock().last_log_id.map_or(0, |id| id.index),
+            last_index: group.log.last_log_id().map_or(0, |id| id.index),
         };
         let mut client = self.client(group)?;
         let peer_lost = async {

@@ -75,8 +75,8 @@ impl RepairTask {
             let reports = damage.state().reports;
             let round = round::run(&group, &self.live_peers()).await;
             if group.is_stalled() {
-                if let Some(outcome) = self.outcome_of_stall(&round) {
-                    return Some(outcome);
+                if self.should_reopen(&round) {
+                    return Some(DamageOutcome::Reopen);
                 }
             } else if round.error.is_none() {
                 if !round.has_repaired && damage.clear(reports) {
@@ -90,7 +90,11 @@ impl RepairTask {
             {
                 tracing::warn!(shard = group.shard.0, %error, "cannot mark a corrupt replica; a restart forgets it");
             }
-            let error = self.request_snapshot().await.or(round.error);
+            let error = self.request_snapshot().await;
+            if self.should_be_replaced(error.as_ref()) {
+                return Some(DamageOutcome::Replace(damage.cause().unwrap_or_default()));
+            }
+            let error = error.or(round.error);
             failures += 1;
             if failures == FAILURES_UNTIL_PERSISTENT {
                 damage.set_persistent();
@@ -105,37 +109,47 @@ impl RepairTask {
         }
     }
 
-    /// `None` if a stalled replica must wait for a snapshot.
-    fn outcome_of_stall(&mut self, round: &round::RoundResult) -> Option<DamageOutcome> {
+    /// Otherwise a stalled replica needs a snapshot.
+    fn should_reopen(&mut self, round: &round::RoundResult) -> bool {
         let damage = &self.group.replica.damage;
         if round.has_repaired && round.error.is_none() {
             damage.count_repaired();
         }
         // The first failure may have been transient, or in a cold record that the log can write again.
-        if round.has_repaired || std::mem::take(&mut self.may_reopen) {
-            return Some(DamageOutcome::Reopen);
-        }
-        // A stalled replica takes no snapshots, so nothing else bounds its log.
-        let max_bytes = self.host.upgrade()?.options.raft.log_memory_bytes;
-        let is_too_long = max_bytes > 0 && self.group.log.bytes() > max_bytes && !self.live_peers().is_empty();
-        is_too_long.then(|| DamageOutcome::Replace(damage.cause().unwrap_or_default()))
+        round.has_repaired || std::mem::take(&mut self.may_reopen)
+    }
+
+    /// Whether a stalled replica should close, so that the mover replaces it. `error` is why it got no snapshot.
+    fn should_be_replaced(&self, error: Option<&io::Error>) -> bool {
+        let Some(host) = self.host.upgrade().filter(|_| self.group.is_stalled()) else {
+            return false;
+        };
+        let peers = self.peers();
+        let is_up = |peer: &&RepairPeer| host.liveness.is_replica_up(peer.node, peer.replica.0);
+        let is_dispensable = peers.iter().filter(is_up).count() * 2 > peers.len() + 1;
+        // It takes no snapshots, so nothing else bounds its log.
+        let is_too_long = (1..self.group.log.bytes()).contains(&host.options.raft.log_memory_bytes);
+        let are_peers_too_old = error.is_some_and(|error| error.kind() == io::ErrorKind::Unsupported);
+        is_dispensable && (is_too_long || are_peers_too_old)
     }
 
     /// Asks for a snapshot if nothing else helps, and returns why that failed.
     async fn request_snapshot(&self) -> Option<io::Error> {
         let group = &self.group;
-        if !group.is_stalled() && !group.replica.damage.state().needs_snapshot {
-            return None;
-        }
         let mut peers = self.live_peers();
-        // A replica without a state may not know its leader's node.
-        let leader = group.current_leadership().leader;
-        peers.retain(|peer| leader.is_none_or(|leader| peer.node == leader));
-        let mut error = None;
-        for peer in peers {
-            error = Some(peer.request_snapshot(group).await.err()?);
+        if !group.is_stalled() {
+            // The transfer stalls this replica. Taking it only from a leader leaves at least that one running.
+            let needs_snapshot = group.replica.damage.state().needs_snapshot;
+            let leader = group.current_leadership().leader;
+            peers.retain(|peer| needs_snapshot && Some(peer.node) == leader);
         }
-        error
+        let mut errors = Vec::new();
+        for peer in peers {
+            errors.push(peer.request_snapshot(group).await.err()?);
+        }
+        errors
+            .into_iter()
+            .min_by_key(|error| error.kind() == io::ErrorKind::Unsupported)
     }
 
     /// Sleeps until the next round. A stall ends the wait.
@@ -188,7 +202,11 @@ async fn resign_while_stalled(host: &Weak<HostInner>, group: &Group) -> Option<(
     changes.wait_for(|_| group.is_stalled()).await.ok()?;
     loop {
         let liveness = host.upgrade()?.liveness.clone();
-        if group.has_caught_up_successor(|node| liveness.is_alive(node)) {
+        let is_lagging = |node| liveness.is_alive(node) && !group.has_caught_up_successor(|other| other == node);
+        // An unhealthy node may be stalled too, so it counts only once there is nobody left to catch up.
+        if group.has_caught_up_successor(|node| liveness.can_lead(node))
+            || group.has_caught_up_successor(|node| liveness.is_alive(node)) && !group.has_eligible_voter(is_lagging)
+        {
             let term = group.raft.server_metrics().borrow_watched().vote.leader_id.term;
             group.quiescence.reset_election_timer();
             group.raise_vote(vote_for_nobody(term).leader_id).await;

@@ -165,9 +165,8 @@ impl Host {
             let needed = backup.disk_bytes();
             self.scratch_dir().check_space(needed).map_err(io)?;
         }
-        if let Some(group) = self.group(shard).filter(|_| !lost.keys.is_empty()) {
-            // Best effort. A log entry that is replayed without its records may have another result.
-            let _ = group.persist(WriteReason::Snapshot).await;
+        if !lost.keys.is_empty() {
+            self.prepare_to_lose_keys(shard, actor).await?;
         }
         let origin = backup
             .as_ref()
@@ -206,6 +205,20 @@ impl Host {
         outcome.lost.keys = lost.keys;
         self.report_lost_auctions(shard, &outcome, actor).await;
         Ok(outcome)
+    }
+
+    /// Pauses the cluster's jobs, because a sale whose order is lost gets a new one, which its buyer may have paid.
+    async fn prepare_to_lose_keys(&self, shard: ShardId, actor: &str) -> Result<(), RecoveryError> {
+        let is_paused = self.map().borrow().run_state.is_paused;
+        if !is_paused {
+            self.commit_change(MapChange::Mode(ModeChange::Pause), actor, None)
+                .await?;
+        }
+        if let Some(group) = self.group(shard) {
+            // Best effort. A log entry that is replayed without its records may have another result.
+            let _ = group.persist(WriteReason::Snapshot).await;
+        }
+        Ok(())
     }
 
     /// Only takes the shard offline, as the first step of a restore on this node does. The restore then resumes from

@@ -45,7 +45,7 @@ impl AppliedReplica {
     pub(crate) fn note_snapshot(&self, copy: &StateSnapshot) {
         self.cold.note_snapshot(copy.cold().count);
         // A replica that caught up from the log never installs a snapshot, so its predecessor's files go here.
-        if copy.cold().count > 0 {
+        if (1..=self.cold.count()).contains(&copy.cold().count) {
             self.cold.remove_predecessors();
         }
     }

@@ -45,7 +45,7 @@ impl ReplicaStore {
         Ok((store, state))
     }
 
-    /// A store that ignores its corrupt files, and changes none until it installs a snapshot. The replica's log begins
+    /// A store that ignores its corrupt files, and changes none until it has received a snapshot. The replica's log begins
     /// after `purged`.
     pub(crate) fn without_state(
         file: SnapshotFile,

@@ -42,7 +42,7 @@ impl ColdDir {
 }
 
 impl ColdStore {
-    /// A store without records, in place of one that `open` has found corrupt. It leaves the files to `set_aside`.
+    /// A store without records, in place of one that is corrupt or lacks its snapshot. It leaves the files to `set_aside`.
     pub(crate) fn unopened(dir: &ColdDir, group: u32, replica: u64) -> ColdStore {
         let store = ColdStore::without_files(dir, group, replica);
         store.inner.lock().is_unopened = true;
@@ -78,15 +78,18 @@ impl ColdStore {
         }
     }
 
-    /// A verified record for another replica. Files that are not in use may have the only good copy. Blocks.
-    pub(crate) fn read_for_repair(&self, number: u64) -> io::Result<Bytes> {
+    /// A verified record for another replica. Blocks.
+    ///
+    /// Files that are not in use may have the only good copy. They may also be from before a recovery that renumbered
+    /// the records, so they count only if the auction's `digest` is known.
+    pub(crate) fn read_for_repair(&self, number: u64, digest: Option<&[u8]>) -> io::Result<Bytes> {
         if number < self.count()
             && let Ok((record, _)) = self.read_verified(number)
         {
             return Ok(record);
         }
         let dir = ColdDir::new(self.disk.clone(), &self.dir);
-        let finalized = salvage::find(&dir, self.group, self.replica, number)?;
+        let finalized = salvage::find(&dir, self.group, self.replica, number, digest.unwrap_or_default())?;
         Ok(record::encode(&finalized).0.into())
     }
 
@@ -102,7 +105,7 @@ impl ColdStore {
                 "the copy of record {number} is another auction"
             )));
         }
-        let _writer = self.writing.lock();
+        let _writer = self.lock_writer()?;
         let (start, end) = self.bounds_of(number)?;
         let encodings = [(copy.to_vec(), header_len), record::encode(&finalized)];
         let fits = |(record, _): &(Vec<u8>, u32)| end.is_none_or(|end| start + record.len() as u64 == end);
@@ -145,7 +148,7 @@ impl ColdStore {
 
     /// Empties the store of a stalled replica, for a transfer of all records. The files stay until that ends. Blocks.
     pub(crate) fn set_aside(&self) -> io::Result<()> {
-        let _writer = self.writing.lock();
+        let _writer = self.lock_writer()?;
         for (path, extension) in [(&self.records, "cold"), (&self.index, "cidx")] {
             let aside = self.dir.join(own_prefix(self.group, SET_ASIDE_REPLICA) + extension);
             // After an interrupted transfer, the files that were set aside first have more records.

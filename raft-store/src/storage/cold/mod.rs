@@ -49,7 +49,7 @@ use cache::AuctionCache;
 use disk::{AnyDisk, AnyFile, Disk, DiskFile, read_exact_at};
 use index_entry::{INDEX_ENTRY_LEN, IndexEntry};
 use lookup::ColdLookup;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeSet,
     io,
@@ -123,7 +123,7 @@ struct ColdState {
     sync_error: Option<String>,
     /// The records that may be corrupt.
     suspects: BTreeSet<u64>,
-    /// The files exist, but are too corrupt to open.
+    /// The files may exist, but are corrupt or lack their snapshot.
     is_unopened: bool,
 }
 
@@ -153,8 +153,8 @@ pub(crate) struct ColdStore {
     index: PathBuf,
     inner: Mutex<ColdState>,
     lookup: ColdLookup,
-    /// Serializes writers.
-    writing: Mutex<()>,
+    /// Serializes writers. True once the store is closed.
+    writing: Mutex<bool>,
     /// Shared with the rest of the replica.
     pub(crate) damage: Arc<Damage>,
     /// The number of index lookups.
@@ -260,7 +260,7 @@ impl ColdStore {
             group,
             replica,
             inner: Mutex::new(ColdState::empty()),
-            writing: Mutex::new(()),
+            writing: Mutex::new(false),
             damage: Arc::default(),
             #[cfg(test)]
             index_lookups: std::sync::atomic::AtomicUsize::default(),
@@ -343,6 +343,19 @@ impl ColdStore {
 
     // Writes.
 
+    /// Fails all later writes, because a reopened replica uses the same files. Blocks.
+    pub(crate) fn close(&self) {
+        *self.writing.lock() = true;
+    }
+
+    fn lock_writer(&self) -> io::Result<MutexGuard<'_, bool>> {
+        let is_closed = self.writing.lock();
+        match *is_closed {
+            true => Err(io::Error::other("the cold store is closed")),
+            false => Ok(is_closed),
+        }
+    }
+
     fn writable_files(&self) -> io::Result<Arc<ColdFiles>> {
         if let Some(reason) = &self.inner.lock().sync_error {
             return Err(io::Error::other(reason.clone()));
@@ -407,7 +420,7 @@ impl ColdStore {
     }
 
     fn write_record(&self, finalized: &FinalizedAuction, record: &[u8], header: u32) -> io::Result<()> {
-        let _writer = self.writing.lock();
+        let _writer = self.lock_writer()?;
         let files = self.writable_files()?;
         self.truncate_uncommitted_tail(&files)?;
         let (count, at) = {
@@ -443,7 +456,7 @@ impl ColdStore {
 
     /// Syncs both files and returns the number of durable records. Blocks.
     pub(crate) fn sync(&self) -> io::Result<u64> {
-        let _writer = self.writing.lock();
+        let _writer = self.lock_writer()?;
         let (count, durable) = {
             let inner = self.inner.lock();
             (inner.count, inner.durable)

@@ -78,12 +78,18 @@ pub(crate) fn salvage(
     Ok(gaps)
 }
 
-/// One verified record from the files of the replica, or of an earlier one. Blocks.
-pub(super) fn find(cold_dir: &ColdDir, group: u32, replica: u64, number: u64) -> io::Result<FinalizedAuction> {
+/// The record with this number and digest, from the files of the replica, or of an earlier one. Blocks.
+pub(super) fn find(
+    cold_dir: &ColdDir,
+    group: u32,
+    replica: u64,
+    number: u64,
+    digest: &[u8],
+) -> io::Result<FinalizedAuction> {
     let own = ReplicaFiles::open(cold_dir, own_prefix(group, replica).trim_end_matches('.'));
     let predecessors = open_predecessors(cold_dir, group, replica)?;
     let mut copies = std::iter::once(&own).chain(&predecessors);
-    let found = copies.find_map(|files| files.read(number).ok());
+    let found = copies.find_map(|files| files.read(number).ok().filter(|copy| copy.digest() == digest));
     found.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no readable copy of record {number}")))
 }
 

@@ -469,9 +469,9 @@ fn transferred_records_are_verified_by_sender_and_receiver() {
     assert_eq!(from.read_encoded(1).unwrap_err().kind(), io::ErrorKind::InvalidData);
     assert_eq!(from.next_corrupt(0), Some(1));
     assert!(from.read_encoded(0).is_ok() && from.read_encoded(2).is_ok());
-    let another = from.overwrite(1, &to.read_for_repair(2).unwrap());
+    let another = from.overwrite(1, &to.read_for_repair(2, None).unwrap());
     assert_eq!(another.unwrap_err().kind(), io::ErrorKind::InvalidData);
-    from.overwrite(1, &to.read_for_repair(1).unwrap()).unwrap();
+    from.overwrite(1, &to.read_for_repair(1, None).unwrap()).unwrap();
     assert_eq!(from.next_corrupt(0), None);
 }
 

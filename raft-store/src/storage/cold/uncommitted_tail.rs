@@ -11,7 +11,7 @@ impl ColdStore {
     /// Adopts the valid prefix of the tail and truncates the rest. Blocks while reading it. If the caller times out
     /// meanwhile, its retry finds the work done.
     pub(crate) fn adopt_uncommitted_tail(&self) -> io::Result<()> {
-        let _writer = self.writing.lock();
+        let _writer = self.lock_writer()?;
         let (files, mut number, mut end) = {
             let inner = self.inner.lock();
             match &inner.files {

@@ -355,6 +355,12 @@ impl LogStore {
         self.memory.lock().purged
     }
 
+    /// Whether the log has the entry `id`, or begins right after it.
+    pub(crate) fn continues_from(&self, id: LogId) -> bool {
+        let memory = self.memory.lock();
+        memory.purged == Some(id) || memory.get(id.index).is_some_and(|cached| cached.entry.log_id == id)
+    }
+
     /// Copies the log into the form that recovery would return for `replica`. The group must have stopped.
     pub(crate) fn to_recovered(&self, replica: u64) -> RecoveredLog {
         let memory = self.memory.lock();

@@ -362,7 +362,10 @@ async fn corrupt_snapshot_is_refused_at_every_byte() {
         damaged[at] ^= 1;
         std::fs::write(&path, damaged).unwrap();
         let offered = machine.get_current_snapshot().await;
-        assert!(!offered.is_ok_and(|offered| offered.unwrap().snapshot.is_some()), "byte {at}");
+        assert!(
+            !offered.is_ok_and(|offered| offered.unwrap().snapshot.is_some()),
+            "byte {at}"
+        );
         let at_startup = crate::state::store::ReplicaStore::beside(
             file.clone(),
             RejectionLimits::default(),

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! A snapshot is written to a temporary file, fsynced and renamed, and then the directory is fsynced. A crash leaves
-//! the old or the new one, and the log is purged only afterwards. A checksum failure stops the replica. `state::store`
+//! the old or the new one, and the log is purged only afterwards. `host::repair` replaces a corrupt file. `state::store`
 //! orders the writers, and keeps a head consistent with its trees.
 //!
 //! openraft and the transport pass around an open file (`VerifiedSnapshot`) instead of bytes. The sender reads it in

@@ -159,7 +159,7 @@ impl ColdStore {
         let trees = self.lookup.trees();
         match read(&trees) {
             Err(error) if needs_rebuild(&error) => {
-                let writer = self.writing.lock();
+                let writer = self.lock_writer()?;
                 if Arc::ptr_eq(&trees, &self.lookup.trees()) {
                     self.repair_trees(&error)?;
                 }
@@ -183,7 +183,7 @@ impl ColdStore {
 
     /// Moves the records that the snapshot refers to from the overlay into the trees. Blocks.
     pub(crate) fn merge(&self) -> io::Result<()> {
-        let _writer = self.writing.lock();
+        let _writer = self.lock_writer()?;
         let trees = self.lookup.trees();
         let count = trees
             .covered()
