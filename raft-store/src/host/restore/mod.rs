@@ -174,12 +174,8 @@ impl Host {
         let fence = self
             .fence_shard(shard, origin, actor, reason.unwrap_or(EMPTY_REASON))
             .await?;
-        // After the fence, which keeps the migration from finishing without this shard. If other shards still serve,
-        // they must not stop for this one, which is then migrated in the background.
-        let is_site_offline = self.map().borrow().rebalance.fenced.len() == map.shards as usize;
-        if is_site_offline && backup.as_ref().is_some_and(ShardReplay::needs_migration) {
-            let change = MapChange::Mode(ModeChange::BeginMigration);
-            self.commit_change(change, actor, None).await?;
+        if backup.as_ref().is_some_and(ShardReplay::needs_migration) {
+            self.begin_migration_if_offline(actor).await?;
         }
         let before = inner.closed_logs.lock().remove(&shard.0);
         let written = match backup {
@@ -205,6 +201,17 @@ impl Host {
         outcome.lost.keys = lost.keys;
         self.report_lost_auctions(shard, &outcome, actor).await;
         Ok(outcome)
+    }
+
+    /// Call it after the fence, which keeps the migration from finishing without the shard. If other shards still serve,
+    /// they must not stop for this one, which is then migrated in the background.
+    async fn begin_migration_if_offline(&self, actor: &str) -> Result<(), RecoveryError> {
+        let map = self.map().borrow().clone();
+        if map.rebalance.fenced.len() == map.shards as usize {
+            let change = MapChange::Mode(ModeChange::BeginMigration);
+            self.commit_change(change, actor, None).await?;
+        }
+        Ok(())
     }
 
     /// Pauses the cluster's jobs, because a sale whose order is lost gets a new one, which its buyer may have paid.

@@ -167,27 +167,28 @@ async fn assert_only_replica_stays_open(host: &Host, lots: &[AuctionId; 3]) {
     }
 }
 
+/// Reads the corrupt auction, and restarts the host with the mark that release 0.5.0 would have left.
+async fn reopen_with_old_mark(dir: &Path, corrupt: &AuctionId) -> Host {
+    let host = open(dir).await;
+    wait_until("the host is ready", || host.ready()).await;
+    assert_eq!(host.events(ONE, corrupt, 0, 9).await, Err(ReadError::Corrupt));
+    let find_mark = || cold_files(dir).into_iter().find(|name| name.ends_with(".suspect"));
+    wait_until("the replica is marked", || find_mark().is_some()).await;
+    close(host).await;
+    let mark = dir.join("cold").join(find_mark().unwrap());
+    std::fs::rename(mark.with_extension("cidx"), mark.with_extension("damaged")).unwrap();
+    std::fs::remove_file(mark).unwrap();
+    let host = open(dir).await;
+    wait_until("it is marked again", || find_mark().is_some()).await;
+    host
+}
+
 /// A shard's last replica has one corrupt record. Everything else is recovered if the operator accepts that loss.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsafe_recovery_drops_unreadable_auctions_only_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let lots = corrupt_second_auction(dir.path(), false).await;
-    let host = open(dir.path()).await;
-    wait_until("the host is ready", || host.ready()).await;
-    assert_eq!(host.events(ONE, &lots[1], 0, 9).await, Err(ReadError::Corrupt));
-    let is_marked = || cold_files(dir.path()).iter().any(|name| name.ends_with(".suspect"));
-    wait_until("the replica is marked", is_marked).await;
-    close(host).await;
-    // Release 0.5.0 marks it by the name of the index instead.
-    for name in cold_files(dir.path()) {
-        let path = dir.path().join("cold").join(&name);
-        if name.ends_with(".suspect") {
-            std::fs::rename(path.with_extension("cidx"), path.with_extension("damaged")).unwrap();
-            std::fs::remove_file(path).unwrap();
-        }
-    }
-    let host = open(dir.path()).await;
-    wait_until("it is marked again", is_marked).await;
+    let host = reopen_with_old_mark(dir.path(), &lots[1]).await;
     assert_only_replica_stays_open(&host, &lots).await;
     let kept = cold_files(dir.path());
 
