@@ -330,7 +330,9 @@ impl Host {
 
     /// Waits until the new replica leads. The time that it takes to load its snapshot does not count.
     async fn wait_until_leading(&self, shard: ShardId, replica: ReplicaId) -> Result<RecoveryOutcome, RecoveryError> {
-        let mut until = Instant::now() + STEP_TIMEOUT;
+        // A new replica waits out one election timeout before it campaigns.
+        let timeout = STEP_TIMEOUT + self.inner.options.raft.election_max * 2;
+        let mut until = Instant::now() + timeout;
         loop {
             let reconciled = self.inner.reconciled_version.load(Ordering::Acquire);
             let is_running = self
@@ -338,7 +340,7 @@ impl Host {
                 .replica(ShardId::META)
                 .is_some_and(|meta| !meta.group.stopping.is_cancelled());
             if is_running && reconciled < self.map().borrow().rebalance.version {
-                until = Instant::now() + STEP_TIMEOUT;
+                until = Instant::now() + timeout;
             }
             let local = self.inner.replica(shard).filter(|local| local.group.id == replica.0);
             if let Some(local) = local
