@@ -131,14 +131,19 @@ impl BackupStore {
 
     /// Whether either copy exists.
     pub(super) async fn exists(&self, path: &Path) -> Result<bool, BackupError> {
-        for copy in [path, &second_copy(path)] {
-            match self.store.head(copy).await {
-                Ok(_) => return Ok(true),
-                Err(Error::NotFound { .. }) => {}
-                Err(error) => return Err(error.into()),
-            }
+        Ok(self.has_copy(path).await? || self.has_copy(&second_copy(path)).await?)
+    }
+
+    pub(super) async fn has_both_copies(&self, path: &Path) -> Result<bool, BackupError> {
+        Ok(self.has_copy(path).await? && self.has_copy(&second_copy(path)).await?)
+    }
+
+    async fn has_copy(&self, copy: &Path) -> Result<bool, BackupError> {
+        match self.store.head(copy).await {
+            Ok(_) => Ok(true),
+            Err(Error::NotFound { .. }) => Ok(false),
+            Err(error) => Err(error.into()),
         }
-        Ok(false)
     }
 
     /// Decodes the first copy that is intact. The error is `Missing` or `Corrupt` only if the store has responded

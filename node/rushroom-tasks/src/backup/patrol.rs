@@ -5,7 +5,7 @@ use rushroom_storage::backup::continuous::ContinuousStore;
 use rushroom_storage::backup::{BackupError, PatrolOptions, PatrolReport, Selection};
 use rushroom_storage::wall_clock::wall_ms;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// What the passes have learned since this node began to lead.
 #[derive(Default)]
@@ -14,41 +14,50 @@ struct Progress {
     round: Option<(u64, Instant)>,
     /// See `PatrolOptions`.
     paired_before_ms: u64,
-    /// When the next pass is due, unless that is at once.
-    due_at: Option<Instant>,
     /// The wait after the last pass, if it failed.
     backoff: Duration,
 }
 
 pub(super) async fn run(backup: &BackupContext, store: &ContinuousStore) {
     let schedule = backup.settings.schedule;
-    let mut progress = Progress::default();
     // A clone must find out that it is one before it changes anything.
     sleep(schedule.audit_period()).await;
     loop {
         sleep(schedule.audit_period()).await;
-        if !backup.leads_meta() {
-            progress = Progress::default();
-            backup.report(Work::Patrol, Ok(()));
-            continue;
+        // A pass can take hours. The next leader's retention does not share its lock, and would look like damage.
+        tokio::select! {
+            biased;
+            () = until_not_leading(backup) => {}
+            () = run_as_leader(backup, store) => {}
         }
-        if progress.due_at.is_some_and(|at| Instant::now() < at) {
-            continue;
-        }
+        backup.report(Work::Patrol, Ok(()));
+    }
+}
+
+async fn until_not_leading(backup: &BackupContext) {
+    let mut changes = backup.host.leadership_changes();
+    while backup.leads_meta() && changes.changed().await.is_ok() {}
+}
+
+async fn run_as_leader(backup: &BackupContext, store: &ContinuousStore) {
+    let schedule = backup.settings.schedule;
+    let mut progress = Progress::default();
+    loop {
         let result = run_pass(backup, store, &mut progress).await;
         progress.backoff = match result {
             Ok(_) => Duration::ZERO,
             Err(_) => (progress.backoff * 2 + schedule.audit_period()).min(schedule.patrol_retry_period()),
         };
-        progress.due_at = Some(match &result {
+        let due_at = match &result {
             Err(_) => Instant::now() + progress.backoff,
             // A node of release 0.5.0 may still be writing.
             Ok(report) if report.unpaired.count > 0 => Instant::now() + schedule.patrol_retry_period(),
             Ok(_) => progress
                 .round
                 .map_or_else(Instant::now, |(_, at)| at + schedule.patrol_period()),
-        });
+        };
         backup.report(Work::Patrol, result.map(|report| log(&report)).map_err(Into::into));
+        sleep_until(due_at.max(Instant::now() + schedule.audit_period())).await;
     }
 }
 

@@ -1,8 +1,8 @@
 //! `origin.json`: which history a cluster left for this one, and why. It orders histories without comparing clocks.
 
 use super::{ClusterId, ContinuousStore};
-use crate::backup::BackupError;
 use crate::backup::checked_json::{self, MAX_JSON_BYTES};
+use crate::backup::{BackupError, second_copy};
 use object_store::{PutMode, path::Path};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
@@ -68,17 +68,20 @@ impl<'de> Deserialize<'de> for ClusterId {
 
 impl ContinuousStore {
     /// `None` for a cluster's first history. Two corrupt copies count as none, so that they cannot prevent a restore.
+    ///
+    /// It counts no damage, because a lifecycle rule may expire one copy long before the other. The patrol does.
     #[erased::boxed]
     pub async fn origin(&self) -> Result<Option<Origin>, BackupError> {
-        let path = self.origin_path();
-        match self
-            .location
-            .read_intact(&path, MAX_JSON_BYTES, checked_json::decode)
-            .await
-        {
-            Err(BackupError::Missing(_) | BackupError::Corrupt(_)) => Ok(None),
-            origin => origin.map(Some),
+        let mut result = Ok(None);
+        for copy in [self.origin_path(), second_copy(&self.origin_path())] {
+            let bytes = self.location.read_copy(&copy, MAX_JSON_BYTES).await;
+            match bytes.and_then(checked_json::decode) {
+                Ok(origin) => return Ok(Some(origin)),
+                Err(BackupError::Missing(_) | BackupError::Corrupt(_)) => {}
+                Err(error) => result = Err(error),
+            }
         }
+        result
     }
 
     #[erased::boxed]

@@ -5,8 +5,8 @@
 use super::checkpoint::Marker;
 use super::retention::needed;
 use super::{
-    CLOCK_MARGIN_MS, ContinuousStore, DAMAGED, Origin, SnapshotFile, SnapshotFiles, SnapshotName, is_finished,
-    is_usable, segment,
+    CLOCK_MARGIN_MS, ContinuousStore, DAMAGED, HOUR_MS, Origin, SegmentName, SnapshotFile, SnapshotFiles, SnapshotName,
+    is_finished, is_usable, segment,
 };
 use crate::backup::patrol::{Patrol, PatrolOptions, PatrolReport, Slice, Target, units};
 use crate::backup::{BackupError, checked_json};
@@ -57,12 +57,12 @@ impl ContinuousStore {
                 targets.push(Target::empty(self.link_path(session, link)));
             }
         }
-        // A restore needs the origin to choose between this history and its parent.
+        // A restore needs the origin to choose between this history and its parent. After that, it may expire by age.
         let is_origin_needed = match self.origin().await? {
             Some(origin) => !self.root.continuous(origin.parent).snapshots().await?.is_empty(),
             None => true,
         };
-        if is_origin_needed {
+        if is_origin_needed || self.location.has_both_copies(&self.origin_path()).await? {
             targets.push(Target::new(self.origin_path(), 0, checked_json::decode::<Origin>));
         }
         for object in patrol.inspect(&mut targets.into_iter()).await? {
@@ -108,13 +108,23 @@ impl ContinuousStore {
         Ok(())
     }
 
-    /// The newest segments come first, because the latest state needs them.
+    /// The newest segments come first, because the latest state needs them. Only one hour's names are in memory at a
+    /// time, and each hour has an equal share of the budget.
     async fn patrol_log(&self, times_ms: RangeInclusive<u64>, patrol: &mut Patrol<'_>) -> Result<(), BackupError> {
-        let mut segments = self.segments(times_ms).await?;
-        segments.retain(|name| self.lineage.has_segment(name));
-        let total = segments.iter().map(|name| units(name.bytes));
-        let slice = Slice::new(patrol.options.selection, total.sum(), LOG_BUDGET);
-        segments.retain(|name| !name.is_pair || slice.contains(name));
+        let mut hours = self.hours().await?;
+        hours.retain(|hour| (times_ms.start() / HOUR_MS..=times_ms.end() / HOUR_MS).contains(hour));
+        for hour in hours.iter().rev() {
+            let mut segments = self.segments_of_hour(*hour, *times_ms.start()).await?;
+            segments.retain(|name| times_ms.contains(&name.collected_ms) && self.lineage.has_segment(name));
+            let hour_units: u64 = segments.iter().map(|name| units(name.bytes)).sum();
+            let slice = Slice::new(patrol.options.selection, hour_units * hours.len() as u64, LOG_BUDGET);
+            segments.retain(|name| !name.is_pair || slice.contains(name));
+            self.patrol_segments(segments, patrol).await?;
+        }
+        Ok(())
+    }
+
+    async fn patrol_segments(&self, segments: Vec<SegmentName>, patrol: &mut Patrol<'_>) -> Result<(), BackupError> {
         let cluster = self.cluster;
         let mut targets = segments.into_iter().rev().map(|name| {
             Target::new(self.path(&name), name.bytes, move |bytes| {

@@ -83,7 +83,7 @@ impl Site {
         Host::open(options).await.unwrap()
     }
 
-    fn spawn_backup(&self, host: Host) -> RunningNode {
+    fn context(&self, host: Host) -> (BackupContext, watch::Receiver<BackupStatus>) {
         let settings = BackupSettings {
             url: "s3://bucket".into(),
             schedule: self.schedule,
@@ -91,7 +91,11 @@ impl Site {
             min_free_bytes: 0,
             secret: watch::channel(Some([7; 32])).1,
         };
-        let (backup, status) = BackupContext::new(host.clone(), settings);
+        BackupContext::new(host, settings)
+    }
+
+    fn spawn_backup(&self, host: Host) -> RunningNode {
+        let (backup, status) = self.context(host.clone());
         let store = BackupStore::new(self.bucket.clone(), Path::default());
         let task = tokio::spawn(async move { Box::pin(super::session::run_forever(&backup, &store)).await });
         RunningNode { host, status, task }

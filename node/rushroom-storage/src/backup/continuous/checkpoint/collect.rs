@@ -20,6 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Uploads {
     /// The trees that must stay complete, each with its base.
     retained: BTreeMap<u64, Option<u64>>,
+    /// Those of the `retained` that have no manifest. An interrupted collection may have deleted their blocks.
+    mere_bases: BTreeSet<u64>,
     /// Those that may still be running.
     unfinished: BTreeSet<u64>,
     /// The markers to delete.
@@ -44,15 +46,18 @@ impl Uploads {
 /// The objects that a shard's checkpoints and running uploads need.
 pub(super) struct RetainedBlocks {
     uploads: Uploads,
-    /// The objects of the retained trees.
-    pub(super) reached: BTreeSet<ObjectName>,
+    /// The objects of the finished checkpoints. Only their loss is damage.
+    pub(super) restorable: BTreeSet<ObjectName>,
+    /// The objects of the other retained trees.
+    in_mere_bases: BTreeSet<ObjectName>,
     is_incomplete: bool,
 }
 
 impl RetainedBlocks {
     /// The object must have been listed before these were, because a marker is stored before its blocks.
     pub(super) fn is_garbage(&self, name: &ObjectName) -> bool {
-        !self.is_incomplete && !self.reached.contains(name) && !self.uploads.is_kept(name.upload)
+        let is_reached = self.restorable.contains(name) || self.in_mere_bases.contains(name);
+        !self.is_incomplete && !is_reached && !self.uploads.is_kept(name.upload)
     }
 }
 
@@ -124,6 +129,7 @@ impl ContinuousStore {
                 }
             }
         }
+        let finished: BTreeSet<u64> = uploads.retained.keys().copied().collect();
         for (_, base) in uploads
             .expired
             .extract_if(.., |(_, marker)| bases_in_use.contains(&marker.upload))
@@ -134,6 +140,8 @@ impl ContinuousStore {
         for base in bases_in_use.intersection(&uploads.unfinished) {
             uploads.retained.entry(*base).or_default();
         }
+        let retained = uploads.retained.keys().copied();
+        uploads.mere_bases = retained.filter(|upload| !finished.contains(upload)).collect();
         Ok(uploads)
     }
 
@@ -156,11 +164,15 @@ impl ContinuousStore {
         expired: &BTreeSet<SnapshotName>,
     ) -> Result<RetainedBlocks, BackupError> {
         let uploads = self.uploads(shard, &self.snapshot_files().await?, expired).await?;
-        let roots: Vec<ObjectName> = uploads.retained.keys().copied().map(ObjectName::root).collect();
-        let trees = BlockDirectory::of(self, shard).walk(roots).await?;
+        let roots = uploads.retained.keys().copied().map(ObjectName::root);
+        let (base_roots, finished_roots) = roots.partition(|root| uploads.mere_bases.contains(&root.upload));
+        let directory = BlockDirectory::of(self, shard);
+        let finished = directory.walk(finished_roots).await?;
+        let bases = directory.walk(base_roots).await?;
         Ok(RetainedBlocks {
-            is_incomplete: uploads.has_unknown || trees.is_incomplete,
-            reached: trees.reached,
+            is_incomplete: uploads.has_unknown || finished.is_incomplete || bases.is_incomplete,
+            restorable: finished.reached,
+            in_mere_bases: bases.reached,
             uploads,
         })
     }

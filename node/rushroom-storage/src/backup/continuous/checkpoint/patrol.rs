@@ -41,7 +41,7 @@ impl ContinuousStore {
             {
                 return Err(error);
             }
-            names = retained.reached;
+            names = retained.restorable;
         }
         drop(retention);
 
@@ -69,8 +69,8 @@ impl ContinuousStore {
         let is_among = |object: &Unreadable, names: &BTreeSet<ObjectName>| {
             ObjectName::parse(&object.path).is_some_and(|name| names.contains(&name))
         };
-        let retained = self.retained_blocks(shard, &BTreeSet::new()).await?.reached;
-        for object in unreadable.iter().filter(|object| is_among(object, &retained)) {
+        let restorable = self.retained_blocks(shard, &BTreeSet::new()).await?.restorable;
+        for object in unreadable.iter().filter(|object| is_among(object, &restorable)) {
             patrol.record_lost(object);
         }
         let newest = newest_of(&self.anchored_snapshots().await?.intact, shard);

@@ -1,7 +1,7 @@
 //! Damages each object of a small encrypted backup in turn, and then both copies of its blocks.
 
 use super::{CLUSTER, SHARD, put_checkpoint, second_copies, ship};
-use crate::backup::continuous::{ClusterId, ContinuousStore, LogReader, Origin, OriginReason};
+use crate::backup::continuous::{ClusterId, ContinuousStore, HOUR_MS, LogReader, Origin, OriginReason};
 use crate::backup::tests::{bid, host_with_auction};
 use crate::backup::{BackupError, BackupStore, PatrolOptions, PatrolReport, first_copy, second_copy, test_keys};
 use crate::location::SpaceReserve;
@@ -10,11 +10,13 @@ use bytes::Bytes;
 use futures_util::TryStreamExt as _;
 use marketplace::record::{Change, RecordCommit, RecordQuery, RecordRequest, RecordWrite, Selection};
 use object_store::{ObjectStoreExt as _, memory::InMemory, path::Path};
+use placement::NodeId;
 use prost::Message as _;
 use raft_store::metrics::{DamageEvent, DamageKind};
-use raft_store::{Host, ShardReplay};
+use raft_store::{Host, LogBatch, ShardReplay};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 const PARENT: ClusterId = ClusterId(6);
 const KIND: &str = "address";
@@ -220,6 +222,45 @@ async fn a_backup_without_second_copies_gains_them_and_at_most_doubles() {
 
     location.delete_all(second_copies(&location).await).await.unwrap();
     assert!(size(&paired) <= 2 * size(&objects(&location).await));
+}
+
+#[tokio::test]
+async fn an_origin_that_outlives_its_parent_is_repaired_but_may_expire_by_age() {
+    let location = BackupStore::new(Arc::new(InMemory::new()), Path::default());
+    let store = location.continuous(CLUSTER);
+    let origin = Origin {
+        parent: PARENT,
+        parent_session: 0,
+        parent_end_ms: 1,
+        reason: OriginReason::Clock,
+    };
+    store.put_origin(origin).await.unwrap();
+    let intact = objects(&location).await;
+    replace(&location, &store.origin_path(), Some("{".into())).await;
+    assert_eq!(patrol_all(&location, u64::MAX).await, 1);
+    assert!(objects(&location).await == intact);
+
+    replace(&location, &store.origin_path(), None).await;
+    assert_eq!(store.origin().await.unwrap(), Some(origin));
+    assert_eq!(patrol_all(&location, u64::MAX).await, 0);
+    assert_eq!(objects(&location).await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_pass_covers_each_hour_of_its_range_and_no_other_segment() {
+    let location = BackupStore::new(Arc::new(InMemory::new()), Path::default());
+    let store = location.continuous(CLUSTER);
+    for half_hours in 0..12 {
+        let batch = LogBatch {
+            collected_ms: half_hours * HOUR_MS / 2,
+            ..LogBatch::default()
+        };
+        store.put_segment(NodeId(1), 1, Duration::ZERO, &batch).await.unwrap();
+    }
+    location.delete_all(second_copies(&location).await).await.unwrap();
+    let times_ms = 3 * HOUR_MS / 2..=4 * HOUR_MS;
+    let report = store.patrol(None, times_ms, &PatrolOptions::default()).await.unwrap();
+    assert_eq!(report.unpaired.count, 6);
 }
 
 /// The first byte of each record, by name.

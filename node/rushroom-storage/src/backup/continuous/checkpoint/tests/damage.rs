@@ -41,6 +41,27 @@ async fn a_patrol_that_crashes_at_any_point_loses_nothing_and_the_next_one_finis
     }
 }
 
+/// The second expired checkpoint then looks like an unfinished upload, whose base has lost blocks.
+#[tokio::test]
+async fn retention_that_crashes_at_any_point_leaves_no_damage() {
+    for requests in 0.. {
+        let site = Site::default();
+        for (taken_ms, value) in [(1, 9), (2, 8), (3, 0)] {
+            site.upload(taken_ms, &values(value, 0)).await;
+        }
+        let client = site.client(requests);
+        let has_crashed = client.until_stalled(site.through(&client).expire(3)).await.is_none();
+        let report = site.patrol(site.store()).await.unwrap();
+        let found = (report.damaged.count, report.lost.count);
+        assert_eq!(found, (0, 0), "after {requests} requests: {report:?}");
+        site.expire(3).await;
+        site.assert_holds_only(3).await;
+        if !has_crashed {
+            break;
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_read_error_of_one_copy_is_damage_and_an_outage_is_not() {
     let site = Site::default();
