@@ -333,10 +333,7 @@ async fn execute(
     let sales = OptionFuture::from(cards.map(CardSales::finish)).await;
     errors.extend(sales.and_then(Result::err));
     errors.extend(trade.record_orders(testbed, &services.webhooks, recorder).await.err());
-    errors.extend(testbed.wait_for_equal_digests().await.err());
-    if plan.has_migration() {
-        errors.extend(testbed.wait_for_heads().await.err());
-    }
+    wait_for_convergence(plan, testbed, errors).await;
     if let Some(rules_probe) = rules_probe {
         rules_probe.finish(&shard_api).await?;
     }
@@ -346,6 +343,13 @@ async fn execute(
     testbed.shut_down();
     record_restores(backups.take(), testbed, &trade, recorder).await;
     Ok(())
+}
+
+async fn wait_for_convergence(plan: &Plan, testbed: &Testbed, errors: &mut Vec<anyhow::Error>) {
+    errors.extend(testbed.wait_for_equal_digests().await.err());
+    if plan.has_migration() {
+        errors.extend(testbed.wait_for_heads().await.err());
+    }
 }
 
 async fn open_rules_probe(plan: &Plan, api: &client::Api, seed: u64) -> Result<Option<RulesProbe>> {

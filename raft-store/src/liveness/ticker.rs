@@ -243,15 +243,7 @@ impl Ticker {
                     campaigns += 1;
                     #[cfg(feature = "sim")]
                     crate::testing::record_campaign(liveness.me.0, shard.0);
-                    let Some(vote) = self.replicas.get(&shard).and_then(|tracked| tracked.follower_vote) else {
-                        continue;
-                    };
-                    if action == TimerAction::Campaign {
-                        campaign(&group, vote, liveness.raft.pre_vote).await;
-                    } else {
-                        // This can wait a lease for the log, and must not block the node's heartbeats.
-                        erased::spawn(async move { force_campaign(&group, vote).await });
-                    }
+                    self.start_campaign(group, shard, action).await;
                 }
                 Some(TimerAction::Heartbeat) => {
                     metrics::heartbeat();
@@ -265,6 +257,18 @@ impl Ticker {
             metrics::quiesced_groups(quiesced_count);
         }
         self.quiesced = quiesced && self.heartbeat_queue.is_empty();
+    }
+
+    async fn start_campaign(&self, group: Arc<Group>, shard: ShardId, action: TimerAction) {
+        let Some(vote) = self.replicas.get(&shard).and_then(|tracked| tracked.follower_vote) else {
+            return;
+        };
+        if action == TimerAction::Campaign {
+            campaign(&group, vote, self.liveness.raft.pre_vote).await;
+        } else {
+            // This can wait a lease for the log, and must not block the node's heartbeats.
+            erased::spawn(async move { force_campaign(&group, vote).await });
+        }
     }
 
     /// Lets leaderships move at once if an operator has changed which nodes should lead.
