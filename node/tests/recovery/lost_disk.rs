@@ -7,7 +7,6 @@ use crate::common::{Cluster, Node, SHARDS, admin_json, auction, create_users, ht
 use client::{Api, Session};
 use local_cluster::Signal;
 use std::os::unix::fs::FileExt as _;
-use std::path::PathBuf;
 use std::process::{Command, Output};
 use testkit::polling::{Poller, retry, wait_for, wait_until};
 
