@@ -31,7 +31,11 @@ use client::SeededRng;
 use futures_util::FutureExt;
 use judge::history::{End, History, Meta, Record};
 use placement::{NodeId, ShardId};
-use raft_store::{clock::bounds, proposer::fair_queue};
+use raft_store::{
+    clock::bounds,
+    metrics::{DamageEvent, DamageKind},
+    proposer::fair_queue,
+};
 use sha2::{Digest, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -276,6 +280,7 @@ impl Simulation {
             Simulation::is_repaired,
         )?;
         self.invariants.tally.add("S12", usize::from(self.saw_corruption));
+        self.check_only_bit_rot_damages();
         self.run_until(
             MOVES_DEADLINE_MS,
             "S1: waiting for all replica moves to finish",
@@ -345,6 +350,19 @@ impl Simulation {
     fn is_repaired(&self) -> bool {
         let damaged = self.cluster.query_hosts(|_, host| host.damaged_replicas());
         damaged.into_iter().flatten().all(|problems| problems.is_empty())
+    }
+
+    /// S12: a crash must not damage stored data. Peers would repair that, so no other invariant notices a missing fsync.
+    fn check_only_bit_rot_damages(&mut self) {
+        if self.nemesis.count.contains_key("bit-rot") {
+            return;
+        }
+        for kind in [DamageKind::Snapshot, DamageKind::Block, DamageKind::ColdRecord] {
+            if kind.total(DamageEvent::Found) > 0 {
+                let what = format!("S12: a node found damage ({}) in a run without bit rot", kind.label());
+                self.invariants.report(what);
+            }
+        }
     }
 
     fn moves_finished(&self) -> bool {

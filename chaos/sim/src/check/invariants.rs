@@ -18,7 +18,7 @@
 //! | S9 | no timestamp is clamped when it is applied | G3 |
 //! | S10 | skew detection flags the faulty clock and no other (`clocks`) | G5 |
 //! | S11 | every created auction stays readable on every replica (`late_retries`) | G1 |
-//! | S12 | a replica with a corrupt cold record is replaced without a restart | liveness |
+//! | S12 | a corrupt cold record is repaired without a restart, and only bit rot causes one | G22 |
 //!
 //! The scenario `amnesia` adds S13-S15, for G27 and G28.
 //!

@@ -302,8 +302,8 @@ const MUTANTS: &[MutantCase] = &[
         name: "paged-out-unsynced",
         description: "finished auctions are evicted before they are durable",
         enable: raft!(PagedOutUnsynced),
-        // Peers can supply lost records. Only 1 seed in 20 cuts power to enough nodes to lose all copies.
-        max_seeds: 60,
+        // Peers supply the lost records, so only a seed without bit rot can notice (S12).
+        max_seeds: 20,
         harmless: false,
         setting: MutantSetting::Random,
     },
