@@ -48,6 +48,9 @@ async fn a_leader_that_has_missed_a_restore_gets_no_command() {
     kit.fake.remove_replicas_of(2);
     kit.fake.advance_map_epoch();
     assert_eq!(kit.bid("tea", &bidder, "k", 1_000).await.1["code"], "unavailable");
+    // The cluster soon plans a new replica on that node, which still runs the old one.
+    kit.fake.plan_replicas_on(2);
+    assert_eq!(kit.bid("tea", &bidder, "l", 1_000).await.1["code"], "unavailable");
     assert_eq!(kit.fake.view("tea").unwrap().bids, 0);
 }
 

@@ -32,7 +32,7 @@ use admission::RetryBudget;
 use auction::{AuctionId, AuctionView, Command, Event, Reason, Reply, Verdict};
 pub use leader_calls::account_effect;
 use parking_lot::RwLock;
-use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
+use placement::{ClusterMap, MoveStep, NodeId, ShardId, roster::Roster};
 pub use retry::RouteError;
 use retry::{RetryState, Step};
 use std::{
@@ -454,9 +454,19 @@ fn replicas(map: &ClusterMap, shard: ShardId) -> Vec<NodeId> {
 /// Whether a command may go to `node` under that node's map epoch, as any other request does. Behind a broken link to
 /// the leader of shard 0, one of the two maps stays old while the shard has a quorum, so neither can be waited for.
 ///
-/// The exception is a node that has missed a restore or an unsafe recovery. It leads a group that no longer counts.
+/// The exception is a node that has missed a restore or an unsafe recovery. It leads a group that no longer counts, even
+/// while it is the target of a move, until its new replica has caught up.
 fn may_use_epoch(map: &ClusterMap, shard: ShardId, node: NodeId, epoch: u64) -> bool {
-    epoch >= map.epoch || !map.is_fenced(shard) && map.assigned_replica(shard, node).is_some()
+    let caught_up = map
+        .rebalance
+        .moves
+        .get(&shard)
+        .filter(|current| current.step >= MoveStep::CaughtUp);
+    let is_incoming = caught_up
+        .and_then(|current| current.to)
+        .is_some_and(|(to, _)| to == node);
+    let may_lead = is_incoming || map.replica_on(shard, node).is_some();
+    epoch >= map.epoch || !map.is_fenced(shard) && may_lead
 }
 
 fn metric_label(reply: &Reply) -> &'static str {

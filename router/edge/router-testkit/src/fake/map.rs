@@ -1,7 +1,10 @@
 //! Cluster maps for the fake: three nodes that replicate every shard.
 
 use super::Fake;
-use placement::{ClusterMap, LeaderRegions, Node, NodeId, Placement, RegionPolicy, ReplicaId, ShardId, Survival};
+use placement::{
+    ClusterMap, LeaderRegions, MoveStep, Node, NodeId, Placement, RegionPolicy, ReplicaId, ReplicaMove, ShardId,
+    Survival,
+};
 use std::sync::Arc;
 
 /// The version at which a new cluster starts.
@@ -84,6 +87,24 @@ impl Fake {
             for placement in Arc::make_mut(map).placement.values_mut() {
                 placement.replicas.retain(|(holder, _)| holder.0 != node);
             }
+        });
+    }
+
+    /// Publishes a map in which every shard has begun to add a replica on `node`.
+    pub fn plan_replicas_on(&self, node: u64) {
+        let planned = ReplicaMove {
+            id: 1,
+            from: None,
+            to: Some((NodeId(node), ReplicaId(9))),
+            step: MoveStep::Planned,
+            rolling_back: false,
+            forced: None,
+            reason: String::new(),
+            started_ms: 0,
+        };
+        self.map.send_modify(|map| {
+            let map = Arc::make_mut(map);
+            map.rebalance.moves = map.placement.keys().map(|shard| (*shard, planned.clone())).collect();
         });
     }
 
