@@ -178,6 +178,7 @@ async fn a_node_is_given_up_in_advance_through_a_list_that_begins_with_it() {
     .await;
     let forced = admin(&list, &["node", "stop-waiting", "3", "--force", "burnt"]);
     assert!(forced.status.success(), "{forced:?}");
+    assert!(String::from_utf8_lossy(&forced.stdout).contains("Later restarts will not wait"));
     let entries = wait_for_audit_entries(&cluster.nodes[0], "olga", 1).await;
     assert!(
         entries[0].to_string().contains("stopped waiting for node 3"),

@@ -37,7 +37,7 @@ impl NodeAdmin {
         let mut warnings: Vec<String> = holds.iter().map(Hold::to_string).collect();
         let own_warnings = host_warnings(&self.host).into_iter();
         warnings.extend(own_warnings.map(|text| format!("node {}: {text}", self.shards.me.0)));
-        warnings.extend(self.given_up_warnings(&map));
+        warnings.extend(self.given_up_warnings(&map, &health));
         let lists_voter_wait = holds.iter().any(|hold| hold.kind == HoldKind::VoterWait);
         let reported = self.settings.cluster_warnings(&map).into_iter();
         warnings.extend(reported.filter(|text| !(lists_voter_wait && text.contains(VOTER_WAIT_PREFIX))));
@@ -78,9 +78,11 @@ impl NodeAdmin {
         holds(&map, &context)
     }
 
-    fn given_up_warnings(&self, map: &ClusterMap) -> Vec<String> {
+    fn given_up_warnings(&self, map: &ClusterMap, health: &ClusterHealth) -> Vec<String> {
+        // A replica still waits if one of its voters has not stored the decision. The hold says so.
+        let is_awaited = |node: &NodeId| health.voter_waits.iter().any(|wait| wait.missing.contains(node));
         let mut nodes = self.host.given_up_nodes();
-        nodes.retain(|node| map.shards_on(*node).next().is_some());
+        nodes.retain(|node| map.shards_on(*node).next().is_some() && !is_awaited(node));
         let describe = |node: &NodeId| {
             let id = node.0;
             format!("node {id}: is given up, so restarts do not wait for it; start it again or replace it")

@@ -81,7 +81,10 @@ impl NodeAdmin {
         let failure = match (forced.refused, forced.unreachable.first()) {
             (Some(refused), _) => refused.why,
             (None, Some(node)) => format!("node {node} did not respond"),
-            (None, None) => return survey,
+            (None, None) => {
+                let is_stored = forced.is_stored && survey.unreachable.is_empty();
+                return pb::StopWaitingReply { is_stored, ..survey };
+            }
         };
         let why = format!("only some replicas may have stopped waiting, so repeat the request: {failure}");
         refusal(RejectionCode::OutcomeUnknown.because(why))
@@ -95,7 +98,10 @@ impl NodeAdmin {
     ) -> pb::StopWaitingReply {
         let calls: Vec<_> = nodes.iter().map(|node| self.stop_waiting_on(*node, request)).collect();
         let replies = join_all(calls).await;
-        let mut merged = pb::StopWaitingReply::default();
+        let mut merged = pb::StopWaitingReply {
+            is_stored: replies.iter().flatten().all(|reply| reply.is_stored),
+            ..pb::StopWaitingReply::default()
+        };
         for (node, reply) in nodes.iter().zip(replies) {
             match reply {
                 Some(reply) if reply.refused.is_some() => return reply,
@@ -149,6 +155,7 @@ impl NodeAdmin {
         });
         pb::StopWaitingReply {
             replicas: replicas.collect(),
+            is_stored: request.force.is_some(),
             ..pb::StopWaitingReply::default()
         }
     }

@@ -20,6 +20,7 @@ pub(super) async fn run(client: &NodeClient, ids: &[u64], force: Option<&str>, a
     if let Some(refused) = &reply.refused {
         return Err(RequestError::Rejected(rejection::decode(refused)).into());
     }
+    let is_stored = reply.is_stored;
     let result = responses::stop_waiting(reply, force.is_some());
     for node in &result.unreachable {
         print_stderr(&format!(
@@ -34,7 +35,8 @@ pub(super) async fn run(client: &NodeClient, ids: &[u64], force: Option<&str>, a
         _ => node_list(ids),
     };
     let outlook = match result.done {
-        true => format!("Later restarts will not wait for {named}, unless it has returned.\n"),
+        true if is_stored => format!("Later restarts will not wait for {named}, unless it has returned.\n"),
+        true => format!("A later restart may wait for {named} again: some nodes are down or run release 0.5.0.\n"),
         false => String::new(),
     };
     if result.replicas.is_empty() {
