@@ -77,6 +77,9 @@ pub enum GroupOpError {
     /// The leader could not renew its lease.
     #[error("the leader cannot reach a quorum")]
     NoQuorum,
+    /// The group could not commit after the change.
+    #[error("the leader cannot reach a majority of the new voters")]
+    WouldLoseQuorum,
     /// The change did not commit in time, but still may.
     #[error("the membership change timed out waiting for a quorum")]
     CommitTimeout,

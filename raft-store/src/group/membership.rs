@@ -118,7 +118,7 @@ impl Group {
             return Err(GroupOpError::MembershipChanged);
         }
         if !self.keeps_quorum(op, &current.1) {
-            return Err(GroupOpError::NoQuorum);
+            return Err(GroupOpError::WouldLoseQuorum);
         }
         let (change, retain) = match op {
             GroupOp::AddLearner(replica, node) => {

@@ -18,14 +18,14 @@ use crate::{
     config::millis,
     group::Group,
     metrics,
-    rebalance::rpc::{MoveClient, observe},
+    rebalance::rpc::{MoveClient, NodeReport, observe},
     state::{cluster_version::MIN_CLUSTER_VERSION, replicated_log::ReplicatedLog},
     types::{ApplyResponse, MetaCommand, Payload},
 };
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use placement::{
-    ClusterMap, MoveStep, NodeId, ShardId, reconcile_once,
+    ClusterMap, GroupOp, MoveStep, NodeId, ShardId, reconcile_once,
     reconciler::{MoveLimits, QuietWaits},
 };
 use std::{
@@ -88,6 +88,8 @@ struct Timers {
     last_response: BTreeMap<NodeId, Instant>,
     quiet_waits: QuietWaits,
     last_poll: Option<Instant>,
+    /// Why steps of the last pass failed.
+    failed_steps: MoveBlockers,
 }
 
 /// Runs until it is aborted.
@@ -153,7 +155,10 @@ async fn reconcile(
     let elapsed_ms = last_poll.map_or(0, |at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX));
     timers.quiet_waits.record(map, &facts, &decision, limits, elapsed_ms);
     metrics::moves_in_progress(map.rebalance.moves.len(), map.rebalance.target.len());
-    blockers.send_if_modified(|current| std::mem::replace(current, decision.waits.clone()) != decision.waits);
+    let mut waits = std::mem::take(&mut timers.failed_steps);
+    waits.retain(|shard, _| map.rebalance.moves.contains_key(shard));
+    waits.extend(decision.waits);
+    blockers.send_if_modified(|current| std::mem::replace(current, waits.clone()) != waits);
     let mut acted = false;
     if let Some(next) = decision.map {
         let command = MetaCommand::UpdateMap {
@@ -178,7 +183,17 @@ async fn reconcile(
         return false;
     }
     acted |= !decision.ops.is_empty();
-    let steps = decision.ops.into_iter().map(|(shard, node, op)| {
+    timers.failed_steps = run_steps(client, decision.ops, &reports).await;
+    acted
+}
+
+/// Sends each step to its group's leader. Returns why steps failed; the next pass plans them again.
+async fn run_steps(
+    client: &MoveClient,
+    steps: Vec<(ShardId, NodeId, GroupOp)>,
+    reports: &BTreeMap<NodeId, NodeReport>,
+) -> MoveBlockers {
+    let steps = steps.into_iter().map(|(shard, node, op)| {
         // Two nodes may briefly both claim to lead. The group rejects steps sent to the stale one.
         let led = reports.get(&node).and_then(|report| report.led.get(&shard));
         let expected_membership = led.and_then(|led| led.membership_log_id);
@@ -186,19 +201,18 @@ async fn reconcile(
             let started = Instant::now();
             let done = client.execute(node, shard, op, expected_membership).await;
             metrics::move_step(op.as_str(), done.is_ok(), started.elapsed());
-            if let Err(reason) = done {
-                tracing::debug!(
-                    shard = shard.0,
-                    node = node.0,
-                    work = op.as_str(),
-                    %reason,
-                    "move step failed; it will be retried"
-                );
-            }
+            let reason = done.err()?;
+            tracing::debug!(
+                shard = shard.0,
+                node = node.0,
+                work = op.as_str(),
+                %reason,
+                "move step failed; it will be retried"
+            );
+            Some((shard, format!("its next step failed on node {}: {reason}", node.0)))
         }
     });
-    join_all(steps).await;
-    acted
+    join_all(steps).await.into_iter().flatten().collect()
 }
 
 /// Confirms with `ReadIndex` that this node leads shard 0 and that `map` is current.

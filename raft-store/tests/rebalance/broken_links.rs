@@ -1,10 +1,10 @@
-//! A bridge partition strikes an idle shard while a move gives it a fourth voter.
+//! A bridge partition or a loss of nodes strikes an idle shard while a move gives it a fourth voter.
 
 use super::moves::wait_for_rebalance;
 use crate::common::{TestCluster, bid, open_auction};
 use crate::replication::clock_skew::transfer_leadership;
 use placement::{MapChange, MoveStep, NodeId, ShardId};
-use raft_store::{RaftOptions, Role};
+use raft_store::{RaftOptions, RecoveryError, RestoreSource, Role};
 use std::time::Duration;
 
 const SHARD: ShardId = ShardId(1);
@@ -30,8 +30,8 @@ impl HeldMove {
         cluster.start_all().await;
         wait_for_rebalance(&cluster).await;
         let map = cluster.map();
-        let (holders, others): (Vec<u64>, Vec<u64>) =
-            (1..=5).partition(|id| map.replica_on(SHARD, NodeId(*id)).is_some());
+        let holders: Vec<u64> = map.replicas_of(SHARD).iter().map(|(node, _)| node.0).collect();
+        let others: Vec<u64> = (1..=5).filter(|id| !holders.contains(id)).collect();
         let [leader, follower, from] = holders[..].try_into().unwrap();
         let [to, mover] = others[..].try_into().unwrap();
         transfer_leadership(&cluster, SHARD, leader).await;
@@ -104,5 +104,45 @@ async fn a_leader_adds_no_voter_that_would_cost_it_the_quorum() {
             .iter()
             .any(|group| group.shard == SHARD && group.role == Role::Learner)
     );
+    let is_explained = |cluster: &TestCluster| {
+        let blockers = cluster.running[&held.mover].host.move_blockers();
+        blockers.get(&SHARD).is_some_and(|why| why.contains("new voters"))
+    };
+    held.cluster
+        .wait_until("the plan says why it waits", is_explained)
+        .await;
     held.assert_available().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unsafe_recovery_counts_the_voter_that_a_move_has_added() {
+    let mut held = HeldMove::at(MoveStep::Promoted).await;
+    let (_, lot) = open_auction(&held.cluster, "lot", 3_600_000).await;
+    let recover_on = async |cluster: &TestCluster, node: u64| {
+        let host = &cluster.running[&node].host;
+        let recovery = host.recover_shard(SHARD, RestoreSource::Survivor, "test", Some("x"));
+        recovery.await
+    };
+    // Three of the four voters commit a bid.
+    held.cluster.partition.split(&[held.leader], &[held.from]);
+    let first = bid(&held.cluster, SHARD, &lot, 0).await;
+    assert_eq!(first.outcome, Ok(()));
+    let refused = recover_on(&held.cluster, held.leader).await;
+    assert!(
+        matches!(refused, Err(RecoveryError::QuorumAvailable { .. })),
+        "{refused:?}"
+    );
+
+    // Of the survivors, only the new voter has the bid.
+    held.cluster.crash(held.follower).await;
+    held.cluster.crash(held.leader).await;
+    let refused = recover_on(&held.cluster, held.from).await;
+    assert!(
+        matches!(refused, Err(RecoveryError::ShorterLog { node, .. }) if node.0 == held.to),
+        "{refused:?}"
+    );
+    recover_on(&held.cluster, held.to).await.unwrap();
+    let next = bid(&held.cluster, SHARD, &lot, 1).await;
+    assert_eq!(next.outcome, Ok(()));
+    assert!(next.seq > first.seq, "{next:?}");
 }

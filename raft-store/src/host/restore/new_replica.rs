@@ -60,8 +60,16 @@ pub(super) async fn write_replica_from_survivor(
     plan: &LostAuctions,
 ) -> Result<RecoveredLog, RecoveryError> {
     let nothing = || RecoveryError::NoData(format!("this node has no replica of shard {}", shard.0));
-    let ours = map.replica_on(shard, fence.node).ok_or_else(nothing)?;
-    let before = before.filter(|log| log.owner() == Some(ours.0)).ok_or_else(nothing)?;
+    let placed = map.replicas_of(shard);
+    let is_survivor = |log: &RecoveredLog| {
+        let Some(owner) = log.owner().map(ReplicaId) else {
+            return false;
+        };
+        // The fence has removed any move from the map. Its target has a newer id than the placed replicas.
+        let was_incoming = placed.iter().all(|(_, replica)| *replica < owner) && log.last_term_and_index() != (0, 0);
+        placed.contains(&(fence.node, owner)) || was_incoming
+    };
+    let before = before.filter(is_survivor).ok_or_else(nothing)?;
     let (state, before, lost) = survivor::load(&inner.context, shard, before).await.map_err(io)?;
     if !lost.is_subset_of(plan) {
         // More is unreadable than the operator agreed to lose.

@@ -12,7 +12,11 @@ use crate::{
     storage::run_blocking,
 };
 use placement::{ClusterMap, NodeId, ShardId};
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Instant,
+};
 
 impl Host {
     /// Dry run: checks the preconditions and validates the source, without changing anything.
@@ -87,7 +91,8 @@ impl Host {
         survivor: bool,
         reason: bool,
     ) -> Result<(), RecoveryError> {
-        let replicas = map.replicas_of(shard).to_vec();
+        // The target of a move may already vote.
+        let replicas: Vec<_> = map.members_of(shard).collect();
         let reports = match shard {
             // A learner may have acted on a newer map than any surviving voter has.
             ShardId::META => self.poll_reachable(map.nodes.keys().copied()).await,
@@ -114,7 +119,7 @@ impl Host {
         }
         if placement::shard_health(map, &observe(map, &reports), shard).has_open_quorum() {
             let has_replica = |report: &&NodeReport| report.replicas.contains_key(&shard);
-            let total = replicas.len();
+            let total = map.replicas_of(shard).len();
             let reachable = reports.values().filter(has_replica).count().min(total);
             return Err(RecoveryError::QuorumAvailable {
                 shard,
@@ -152,7 +157,7 @@ impl Host {
         shard: ShardId,
     ) -> Result<BTreeMap<NodeId, NodeReport>, RecoveryError> {
         let until = Instant::now() + STEP_TIMEOUT;
-        let nodes: Vec<NodeId> = map.replicas_of(shard).iter().map(|replica| replica.0).collect();
+        let nodes: BTreeSet<NodeId> = map.members_of(shard).map(|(node, _)| node).collect();
         loop {
             let reports = self.poll_reachable(nodes.iter().copied()).await;
             let opening = reports

@@ -110,9 +110,18 @@ async fn dry_run_recovery(
 }
 
 async fn replica_states(client: &NodeClient, overview: &ClusterOverview, shard: ShardId) -> Vec<ReplicaState> {
+    let map = &overview.map;
+    let mut nodes: Vec<NodeId> = map.replicas_of(shard).iter().map(|(node, _)| *node).collect();
+    // The target of a move may already vote.
+    let incoming = map.rebalance.moves.get(&shard).and_then(|current| current.to);
+    nodes.extend(
+        incoming
+            .map(|(node, _)| node)
+            .filter(|node| map.replica_on(shard, *node).is_none()),
+    );
     let mut states = Vec::new();
-    for (node, _) in overview.map.replicas_of(shard) {
-        let address = overview.map.nodes.get(node).map_or("", |known| &known.grpc);
+    for node in &nodes {
+        let address = map.nodes.get(node).map_or("", |known| &known.grpc);
         let status = async { client.connect_to(address).await?.status().await };
         let replicas = status.await.map(|status| status.replicas);
         let log = replicas.map(|replicas| replicas.into_iter().find(|replica| replica.shard == shard.0));
