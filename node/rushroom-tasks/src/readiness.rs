@@ -97,7 +97,8 @@ impl Readiness {
             // Its shards are closed on purpose.
             Some(host) if host.awaits_upgrade() => return None,
             Some(host) if remembers_all_leaders(host) => {
-                "this node cannot reach the leader or a quorum of its shards; check the network and the certificates"
+                "this node cannot reach the leader or a quorum of its shards; see `rushroom admin status`, and check the \
+                 network and the certificates"
             }
             Some(_) => {
                 "a shard on this node has no leader; if that lasts, see `rushroom admin status`, and check the network and \

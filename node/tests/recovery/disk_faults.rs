@@ -10,7 +10,7 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::common::{Cluster, TIMEOUT, auction, create_users, http, wait_for_readyz};
+use crate::common::{Cluster, TIMEOUT, admin_json, auction, create_users, http, wait_for_readyz};
 use client::{Api, wire::NewAuction};
 use serde_json::Value;
 use std::{
@@ -188,6 +188,33 @@ async fn a_node_with_a_stalled_disk_steps_down_and_reports_unready() {
         get(&cluster.nodes[index].http, "/readyz").await.0 == 200
     })
     .await;
+    cluster.assert_no_panic();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_reports_an_outage_while_two_disks_hang() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start_with_disk(DEMO, 4_194_304, Some(shim(dir.path()))).await;
+    let (seller, _) = create_users(&cluster.api(0), 1).await;
+    let (shard, leader) = start_auction(&cluster, &api_as(&cluster, 0, &seller)).await;
+    let followers = [1, 2].map(|step| cluster.nodes[(leader + step) % 3].home.join("hangs"));
+    let is_reported = |availability: &str| {
+        let status = admin_json(&cluster.nodes[leader], &["status"]);
+        let are_all_alive = status["nodes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|node| node["alive"] == true);
+        are_all_alive && status["shards"][shard as usize]["availability"] == availability
+    };
+    for marker in &followers {
+        std::fs::write(marker, "").unwrap();
+    }
+    wait_until("the status shows the outage", async || is_reported("no_quorum")).await;
+    wait_for_readyz(&cluster.nodes[leader], 503, "cannot commit").await;
+    std::fs::remove_file(&followers[0]).unwrap();
+    wait_until("one disk restores the quorum", async || is_reported("available")).await;
+    std::fs::remove_file(&followers[1]).unwrap();
     cluster.assert_no_panic();
 }
 

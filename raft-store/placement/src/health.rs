@@ -56,7 +56,8 @@ pub struct ShardHealth {
     pub availability: Availability,
     /// Its leader. Set only if it can commit.
     pub leader: Option<NodeId>,
-    /// The nodes whose placed replica is unreachable, closed, unconfirmed or stalled.
+    /// The nodes whose placed replica is unreachable, closed, unconfirmed or stalled. If the shard has too few replicas,
+    /// also the nodes that are to get one.
     pub offline: Vec<NodeId>,
 }
 
@@ -152,6 +153,17 @@ pub fn shard_health(map: &ClusterMap, observed: &ObservedCluster, shard: ShardId
         .iter()
         .filter(|(_, replica)| !is_up(*replica) || is_stalled(replica));
     let mut offline: Vec<NodeId> = offline.map(|(node, _)| *node).collect();
+    let target = map
+        .rebalance
+        .target
+        .get(&shard)
+        .filter(|target| target.len() > placed.len());
+    offline.extend(
+        target
+            .into_iter()
+            .flatten()
+            .filter(|node| map.replica_on(shard, **node).is_none()),
+    );
     offline.sort_unstable();
     ShardHealth {
         availability,
@@ -190,9 +202,12 @@ impl ObservedCluster {
         observed
     }
 
-    /// The node that has the replica open.
+    /// The node that has the replica open, and can write to its disk.
     pub(crate) fn node_running(&self, shard: ShardId, replica: ReplicaId) -> Option<NodeId> {
-        let mut nodes = self.open_replicas.iter();
+        let mut nodes = self
+            .open_replicas
+            .iter()
+            .filter(|(node, _)| !self.hung_disks.contains(node));
         nodes.find_map(|(node, open)| (open.get(&shard) == Some(&replica)).then_some(*node))
     }
 
@@ -308,6 +323,16 @@ mod tests {
             observed.memberships.insert(SHARD, joint.clone());
             assert_eq!(availability(&map, &observed), leaderless, "{up:?}");
         }
+    }
+
+    #[test]
+    fn a_recovered_shard_lacks_the_replicas_of_its_target() {
+        let (mut map, mut observed) = cluster(&[1]);
+        map.placement.get_mut(&SHARD).unwrap().replicas.truncate(1);
+        map.rebalance.target.insert(SHARD, (1..=3).map(NodeId).collect());
+        observed.groups.get_mut(&SHARD).unwrap().voters = vec![voters(&[1])];
+        let problem = shard_health(&map, &observed, SHARD).problem();
+        assert_eq!(problem.as_deref(), Some("no replica is up on node 2 and node 3"));
     }
 
     #[test]

@@ -106,7 +106,16 @@ impl ReconcilePass<'_> {
         let is_short = self.observed.short_of_disk.contains(&node);
         if is_short {
             let id = node.0;
-            let remedy = format!("free some, or run `rushroom admin node drain {id}`");
+            let is_spare = |other: &NodeId| {
+                let has_replica = self.map.replica_on(shard, *other).is_some();
+                *other != node && !has_replica && self.map.effective_weight(*other) > 0
+            };
+            // A draining node keeps a replica that no other node can take, but it gets no new one.
+            let can_drain = self.map.replica_on(shard, node).is_none() || self.map.nodes.keys().any(is_spare);
+            let remedy = match can_drain {
+                true => format!("free some, or run `rushroom admin node drain {id}`"),
+                false => "free some, or add a node".to_owned(),
+            };
             self.wait(shard, format!("node {id} is short of disk space; {remedy}"));
         }
         is_short

@@ -143,6 +143,8 @@ pub struct ObservedCluster {
     pub memberships: BTreeMap<ShardId, Vec<BTreeSet<ReplicaId>>>,
     /// For each node that responded, the nodes from which it gets no heartbeats.
     pub lost_peers: BTreeMap<NodeId, BTreeSet<NodeId>>,
+    /// The nodes whose WAL write hangs. Their replicas count as closed.
+    pub hung_disks: BTreeSet<NodeId>,
     /// The nodes whose disk is nearly full.
     pub short_of_disk: BTreeSet<NodeId>,
     /// How long each shard's work has waited for a quiet moment.

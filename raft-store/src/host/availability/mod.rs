@@ -84,6 +84,7 @@ impl Host {
         let mut observed = ObservedCluster::presumed(&map, |_, node, replica| {
             node != self.node() && inner.liveness.is_replica_up(node, replica.0)
         });
+        observed.hung_disks.extend(inner.is_disk_hung().then_some(self.node()));
         for local in inner.replicas() {
             let group = &local.group;
             let replica = ReplicaId(group.id);
@@ -126,15 +127,21 @@ impl Host {
 }
 
 impl HostInner {
+    /// Whether a WAL write has taken so long that the node is as useless to a quorum as a silent one.
+    fn is_disk_hung(&self) -> bool {
+        self.context.wal.stall_duration() >= self.options.disk_stall.after.max(contact::CONTACT_LEASE)
+    }
+
     /// Updates the list in this node's heartbeats. Returns whether all its replicas are up.
     pub(super) fn announce_offline_replicas(&self) -> bool {
         let map = self.map.borrow().clone();
         let me = self.options.node;
+        let is_disk_hung = self.is_disk_hung();
         let mut offline = Vec::new();
         for &shard in map.placement.keys() {
             for (_, replica) in map.members_of(shard).filter(|(node, _)| *node == me) {
                 let is_up = |local: Arc<LocalReplica>| local.group.id == replica.0 && local.group.is_confirmed();
-                if !self.open_replica(shard).is_some_and(is_up) {
+                if is_disk_hung || !self.open_replica(shard).is_some_and(is_up) {
                     offline.push(replica.0);
                 }
             }
@@ -159,6 +166,7 @@ impl HostInner {
             memberships: memberships.collect(),
             lost_peers: self.context.peers.nodes().into_iter().filter(is_lost).collect(),
             waits: self.voter_waits(),
+            is_disk_hung: self.is_disk_hung(),
         }
     }
 }

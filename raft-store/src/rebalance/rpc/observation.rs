@@ -17,6 +17,7 @@ pub(crate) struct VotingStatus {
     pub(crate) memberships: BTreeMap<ShardId, Vec<BTreeSet<ReplicaId>>>,
     pub(crate) lost_peers: BTreeSet<NodeId>,
     pub(crate) waits: Vec<VoterWait>,
+    pub(crate) is_disk_hung: bool,
 }
 
 pub(super) fn voters_to_proto(configs: &[BTreeSet<ReplicaId>]) -> Vec<pb::VoterSet> {
@@ -48,6 +49,7 @@ impl VotingStatus {
             memberships: memberships.collect(),
             lost_peers: self.lost_peers.iter().map(|node| node.0).collect(),
             waits: waits.collect(),
+            is_disk_hung: self.is_disk_hung,
         }
     }
 
@@ -65,6 +67,7 @@ impl VotingStatus {
             memberships: proto.memberships.iter().map(membership).collect(),
             lost_peers: proto.lost_peers.into_iter().map(NodeId).collect(),
             waits: waits.collect(),
+            is_disk_hung: proto.is_disk_hung,
         }
     }
 }
@@ -79,6 +82,7 @@ pub(crate) fn observe(map: &ClusterMap, reports: &BTreeMap<NodeId, NodeReport>) 
         observed.unconfirmed.extend(&report.voting.unconfirmed);
         observed.stalled.extend(&report.voting.stalled);
         observed.lost_peers.insert(node, report.voting.lost_peers.clone());
+        observed.hung_disks.extend(report.voting.is_disk_hung.then_some(node));
         observed.short_of_disk.extend(report.is_short_of_disk.then_some(node));
         for &shard in report.led.keys().chain(report.voting.memberships.keys()) {
             // A node with an old map may still run a replica of the group that a restore has replaced.

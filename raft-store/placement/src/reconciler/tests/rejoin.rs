@@ -108,7 +108,16 @@ fn a_rebuild_gives_the_disk_loss_as_its_reason_and_waits_for_free_space() {
     observed.short_of_disk.insert(NodeId(2));
     let decision = reconcile_once(&map, &observed, &cluster.limits);
     assert!(rebuilds(&decision).is_empty());
-    assert!(decision.waits[&ShardId(1)].starts_with("node 2 is short of disk space"));
+    assert_eq!(
+        decision.waits[&ShardId(1)],
+        "node 2 is short of disk space; free some, or add a node"
+    );
+
+    // A drain helps only if another node can take the replica.
+    let mut larger = map;
+    larger.nodes.insert(NodeId(4), node(4));
+    let decision = reconcile_once(&larger, &observed, &cluster.limits);
+    assert!(decision.waits[&ShardId(1)].ends_with("`rushroom admin node drain 2`"));
 }
 
 #[test]
