@@ -6,7 +6,7 @@ use commerce_core::{
     registry::Registry,
 };
 use commerce_types::tax::TaxPosting;
-use order_model::{Event, EventKind, FINANCIAL_RECORD, Line, LineIndex, Order, ledger::Balances};
+use order_model::{Event, EventKind, FINANCIAL_RECORD, Line, LineIndex, LineState, Order, ledger::Balances};
 use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {
@@ -185,6 +185,18 @@ impl RecordKind for ShowOrder {
 pub struct OpenOrder {
     /// The order's id.
     pub order: u64,
+    /// Whether no lot is ready to ship. Earlier releases leave it out, so `false` proves nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_nothing_to_ship: bool,
+}
+
+impl OpenOrder {
+    pub(crate) fn of(order: &Order) -> OpenOrder {
+        OpenOrder {
+            order: order.id,
+            has_nothing_to_ship: order.lines.iter().all(|line| line.state() != LineState::Paid),
+        }
+    }
 }
 
 impl RecordKind for OpenOrder {

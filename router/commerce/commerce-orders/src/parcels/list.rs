@@ -28,6 +28,8 @@ const SHIPPED_CURRENT_MS: u64 = 14 * 86_400_000;
 pub enum ParcelScope {
     /// Those with a lot that is unshipped, disputed, due a refund, or on its way for less than two weeks.
     Current,
+    /// Those with a lot that is ready to ship. It may include other current ones.
+    ToShip,
     /// Those of one show's lots, including second-chance offers.
     Show(ShowId),
     /// Every order.
@@ -56,7 +58,7 @@ pub struct OrderBatch {
 pub async fn list(cx: &Context, user: &Id, scope: &ParcelScope, start: Option<ListPosition>) -> Result<OrderBatch> {
     let ids = party_ids(cx, user).await?;
     let (mut sellers, selection) = match scope {
-        ParcelScope::Current => (ids, OrderSelection::Current),
+        ParcelScope::Current | ParcelScope::ToShip => (ids, OrderSelection::Current),
         ParcelScope::All => (ids, OrderSelection::All),
         ParcelScope::Show(show) => {
             let (seller, lots) = own_show(cx, &ids, show).await?;
@@ -78,6 +80,7 @@ pub async fn list(cx: &Context, user: &Id, scope: &ParcelScope, start: Option<Li
         let scan = ScanOrders {
             seller: seller.clone(),
             selection: selection.clone(),
+            only_to_ship: matches!(scope, ParcelScope::ToShip),
             before: before.take(),
         };
         let (found, stopped_at) = cx.call(&scan).await?;
@@ -115,12 +118,23 @@ enum OrderSelection {
 pub(super) struct ScanOrders {
     seller: Id,
     selection: OrderSelection,
+    /// Narrows `OrderSelection::Current`. A leader of release 0.5.0 ignores it.
+    #[serde(default)]
+    only_to_ship: bool,
     before: Option<u64>,
 }
 
+/// An order that a scan has reached.
+struct Candidate {
+    id: u64,
+    /// Its index entry rules it out.
+    is_skipped: bool,
+}
+
 impl ScanOrders {
-    /// Up to `SCAN_LIMIT` ids, newest first. It returns fewer only if no more exist, or if they fill a batch.
-    async fn candidates(&self, tx: &mut Transaction<'_>) -> Result<Vec<u64>> {
+    /// Up to `SCAN_LIMIT` orders, newest first. It returns fewer only if no more exist, or if they fill a batch.
+    async fn candidates(&self, tx: &mut Transaction<'_>) -> Result<Vec<Candidate>> {
+        let wanted = |id| Candidate { id, is_skipped: false };
         let after = self.before.map(sortable);
         let mut page = Page {
             after: after.as_deref(),
@@ -129,17 +143,21 @@ impl ScanOrders {
         Ok(match &self.selection {
             OrderSelection::Current => {
                 let open = tx.list::<OpenOrder>(page).await?;
-                open.iter().map(|stored| stored.value.order).collect()
+                let candidate = |entry: &OpenOrder| Candidate {
+                    id: entry.order,
+                    is_skipped: self.only_to_ship && entry.has_nothing_to_ship,
+                };
+                open.iter().map(|stored| candidate(&stored.value)).collect()
             }
             OrderSelection::Lots(lots) => {
                 let ids = order_ids_of(tx, lots).await?;
                 let older = ids.range(..self.before.unwrap_or(u64::MAX));
-                older.rev().take(SCAN_LIMIT).copied().collect()
+                older.rev().take(SCAN_LIMIT).copied().map(wanted).collect()
             }
             OrderSelection::All => {
                 page.limit = ORDERS_PER_BATCH;
                 let orders = tx.list::<Order>(page).await?;
-                orders.iter().map(|stored| stored.value.id).collect()
+                orders.iter().map(|stored| wanted(stored.value.id)).collect()
             }
         })
     }
@@ -156,9 +174,9 @@ impl Operation for ScanOrders {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<(Vec<Order>, Option<u64>)> {
-        let ids = self.candidates(tx).await?;
+        let candidates = self.candidates(tx).await?;
         let (mut orders, mut lines) = (Vec::new(), 0);
-        for id in &ids {
+        for Candidate { id, .. } in candidates.iter().filter(|candidate| !candidate.is_skipped) {
             let order = store::load(tx, *id).await?;
             if matches!(self.selection, OrderSelection::Current) && !is_current(&order, tx.now_ms()) {
                 continue;
@@ -169,6 +187,6 @@ impl Operation for ScanOrders {
                 return Ok((orders, Some(*id)));
             }
         }
-        Ok((orders, ids.get(SCAN_LIMIT - 1).copied()))
+        Ok((orders, candidates.get(SCAN_LIMIT - 1).map(|last| last.id)))
     }
 }

@@ -262,7 +262,7 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
     balances::count_order(tx, &order).await?;
     crate::activities::record(tx, &order, &events).await?;
     if order.is_open() {
-        tx.put(&name, &OpenOrder { order: order.id }).await?;
+        tx.put(&name, &OpenOrder::of(&order)).await?;
     } else {
         tx.delete::<OpenOrder>(&name).await?;
     }

@@ -225,6 +225,27 @@ async fn the_shipping_list_has_only_paid_parcels_and_is_audited() {
 }
 
 #[tokio::test]
+async fn the_shipping_list_loads_no_order_without_a_parcel_to_ship() {
+    const UNPAID: usize = 20;
+    let shop = Shop::new().await;
+    let ann = &shop.edge.member("ann");
+    for number in 0..UNPAID {
+        let lot = format!("lot{number}");
+        shop.sell(&lot, ann).await;
+        shop.check_out(&lot, ann).await;
+    }
+    let reads_of = async |path: &str| {
+        let before = shop.edge.fake.record_reads();
+        let request = shop.edge.http.get(shop.edge.url(path)).bearer_auth(&shop.seller.token);
+        assert_eq!(request.send().await.unwrap().status(), 200);
+        shop.edge.fake.record_reads() - before
+    };
+    assert!(reads_of("/api/v1/me/parcels").await >= UNPAID);
+    let reads = reads_of("/api/v1/me/parcels.xlsx").await;
+    assert!(reads < UNPAID, "{reads} reads");
+}
+
+#[tokio::test]
 async fn a_parcel_has_its_lot_numbers_and_each_reported_transfer_once() {
     let shop = Shop::new().await;
     let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));

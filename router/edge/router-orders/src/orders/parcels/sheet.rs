@@ -116,7 +116,7 @@ pub(crate) async fn shipping_list(
     state.limits.check_command(&user)?;
     let scope = match params.show.as_deref() {
         Some(show) => ParcelScope::Show(parse_show(show)?),
-        None => ParcelScope::Current,
+        None => ParcelScope::ToShip,
     };
     let (mut rows, mut start) = (Vec::new(), None);
     loop {
