@@ -26,6 +26,9 @@ const MIN_CORRECTION_INTERVAL: Duration = Duration::from_millis(50);
 const STATE_HEARTBEAT: Duration = Duration::from_secs(30);
 /// The change of the viewer count that is worth a batch of its own.
 const NOTABLE_CHANGE_PERCENT: u64 = 5;
+/// A batch writes to every socket, so the larger the audience, the longer a new count waits for another batch.
+const COUNT_DELAY_PER_VIEWER: Duration = Duration::from_millis(10);
+const COUNT_DELAY_MAX: Duration = Duration::from_secs(10);
 
 fn is_stalled(estimate: Option<ClockEstimate>) -> bool {
     estimate.is_none_or(|c| c.stalled)
@@ -181,9 +184,15 @@ impl Counts {
         }
     }
 
-    fn differs_notably_from(self, old: Counts) -> bool {
-        self.reserve_met != old.reserve_met
-            || self.viewers.abs_diff(old.viewers) * 100 > old.viewers * NOTABLE_CHANGE_PERCENT
+    /// Whether these counts get a batch of their own, `elapsed` after `old` got one.
+    fn need_batch(self, old: Counts, elapsed: Duration, mode: Mode) -> bool {
+        let has_changed = match mode {
+            Mode::Events => self != old,
+            Mode::State => self.viewers.abs_diff(old.viewers) * 100 > old.viewers * NOTABLE_CHANGE_PERCENT,
+        };
+        let viewers = u32::try_from(self.viewers).unwrap_or(u32::MAX);
+        let delay = COUNT_DELAY_PER_VIEWER.saturating_mul(viewers).min(COUNT_DELAY_MAX);
+        self.reserve_met != old.reserve_met || has_changed && elapsed >= delay
     }
 }
 
@@ -192,12 +201,25 @@ impl Counts {
 struct CountsPublisher {
     published: Counts,
     published_at: Option<Instant>,
-    /// The counts that last caused a batch in state mode.
-    batched: Counts,
+    /// The counts that last caused a batch in events mode and in state mode, and when.
+    batched: [(Counts, Option<Instant>); 2],
 }
 
 impl CountsPublisher {
     fn update(&mut self, room: &Room) {
+        self.publish(room);
+        for (mode, (batched, at)) in [Mode::Events, Mode::State].into_iter().zip(&mut self.batched) {
+            let elapsed = at.map_or(Duration::MAX, |at| at.elapsed());
+            if self.published.need_batch(*batched, elapsed, mode) {
+                *batched = self.published;
+                *at = Some(Instant::now());
+                room.fanout.group(mode).wake();
+            }
+        }
+    }
+
+    /// Replaces the frame that the next batch includes.
+    fn publish(&mut self, room: &Room) {
         let counts = Counts::of(room);
         let interval = Duration::from_millis(room.registry.options.counts_interval_ms);
         if counts == self.published || self.published_at.is_some_and(|at| at.elapsed() < interval) {
@@ -213,11 +235,6 @@ impl CountsPublisher {
             reserve_met: counts.reserve_met,
         });
         room.buffers.lock().frames.set(Topic::Counts, frame);
-        room.fanout.group(Mode::Events).wake();
-        if counts.differs_notably_from(self.batched) {
-            self.batched = counts;
-            room.fanout.group(Mode::State).wake();
-        }
     }
 }
 
@@ -367,17 +384,24 @@ mod tests {
             viewers,
             ..Counts::default()
         };
-        for (old, new, expected) in [(0, 1, true), (3, 2, true), (1_000, 1_050, false), (1_000, 949, true)] {
-            assert_eq!(
-                counts(new).differs_notably_from(counts(old)),
-                expected,
-                "{old} to {new}"
-            );
+        // old | new | ms since the last batch | whether they get one
+        for (old, new, elapsed_ms, expected) in [
+            (0, 1, 100, true),
+            (3, 2, 100, true),
+            (1_000, 1_050, 60_000, false),
+            (1_000, 949, 1_000, false),
+            (1_000, 949, 9_500, true),
+            (10_000, 50_000, 9_999, false),
+            (10_000, 50_000, 10_000, true),
+        ] {
+            let elapsed = Duration::from_millis(elapsed_ms);
+            let needs_batch = counts(new).need_batch(counts(old), elapsed, Mode::State);
+            assert_eq!(needs_batch, expected, "{old} to {new}");
         }
         let met = Counts {
             reserve_met: Some(true),
             ..counts(1_000)
         };
-        assert!(met.differs_notably_from(counts(1_000)));
+        assert!(met.need_batch(counts(1_000), Duration::ZERO, Mode::State));
     }
 }
