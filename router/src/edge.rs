@@ -57,7 +57,7 @@ impl Edge {
     /// Returns all routes. `extra` (metrics, health checks) is merged in behind the same middleware.
     ///
     /// Rate limits need the peer address: use [`Edge::serve`] or `into_make_service_with_connect_info::<SocketAddr>()`.
-    pub fn app(&self, extra: axum::Router) -> axum::Router {
+    pub fn app(&self, extra: axum::Router) -> server::App {
         api::app(self.state.clone(), extra)
     }
 
@@ -84,7 +84,7 @@ impl Edge {
         &self,
         listener: tokio::net::TcpListener,
         tls: Option<Arc<rustls::ServerConfig>>,
-        routes: axum::Router,
+        routes: server::App,
     ) -> std::io::Result<()> {
         server::serve(self.state.ws.clone(), listener, tls, routes).await
     }

@@ -54,3 +54,4 @@ pub use router_ephemeral::redis_state::RedisState;
 pub use router_inbox::mail::probe_smtp;
 pub use router_live::room::RoomStats;
 pub use router_orders::payments_api::reconciliation::{ReconciliationError, ReconciliationFinding, ReconciliationPage};
+pub use router_socket::server::App;

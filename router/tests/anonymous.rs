@@ -181,7 +181,6 @@ async fn a_socket_that_stops_in_the_middle_of_a_frame_is_closed() {
 async fn a_socket_that_never_reads_is_closed() {
     let kit = TestEdge::with(Options {
         write_timeout_ms: 100,
-        scheduler_lag_ms: 0,
         frames_per_s: 1_000_000,
         ..options()
     })

@@ -107,6 +107,59 @@ async fn an_admitted_socket_gets_its_first_room_and_is_told_when_to_retry_the_ne
     socket.join("cup").await;
 }
 
+/// Checks that `request` waits in `class` while the only slot is taken, and is then admitted.
+async fn assert_waits_as(admission: &Controller, request: reqwest::RequestBuilder, class: Class) {
+    let held = admission.admit(Class::Command).await.unwrap();
+    let response = tokio::spawn(request.send());
+    wait_until("the request waits in its class", async || admission.is_queueing(class)).await;
+    drop(held);
+    assert_ne!(response.await.unwrap().unwrap().status(), 503);
+}
+
+#[tokio::test]
+async fn bidders_and_admitted_pages_go_ahead_of_the_crowd() {
+    let admission = Controller::new(1);
+    let kit = edge_with(&admission).await;
+    let get = |path| kit.http.get(kit.url(path));
+    let open = || get("/").header("accept", "text/html");
+    assert!(!open().send().await.unwrap().headers().contains_key("set-cookie"));
+    assert_waits_as(&admission, open(), Class::Join).await;
+    assert_waits_as(&admission, get("/studio").header("accept", "text/html"), Class::Command).await;
+    assert_waits_as(&admission, get("/ws"), Class::Join).await;
+    assert_waits_as(&admission, get("/ws?priority=bid"), Class::Bid).await;
+
+    // The page is admitted just after a read was refused.
+    let held = admission.admit(Class::Command).await.unwrap();
+    assert!(admission.admit(Class::Read).await.is_err());
+    let page = tokio::spawn(open().send());
+    while !admission.is_queueing(Class::Join) {
+        assert!(admission.admit(Class::Read).await.is_err());
+    }
+    drop(held);
+    let page = page.await.unwrap().unwrap();
+    let cookie = page.headers()["set-cookie"].to_str().unwrap();
+    let cookies = format!("other=1; {}", cookie.split(';').next().unwrap());
+    for path in ["/api/v1/auctions", "/ws"] {
+        assert_waits_as(&admission, get(path).header("cookie", &cookies), Class::Order).await;
+    }
+}
+
+#[tokio::test]
+async fn a_browsers_refused_upgrade_books_one_retry() {
+    let kit = edge_with(&Controller::new(0)).await;
+    let delay_ms = async |request: reqwest::RequestBuilder| {
+        let problem: Value = request.send().await.unwrap().json().await.unwrap();
+        problem["retry_after_ms"].as_u64().unwrap()
+    };
+    let get = || kit.http.get(kit.url("/ws"));
+    let upgrades = (0..20).map(|_| delay_ms(get().header("upgrade", "websocket").header("origin", "http://page")));
+    assert_eq!(join_all(upgrades).await, [250; 20]);
+    let advice = join_all((0..20).map(|_| delay_ms(get()))).await;
+    // Without admissions, one client returns each second.
+    assert!(advice.iter().any(|ms| *ms > 10_000), "{advice:?}");
+    assert!(advice.iter().all(|ms| *ms < 20_000), "{advice:?}");
+}
+
 /// A leader on another node, whose operations wait for `turns` or are refused.
 struct DistantLeader {
     fake: Fake,

@@ -9,7 +9,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse as _, Response};
 use erased::JoinSetExt as _;
 use placement::roster::Roles;
-use router::Edge;
+use router::{App, Edge};
 use rushroom_config::Config;
 use rushroom_tls::HttpsCertificate;
 use std::io;
@@ -69,7 +69,7 @@ impl HttpListeners {
         if roles.edge || roles.shard {
             edge.spawn_background_tasks();
         }
-        let routes = if roles.edge { edge.app(health) } else { health };
+        let routes = if roles.edge { edge.app(health) } else { App::new(health) };
         Ok(tokio::spawn(
             async move { edge.serve_routes(listener, tls, routes).await },
         ))

@@ -190,7 +190,6 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         frames_per_s: config.limits_frames_per_s,
         reads_per_s: config.limits_reads_per_s,
         address_sockets_max: config.limits_address_sockets as usize,
-        scheduler_lag_ms: config.limits_scheduler_lag_ms,
         cache_bytes: config.http_cache_bytes as usize,
         ice_servers: router::IceServers {
             urls: config.turn_urls.0.clone(),

@@ -108,7 +108,7 @@ keys! {
     http_listen: SocketAddr = "http.listen", "127.0.0.1:8080", "", "Listen address for the HTTP API, WebSockets, /healthz, /readyz and /metrics.";
     http_url: String = "http.url", "", "", "Base URL advertised to clients. Empty: derived from http.listen.";
     http_proxies: Proxies = "http.proxies", "", "", "Comma-separated addresses and CIDR ranges of trusted proxies. Rate limits use the client address in their X-Forwarded-For header. Empty: the header is ignored.";
-    http_origins: String = "http.origins", "", "", "Comma-separated origins that may open a WebSocket, besides the cluster's own and localhost. `*` allows any: no cookies are used, so a foreign page without a token can only watch.";
+    http_origins: String = "http.origins", "", "", "Comma-separated origins that may open a WebSocket, besides the cluster's own and localhost. `*` allows any: no cookie grants access, so a foreign page without a token can only watch.";
     http_keep_alive_ms: u64 = "http.keep_alive_ms", edge().keep_alive_ms, "ms", "How long an idle connection stays open. It must exceed the load balancer's idle timeout, or requests sporadically fail with 502. While less than half of limits.connections is free, it is at most 10 s.";
     http_tls_cert: String = "http.tls_cert", "", "", "PEM certificate chain for HTTPS on http.listen, leaf first. Reloaded every tls.reload_interval_ms. Empty: plain HTTP.";
     http_tls_key: String = "http.tls_key", "", "", "PEM private key of http.tls_cert.";
@@ -318,7 +318,7 @@ keys! {
     limits_frames_per_s: u32 = "limits.frames_per_s", edge().frames_per_s, "frames/s", "Frame rate limit per WebSocket, with bursts of four times as many. Exceeding it closes the socket with code 4429.";
     limits_reads_per_s: u32 = "limits.reads_per_s", edge().reads_per_s, "reads/s", "Rate limit per IP address for searches, exports and lists of finished auctions without an account, with bursts of four times as many. Many users may share an address.";
     limits_address_sockets: u32 = "limits.address_sockets", edge().address_sockets_max, "sockets", "Maximum WebSockets per IP address on this node. Many users may share an address.";
-    limits_scheduler_lag_ms: u64 = "limits.scheduler_lag_ms" or "limits.line_ms", edge().scheduler_lag_ms, "ms", "Scheduler lag above which pipelining WebSocket clients are throttled, by up to 40 ms at a time. 0 disables throttling.";
+    limits_scheduler_lag_ms: u64 = "limits.scheduler_lag_ms" or "limits.line_ms", 2, "ms", "Has no effect. A node paces the reads of busy WebSockets by itself.";
     demo_enabled: bool = "demo.enabled", edge().demo, "", "Opens the operator console to everyone, and lets it kill nodes. Requires a loopback http.listen.";
     demo_control_dir: String = "demo.control_dir", "", "", "Set by `rushroom demo`: the directory through which the console asks it to add or restart a node.";
     telemetry_log: String = "telemetry.log", "info,openraft=error,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error", "", "Log filter in `tracing` EnvFilter syntax. The default silences libraries that log every retry.";

@@ -1,4 +1,4 @@
-//! The outermost middleware: every request passes the node's admission control before anything else is spent on it.
+//! Every request passes the node's admission control before it is routed, so that a refusal costs little.
 
 use super::{
     CORS,
@@ -6,40 +6,67 @@ use super::{
     timeouts,
 };
 use crate::app_state::AppState;
-use admission::{Busy, Class, Work, work};
+use admission::{Busy, Class, Permit, Retry, Work, work};
 use auction::AuctionId;
 use axum::{
-    extract::{MatchedPath, Request, State},
+    Router,
+    extract::Request,
     http::{HeaderValue, Method, header},
-    middleware::Next,
     response::{IntoResponse, Response},
 };
 use router_core::http::{
     extract,
     problem::{EdgeCode, Problem},
 };
+use router_socket::server::App;
 use std::sync::Arc;
 use tokio::time::Instant;
+use tower::ServiceExt as _;
 
-pub(super) async fn admit(State(state): State<AppState>, mut request: Request, next: Next) -> Response {
-    let route = request
-        .extensions()
-        .get()
-        .map_or(request.uri().path(), MatchedPath::as_str);
-    let Some(priority) = priority_of(request.method(), route) else {
-        return next.run(request).await;
+/// Marks a page that an overloaded node has admitted, so that the rest of its load is not wasted (as in DAGOR, Zhou et
+/// al., SoCC 2018). It needs no signature, because anybody can get the same priority by asking for an order.
+const ADMITTED_COOKIE: &str = "rushroom-admitted=1";
+const SET_ADMITTED_COOKIE: &str = "rushroom-admitted=1; Max-Age=20; Path=/; HttpOnly; SameSite=Lax";
+
+/// Puts admission control in front of `routes`. As a layer it would run after routing, which clones every middleware.
+pub(super) fn in_front_of(routes: Router, state: AppState) -> App {
+    // Builds each route's service now, instead of for every request.
+    let routes: Router = routes.with_state(());
+    App::new(tower::service_fn(move |request| {
+        let (state, routes) = (state.clone(), routes.clone());
+        async move { Ok(admit(&state, routes, request).await) }
+    }))
+}
+
+async fn route(routes: Router, request: Request) -> Response {
+    let Ok(response) = routes.oneshot(request).await;
+    response
+}
+
+async fn admit(state: &AppState, routes: Router, mut request: Request) -> Response {
+    let Some(mut priority) = priority_of(request.method(), request.uri()) else {
+        return route(routes, request).await;
     };
-    let timeout = timeouts::limit_of(&state, &request);
+    priority.class = class_in_page_load(priority.class, &request);
+    let timeout = timeouts::limit_of(state, &request);
     let deadline = (priority.slot == Slot::UntilResponse).then(|| Instant::now() + timeout);
     let handler = async move {
-        if let Some(auction) = order_to_write(&request).filter(|_| are_orders_queueing(&state)) {
-            request = match tokio::time::timeout(timeout, queue_for_seller(&state, &auction, request)).await {
+        if let Some(auction) = order_to_write(&request).filter(|_| are_orders_queueing(state)) {
+            request = match tokio::time::timeout(timeout, Box::pin(queue_for_seller(state, &auction, request))).await {
                 Ok(Ok(request)) => request,
                 Ok(Err(problem)) => return refusal(problem),
                 Err(_) => return refusal(Problem::edge(EdgeCode::Timeout)),
             };
         }
-        run_in_slot(&state, priority, request, next).await
+        if let Some(busy) = upgrade_advice(state, priority.class, &request) {
+            return refusal(busy.into());
+        }
+        let admitted = state.services.admission.admit_with(priority.class, retry_of(&request));
+        match admitted.await {
+            Ok(permit) => run_in_slot(state, priority, permit, routes, request).await,
+            Err(busy) if is_navigation(&request) => waiting_page(busy),
+            Err(busy) => refusal(busy.into()),
+        }
     };
     match Work::new(priority.class, deadline).run(handler).await {
         (response, Some(busy)) if response.status().is_server_error() => refusal(busy.into()),
@@ -47,12 +74,47 @@ pub(super) async fn admit(State(state): State<AppState>, mut request: Request, n
     }
 }
 
-async fn run_in_slot(state: &AppState, priority: Priority, mut request: Request, next: Next) -> Response {
-    let permit = match state.services.admission.admit(priority.class).await {
-        Ok(permit) => permit,
-        Err(busy) if is_navigation(&request) => return waiting_page(busy),
-        Err(busy) => return refusal(busy.into()),
+/// A page load waits once, at its first request, and its further reads then go ahead of other pages'.
+fn class_in_page_load(class: Class, request: &Request) -> Class {
+    let is_admitted = || {
+        let lines = request.headers().get_all(header::COOKIE).into_iter();
+        let mut cookies = lines
+            .filter_map(|line| line.to_str().ok())
+            .flat_map(|line| line.split(';'));
+        cookies.any(|cookie| cookie.trim() == ADMITTED_COOKIE)
     };
+    let path = request.uri().path();
+    match class {
+        // Not video, whose requests go on after the load.
+        Class::Read | Class::Join if (path.starts_with("/api/") || path == "/ws") && is_admitted() => Class::Order,
+        // A provider's sign-in code would expire in the queue for joins.
+        Class::Read if is_navigation(request) && !path.contains("/auth/") => Class::Join,
+        class => class,
+    }
+}
+
+/// Books the retry of a page that asks why its upgrade failed. Admitting that request would only waste a join's turn.
+fn upgrade_advice(state: &AppState, class: Class, request: &Request) -> Option<Busy> {
+    let is_asking = request.uri().path() == "/ws" && !request.headers().contains_key(header::UPGRADE);
+    is_asking.then(|| state.services.admission.refuse_if_congested(class))?
+}
+
+/// Browsers hide the response to a failed upgrade. Only they send an `Origin`.
+fn retry_of(request: &Request) -> Retry {
+    let headers = request.headers();
+    match headers.contains_key(header::UPGRADE) && headers.contains_key(header::ORIGIN) {
+        true => Retry::Unbooked,
+        false => Retry::Booked,
+    }
+}
+
+async fn run_in_slot(
+    state: &AppState,
+    priority: Priority,
+    permit: Permit,
+    routes: Router,
+    mut request: Request,
+) -> Response {
     let _held = match priority.slot {
         Slot::UntilResponse => Some(permit),
         Slot::Released => {
@@ -67,7 +129,19 @@ async fn run_in_slot(state: &AppState, priority: Priority, mut request: Request,
     if !priority.is_sheddable {
         work::stop_shedding();
     }
-    next.run(request).await
+    let mut response = route(routes, request).await;
+    let is_crowded = |class| state.services.admission.is_crowded(class);
+    if priority.class == Class::Join && !is_public(&response) && (is_crowded(Class::Join) || is_crowded(Class::Read)) {
+        let cookie = HeaderValue::from_static(SET_ADMITTED_COOKIE);
+        response.headers_mut().append(header::SET_COOKIE, cookie);
+    }
+    response
+}
+
+/// Whether a shared cache may store the response, and would then give its cookie to everybody.
+fn is_public(response: &Response) -> bool {
+    let policy = response.headers().get(header::CACHE_CONTROL);
+    policy.is_some_and(|policy| policy != "no-cache" && policy != "no-store")
 }
 
 /// A node with fewer slots than a seller has turns never sees a hot partition, so its own queue counts too.

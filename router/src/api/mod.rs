@@ -43,7 +43,7 @@ use std::sync::Arc;
 use tower_http::compression::CompressionLayer;
 
 /// Builds the edge's router.
-pub(crate) fn app(state: AppState, extra: Router) -> Router {
+pub(crate) fn app(state: AppState, extra: Router) -> router_socket::server::App {
     let RouteGroups {
         unsharded,
         sharded,
@@ -63,7 +63,7 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
         .merge(reject_other_methods(hls).route_layer(needs_map()));
     let site = state.site.clone();
     let web_app = move |method: Method, uri: Uri, headers: HeaderMap| fallback(site, method, uri, headers);
-    reject_other_methods(timed)
+    let routes = reject_other_methods(timed)
         .merge(extra)
         .fallback(web_app.layer(CompressionLayer::new()))
         .layer(middleware::from_fn_with_state(state.clone(), request_timeout))
@@ -73,8 +73,8 @@ pub(crate) fn app(state: AppState, extra: Router) -> Router {
             state.clone(),
             maintenance::keep_users_out,
         ))
-        .layer(middleware::from_fn_with_state(state.clone(), common_headers))
-        .layer(middleware::from_fn_with_state(state, admit::admit))
+        .layer(middleware::from_fn_with_state(state.clone(), common_headers));
+    admit::in_front_of(routes, state)
 }
 
 /// Routes that are not API operations: the descriptions themselves, the site's stylesheet, and the pages whose links

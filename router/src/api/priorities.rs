@@ -2,7 +2,7 @@
 //! otherwise has the priority of a new listing.
 
 use admission::Class;
-use axum::http::Method;
+use axum::http::{Method, Uri};
 
 /// How long a request occupies its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,8 +22,9 @@ pub(super) struct Priority {
     pub(super) is_sheddable: bool,
 }
 
-/// `route` is the matched path pattern, or the path of a static file. `None` exempts the request.
-pub(super) fn priority_of(method: &Method, route: &str) -> Option<Priority> {
+/// `None` exempts the request.
+pub(super) fn priority_of(method: &Method, uri: &Uri) -> Option<Priority> {
+    let route = uri.path();
     // A load balancer that saw a busy node fail its checks would move the load to the others, and fail them in turn.
     if method == Method::OPTIONS || matches!(route, "/healthz" | "/readyz" | "/metrics") {
         return None;
@@ -31,8 +32,9 @@ pub(super) fn priority_of(method: &Method, route: &str) -> Option<Priority> {
     let path = route.strip_prefix("/api/v1").unwrap_or(route).trim_start_matches('/');
     let mut parts = path.split('/');
     let [area, id, action, rest] = [(); 4].map(|()| parts.next().unwrap_or(""));
-    let is_export = path.ends_with(".csv") || path.ends_with(".xlsx") || path.ends_with("/export");
+    let is_export = path.ends_with(".csv") || path.ends_with(".xlsx") || path == "me/export" || action == "export";
     let class = match method.is_safe() {
+        true if area == "ws" && uri.query() == Some("priority=bid") => Class::Bid,
         true if is_export => Class::Listing,
         true => class_of_read(area, id, action),
         false => class_of_write(area, id, action, rest),
@@ -60,12 +62,14 @@ pub(super) fn priority_of(method: &Method, route: &str) -> Option<Priority> {
 
 fn class_of_read(area: &str, id: &str, action: &str) -> Class {
     match (area, id, action) {
-        ("admin" | "cluster", ..) | ("auctions" | "shows", _, "encoder") => Class::Command,
+        ("admin" | "cluster" | "staff" | "studio", ..) | ("auctions" | "shows", _, "encoder") => Class::Command,
         // The page that needs these was admitted, and would stay blank without them.
         ("assets" | "themes", ..) => Class::Order,
-        ("orders", "{id}", _) | ("auctions", _, "order") | ("me", "wallet", _) | ("payments", _, "forms") => {
+        ("orders", "", _) => Class::Read,
+        ("orders" | "checkout", ..) | ("auctions", _, "order") | ("me", "wallet", _) | ("payments", _, "forms") => {
             Class::Order
         }
+        ("ws", ..) => Class::Join,
         _ => Class::Read,
     }
 }
@@ -78,9 +82,9 @@ fn class_of_write(area: &str, id: &str, action: &str, rest: &str) -> Class {
         | ("auctions", _, "start" | "pause" | "resume" | "extend" | "cancel", _)
         | ("sellers", _, "moderation", _)
         | ("shows", _, "next" | "end", _)
-        | ("shows", _, "lots", "{lot}")
-        | ("auctions" | "shows", _, "stream-key" | "chat", _)
-        | ("auctions" | "shows", _, "bidders", "{who}") => Class::Command,
+        | ("auctions" | "shows", _, "stream-key" | "chat", _) => Class::Command,
+        // A change to one lot or one bidder.
+        ("shows", _, "lots", _) | ("auctions" | "shows", _, "bidders", _) if !rest.is_empty() => Class::Command,
         // A bidder whose token has expired cannot bid until it is refreshed.
         ("auctions", _, "bids" | "pre-bid" | "bidders", _) | ("auth", "refresh", ..) => Class::Bid,
         ("orders" | "payments", ..) | ("auctions", _, "order", _) | ("me", "wallet" | "guests", ..) => Class::Order,
@@ -123,7 +127,8 @@ mod tests {
                 description["paths"][route][method.to_lowercase()].is_object(),
                 "{request}"
             );
-            let priority = priority_of(&method.parse().unwrap(), route);
+            let uri = route.replace(['{', '}'], "").parse().unwrap();
+            let priority = priority_of(&method.parse().unwrap(), &uri);
             assert_eq!(priority.map(|priority| priority.class), Some(class), "{request}");
         }
     }

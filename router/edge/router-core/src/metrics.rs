@@ -36,7 +36,7 @@ metric_table::declare! {
     BIDS_SHED: Counter = "rushroom_edge_bids_shed_total" or "rushroom_edge_bids_turned_away_total",
         "Bids shed with busy by admission control";
     THROTTLES: Counter = "rushroom_edge_socket_yields_total" or "rushroom_edge_gave_way_total",
-        "Times a pipelining WebSocket client was throttled because of scheduler lag";
+        "Times a WebSocket had to wait for its turn to be read, because of scheduler lag";
     SHARD_REQUESTS: Counter = "rushroom_edge_shard_requests_total" or "rushroom_edge_asks_total",
         "Requests to shards by reply (answer); only verdict in a stable cluster";
     PROBLEMS: Counter = "rushroom_edge_problems_total", "HTTP error responses by code";

@@ -133,8 +133,6 @@ pub struct Options {
     pub joins_max: usize,
     /// WebSocket: maximum in-flight bids per connection. Further ones get `rate`.
     pub socket_bids_max: usize,
-    /// Scheduler lag above which pipelining WebSocket clients are throttled. 0 disables throttling.
-    pub scheduler_lag_ms: u64,
     /// WebSocket: maximum bytes of unsent verdicts. Above it the connection is closed with 4408.
     pub verdict_bytes_max: usize,
     /// WebSocket: number of events a viewer may lag before it gets the latest state and a snapshot instead.
@@ -251,7 +249,6 @@ impl Default for Options {
             frame_max: 4 * 1024,
             joins_max: 32,
             socket_bids_max: 64,
-            scheduler_lag_ms: 2,
             verdict_bytes_max: 256 * 1024,
             viewer_lag_max: 256,
             frames_per_s: 250,

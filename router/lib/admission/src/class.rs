@@ -9,8 +9,10 @@ pub enum Class {
     Bid,
     /// A step of an order in progress.
     Order,
-    /// A join or a read.
+    /// A read.
     Read,
+    /// The start of a page load: its HTML, or its WebSocket with the first join.
+    Join,
     /// A new listing, an upload or a bulk export.
     Listing,
     /// Work that no user waits for.
@@ -19,11 +21,12 @@ pub enum Class {
 
 impl Class {
     /// Every class, from the highest priority to the lowest.
-    pub const ALL: [Class; 6] = [
+    pub const ALL: [Class; 7] = [
         Class::Command,
         Class::Bid,
         Class::Order,
         Class::Read,
+        Class::Join,
         Class::Listing,
         Class::Background,
     ];
@@ -36,6 +39,7 @@ impl Class {
             Class::Bid => "bid",
             Class::Order => "order",
             Class::Read => "read",
+            Class::Join => "join",
             Class::Listing => "listing",
             Class::Background => "background",
         }

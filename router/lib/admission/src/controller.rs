@@ -4,7 +4,7 @@
 //! that wait for a slot of the other node.
 
 use crate::{
-    Busy, Class, Gate, Permit, metrics,
+    Busy, Class, Gate, Permit, Retry, metrics,
     scheduler::Scheduler,
     slot_limit::{Demand, LAG_TARGET, SlotLimit},
     work,
@@ -31,16 +31,12 @@ const WAKE_AFTER_ARRIVALS: usize = 8;
 /// The remote gate has this many times the slots of the local one. Refusing a call wastes the work that its request has
 /// already done, so under equal load every refusal should happen on arrival.
 const REMOTE_FACTOR: usize = 4;
-/// The refusals that may be on their way out, per slot. Each takes two passes through the run queue.
-const REFUSALS_PER_SLOT: usize = 2;
 /// A slot counts as used for between one and two of these.
 const LEASE_INTERVAL: Duration = Duration::from_millis(500);
 
 struct Shared {
     local: Gate,
     remote: Gate,
-    /// Paces refusals.
-    refusals: Gate,
     lag_us: AtomicU64,
     arrivals: AtomicUsize,
     wake: Notify,
@@ -57,7 +53,6 @@ impl Controller {
         Controller(Arc::new(Shared {
             local: Gate::new(slots),
             remote: Gate::new(slots),
-            refusals: Gate::new(slots),
             lag_us: AtomicU64::new(0),
             arrivals: AtomicUsize::new(0),
             wake: Notify::new(),
@@ -70,11 +65,16 @@ impl Controller {
     /// If the node is overloaded.
     #[erased::boxed]
     pub async fn admit(&self, class: Class) -> Result<Permit, Busy> {
-        let admitted = self.pass(&self.0.local, class).await;
-        if admitted.is_err() {
-            self.pace_refusal().await;
-        }
-        admitted
+        self.pass(&self.0.local, class, Retry::Booked).await
+    }
+
+    /// Like [`Controller::admit`], for a client that may be unable to read a refusal.
+    ///
+    /// # Errors
+    /// If the node is overloaded.
+    #[erased::boxed]
+    pub async fn admit_with(&self, class: Class, retry: Retry) -> Result<Permit, Busy> {
+        self.pass(&self.0.local, class, retry).await
     }
 
     /// Admits a call that another node makes for a client's request.
@@ -90,7 +90,7 @@ impl Controller {
                 .remote
                 .update(|remote| remote.record_order_wait(waited, Instant::now()));
         }
-        self.pass(&self.0.remote, class).await
+        self.pass(&self.0.remote, class, Retry::Booked).await
     }
 
     /// Admits a job, which is delayed but never refused. The caller must bound the number of jobs that wait.
@@ -102,38 +102,30 @@ impl Controller {
         permit
     }
 
-    /// Whether a request of this class would be refused without waiting.
+    /// Refuses a request without queueing it, if its class is congested.
     #[must_use]
-    pub fn is_refusing(&self, class: Class) -> bool {
+    pub fn refuse_if_congested(&self, class: Class) -> Option<Busy> {
+        let now = Instant::now();
+        let delay = self.0.local.update(|scheduler| {
+            let is_congested = scheduler.is_congested(class, now);
+            is_congested.then(|| scheduler.book_retry(class, now, rand::random()))
+        });
+        delay.map(|delay| Busy::new(class, delay))
+    }
+
+    /// Whether a request of this class is waiting, or has just been refused.
+    #[must_use]
+    pub fn is_crowded(&self, class: Class) -> bool {
+        let now = Instant::now();
         self.0
             .local
-            .update(|scheduler| scheduler.wait_max(class, Instant::now()).is_none())
+            .update(|scheduler| scheduler.is_waiting(class) || scheduler.is_congested(class, now))
     }
 
     /// Whether work of this class is waiting for a slot.
     #[must_use]
     pub fn is_queueing(&self, class: Class) -> bool {
         self.0.local.update(|scheduler| scheduler.is_waiting(class))
-    }
-
-    /// Refuses a request that the caller has not passed to [`Controller::admit`], because of `is_refusing`.
-    #[must_use]
-    pub fn refuse(&self, class: Class) -> Busy {
-        self.0.local.refuse(class)
-    }
-
-    /// Waits for the turn to send a refusal. Refusing costs CPU too, and lets the client send its next request. So in
-    /// one pass through the run queue, a node refuses no more requests than it has slots, and the others wait for free.
-    #[erased::boxed]
-    pub async fn pace_refusal(&self) {
-        let _turn = self.0.refusals.admit_job(Class::Command).await;
-        tokio::task::yield_now().await;
-    }
-
-    /// The current number of slots for clients' requests.
-    #[must_use]
-    pub fn slots(&self) -> usize {
-        self.0.local.update(|scheduler| scheduler.slots)
     }
 
     /// The smoothed scheduler lag of the runtime that serves clients.
@@ -148,9 +140,9 @@ impl Controller {
         }
     }
 
-    async fn pass(&self, gate: &Gate, class: Class) -> Result<Permit, Busy> {
+    async fn pass(&self, gate: &Gate, class: Class, retry: Retry) -> Result<Permit, Busy> {
         self.note_arrival();
-        let permit = gate.admit(class).await?;
+        let permit = gate.admit_leaving(class, Duration::ZERO, retry).await?;
         metrics::admitted(class);
         // A request that finishes in one poll would never be seen holding its slot, and so would never be limited.
         if class > Class::Bid && self.scheduler_lag() > 2 * LAG_TARGET {
@@ -184,17 +176,12 @@ impl Controller {
             };
             let lag = edge_lag.max(consensus_lag);
             limit.update(lag, demand);
-            let factors = [
-                (gates[0], 1),
-                (gates[1], REMOTE_FACTOR),
-                (&self.0.refusals, REFUSALS_PER_SLOT),
-            ];
-            for (gate, factor) in factors {
+            for (gate, factor) in [(gates[0], 1), (gates[1], REMOTE_FACTOR)] {
                 gate.update(|scheduler| scheduler.slots = limit.slots * factor);
             }
             // Only a sample admits a waiting listing when its hold ends.
             let has_waiters = gates.iter().any(|gate| gate.update(|gate| gate.has_waiters()));
-            if limit.is_idle() && !has_waiters && demand.in_use <= limit.floor && lag <= LAG_TARGET {
+            if limit.is_idle() && !has_waiters && 2 * demand.in_use <= limit.slots && lag <= LAG_TARGET {
                 let woken = self.0.wake.notified();
                 self.0.arrivals.store(0, Relaxed);
                 let _ = timeout(IDLE_SAMPLE_INTERVAL, woken).await;
@@ -256,7 +243,7 @@ mod tests {
         tokio::spawn(controller.clone().run(Box::new(|| Duration::from_secs(1))));
         sleep(Duration::from_secs(1)).await;
         let mut hung = Vec::new();
-        for _ in 0..4 {
+        for _ in 0..16 {
             hung.push(controller.admit(Class::Order).await.unwrap());
         }
         sleep(2 * LEASE_INTERVAL).await;

@@ -45,6 +45,15 @@ impl Drop for Waiter<'_> {
     }
 }
 
+/// Whether a refused client can read its retry delay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retry {
+    /// It returns after the delay, so that time is booked for it.
+    Booked,
+    /// It gets the delay from a second request, as a browser does after a refused WebSocket upgrade.
+    Unbooked,
+}
+
 enum Entry<'a> {
     Admitted(Permit),
     /// With the longest that a request may wait.
@@ -64,11 +73,11 @@ impl Gate {
     /// If none becomes free in time.
     #[erased::boxed]
     pub async fn admit(&self, class: Class) -> Result<Permit, Busy> {
-        self.admit_leaving(class, Duration::ZERO).await
+        self.admit_leaving(class, Duration::ZERO, Retry::Booked).await
     }
 
     /// Like [`Gate::admit`], but leaves `spare` of the budget for the request's next gate.
-    pub(crate) async fn admit_leaving(&self, class: Class, spare: Duration) -> Result<Permit, Busy> {
+    pub(crate) async fn admit_leaving(&self, class: Class, spare: Duration, retry: Retry) -> Result<Permit, Busy> {
         let (mut waiter, wait_max) = match self.enter(class, Kind::Request) {
             Entry::Admitted(permit) => return Ok(permit),
             Entry::Queued(waiter, wait_max) => (waiter, wait_max),
@@ -81,17 +90,18 @@ impl Gate {
             work::note_waited(waited_before + waiter.queued_at.elapsed());
             return Ok(permit);
         }
+        drop(waiter);
+        let (now, mut scheduler) = (Instant::now(), self.0.lock());
         // A request that spent most of its budget elsewhere does not show that this gate is congested.
-        if waited_before > wait_budget(class) / 2 {
-            let spread = self.0.lock().count_refusal(class, Instant::now());
-            return Err(Busy::new(class, spread));
+        if waited_before <= wait_budget(class) / 2 {
+            scheduler.congest(class, now);
         }
-        Err(self.refuse(class))
-    }
-
-    pub(crate) fn refuse(&self, class: Class) -> Busy {
-        let spread = self.0.lock().refuse(class, Instant::now());
-        Busy::new(class, spread)
+        let delay = match retry {
+            Retry::Booked => scheduler.book_retry(class, now, rand::random()),
+            Retry::Unbooked => scheduler.next_retry(class, now),
+        };
+        drop(scheduler);
+        Err(Busy::new(class, delay))
     }
 
     /// Waits for a slot for a job, for as long as it takes. The caller must bound the number of jobs that wait.
@@ -161,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn refusals_are_quick_and_jittered_once_a_request_has_timed_out() {
+    async fn refusals_are_quick_and_spread_once_a_request_has_timed_out() {
         let gate = Gate::new(1);
         let held = gate.admit(Class::Read).await.unwrap();
         assert!(gate.admit(Class::Read).await.is_err());
@@ -171,7 +181,7 @@ mod tests {
         }
         assert!(began.elapsed() <= Duration::from_millis(10 * 51));
         assert!(delays.len() > 5, "{delays:?}");
-        assert!(delays.iter().all(|ms| (250..=10_000).contains(ms)), "{delays:?}");
+        assert!(delays.iter().all(|ms| (250..=11_000).contains(ms)), "{delays:?}");
         drop(held);
         assert!(gate.admit(Class::Read).await.is_ok());
     }

@@ -60,7 +60,7 @@ impl KeyedGates {
     #[erased::boxed]
     pub async fn reserve(&self, key: &str, class: Class) -> Result<(), Busy> {
         let (gate, mut keyed) = self.join(key);
-        keyed.permit = Some(gate.admit_leaving(class, NODE_WAIT_MIN).await?);
+        keyed.permit = Some(gate.admit_leaving(class, NODE_WAIT_MIN, crate::Retry::Booked).await?);
         work::reserve(Box::new(keyed));
         Ok(())
     }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A [`Gate`] gives its free slots to the highest [`Class`] first, apart from a minimum share for each, and refuses a
-//! request that has waited too long. A request runs as a [`Work`], which carries its class and deadline to other nodes.
+//! request that has waited too long, with a booked time to return. A request runs as a [`Work`], which carries its class and deadline to other nodes.
 //! It can be refused there too, but only until its first write, so a refusal never has an effect.
 
 mod busy;
@@ -18,6 +18,7 @@ mod keyed;
 mod keyed_values;
 pub mod metrics;
 mod retry_budget;
+mod retry_schedule;
 mod scheduler;
 mod slot_limit;
 pub mod work;
@@ -26,7 +27,7 @@ pub use busy::Busy;
 pub use class::Class;
 pub use controller::Controller;
 pub use fair_share::{FairShare, SharePermit};
-pub use gate::{Gate, Permit};
+pub use gate::{Gate, Permit, Retry};
 pub use keyed::{KeyedGates, KeyedPermit};
 pub use keyed_values::{KeyedValues, SharedValue};
 pub use retry_budget::RetryBudget;

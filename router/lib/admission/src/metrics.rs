@@ -11,7 +11,7 @@ metric_table::declare! {
     pub const TABLE;
 
     DECISIONS: Counter = "rushroom_admission_total",
-        "Requests, calls from other nodes and jobs by class (command, bid, order, read, listing, background) and outcome: admitted, refused. WebSocket bids count only when refused";
+        "Requests, calls from other nodes and jobs by class (command, bid, order, read, join, listing, background) and outcome: admitted, refused. WebSocket bids count only when refused";
     SLOTS: Gauge = "rushroom_admission_slots",
         "Requests and jobs that may run at a time. It shrinks while the scheduler lag is above 20 ms";
     SCHEDULER_LAG: Gauge = "rushroom_scheduler_lag_seconds",

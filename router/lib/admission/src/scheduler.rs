@@ -8,7 +8,7 @@
 //! except that a standing queue is not congestion by itself. A burst that the node can serve within the longer wait is
 //! never refused.
 
-use crate::Class;
+use crate::{Class, retry_schedule::RetrySchedule};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
@@ -25,10 +25,6 @@ const CONGESTION_HOLD: Duration = Duration::from_millis(500);
 const WAITERS_MAX: usize = 8_192;
 /// Jobs are guaranteed one in this many slots, and at least one.
 const SLOTS_PER_JOB_SLOT: usize = 4;
-/// The counts of admissions and refusals halve at this interval.
-const COUNTS_HALF_LIFE: Duration = Duration::from_secs(1);
-/// Bounds of the longest retry delay, in seconds.
-const RETRY_SPREAD_S: (f64, f64) = (1.0, 10.0);
 /// An order that waits longer than this holds listings back.
 const ORDER_WAIT_TARGET: Duration = Duration::from_millis(100);
 /// How long it does so: about the time in which the listings admitted so far become orders.
@@ -40,7 +36,7 @@ const SLOTS_PER_HELD_LISTING: usize = 8;
 pub(crate) fn wait_budget(class: Class) -> Duration {
     match class {
         Class::Command | Class::Bid | Class::Order => IN_PROGRESS_WAIT_MAX,
-        Class::Read | Class::Listing | Class::Background => WAIT_MAX,
+        Class::Read | Class::Join | Class::Listing | Class::Background => WAIT_MAX,
     }
 }
 
@@ -48,8 +44,19 @@ pub(crate) fn wait_budget(class: Class) -> Duration {
 fn overtakes_max(class: Class) -> u32 {
     match class {
         Class::Command | Class::Bid | Class::Order | Class::Read => 3,
+        // Each admitted page sends several more requests, which go ahead of it.
+        Class::Join => 7,
         // A sale is about ten admissions. With a share near that, listings would sustain an overload of orders.
         Class::Listing | Class::Background => 31,
+    }
+}
+
+/// The latest return that is booked: when the web app gives up, or when a command or a bid has become useless.
+fn retry_horizon(class: Class) -> Duration {
+    match class {
+        Class::Command | Class::Bid => Duration::from_secs(3),
+        Class::Order | Class::Read | Class::Listing | Class::Background => Duration::from_secs(30),
+        Class::Join => Duration::from_secs(300),
     }
 }
 
@@ -89,27 +96,12 @@ struct ClassQueue<T> {
     congested_until: Instant,
     /// Admissions of higher classes since this one's last.
     overtakes: u32,
-    admitted: u32,
-    refused: u32,
-    halved_at: Instant,
+    retries: RetrySchedule,
 }
 
 impl<T> ClassQueue<T> {
     fn is_empty(&self) -> bool {
         self.requests.is_empty() && self.jobs.is_empty()
-    }
-
-    fn age_counts(&mut self, now: Instant) {
-        let halvings = (now - self.halved_at).as_millis() / COUNTS_HALF_LIFE.as_millis();
-        if halvings > 0 {
-            let shift = halvings.min(31) as u32;
-            (self.admitted, self.refused, self.halved_at) = (self.admitted >> shift, self.refused >> shift, now);
-        }
-    }
-
-    fn count_admission(&mut self, now: Instant) {
-        self.age_counts(now);
-        self.admitted += 1;
     }
 
     /// A job goes in its order of arrival even in a congested class, where newer requests would starve it.
@@ -147,14 +139,12 @@ impl<T> Scheduler<T> {
             current: Held::default(),
             previous: Held::default(),
             arrivals: 0,
-            queues: Class::ALL.map(|_| ClassQueue {
+            queues: Class::ALL.map(|class| ClassQueue {
                 requests: BTreeMap::new(),
                 jobs: BTreeMap::new(),
                 congested_until: now,
                 overtakes: 0,
-                admitted: 0,
-                refused: 0,
-                halved_at: now,
+                retries: RetrySchedule::new(retry_horizon(class), now),
             }),
         }
     }
@@ -203,7 +193,9 @@ impl<T> Scheduler<T> {
     }
 
     fn grant(&mut self, class: Class, kind: Kind, now: Instant) -> Slot {
-        self.queues[class as usize].count_admission(now);
+        if kind == Kind::Request {
+            self.queues[class as usize].retries.count_admission(now);
+        }
         self.queues[class as usize].overtakes = 0;
         for lower in &mut self.queues[class as usize + 1..] {
             lower.overtakes = lower.overtakes.saturating_add(1);
@@ -224,8 +216,9 @@ impl<T> Scheduler<T> {
     pub(crate) fn wait_max(&self, class: Class, now: Instant) -> Option<Duration> {
         let queue = &self.queues[class as usize];
         let (waiters_max, wait_max) = if now < queue.congested_until {
-            // These are enough to keep the slots busy, and a refusal is cheapest if it needs no timer.
-            (self.slots, CONGESTED_WAIT_MAX)
+            // No more could be served in time, and a refusal is cheapest if it needs no timer.
+            let servable = queue.retries.admissions_per_s(now) * CONGESTED_WAIT_MAX.as_secs_f64();
+            (self.slots.max(servable as usize), CONGESTED_WAIT_MAX)
         } else {
             (WAITERS_MAX, wait_budget(class))
         };
@@ -249,20 +242,30 @@ impl<T> Scheduler<T> {
         request.or_else(|| queue.jobs.remove(&ticket.arrival))
     }
 
-    /// Records a refusal, and returns the period over which retries should be spread. It grows with the ratio of
-    /// refusals to admissions, so that a larger crowd does not retry more often in total.
-    pub(crate) fn count_refusal(&mut self, class: Class, now: Instant) -> Duration {
-        let queue = &mut self.queues[class as usize];
-        queue.age_counts(now);
-        queue.refused += 1;
-        let ratio = f64::from(queue.refused) / f64::from(queue.admitted.max(1));
-        Duration::from_secs_f64(ratio.clamp(RETRY_SPREAD_S.0, RETRY_SPREAD_S.1))
+    /// The delay until a refused request should return. See [`RetrySchedule::book`].
+    pub(crate) fn book_retry(&mut self, class: Class, now: Instant, jitter: f64) -> Duration {
+        // A slot serves at least one request a second, and a listing leads to several.
+        let slots = match class {
+            Class::Listing => self.slots / SLOTS_PER_HELD_LISTING,
+            _ => self.slots,
+        };
+        self.queues[class as usize]
+            .retries
+            .book(now, slots.max(1) as f64, jitter)
     }
 
-    /// Like `count_refusal`, and makes the class congested.
-    pub(crate) fn refuse(&mut self, class: Class, now: Instant) -> Duration {
+    /// Like `book_retry`, but leaves the time free.
+    pub(crate) fn next_retry(&self, class: Class, now: Instant) -> Duration {
+        self.queues[class as usize].retries.peek(now)
+    }
+
+    /// Records that a request could not get a slot in time.
+    pub(crate) fn congest(&mut self, class: Class, now: Instant) {
         self.queues[class as usize].congested_until = now + CONGESTION_HOLD;
-        self.count_refusal(class, now)
+    }
+
+    pub(crate) fn is_congested(&self, class: Class, now: Instant) -> bool {
+        now < self.queues[class as usize].congested_until
     }
 
     /// Records how long a waiter was queued, whether or not it got a slot.
@@ -358,7 +361,7 @@ mod tests {
             (began + CONGESTION_HOLD, WAIT_MAX, ["old", "new"]),
         ] {
             let (mut scheduler, held) = full(1, began);
-            scheduler.refuse(Class::Read, began);
+            scheduler.congest(Class::Read, began);
             assert_eq!(scheduler.wait_max(Class::Read, now), Some(wait));
             assert_eq!(scheduler.wait_max(Class::Order, now), Some(IN_PROGRESS_WAIT_MAX));
             scheduler.enqueue(Class::Read, Kind::Request, "old");
@@ -398,7 +401,7 @@ mod tests {
         let mut scheduler = Scheduler::new(2, now);
         scheduler.try_acquire(Class::Background, Kind::Job, now).unwrap();
         let held = scheduler.try_acquire(Class::Order, Kind::Request, now).unwrap();
-        scheduler.refuse(Class::Order, now);
+        scheduler.congest(Class::Order, now);
         scheduler.enqueue(Class::Order, Kind::Job, "job");
         scheduler.enqueue(Class::Order, Kind::Request, "request");
         assert_eq!(serve_all(&mut scheduler, held, now), ["job", "request"]);
@@ -417,18 +420,6 @@ mod tests {
     }
 
     #[test]
-    fn retries_spread_further_as_the_crowd_grows() {
-        let now = Instant::now();
-        let (mut scheduler, _) = full(10, now);
-        let spreads: Vec<u64> = (0..1_000)
-            .map(|_| scheduler.refuse(Class::Read, now).as_secs())
-            .collect();
-        assert_eq!([spreads[0], spreads[29], spreads[999]], [1, 3, 10]);
-        let later = now + Duration::from_secs(60);
-        assert_eq!(scheduler.refuse(Class::Read, later).as_secs(), 1);
-    }
-
-    #[test]
     fn a_full_queue_takes_no_more_requests() {
         let now = Instant::now();
         let (mut scheduler, _) = full(1, now);
@@ -437,7 +428,7 @@ mod tests {
         assert_eq!(scheduler.wait_max(Class::Read, now), None);
         assert!(scheduler.cancel(tickets[7]).is_some());
         assert_eq!(scheduler.wait_max(Class::Read, now), Some(WAIT_MAX));
-        scheduler.refuse(Class::Read, now);
+        scheduler.congest(Class::Read, now);
         assert_eq!(scheduler.wait_max(Class::Read, now), None);
     }
 
@@ -452,7 +443,7 @@ mod tests {
         }
         let served = serve_all(&mut scheduler, held[0], now);
         let counts = Class::ALL.map(|class| served[..1_000].iter().filter(|name| **name == class.name()).count());
-        for (count, least) in counts.into_iter().zip([390, 125, 170, 230, 29, 30]) {
+        for (count, least) in counts.into_iter().zip([340, 110, 150, 200, 110, 29, 30]) {
             assert!(count >= least, "{counts:?}");
         }
     }

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 /// The lag above which slots are taken away. A request has tens of task hops, and waits this long at each.
 pub(crate) const LAG_TARGET: Duration = Duration::from_millis(20);
-/// Slots per worker thread that remain however high the lag is, for example when bids or fan-out cause it.
-const FLOOR_PER_WORKER: usize = 4;
-/// Slots per worker thread of an idle node: what a sudden crowd gets before the first sample.
-const IDLE_PER_WORKER: usize = 16;
+/// Slots per worker thread that remain however high the lag is. They are the share of the run queue that requests keep
+/// beside WebSocket bids and fan-out. With fewer, calls to the shards also share too few quorum rounds.
+const FLOOR_PER_WORKER: usize = 16;
 /// One step changes the limit by this fraction, and at least by one.
 const STEP_DIVISOR: usize = 8;
 
@@ -23,21 +22,19 @@ pub(crate) struct Demand {
 
 pub(crate) struct SlotLimit {
     pub(crate) slots: usize,
-    pub(crate) floor: usize,
-    idle: usize,
+    floor: usize,
 }
 
 impl SlotLimit {
     pub(crate) fn new(workers: usize) -> SlotLimit {
         SlotLimit {
-            slots: workers * IDLE_PER_WORKER,
+            slots: workers * FLOOR_PER_WORKER,
             floor: workers * FLOOR_PER_WORKER,
-            idle: workers * IDLE_PER_WORKER,
         }
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.slots == self.idle
+        self.slots == self.floor
     }
 
     pub(crate) fn update(&mut self, lag: Duration, demand: Demand) {
@@ -50,11 +47,9 @@ impl SlotLimit {
             self.slots.saturating_sub(step(self.slots)).max(self.floor)
         } else if demand.has_waiters {
             self.slots + step(self.slots)
-        } else if self.slots < self.idle {
-            self.slots + 1
         } else {
             // Unused slots would let the next crowd in all at once.
-            let needed = self.idle.max(2 * demand.in_use).min(self.slots);
+            let needed = self.floor.max(2 * demand.in_use).min(self.slots);
             (self.slots - step(self.slots)).max(needed)
         };
     }
@@ -77,7 +72,7 @@ mod tests {
 
     #[test]
     fn the_limit_settles_where_the_lag_meets_its_target() {
-        for (lag_us, best) in [(2_000, 10), (200, 100), (4, 5_000)] {
+        for (lag_us, best) in [(1_000, 20), (200, 100), (4, 5_000)] {
             let settled = saturate(&mut SlotLimit::new(1), lag_us).split_off(100);
             let is_near = |slots: &usize| (best * 3 / 4..=best * 5 / 4).contains(slots);
             assert!(settled.iter().all(is_near), "{lag_us} µs per slot: {settled:?}");
@@ -91,22 +86,21 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_returns_to_idle_from_both_sides() {
-        for lag_us in [4, 1_000_000] {
-            let mut limit = SlotLimit::new(1);
-            saturate(&mut limit, lag_us);
-            assert!(!limit.is_idle());
-            let (in_use, has_waiters) = (0, false);
-            (0..50).for_each(|_| limit.update(Duration::ZERO, Demand { in_use, has_waiters }));
-            assert!(limit.is_idle(), "{} slots", limit.slots);
-        }
+    fn the_limit_returns_to_idle() {
+        let mut limit = SlotLimit::new(1);
+        saturate(&mut limit, 4);
+        assert!(!limit.is_idle());
+        let (in_use, has_waiters) = (0, false);
+        (0..50).for_each(|_| limit.update(Duration::ZERO, Demand { in_use, has_waiters }));
+        assert!(limit.is_idle(), "{} slots", limit.slots);
     }
 
     #[test]
     fn a_decrease_waits_for_the_previous_one() {
         let mut limit = SlotLimit::new(1);
+        limit.slots = 32;
         let (in_use, has_waiters) = (limit.slots, true);
         (0..10).for_each(|_| limit.update(2 * LAG_TARGET, Demand { in_use, has_waiters }));
-        assert_eq!(limit.slots, 14);
+        assert_eq!(limit.slots, 28);
     }
 }

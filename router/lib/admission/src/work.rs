@@ -3,7 +3,7 @@
 //! A request is *sheddable* until it may have written something. From then on no node refuses its calls, because the
 //! client could not be told that nothing happened. Code outside a [`Work`], such as a job, is never sheddable.
 
-use crate::{Busy, Class, scheduler::wait_budget};
+use crate::{Busy, Class};
 use std::{any::Any, cell::Cell, time::Duration};
 use tokio::time::Instant;
 
@@ -102,12 +102,6 @@ pub fn note_refusal(busy: Busy) {
 /// Ends the current request's sheddable phase, because it has had an effect or is about to.
 pub fn stop_shedding() {
     update(|work| work.has_effect.set(true));
-}
-
-/// How much longer the current request may wait in queues.
-#[must_use]
-pub fn wait_left(class: Class) -> Duration {
-    wait_budget(class).saturating_sub(waited())
 }
 
 /// How long the current request has waited in queues.

@@ -111,8 +111,8 @@ mod tests {
             let headers = call.into_parts().0.into_headers();
             assert_eq!(headers[CLASS_KEY], "order");
             let admission = class_of(&headers).map(|priority| (Controller::new(1), priority));
-            let left = run_call(admission, None, async { work::wait_left(Class::Order) }).await;
-            assert_eq!(left.unwrap(), Duration::from_millis(1_500 - waited_ms));
+            let waited = run_call(admission, None, async { work::waited() }).await;
+            assert_eq!(waited.unwrap(), Duration::from_millis(waited_ms));
         }
     }
 }

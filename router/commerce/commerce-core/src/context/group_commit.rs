@@ -18,7 +18,7 @@ use super::{
     overlay::{Overlay, UNCOMMITTED_VERSION},
     transaction::PreparedCommit,
 };
-use admission::{Busy, work};
+use admission::work;
 use auction::Id;
 use commerce_types::error::{Error, Result};
 use futures_util::future::BoxFuture;
@@ -26,14 +26,9 @@ use marketplace::record::RecordWrite;
 use std::time::Duration;
 use tokio::{
     sync::{Mutex, MutexGuard, oneshot},
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
-/// How long a request that has had no effect waits for its turn. Each node limits its own writers, so this is reached
-/// only when many nodes write to one partition.
-const WAIT_MAX: Duration = Duration::from_millis(800);
-/// The period over which the retries of refused requests are spread.
-const RETRY_SPREAD: Duration = Duration::from_secs(4);
 /// A group takes no more members once it has this size or age.
 const GROUP_BYTES: usize = 256 << 10;
 const GROUP_AGE: Duration = Duration::from_millis(200);
@@ -118,31 +113,27 @@ pub(super) struct Turn<'a> {
 }
 
 impl<'a> Turn<'a> {
-    /// Waits for the partition. Nothing refuses the holder's calls, which would waste the wait of everyone behind it.
+    /// Waits for the partition. Each edge bounds its own writers, and a request's deadline bounds its wait. Nothing
+    /// refuses the holder's calls, which would waste the wait of everyone behind it.
     /// With `is_alone`, the transaction gets a commit of its own.
     pub(super) fn take(
         cx: &'a Context,
         partition: &'a Id,
         lock: &'a Mutex<PartitionState>,
         is_alone: bool,
-    ) -> BoxFuture<'a, std::result::Result<Turn<'a>, Busy>> {
+    ) -> BoxFuture<'a, Turn<'a>> {
         Box::pin(async move {
-            let mut state = match work::sheddable_class() {
-                Some(class) => timeout(WAIT_MAX.min(work::wait_left(class)), lock.lock())
-                    .await
-                    .map_err(|_| Busy::new(class, RETRY_SPREAD))?,
-                None => lock.lock().await,
-            };
+            let mut state = lock.lock().await;
             work::stop_shedding();
             if is_alone || !state.group.as_ref().is_some_and(CommitGroup::is_open) {
                 state.flush(cx, partition).await;
             }
-            Ok(Turn {
+            Turn {
                 cx,
                 partition,
                 state,
                 is_alone,
-            })
+            }
         })
     }
 

@@ -240,11 +240,7 @@ impl Context {
             // A read queues only after a conflict, so that a stream of writes cannot starve it.
             let turn = match (is_read_only, attempt) {
                 (true, 0) => None,
-                _ => Some(
-                    Turn::take(self, partition, &lock, is_alone || is_read_only)
-                        .await
-                        .map_err(shed)?,
-                ),
+                _ => Some(Turn::take(self, partition, &lock, is_alone || is_read_only).await),
             };
             let overlay = turn.as_ref().and_then(Turn::overlay);
             let mut tx = Transaction::begin(self, partition, overlay).await?;

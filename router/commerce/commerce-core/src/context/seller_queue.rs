@@ -42,10 +42,6 @@ impl Context {
                 seller
             }
         };
-        let reserved = self.writers.reserve(seller.as_str(), Class::Order).await;
-        if reserved.is_err() {
-            admission.pace_refusal().await;
-        }
-        reserved
+        self.writers.reserve(seller.as_str(), Class::Order).await
     }
 }

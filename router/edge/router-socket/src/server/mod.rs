@@ -3,8 +3,9 @@
 //! It replaces `axum::serve` to add a header timeout against slow or silent clients (Slowloris) and a connection limit
 //! that applies before memory is allocated. A connection beyond the limit gets a 503 response from a small, separate
 //! pool. Accept errors, such as running out of file descriptors, never end the loop.
+//!
+//! It accepts as fast as it can under any load, because the kernel's backlog knows no priorities and no deadlines.
 
-mod early_refusal;
 mod head_timer;
 mod http2;
 mod slots;
@@ -14,6 +15,7 @@ use axum::{
     Router,
     extract::{ConnectInfo, Request},
     http::header,
+    response::Response,
 };
 use head_timer::HeadTimer;
 use http2::Http2Activity;
@@ -26,6 +28,7 @@ use hyper_util::{
 use router_core::metrics;
 use slots::ConnectionSlots;
 use std::{
+    convert::Infallible,
     io,
     net::SocketAddr,
     sync::{
@@ -42,7 +45,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 use tokio_util::{either::Either, io::InspectReader};
-use tower::ServiceExt;
+use tower::{ServiceExt, util::BoxCloneSyncService};
 
 /// Interval and timeout of HTTP/2 keep-alive pings.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
@@ -50,13 +53,13 @@ const KEEP_ALIVE: Duration = Duration::from_secs(30);
 /// Backoff after a failed accept, because causes such as `EMFILE` persist for a while.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// How many early refusals cost as much as one connection that is served.
-const EARLY_REFUSALS_PER_CONNECTION: usize = 8;
-
 /// Maximum connections that are being refused at once. Further ones wait in the accept backlog.
 const REFUSALS_MAX: usize = 128;
 /// How long a refused connection has to send its request and read the response.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What a listener serves.
+pub type App = BoxCloneSyncService<Request, Response, Infallible>;
 
 /// Changes when the listener shuts down, which then waits until every connection has dropped its own.
 type Watcher = watch::Receiver<()>;
@@ -66,13 +69,12 @@ pub async fn serve(
     edge: Arc<SocketState>,
     listener: TcpListener,
     tls: Option<Arc<rustls::ServerConfig>>,
-    app: Router,
+    app: App,
 ) -> io::Result<()> {
     let (options, mut draining) = (edge.options.clone(), edge.draining.subscribe());
     let server = Arc::new(Server {
         app,
-        refusing_app: refusing_app(edge.clone()),
-        admission: edge.admission.clone(),
+        refusing_app: App::new(refusing_app(edge.clone())),
         slots: ConnectionSlots::new(edge),
         refusals: Arc::new(Semaphore::new(REFUSALS_MAX)),
         tls: tls.map(TlsAcceptor::from),
@@ -82,13 +84,7 @@ pub async fn serve(
     });
     let graceful = watch::Sender::new(());
 
-    let mut batch = 0;
     loop {
-        // Connections cost nothing in the kernel's backlog, whereas each accepted one lengthens the run queue.
-        if batch >= server.admission.slots().max(1) * EARLY_REFUSALS_PER_CONNECTION {
-            batch = 0;
-            tokio::task::yield_now().await;
-        }
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             () = async { let _ = draining.wait_for(|d| *d).await; } => break,
@@ -101,11 +97,6 @@ pub async fn serve(
                 continue;
             }
         };
-        if server.tls.is_none() && early_refusal::try_refuse(&server.admission, &stream) {
-            batch += 1;
-            continue;
-        }
-        batch += EARLY_REFUSALS_PER_CONNECTION;
         let Some(permit) = server.slots.take() else {
             metrics::connection("turned_away");
             server.spawn_refusal(stream, peer, graceful.subscribe()).await;
@@ -148,9 +139,8 @@ fn refusing_app(edge: Arc<SocketState>) -> Router {
 
 /// What the connections of a listener share.
 struct Server {
-    app: Router,
-    refusing_app: Router,
-    admission: admission::Controller,
+    app: App,
+    refusing_app: App,
     slots: ConnectionSlots,
     refusals: Arc<Semaphore>,
     tls: Option<TlsAcceptor>,
@@ -164,7 +154,6 @@ impl Server {
     async fn spawn_refusal(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, watcher: Watcher) {
         let (server, slot) = (self.clone(), self.refusals.clone().acquire_owned().await);
         erased::spawn(async move {
-            server.admission.pace_refusal().await;
             let refusing = server.serve_connection(&server.refusing_app, stream, peer, Arc::default(), watcher);
             let _ = time::timeout(REFUSAL_TIMEOUT, refusing).await;
             drop(slot);
@@ -173,7 +162,7 @@ impl Server {
 
     async fn serve_connection(
         &self,
-        app: &Router,
+        app: &App,
         stream: TcpStream,
         peer: SocketAddr,
         got_request: Arc<AtomicBool>,
@@ -247,16 +236,11 @@ fn nodelay(stream: TcpStream) -> TcpStream {
 
 /// Wraps the app to attach the peer address to each request and to record that a request arrived.
 fn service(
-    app: &Router,
+    app: &App,
     peer: SocketAddr,
     got_request: Arc<AtomicBool>,
     activity: Arc<Http2Activity>,
-) -> impl hyper::service::Service<
-    Request<Incoming>,
-    Response = axum::response::Response,
-    Error = std::convert::Infallible,
-    Future: Send + 'static,
->
+) -> impl hyper::service::Service<Request<Incoming>, Response = Response, Error = Infallible, Future: Send + 'static>
 + Clone
 + Send
 + 'static

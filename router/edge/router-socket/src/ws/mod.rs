@@ -127,8 +127,6 @@ impl Close {
 /// Maximum messages read before a write. Batching answers one read with one write, and the cap bounds how long other
 /// sockets wait.
 const READ_BATCH: usize = 8;
-/// Maximum throttling delay per batch.
-const MAX_THROTTLE: Duration = Duration::from_millis(40);
 
 /// What a session does next.
 enum Flow {
@@ -150,13 +148,6 @@ async fn serve(state: Arc<SocketState>, peer: IpAddr, stream: UpgradedStream, sl
         session.connection.queue(out.bytes);
         let _ = time::timeout(Duration::from_secs(1), session.connection.flush()).await;
     }
-}
-
-/// The throttling delay for a batch of `messages`, given the measured scheduler lag. A `threshold` of zero disables it.
-fn throttle_delay(lag: Duration, threshold: Duration, messages: usize) -> Option<Duration> {
-    let beyond = lag.checked_sub(threshold).filter(|_| !threshold.is_zero())?;
-    let messages = u32::try_from(messages).unwrap_or(u32::MAX);
-    Some(beyond.saturating_mul(messages).min(MAX_THROTTLE))
 }
 
 /// A joined auction. `join` tells repeated joins of the same auction apart.
@@ -193,8 +184,8 @@ struct Session {
     last_received: Instant,
     pinged: bool,
     leave_at: Option<Instant>,
-    /// Messages read since the last write.
-    batch_len: usize,
+    /// Whether a message was read since the last write.
+    has_read: bool,
     /// Latency samples accepted so far.
     samples: u64,
 }
@@ -223,7 +214,7 @@ impl Session {
             last_received: Instant::now(),
             pinged: false,
             leave_at: None,
-            batch_len: 0,
+            has_read: false,
             samples: 0,
         }
     }
@@ -280,33 +271,17 @@ impl Session {
                 // A closing session keeps its claim, so that no round writes after the close frame.
                 (Flow::Continue, Flow::Continue) => self.connection.release(),
             }
-            let batch = std::mem::take(&mut self.batch_len);
-            if batch > 1 {
-                self.throttle(batch).await;
-            }
-            if batch > 0 && self.state.admission.scheduler_lag() > read_pacing::LAG_MIN {
+            if std::mem::take(&mut self.has_read) && self.state.admission.scheduler_lag() > read_pacing::LAG_MIN {
+                metrics::socket_throttled();
                 self.state.read_pacing.take_turn().await;
             }
-        }
-    }
-
-    /// Applies backpressure to a pipelining client, so that shard tasks and other clients run first. It measures the
-    /// scheduler lag with a yield and sleeps for the excess over `scheduler_lag_ms`, once per message. TCP flow control then
-    /// slows the client down.
-    async fn throttle(&self, messages: usize) {
-        let began = Instant::now();
-        tokio::task::yield_now().await;
-        let threshold = Duration::from_millis(self.state.options.scheduler_lag_ms);
-        if let Some(pause) = throttle_delay(began.elapsed(), threshold, messages) {
-            metrics::socket_throttled();
-            time::sleep(pause).await;
         }
     }
 
     /// Handles a message and those already buffered behind it, so that their immediate replies share one write.
     fn messages(&mut self, first: Received) -> Flow {
         let mut flow = self.message(first);
-        self.batch_len = 1;
+        self.has_read = true;
         for _ in 1..READ_BATCH {
             if !matches!(flow, Flow::Continue) {
                 break;
@@ -316,7 +291,6 @@ impl Session {
                 break;
             };
             flow = self.message(next);
-            self.batch_len += 1;
         }
         flow
     }
@@ -490,25 +464,6 @@ mod tests {
     /// The size of a session's future.
     fn size<F: Future>(_: impl FnOnce(Arc<SocketState>, UpgradedStream) -> F) -> usize {
         size_of::<F>()
-    }
-
-    #[test]
-    fn throttling_grows_with_lag_and_batch_size() {
-        let ms = Duration::from_millis;
-        for (lag, threshold, messages, expect) in [
-            (0, 2, 8, None),
-            (1, 2, 8, None),
-            (3, 2, 2, Some(2)),
-            (4, 2, 8, Some(16)),
-            (500, 2, 8, Some(40)),
-            (500, 0, 8, None),
-        ] {
-            assert_eq!(
-                throttle_delay(ms(lag), ms(threshold), messages),
-                expect.map(ms),
-                "{lag} {threshold} {messages}"
-            );
-        }
     }
 
     #[test]

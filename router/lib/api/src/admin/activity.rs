@@ -53,7 +53,7 @@ pub struct NodeActivity {
     /// How long a runnable task waits for a thread. Admission control limits the node's work above 20 ms.
     #[serde(default)]
     pub scheduler_lag_ms: f64,
-    /// The rate of refusals, for each priority class that had any: `command`, `bid`, `order`, `read` or `listing`.
+    /// The rate of refusals, for each priority class that had any: `command`, `bid`, `order`, `read`, `join` or `listing`.
     #[serde(default)]
     pub refused_per_s: std::collections::BTreeMap<String, f64>,
 }

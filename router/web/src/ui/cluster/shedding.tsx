@@ -8,7 +8,7 @@ import { formatNumber, NodeLink, Section, Table } from './parts';
 type NodeActivity = Activity['nodes'][number];
 
 /** From the highest priority to the lowest. */
-const CLASSES = ['command', 'bid', 'order', 'read', 'listing', 'background'] as const;
+const CLASSES = ['command', 'bid', 'order', 'read', 'join', 'listing', 'background'] as const;
 
 const activityOf = (id: number): NodeActivity | undefined => activity.value?.nodes.find((node) => node.id === id);
 const refusedPerS = (node: NodeActivity): number =>
