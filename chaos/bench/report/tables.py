@@ -220,23 +220,26 @@ def growth_table(results: Results) -> str:
 def overload_table(results: Results) -> str:
     rows = []
     for load, figures in overload_figures(results).items():
-        target = 80 if load in ("sales", "checkouts", "joins") else 50
-        goodput = judged("{goodput_percent}%", figures, at_least=target)
+        goodput = judged("{goodput_percent}%", figures, at_least=70)
         if load == "drop":
-            goodput += "; bids " + judged("{bid_goodput_percent}%", figures, at_least=50)
+            joins = judged("{join_goodput_percent}%", figures, at_least=10)
+            sales = judged("{sale_goodput_percent}%", figures, at_least=10)
+            worst = fill("{worst_kind} {worst_goodput_percent}%", figures)
+            goodput = f"Of each kind's own peak: joins {joins}, sales {sales}; worst: {worst}"
         cells = [
             fill("{peak_per_s}/s", figures),
             goodput,
             fill("{refused_percent}%", figures),
-            judged("{unanswered_percent}% ({not_sent_percent}%)", figures, at_most=5),
+            judged("{unanswered_percent}% ({not_sent_percent}%)", figures, at_most=1),
+            judged("{failed_health_checks}", figures, at_most=0),
             judged("{new_epochs}", figures, at_most=0),
             judged("{stall_max_ms} ms", figures, at_most=250),
             judged("{close_late_max_ms} ms", figures, at_most=250),
-            judged("{recovery_ms} ms", figures, at_most=3_000),
+            judged("{recovery_ms} ms", figures, at_most=10_000),
         ]
         rows.append([f"`{load}`", *cells])
-    header = ["Peak", "Goodput", "Refused", "Unanswered (not sent)", "Epochs", "Stall", "Latest close", "Recovery"]
-    return table(["Load", *header], rows)
+    outcomes = ["Peak", "Goodput", "Refused", "Unanswered (not sent)", "Failed probes"]
+    return table(["Load", *outcomes, "Epochs", "Stall", "Latest close", "Recovery"], rows) if rows else "Not measured."
 
 
 def peer_cell(template: str, figures: Figures, at_least: float = -inf) -> str:

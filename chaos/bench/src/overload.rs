@@ -4,6 +4,7 @@
 //! (Schroeder et al., "Open Versus Closed: A Cautionary Tale", NSDI 2006), and latency counts from when an operation
 //! was due. `chaos/bench/README.md` describes the method.
 
+mod health_checks;
 mod http;
 mod loops;
 pub(crate) mod metrics;
@@ -21,13 +22,14 @@ use crate::resource_usage::CpuSnapshot;
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::ValueEnum;
 use harness::process::raise_open_file_limit;
+use health_checks::HealthChecks;
+use loops::Schedule;
 use metrics::Metrics;
 use quiet::QuietAuctions;
 use report::Measurement;
 use serde_json::{Value, json};
 use site::Site;
 use std::{path::PathBuf, sync::Arc, time::Duration};
-use tally::Phases;
 use tokio::time::{self, Instant};
 use workload::{Kind, Workload};
 
@@ -43,9 +45,9 @@ pub(crate) struct OverloadOptions {
     /// Seconds of overload.
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(2..=120))]
     seconds: u64,
-    /// Seconds at 30% of the peak after the overload.
-    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=120))]
-    recovery_seconds: u64,
+    /// Seconds at 60% of the peak after the overload. By default, that phase lasts until no client retries any more.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=120))]
+    recovery_seconds: Option<u64>,
     /// Seconds for which the closed loop measures the peak, after a warm-up.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=120))]
     peak_seconds: u64,
@@ -102,6 +104,18 @@ enum Load {
 }
 
 impl Load {
+    /// The load that has only this kind of operation.
+    fn of(kind: Kind) -> Load {
+        match kind {
+            Kind::Bid => Load::Bids,
+            Kind::Join => Load::Joins,
+            Kind::Sale => Load::Sales,
+            Kind::Checkout => Load::Checkouts,
+            Kind::Read => Load::Reads,
+            Kind::Search => Load::Search,
+        }
+    }
+
     fn name(self) -> String {
         let value = self.to_possible_value();
         value.map(|value| value.get_name().to_owned()).unwrap_or_default()
@@ -134,8 +148,6 @@ impl Load {
     }
 }
 
-/// The load after the overload, relative to the peak.
-const RECOVERY_LOAD: f64 = 0.3;
 /// Time for the jobs that the closed loop leaves behind, and for the quiet auctions' viewers to connect.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -187,21 +199,30 @@ async fn measure(
     let site = Site::start(options, cores, open_files).await?;
     let workload = Arc::new(Workload::prepare(&site, mix, options.has_retries()).await?);
     site.cluster.limit_cpu(cores)?;
+    let peak_time = Duration::from_secs(options.peak_seconds);
+    let mut own_peaks = Vec::new();
+    for &(kind, _) in mix.iter().filter(|_| mix.len() > 1) {
+        let own_clients = Load::of(kind).mix().map_or(clients, |(_, clients)| clients);
+        let own_clients = options.clients.unwrap_or(own_clients);
+        own_peaks.push((
+            kind,
+            loops::closed(&workload, Some(kind), own_clients, peak_time).await?,
+        ));
+    }
     let peak = match options.peak {
         Some(peak) => peak,
-        None => {
-            let (clients, time) = (options.clients.unwrap_or(clients), options.peak_seconds);
-            loops::closed(&workload, clients, Duration::from_secs(time)).await?
-        }
+        None => loops::closed(&workload, None, options.clients.unwrap_or(clients), peak_time).await?,
     };
     site.cluster.limit_cpu(None)?;
 
-    let phases = Phases {
+    let schedule = Schedule {
+        peak,
+        multiple: options.multiple,
         overload: Duration::from_secs(options.seconds),
-        recovery: Duration::from_secs(options.recovery_seconds),
+        recovery: options.recovery_seconds.map(Duration::from_secs),
     };
     let start = Instant::now() + PAUSE;
-    let quiet = QuietAuctions::open(&site, options.shards, start, phases.overload).await?;
+    let quiet = QuietAuctions::open(&site, options.shards, start, schedule.overload).await?;
     let before = Metrics::scrape(&site.api).await?;
     time::sleep_until(start).await;
     site.cluster.limit_cpu(cores)?;
@@ -210,25 +231,24 @@ async fn measure(
     let groups: [&[u32]; 2] = [&nodes, &generator];
     let cpu = async {
         let snapshot = CpuSnapshot::now(&groups)?;
-        time::sleep(phases.overload).await;
+        time::sleep(schedule.overload).await;
         snapshot.since(&groups)
     };
-    let schedule = [
-        (peak * options.multiple, phases.overload),
-        (peak * RECOVERY_LOAD, phases.recovery),
-    ];
-    let (samples, cpu) = tokio::join!(loops::open(&workload, &schedule), cpu);
+    let health_checks = HealthChecks::start(site.api.nodes())?;
+    let ((samples, phases), cpu) = tokio::join!(loops::open(&workload, &schedule), cpu);
+    let health_checks = health_checks.finish().await;
     let close_lateness = quiet.finish().await?;
     site.cluster.limit_cpu(None)?;
     let after = Metrics::scrape(&site.api).await?;
     site.ensure_no_panics()?;
     Ok(Measurement {
-        mix: mix.to_vec(),
+        own_peaks,
         peak,
         phases,
         samples,
         cpu: cpu?,
         close_lateness,
+        health_checks,
         metrics: after.since(&before),
     })
 }

@@ -39,6 +39,19 @@ impl Request {
         Request(head("GET", path, token) + "accept-encoding: gzip\r\n\r\n")
     }
 
+    /// The same with the cookie that the node has set, if any.
+    pub(super) fn with_cookie(mut self, cookie: Option<&str>) -> Request {
+        if let Some((cookie, line_end)) = cookie.zip(self.0.find("\r\n")) {
+            self.0.insert_str(line_end, &format!("\r\ncookie: {cookie}"));
+        }
+        self
+    }
+
+    /// The request with which a page finds out why its WebSocket upgrade failed.
+    pub(super) fn upgrade_advice() -> Request {
+        Request("GET /ws HTTP/1.1\r\nhost: localhost\r\n\r\n".into())
+    }
+
     /// A request with a JSON body and a new idempotency key.
     pub(super) fn write(method: &str, path: impl Display, token: &str, body: &str) -> Request {
         let (mut text, key, length) = (head(method, path, token), rand::random::<u64>(), body.len());
@@ -144,6 +157,8 @@ impl Connection {
 #[derive(PartialEq, Debug)]
 pub(super) struct Response {
     pub(super) result: Result<(), Failure>,
+    /// The name and value of its `Set-Cookie` header.
+    pub(super) cookie: Option<String>,
     keeps_alive: bool,
     /// Bytes on the wire.
     length: usize,
@@ -190,6 +205,9 @@ fn parse(bytes: &[u8]) -> Result<Option<Response>, &'static str> {
     };
     Ok(Some(Response {
         result,
+        cookie: header("set-cookie")
+            .and_then(|line| line.split(';').next())
+            .map(String::from),
         keeps_alive: header("connection") != Some("close"),
         length: start + body.len(),
     }))

@@ -2,7 +2,7 @@
 
 use super::{
     http::{Http, Request},
-    retry::{Failure, Requests, Retry},
+    retry::{Failure, JOIN_PATIENCE, Requests, Retry},
     socket::PageSocket,
 };
 use crate::page_load::is_expected_error;
@@ -38,7 +38,7 @@ pub(super) async fn load(
         let ids = socket.load_room(auction).await?;
         Ok((socket, ids))
     };
-    let (socket, ids) = requests.send(enter).await?;
+    let (socket, ids) = requests.send_within(JOIN_PATIENCE, enter).await?;
     for planned in &socket.page.requests {
         let path = planned
             .path
@@ -46,6 +46,7 @@ pub(super) async fn load(
             .replace("{auction}", auction);
         let path = path.replace("{seller}", &ids.seller).replace("{user}", &ids.user);
         let request = Request::get(&path, if planned.has_token { token } else { "" });
+        let request = request.with_cookie(socket.cookie.as_deref());
         match Box::pin(requests.send(|| http.send(node, &request))).await {
             Err(failure) if failure.status().is_some_and(|status| is_expected_error(&path, status)) => {}
             result => result?,

@@ -86,14 +86,17 @@ impl Report {
 
 /// Everything that was observed during one load.
 pub(super) struct Measurement {
-    pub(super) mix: Vec<(Kind, usize)>,
     /// Operations per second.
     pub(super) peak: f64,
+    /// For a mixed load, the peak of each kind alone.
+    pub(super) own_peaks: Vec<(Kind, f64)>,
     pub(super) phases: Phases,
     pub(super) samples: Vec<Sample>,
     /// Of the nodes and of the generator, during the overload.
     pub(super) cpu: CpuTime,
     pub(super) close_lateness: Vec<Option<Duration>>,
+    /// The latency of each probe of `/readyz` that succeeded.
+    pub(super) health_checks: Vec<Option<Duration>>,
     /// The increase of the nodes' counters.
     pub(super) metrics: Metrics,
 }
@@ -130,22 +133,26 @@ impl Measurement {
         report.add("peak_per_s", self.peak);
         let offered = self.offered().count() as f64 / self.phases.overload.as_secs_f64();
         report.add("offered_per_s", offered);
-        let is_costly_to_serve = matches!(self.mix[..], [(Kind::Sale | Kind::Checkout | Kind::Join, _)]);
         let goodput = 100.0 * tally::goodput(self.samples.iter(), self.phases) / self.peak;
-        let target = Target::AtLeast(if is_costly_to_serve { 80.0 } else { 50.0 });
-        report.judge("goodput_percent", goodput, target);
-        let total: usize = self.mix.iter().map(|(_, weight)| weight).sum();
-        for (kind, weight) in self.mix.iter().filter(|_| self.mix.len() > 1) {
+        report.judge("goodput_percent", goodput, Target::AtLeast(70.0));
+        // One cheap kind could meet the target of the total while the others starve.
+        let shares = self.own_peaks.iter().map(|(kind, own_peak)| {
             let samples = self.samples.iter().filter(|sample| sample.kind == *kind);
-            let share_of_peak = self.peak * *weight as f64 / total as f64;
-            let name = format!("{kind:?}_goodput_percent").to_lowercase();
-            let goodput = 100.0 * tally::goodput(samples, self.phases) / share_of_peak;
-            // Cheap reads alone could meet the target of the total.
-            if *kind == Kind::Bid {
-                report.judge(&name, goodput, target);
-            } else {
-                report.add(name, goodput);
+            let name = format!("{kind:?}").to_lowercase();
+            (name, 100.0 * tally::goodput(samples, self.phases) / own_peak)
+        });
+        let shares: Vec<(String, f64)> = shares.collect();
+        for ((name, share), (kind, own_peak)) in shares.iter().zip(&self.own_peaks) {
+            report.add(format!("{name}_own_peak_per_s"), *own_peak);
+            let name = format!("{name}_goodput_percent");
+            match kind {
+                Kind::Join | Kind::Sale => report.judge(&name, *share, Target::AtLeast(10.0)),
+                _ => report.add(name, *share),
             }
+        }
+        if let Some((name, share)) = shares.iter().min_by(|a, b| a.1.total_cmp(&b.1)) {
+            report.add("worst_kind", name.as_str());
+            report.add("worst_goodput_percent", *share);
         }
         let served = || self.offered().filter(|sample| sample.result.is_ok());
         for (name, quantile) in [("served_p50_ms", 0.5), ("served_p99_ms", 0.99)] {
@@ -161,11 +168,17 @@ impl Measurement {
         for (name, quantile) in [("refusal_p50_ms", 0.5), ("refusal_p99_ms", 0.99)] {
             report.add(name, tally::quantile(refusals(), quantile).map(millis));
         }
-        if self.mix.iter().any(|(kind, _)| *kind == Kind::Sale) {
-            let unfinished = |sample: &&Sample| sample.result.is_err() && sample.requests.has_succeeded;
-            let sales = self.offered().filter(|sample| sample.kind == Kind::Sale);
-            report.add("listed_but_unsold", sales.filter(unfinished).count());
+        for (kind, name) in [(Kind::Sale, "listed_but_unsold"), (Kind::Join, "joined_but_not_loaded")] {
+            let operations: Vec<&Sample> = self.offered().filter(|sample| sample.kind == kind).collect();
+            let is_unfinished = |sample: &&&Sample| sample.result.is_err() && sample.requests.has_succeeded;
+            if !operations.is_empty() {
+                report.add(name, operations.iter().filter(is_unfinished).count());
+            }
         }
+        let failed_checks = self.health_checks.iter().filter(|latency| latency.is_none());
+        report.judge("failed_health_checks", failed_checks.count(), Target::AtMost(0.0));
+        let slowest_check = self.health_checks.iter().flatten().max();
+        report.add("health_check_max_ms", slowest_check.copied().map(millis));
         let timed_out = self.percent(|sample| sample.requests.has_timed_out);
         let not_sent = self.percent(|sample| sample.result == Err(Failure::NotSent));
         let is_error = |sample: &Sample| matches!(sample.result, Err(Failure::Error(_)));
@@ -180,7 +193,7 @@ impl Measurement {
         let is_unanswered = |sample: &Sample| {
             sample.requests.has_timed_out || is_error(sample) || sample.result == Err(Failure::NotSent)
         };
-        report.judge("unanswered_percent", self.percent(is_unanswered), Target::AtMost(5.0));
+        report.judge("unanswered_percent", self.percent(is_unanswered), Target::AtMost(1.0));
         let limited = self.percent(|sample| sample.result == Err(Failure::RateLimited));
         report.judge("rate_limited_percent", limited, Target::AtMost(1.0));
     }
@@ -203,7 +216,18 @@ impl Measurement {
             }
         }
         let recovery = millis_or_never(tally::recovery(&self.samples, self.phases));
-        report.judge("recovery_ms", recovery, Target::AtMost(3_000.0));
+        report.judge("recovery_ms", recovery, Target::AtMost(10_000.0));
+        let later: Vec<&Sample> = self
+            .samples
+            .iter()
+            .filter(|sample| sample.due >= self.phases.overload)
+            .collect();
+        let prompt = later.iter().filter(|sample| sample.is_prompt()).count();
+        report.add(
+            "prompt_afterwards_percent",
+            100.0 * prompt as f64 / later.len().max(1) as f64,
+        );
+        report.add("watched_s", self.phases.recovery.as_secs());
     }
 
     fn add_internals(&self, report: &mut Report) {
@@ -244,8 +268,8 @@ mod tests {
         let mut metrics = Metrics::default();
         metrics.add("rushroom_shard_leader_epochs_total 0\nrushroom_shard_clock_stall_ms_total{shard=\"1\"} 40\n");
         let measurement = Measurement {
-            mix: vec![(Kind::Bid, 1)],
             peak: 2.5,
+            own_peaks: vec![(Kind::Bid, 8.0), (Kind::Read, 100.0)],
             phases: PHASES,
             samples,
             cpu: CpuTime {
@@ -254,6 +278,7 @@ mod tests {
                 others: 0.0,
             },
             close_lateness: vec![Some(Duration::from_millis(30)), close_lateness],
+            health_checks: vec![close_lateness],
             metrics,
         };
         let (report, mut results) = (measurement.report(), json!({}));
@@ -269,13 +294,18 @@ mod tests {
         assert_eq!(missed, [""; 0]);
         assert_eq!(results["bids_goodput_percent"], 80.0);
         assert_eq!(results["bids_refused_percent"], 50.0);
+        assert_eq!(results["bids_bid_goodput_percent"], 25.0);
+        assert_eq!(results["bids_worst_kind"], "read");
         assert_eq!(results["bids_close_late_max_ms"], 90);
     }
 
     #[test]
-    fn a_saturated_generator_and_an_unseen_close_miss_them() {
+    fn a_saturated_generator_a_failed_probe_and_an_unseen_close_miss_them() {
         let (results, missed) = results(Failure::NotSent, None);
-        assert_eq!(missed, ["unanswered_percent", "close_late_max_ms"]);
+        assert_eq!(
+            missed,
+            ["failed_health_checks", "unanswered_percent", "close_late_max_ms"]
+        );
         assert_eq!(results["bids_not_sent_percent"], 25.0);
         assert_eq!(results["bids_close_late_max_ms"], "never");
     }

@@ -3,15 +3,17 @@
 use std::time::Duration;
 use tokio::time;
 
-/// How long a client waits for one request.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// `TRIES` and the pause of `router/web/src/net/client.ts`.
+/// `CALL_MS`, `TRIES` and the pause of `router/web/src/net/client.ts`.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 const PAGE_TRIES: u32 = 4;
 const PAGE_PAUSE: Duration = Duration::from_millis(200);
+/// How long the page repeats a request that is `busy` (`net/busy.ts`), and a connection or a join (`core/backoff.ts`).
+pub(super) const REQUEST_PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const JOIN_PATIENCE: Duration = Duration::from_secs(300);
 
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Failure {
-    /// The node did not execute the request (503). It may have said when to retry.
+    /// The node did not execute the request (503). An overloaded one says when to retry.
     Refused(Option<Duration>),
     /// No response in time, or the node's own `timeout`. The outcome is unknown.
     TimedOut,
@@ -63,14 +65,15 @@ pub(super) enum Retry {
 }
 
 impl Retry {
-    /// The pause before the next try, or `None` if the client gives up.
-    fn pause(self, failure: &Failure, tries: u32) -> Option<Duration> {
+    /// The pause before the next try, or `None` if the client gives up. `failures` counts those that are not `busy`.
+    fn pause(self, failure: &Failure, failures: u32, patience_left: Duration) -> Option<Duration> {
         let pause = match (self, failure) {
-            (Retry::Refusals | Retry::LikePage, Failure::Refused(after)) => after.unwrap_or(PAGE_PAUSE * tries),
-            (Retry::LikePage, Failure::TimedOut) => PAGE_PAUSE * tries,
+            (Retry::Never, _) => return None,
+            (_, Failure::Refused(Some(after))) => return (*after <= patience_left).then_some(*after),
+            (_, Failure::Refused(None)) | (Retry::LikePage, Failure::TimedOut) => PAGE_PAUSE * failures,
             _ => return None,
         };
-        (tries < PAGE_TRIES).then_some(pause)
+        (failures < PAGE_TRIES).then_some(pause)
     }
 }
 
@@ -100,9 +103,17 @@ impl Requests {
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let mut tries = 0;
+        self.send_within(REQUEST_PATIENCE, request).await
+    }
+
+    /// Like `send`, and repeats a request that is `busy` for as long as `patience`.
+    pub(super) async fn send_within<T, F>(&mut self, patience: Duration, request: impl Fn() -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let first_sent = time::Instant::now();
+        let mut failures = 0;
         loop {
-            tries += 1;
             self.sent += 1;
             let began = time::Instant::now();
             let failure = match time::timeout(REQUEST_TIMEOUT, request()).await {
@@ -117,7 +128,10 @@ impl Requests {
             if let Failure::Refused(_) = failure {
                 self.slowest_refusal = self.slowest_refusal.max(Some(began.elapsed()));
             }
-            time::sleep(self.retry.pause(&failure, tries).ok_or(failure)?).await;
+            failures += u32::from(!matches!(failure, Failure::Refused(Some(_))));
+            let patience_left = patience.saturating_sub(first_sent.elapsed());
+            let pause = self.retry.pause(&failure, failures, patience_left);
+            time::sleep(pause.ok_or(failure)?).await;
         }
     }
 }
@@ -127,14 +141,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_waits_as_long_as_it_is_told_and_gives_up_after_four_tries() {
+    fn a_client_waits_as_long_as_it_is_told_until_its_patience_ends() {
         let advice = Duration::from_millis(1_300);
         let busy = Failure::Refused(Some(advice));
-        assert_eq!(Retry::Never.pause(&busy, 1), None);
-        assert_eq!(Retry::Refusals.pause(&busy, 3), Some(advice));
-        assert_eq!(Retry::LikePage.pause(&busy, 4), None);
-        assert_eq!(Retry::Refusals.pause(&Failure::TimedOut, 1), None);
-        assert_eq!(Retry::LikePage.pause(&Failure::TimedOut, 2), Some(2 * PAGE_PAUSE));
-        assert_eq!(Retry::LikePage.pause(&Failure::NotSent, 1), None);
+        for (retry, failure, failures, patience_left, pause) in [
+            (Retry::Never, &busy, 0, REQUEST_PATIENCE, None),
+            (Retry::Refusals, &busy, 3, REQUEST_PATIENCE, Some(advice)),
+            (Retry::LikePage, &busy, 0, advice / 2, None),
+            (Retry::Refusals, &Failure::TimedOut, 1, REQUEST_PATIENCE, None),
+            (
+                Retry::LikePage,
+                &Failure::TimedOut,
+                2,
+                REQUEST_PATIENCE,
+                Some(2 * PAGE_PAUSE),
+            ),
+            (Retry::LikePage, &Failure::TimedOut, 4, REQUEST_PATIENCE, None),
+            (Retry::LikePage, &Failure::NotSent, 1, REQUEST_PATIENCE, None),
+        ] {
+            assert_eq!(
+                retry.pause(failure, failures, patience_left),
+                pause,
+                "{retry:?} {failure}"
+            );
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The page's WebSocket: the join of a signed-in viewer, and bids with several in flight.
 
 use super::{
-    http::{Http, Problem},
+    http::{Http, Problem, Request},
     retry::Failure,
 };
 use crate::page_load::PageLoad;
@@ -21,8 +21,11 @@ use tokio_tungstenite::{
     },
 };
 
-const UPGRADE: &[u8] = b"GET /ws HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
+const UPGRADE: &[u8] = b"GET /ws HTTP/1.1\r\nhost: localhost\r\norigin: http://localhost\r\n\
+    connection: upgrade\r\nupgrade: websocket\r\n\
     sec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
+/// The mean of the page's first backoff (`core/backoff.ts`).
+const RECONNECT_DELAY: Duration = Duration::from_millis(125);
 /// Bids that wait for their socket's task. More mean that the generator or the connection is stuck.
 const BID_QUEUE: usize = 256;
 
@@ -32,6 +35,8 @@ pub(super) struct PageSocket {
     /// The node pushes the sale terms and the user's standing, so the page requests neither.
     pub(super) has_viewer_state: bool,
     pub(super) page: &'static PageLoad,
+    /// What the response to the upgrade has set.
+    pub(super) cookie: Option<String>,
     _slot: OwnedSemaphorePermit,
 }
 
@@ -76,17 +81,32 @@ pub(super) fn shows_close(frame: &str) -> bool {
     frame.contains(r#""ty":"close""#) || frame.contains(r#""phase":"closed""#)
 }
 
+/// A browser hides the refusal of an upgrade, so the page asks again without one. If that request is admitted, it gets
+/// a 400, and the page reconnects soon.
+async fn read_advice(http: &Http, node: usize) -> Failure {
+    match http.send(node, &Request::upgrade_advice()).await {
+        Err(failure) if failure.status() != Some(400) => failure,
+        _ => Failure::Refused(Some(RECONNECT_DELAY)),
+    }
+}
+
 impl PageSocket {
     /// Connects, signs in and waits for the node's greeting.
     pub(super) async fn open(http: &Http, node: usize, token: &str) -> Result<PageSocket, Failure> {
         let mut connection = http.connect(node).await?;
-        connection.exchange(UPGRADE).await.map_err(Failure::error)?.result?;
+        let response = connection.exchange(UPGRADE).await.map_err(Failure::error)?;
+        if let Err(Failure::Refused(_)) = response.result {
+            drop(connection);
+            return Err(read_advice(http, node).await);
+        }
+        response.result?;
         let config = Some(WebSocketConfig::default().read_buffer_size(4_096));
         let stream = WebSocketStream::from_partially_read(connection.stream, connection.buffer, Role::Client, config);
         let mut socket = PageSocket {
             stream: stream.await,
             has_viewer_state: false,
             page: PageLoad::of_node(""),
+            cookie: response.cookie,
             _slot: connection.slot,
         };
         socket.feed(format!(r#"{{"t":"hello","token":"{token}"}}"#)).await?;

@@ -28,6 +28,10 @@ impl Sample {
     pub(super) fn latency(&self) -> Duration {
         self.ended.saturating_sub(self.due)
     }
+
+    pub(super) fn is_prompt(&self) -> bool {
+        self.result.is_ok() && self.latency() <= PROMPT
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -49,7 +53,7 @@ pub(super) fn recovery(samples: &[Sample], phases: Phases) -> Option<Duration> {
         let index = (sample.due - phases.overload).div_duration_f64(RECOVERY_WINDOW) as usize;
         if let Some((offered, prompt)) = windows.get_mut(index) {
             *offered += 1;
-            *prompt += u32::from(sample.result.is_ok() && sample.latency() <= PROMPT);
+            *prompt += u32::from(sample.is_prompt());
         }
     }
     let is_bad = |(offered, prompt): &(u32, u32)| f64::from(*prompt) < RECOVERED_SHARE * f64::from(*offered);
