@@ -27,6 +27,8 @@ const JITTER_FACTOR: f64 = 1.25;
 pub struct EdgeClock {
     /// (RTT, edge time minus local time), newest last.
     samples: Vec<(f64, f64)>,
+    /// How long this user's bids wait at the edge for their reservation, according to the latest pong.
+    pub(crate) reserve_ms: u32,
 }
 
 impl EdgeClock {
@@ -120,7 +122,8 @@ impl Countdown {
     #[must_use]
     pub fn time_to_bid(&self, edge: &EdgeClock, delay_ms: u32, t: f64) -> Option<CountdownDisplay> {
         let allowance_ms = edge.uplink_ms()? + JITTER_FACTOR * f64::from(delay_ms);
-        self.display(edge, t, allowance_ms.min(ALLOWANCE_MAX_MS))
+        let reserve_ms = JITTER_FACTOR * f64::from(edge.reserve_ms);
+        self.display(edge, t, allowance_ms.min(ALLOWANCE_MAX_MS) + reserve_ms)
     }
 
     /// The shard time at `edge_time_ms`, extrapolated from the latest reading as if the clock did not stall.
@@ -190,6 +193,13 @@ mod tests {
             let left = left_ms(RUNNING.time_to_bid(&pinged(pings), delay_ms, 50_000.0));
             assert_eq!(left, 10_000 - allowance_ms, "{name}");
         }
+    }
+
+    #[test]
+    fn a_reservation_adds_to_the_capped_allowance() {
+        let mut edge = pinged([(40.0, 40.0)]);
+        edge.reserve_ms = 400;
+        assert_eq!(left_ms(RUNNING.time_to_bid(&edge, 1_000, 50_000.0)), 9_000);
     }
 
     #[test]

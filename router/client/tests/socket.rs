@@ -483,6 +483,27 @@ async fn a_busy_edge_is_asked_again_no_earlier_than_it_says() {
 }
 
 #[tokio::test]
+async fn a_bid_ends_a_spectators_wait_and_asks_for_priority() {
+    let (edge, url) = Edge::start().await;
+    let (socket, mut notices) = open(&[&url], Some("secret"));
+    let refuse = async || {
+        let (mut refused, _) = edge.0.accept().await.unwrap();
+        let mut request = [0; 4096];
+        let length = refused.read(&mut request).await.unwrap();
+        let body = r#"{"code":"busy","retry_after_ms":3600000}"#;
+        let response = format!("HTTP/1.1 503 Busy\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        refused.write_all(response.as_bytes()).await.unwrap();
+        String::from_utf8_lossy(&request[..length]).into_owned()
+    };
+    assert!(refuse().await.starts_with("GET /ws HTTP"));
+    assert!(matches!(notices.recv().await, Some(SocketEvent::Lost { .. })));
+    tokio::select! {
+        verdict = socket.bid("lot", 1_000, "k") => panic!("{verdict:?}"),
+        request = refuse() => assert!(request.starts_with("GET /ws?priority=bid "), "{request}"),
+    }
+}
+
+#[tokio::test]
 async fn a_new_chat_epoch_resends_only_the_unconfirmed_messages() {
     let (edge, url) = Edge::start().await;
     let (socket, _notices) = open(&[&url], Some("secret"));

@@ -44,7 +44,7 @@ async function liveLot(seller) {
 /** Passes a page's sockets through. `up` may change a frame that the page sends, or drop it by returning nothing. */
 async function proxy({ page }, { up = (frame) => frame } = {}) {
   const sockets = [];
-  await page.routeWebSocket(/\/ws$/, (socket) => {
+  await page.routeWebSocket(/\/ws(\?|$)/, (socket) => {
     const server = socket.connectToServer();
     socket.onMessage((text) =>
       forward(
@@ -151,7 +151,7 @@ test('a shopper sees "Joining…" while the edge sheds requests, upgrades and jo
   const shopper = await b.person(stage.chrome, { lang: 'ko', width: 390, height: 844 });
   const { page } = shopper;
   const [upgrades, joins] = [[], []];
-  await page.route(/\/api\/|\/ws$/, (route) =>
+  await page.route(/\/api\/|\/ws(\?|$)/, (route) =>
     upgrades.length < 3
       ? route.fulfill({ status: 503, json: BUSY, headers: { 'Retry-After': '2' } })
       : route.fallback(),

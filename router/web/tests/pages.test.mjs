@@ -253,7 +253,7 @@ test('a held clock freezes the number and says why; a lost line comes back witho
   let line;
   let clock;
   // Between the page and the edge: everything passes, but while `hold` is set no reading of the clock does.
-  await page.routeWebSocket(/\/ws$/, (ws) => {
+  await page.routeWebSocket(/\/ws(\?|$)/, (ws) => {
     line = ws;
     server = ws.connectToServer();
     server.onMessage((text) => {
@@ -302,7 +302,7 @@ test('a bid whose answer is lost is asked about again under its own id, and coun
   const { page, context, errors } = await b.person(chrome);
   const sent = [];
   let swallow = true;
-  await page.routeWebSocket(/\/ws$/, (ws) => {
+  await page.routeWebSocket(/\/ws(\?|$)/, (ws) => {
     const server = ws.connectToServer();
     ws.onMessage((text) => {
       const message = JSON.parse(String(text));

@@ -122,7 +122,7 @@ test('the bid log offers the bids that state mode skipped', { timeout: 120_000 }
   const { page, context, errors } = await browser.person(stage.chrome);
   // However the bids are spread over batches, the page gets only the last of them, as in a much busier room.
   const last = 12;
-  await page.routeWebSocket(/\/ws$/, (socket) =>
+  await page.routeWebSocket(/\/ws(\?|$)/, (socket) =>
     socket.connectToServer().onMessage((text) => {
       const message = JSON.parse(String(text));
       for (const state of (message.frames ?? []).filter((frame) => frame.t === 'state')) {
@@ -175,7 +175,7 @@ async function recordLoad(page, ids) {
     if (protocol !== 'http:' || isStatic) return;
     load.requests.push({ path: generic(pathname + search), token: 'authorization' in request.headers() });
   });
-  await page.routeWebSocket(/\/ws$/, (socket) => {
+  await page.routeWebSocket(/\/ws(\?|$)/, (socket) => {
     const server = socket.connectToServer();
     socket.onMessage((text) => {
       const frame = JSON.parse(generic(text));

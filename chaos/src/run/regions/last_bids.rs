@@ -3,6 +3,8 @@
 //! Two bidders of one region take turns on an auction with a soft close. An accepted bid resets the countdown to one
 //! second, so each such duel yields a bid a second. Every bid is valid and has no competitor, so it is accepted exactly
 //! if it arrives in time. A late bid closes the auction, and the duel continues on a new one.
+//!
+//! Every second duel is on lots with a limit for new bidders, so each of its bids first commits a reservation.
 
 use crate::run::{Recorder, testbed::Testbed, trade::api_options};
 use anyhow::{Context as _, Result};
@@ -35,6 +37,7 @@ pub(super) async fn run(count: u64, testbed: &Testbed, recorder: &Arc<Recorder>,
             home: home.clone(),
             edge: testbed.url(edge)?,
             region: testbed.topology.region_of(edge).unwrap_or_default().into(),
+            has_limit: n % 2 == 1,
             rng: SeededRng::new(rng.next_u64()),
             recorder: recorder.clone(),
         };
@@ -47,6 +50,7 @@ struct Duel {
     home: Api,
     edge: String,
     region: String,
+    has_limit: bool,
     rng: SeededRng,
     recorder: Arc<Recorder>,
 }
@@ -61,7 +65,7 @@ impl Duel {
             [self.connect().await?, self.connect().await?],
         );
         while remaining > 0 {
-            let a = seller.create(&soft_close_auction()).await?.id;
+            let a = self.create_auction(&token).await?;
             let mut deadline = seller.start(&a).await?.ends_at;
             for socket in &sockets {
                 socket.join(&a).await;
@@ -76,6 +80,20 @@ impl Duel {
             }
         }
         Ok(())
+    }
+
+    /// Returns its id. The client's `NewAuction` cannot name a bidder level.
+    async fn create_auction(&mut self, token: &str) -> Result<String> {
+        let id = self.rng.id("duel-");
+        let mut auction = serde_json::to_value(soft_close_auction(&id, self.has_limit))?;
+        if self.has_limit {
+            auction["bidder_level"] = "anyone".into();
+        }
+        let url = format!("{}/api/v1/auctions", self.home.nodes()[0]);
+        let request = client::tls::http().no_proxy().build()?.post(url).bearer_auth(token);
+        let request = request.header("idempotency-key", &id).json(&auction);
+        request.send().await?.error_for_status()?;
+        Ok(id)
     }
 
     async fn connect(&self) -> Result<Socket> {
@@ -131,8 +149,9 @@ async fn last_moment(socket: &Socket, a: &str, ends_at: u64) -> u64 {
     }
 }
 
-fn soft_close_auction() -> NewAuction {
+fn soft_close_auction(id: &str, has_limit: bool) -> NewAuction {
     NewAuction {
+        id: Some(id.into()),
         title: "Last moment".into(),
         currency: "KRW".into(),
         start_price: 1,
@@ -143,7 +162,7 @@ fn soft_close_auction() -> NewAuction {
             reset_to_ms: RESET_MS,
             extensions_max: 10_000,
         }),
-        guests: Some(true),
+        guests: (!has_limit).then_some(true),
         ..NewAuction::default()
     }
 }

@@ -42,6 +42,15 @@ pub(super) struct BatchItem {
     pub(super) delay_ms: u32,
 }
 
+/// A `pong` frame, for the same reason.
+#[derive(Deserialize)]
+pub(super) struct Pong {
+    pub(super) c: u64,
+    pub(super) s: f64,
+    #[serde(default)]
+    pub(super) reserve_ms: u32,
+}
+
 /// The message types that [`ServerFrame`] does not have.
 #[derive(Deserialize)]
 #[serde(tag = "t", rename_all = "lowercase")]
@@ -69,6 +78,7 @@ fn parse(text: &str) -> Result<Incoming, serde_json::Error> {
             NewerFrame::Other => Incoming::Ignored,
         },
         ServerFrame::Clock { .. } => Incoming::Batch(vec![serde_json::from_str(text)?]),
+        ServerFrame::Pong { .. } => Incoming::Pong(serde_json::from_str(text)?),
         frame => Incoming::Frame(Box::new(frame)),
     })
 }
@@ -79,6 +89,8 @@ pub(super) enum Incoming {
     Frame(Box<ServerFrame>),
     /// One round of a room in state mode, or a single `clock` frame.
     Batch(Vec<BatchItem>),
+    /// The response to a ping.
+    Pong(Pong),
     /// A new version of a show.
     Show(Box<Show>),
     /// The room already has a chat message that was sent again.
@@ -94,8 +106,10 @@ pub(super) struct Link(WebSocketStream<MaybeTlsStream<TcpStream>>);
 
 impl Link {
     /// Connects to the `/ws` endpoint under a base URL. The error has the node's problem if it refused the upgrade.
-    pub(super) async fn open(base: &str, timeout: Duration) -> Result<Link, Option<Box<Problem>>> {
-        let url = format!("{}/ws", base.trim_end_matches('/').replacen("http", "ws", 1));
+    /// With `has_bids`, an overloaded node admits the connection ahead of spectators'.
+    pub(super) async fn open(base: &str, has_bids: bool, timeout: Duration) -> Result<Link, Option<Box<Problem>>> {
+        let query = if has_bids { "?priority=bid" } else { "" };
+        let url = format!("{}/ws{query}", base.trim_end_matches('/').replacen("http", "ws", 1));
         let config = WebSocketConfig::default()
             .read_buffer_size(4 << 10)
             .write_buffer_size(4 << 10)

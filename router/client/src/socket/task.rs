@@ -121,7 +121,8 @@ impl Task {
         while !self.options.nodes.is_empty() {
             let node = at % self.options.nodes.len();
             let mut busy_delay = None;
-            let ended = match Link::open(&self.options.nodes[node], self.options.connect_max).await {
+            let has_bids = !self.bids.is_empty();
+            let ended = match Link::open(&self.options.nodes[node], has_bids, self.options.connect_max).await {
                 Ok(link) => {
                     let before = Instant::now();
                     let ended = self.serve(link).await;
@@ -159,8 +160,16 @@ impl Task {
             at += usize::from(busy_tries == 0);
             let asked = not_before[at % not_before.len()].saturating_duration_since(Instant::now());
             waited = wait;
-            if !self.wait(wait + asked.max(busy_delay.unwrap_or_default())).await {
+            // A spectator's turn can be minutes away.
+            let ends_at_bid = busy_delay.is_some() && !has_bids;
+            if !self
+                .wait(wait + asked.max(busy_delay.unwrap_or_default()), ends_at_bid)
+                .await
+            {
                 return;
+            }
+            if ends_at_bid {
+                not_before[node] = Instant::now();
             }
         }
     }
@@ -181,7 +190,7 @@ impl Task {
     }
 
     /// Waits between connections while still accepting requests. Returns false if all handles were dropped.
-    async fn wait(&mut self, time: Duration) -> bool {
+    async fn wait(&mut self, time: Duration, ends_at_bid: bool) -> bool {
         let until = tokio::time::Instant::now() + time;
         loop {
             let check_at = until.min(tokio::time::Instant::now() + EXPIRY_INTERVAL);
@@ -200,7 +209,7 @@ impl Task {
             }
             self.expire();
             self.report_failed_chats().await;
-            if tokio::time::Instant::now() >= until {
+            if tokio::time::Instant::now() >= until || ends_at_bid && !self.bids.is_empty() {
                 return true;
             }
         }
@@ -268,6 +277,7 @@ impl Task {
                     }
                 }
                 Incoming::Batch(items) => self.on_batch(items, at).await,
+                Incoming::Pong(pong) => self.on_pong(&pong, at),
                 Incoming::Show(show) => self.on_show(*show),
                 Incoming::Posted { a, id } => self.chats.remove(&a, &id),
                 Incoming::Ignored => {}

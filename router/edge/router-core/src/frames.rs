@@ -282,6 +282,9 @@ pub enum ServerFrame<'a> {
         #[schema(value_type = f64)]
         c: &'a serde_json::Number,
         s: f64,
+        /// For a new bidder who has joined a lot with a limit: the time that each bid waits here for its reservation.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        reserve_ms: Option<u32>,
     },
     Capture {
         media: &'a str,

@@ -10,9 +10,12 @@ const JITTER_FACTOR = 1.25;
 /** While the allowance grows, the countdown runs faster by this share. */
 const SLEW_RATE = 0.25;
 
-/** `uplinkMs` is the one-way delay from the page to the edge, and `delayMs` from the edge to the leader. */
-export const allowanceFor = (uplinkMs: number, delayMs: number): number =>
-  Math.min(ALLOWANCE_MAX_MS, uplinkMs + JITTER_FACTOR * delayMs);
+/**
+ * `uplinkMs` is the one-way delay from the page to the edge, and `delayMs` from the edge to the leader. A new bidder's
+ * bid first waits `reserveMs` at the edge.
+ */
+export const allowanceFor = (uplinkMs: number, delayMs: number, reserveMs: number): number =>
+  Math.min(ALLOWANCE_MAX_MS, uplinkMs + JITTER_FACTOR * delayMs) + JITTER_FACTOR * reserveMs;
 
 /** Follows a changing allowance gradually, as NTP slews a clock, so that the countdown neither jumps nor rises. */
 export class SlewedAllowance {

@@ -82,12 +82,12 @@ export class Countdown {
   }
 
   /** Milliseconds left to bid at the edge's time `edge`; nothing when no deadline runs or none is known yet. */
-  left(edge: number | undefined, uplinkMs = 0): number | undefined {
+  left(edge: number | undefined, uplinkMs = 0, reserveMs = 0): number | undefined {
     if (this.#phase === 'paused') return this.#pausedLeft;
     if (this.#phase !== 'live' || this.#endsAt === undefined) return undefined;
     const reading = edge === undefined ? undefined : this.reading(edge);
     if (reading === undefined) return Number.isFinite(this.#shown) ? this.#shown : undefined;
-    const allowance = this.#allowance.at(reading, allowanceFor(uplinkMs, this.delayMs));
+    const allowance = this.#allowance.at(reading, allowanceFor(uplinkMs, this.delayMs, reserveMs));
     this.#shown = Math.min(this.#shown, Math.max(0, this.#endsAt - reading - allowance));
     return this.#shown;
   }

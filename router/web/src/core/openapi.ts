@@ -9287,7 +9287,7 @@ export interface components {
              * @description Node id.
              */
             id: number;
-            /** @description The rate of refusals, for each priority class that had any: `command`, `bid`, `order`, `read` or `listing`. */
+            /** @description The rate of refusals, for each priority class that had any: `command`, `bid`, `order`, `read`, `join` or `listing`. */
             refused_per_s?: {
                 [key: string]: number;
             };
@@ -12147,6 +12147,11 @@ export interface components {
         } | {
             /** Format: double */
             c: number;
+            /**
+             * Format: int32
+             * @description For a new bidder who has joined a lot with a limit: the time that each bid waits here for its reservation.
+             */
+            reserve_ms?: number | null;
             /** Format: double */
             s: number;
             /** @enum {string} */

@@ -32,6 +32,8 @@ export interface Subscriber {
   message(message: ServerMessage): void;
   /** Whether a dead connection must be detected within seconds. */
   isUrgent?(): boolean;
+  /** Whether its user sells or bids, and so must not wait behind spectators. */
+  hasPriority?(): boolean;
   /** How many viewers may be reconnecting at once. */
   crowd?(): number;
   /** The last holder of `key` dropped it. */
@@ -54,9 +56,9 @@ const DRAINING = 4503;
 type Advice = { is: 'busy'; delayMs: number } | { is: 'full'; retryAfterS: number; edges: string[] } | { is: 'free' };
 
 /** Browsers hide the response to a failed upgrade, so a plain request asks for the reason. */
-async function askAdvice(edge: string): Promise<Advice | undefined> {
+async function askAdvice(edge: string, query: string): Promise<Advice | undefined> {
   try {
-    const response = await fetch(`${edge}/ws`, { signal: withTimeout(OPEN_MS) });
+    const response = await fetch(`${edge}/ws${query}`, { signal: withTimeout(OPEN_MS) });
     if (response.status !== 503) return response.status === 400 ? { is: 'free' } : undefined;
     const problem = (await response.json()) as Problem & { edges?: string[] };
     const toldMs = retryAfterMs(response, problem);
@@ -87,6 +89,8 @@ export class Connection {
   readonly clock = new OffsetEstimator();
   /** From the latest `hello`. Empty without a CDN. */
   hlsBaseUrl = '';
+  /** From the latest `pong`: how long a new bidder's bid waits at the edge. */
+  reserveMs = 0;
   #hasHello = false;
   /** The edge's wall clock less its monotonic clock. */
   #unixOffsetMs: number | undefined;
@@ -135,10 +139,25 @@ export class Connection {
     return performance.now() < this.#urgentUntil || [...this.#subscribers].some((one) => one.isUrgent?.());
   }
 
+  /** Asks an overloaded edge to admit the connection ahead of spectators'. */
+  get #query(): string {
+    return [...this.#subscribers].some((one) => one.hasPriority?.()) ? '?priority=bid' : '';
+  }
+
+  /** Ends any delay before the next attempt to connect, because the user bids or sells. */
+  hurry(): void {
+    const hasGivenUp = this.link.value === 'stopped' && this.#busySince !== undefined;
+    if (this.#socket || this.#ended || (this.link.value === 'stopped' && !hasGivenUp)) return;
+    this.#wait = undefined;
+    this.#busySince = undefined;
+    this.#open();
+  }
+
   subscribe(subscriber: Subscriber): void {
     this.#subscribers.add(subscriber);
     // Deferred, because the subscriber does not have the connection yet.
     if (this.isOpen) queueMicrotask(() => this.#subscribers.has(subscriber) && subscriber.opened());
+    else queueMicrotask(() => subscriber.hasPriority?.() && this.hurry());
   }
 
   /** The connection ends with its last subscriber. */
@@ -206,7 +225,7 @@ export class Connection {
 
   #open(): void {
     window.clearTimeout(this.#retryTimer);
-    const socket = new WebSocket(socketAddress());
+    const socket = new WebSocket(socketAddress() + this.#query);
     const edge = origin();
     let wasOpen = false;
     let isTimedOut = false;
@@ -262,6 +281,7 @@ export class Connection {
     }
     if (message.t === 'pong') {
       this.#tries = 0;
+      this.reserveMs = message.reserve_ms ?? 0;
       this.clock.sample(message.c, heardAt, message.s);
       this.rtt.value = this.clock.best(heardAt)?.rttMs;
     } else if (message.t === 'hello') {
@@ -295,8 +315,10 @@ export class Connection {
     const usual = this.#detach(code);
     if (!usual) return;
     // Advice that comes too late for the next attempt still delays the one after it.
-    const asked = askAdvice(edge).then((advice) => {
-      if (advice?.is === 'busy') this.#wait = { edge, until: performance.now() + advice.delayMs };
+    const query = this.#query;
+    const asked = askAdvice(edge, query).then((advice) => {
+      // A delay for a spectator does not apply once they have bid.
+      if (advice?.is === 'busy' && query === this.#query) this.#wait = { edge, until: performance.now() + advice.delayMs };
       return advice;
     });
     const advice = await Promise.race([asked, sleep(patienceMs).then(() => undefined)]);
@@ -338,7 +360,7 @@ export class Connection {
     this.#socket = undefined;
     window.clearInterval(this.#pingTimer);
     if (this.#ended) return undefined;
-    const crowd = Math.max(0, ...[...this.#subscribers].map((one) => one.crowd?.() ?? 0));
+    const crowd = this.#query ? 0 : Math.max(0, ...[...this.#subscribers].map((one) => one.crowd?.() ?? 0));
     this.#each((one) => one.closed());
     this.#tries += 1;
     return comeBack(code, this.#tries - 1, Math.random(), crowd);

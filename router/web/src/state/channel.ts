@@ -62,8 +62,8 @@ export abstract class Channel {
       },
       message: (message) => this.#receive(message),
       isUrgent: () => outbox.pending(this.outbox.peek()).length > 0 || this.isUrgent(),
-      // The seller and bidders reconnect first.
-      crowd: () => (hat === 'seller' || this.hasPriority() ? 0 : this.feed.peek().viewers),
+      hasPriority: () => hat === 'seller' || this.hasPriority(),
+      crowd: () => this.feed.peek().viewers,
     };
     this.connection = connect(hat, this.#subscriber);
     this.connection.hold(`room/${id}`);

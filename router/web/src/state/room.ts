@@ -160,13 +160,15 @@ export class Room extends Channel {
 
   /** Milliseconds left now, as drawn. */
   left(): number | undefined {
-    return this.countdown.left(this.connection.edgeTime(), this.connection.clock.uplinkMs(performance.now()));
+    const { connection } = this;
+    return this.countdown.left(connection.edgeTime(), connection.clock.uplinkMs(performance.now()), connection.reserveMs);
   }
 
   /** `max`: as much of it as it takes to lead, now and later. */
   bid(amount: number, max = false): void {
     if (this.#bidder === undefined) return;
     this.#keep(bids.place(this.bids.value, freshId(), amount, performance.now(), this.#past(), max));
+    this.connection.hurry();
   }
 
   /** A moment on the auction's clock that is certainly past: what was told of it lately, while it ran. */
@@ -376,7 +378,7 @@ export class Room extends Channel {
     }
     if (message.t === 'clock' || message.t === 'pong')
       this.allowanceMs.value = Math.round(
-        allowanceFor(this.connection.clock.uplinkMs(performance.now()), this.countdown.delayMs),
+        allowanceFor(this.connection.clock.uplinkMs(performance.now()), this.countdown.delayMs, this.connection.reserveMs),
       );
   }
 }

@@ -6,7 +6,7 @@ use crate::{
     retry_after,
     socket::{
         BidError, Position, RoomClock, SocketEvent,
-        link::{BatchItem, Link},
+        link::{BatchItem, Link, Pong},
         ms,
     },
     wire::{Event, Problem, ServerFrame, Verdict},
@@ -37,11 +37,6 @@ impl Task {
                 let first = self.shared.lock().node.replace(node) != Some(node);
                 if first {
                     self.notify(SocketEvent::Opened { node, region, at }).await;
-                }
-            }
-            ServerFrame::Pong { c, s } => {
-                if let Some((_, sent)) = self.pinged.filter(|(n, _)| *n == c) {
-                    self.shared.lock().edge.pong(ms(self.t0, sent), s, ms(self.t0, at));
                 }
             }
             ServerFrame::Verdict {
@@ -78,6 +73,14 @@ impl Task {
             other => self.forward(other, 0, at).await,
         }
         true
+    }
+
+    pub(super) fn on_pong(&self, pong: &Pong, at: Instant) {
+        if let Some((_, sent)) = self.pinged.filter(|(n, _)| *n == pong.c) {
+            let edge = &mut self.shared.lock().edge;
+            edge.pong(ms(self.t0, sent), pong.s, ms(self.t0, at));
+            edge.reserve_ms = pong.reserve_ms;
+        }
     }
 
     /// Forwards the messages that do not move the feed position. `delay_ms` is that field of a `clock` frame.

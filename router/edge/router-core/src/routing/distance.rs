@@ -47,6 +47,13 @@ pub(super) fn travel_time(roster: &Roster, me: NodeId, leader: NodeId) -> Durati
     Duration::from_millis(u64::from(request_ms) + u64::from(commit_ms.unwrap_or(0)))
 }
 
+/// Like `travel_time`, but closer to the usual time than to the longest: only the shard's replicas take part in a commit.
+pub(super) fn commit_time(roster: &Roster, me: NodeId, leader: NodeId, replicas: &[NodeId]) -> Duration {
+    let round_trip_ms = |from, to| roster.get(from).map_or(0, |member| member.round_trip_ms(to));
+    let commit_ms = replicas.iter().map(|replica| round_trip_ms(leader, *replica)).max();
+    Duration::from_millis(u64::from(round_trip_ms(me, leader)) + u64::from(commit_ms.unwrap_or(0)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -88,6 +95,8 @@ mod tests {
         let roster = roster(&[(ME, &[(1, 240)]), (NodeId(1), &[(2, 130), (3, 180)]), (NodeId(4), &[])]);
         assert_eq!(travel_time(&roster, ME, NodeId(1)), Duration::from_millis(420));
         assert_eq!(travel_time(&roster, ME, NodeId(4)), Duration::ZERO);
+        let commit = commit_time(&roster, ME, NodeId(1), &[NodeId(1), NodeId(2)]);
+        assert_eq!(commit, Duration::from_millis(370));
         assert_eq!(travel_time(&Roster::default(), ME, NodeId(1)), Duration::ZERO);
     }
 }

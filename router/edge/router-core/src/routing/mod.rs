@@ -178,6 +178,15 @@ impl ShardRouter {
         })
     }
 
+    /// The time that a write to `shard` spends between regions, until this node has its result.
+    pub fn commit_time(&self, shard: ShardId) -> Duration {
+        let Ok(route) = self.route(shard) else {
+            return Duration::ZERO;
+        };
+        let replicas = replicas(&self.map(), shard);
+        distance::commit_time(&self.roster.borrow(), self.me, route.node, &replicas)
+    }
+
     /// Records that a first attempt which the caller made by itself got a verdict.
     pub fn record_verdict(&self, route: Route) {
         metrics::shard_reply("verdict");

@@ -122,7 +122,7 @@ impl<R: VerdictReceiver> BidDispatcher<R> {
             started,
             screening,
         };
-        if submitter.is_by_new_bidder(&bid.command) {
+        if submitter.is_new_bidder(&bid.command.actor) {
             self.reserve_and_admit(shard, bid);
         } else {
             self.admit(shard, bid);

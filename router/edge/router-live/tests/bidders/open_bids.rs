@@ -248,3 +248,15 @@ async fn a_bid_on_a_lot_without_a_limit_does_not_wait_for_another_lots_reservati
         "{response}"
     );
 }
+
+#[tokio::test]
+async fn a_new_bidders_countdown_allows_for_the_reservation_on_a_limited_lot() {
+    let shop = running(&["limited"]).await;
+    start(&shop, item("unlimited")).await;
+    let mut socket = shop.edge.authed_socket(&shop.edge.guest("bidder").await).await;
+    for (id, reserve_ms) in [("unlimited", json!(null)), ("limited", json!(20))] {
+        socket.join(id).await;
+        socket.send(json!({"t": "ping", "c": 1})).await;
+        assert_eq!(socket.until(&["pong"]).await["reserve_ms"], reserve_ms, "{id}");
+    }
+}

@@ -87,9 +87,16 @@ impl Session {
     }
 
     fn ping(&mut self, c: &serde_json::Number) -> Flow {
+        let s = self.state.uptime.fractional_ms();
+        let reservation = self.user.as_ref().and_then(|user| {
+            let mut auctions = self.joined.iter().map(|joined| &joined.auction);
+            let bidder = self.state.tokens.bidder(user);
+            self.state.submitter.reservation_time(&bidder, &mut auctions)
+        });
         self.send(&ServerFrame::Pong {
             c,
-            s: self.state.uptime.fractional_ms(),
+            s,
+            reserve_ms: reservation.map(|time| time.as_millis() as u32),
         });
         Flow::Continue
     }

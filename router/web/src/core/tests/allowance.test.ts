@@ -25,6 +25,10 @@ const leftAt = (countdown: Countdown, clock: OffsetEstimator, now: number): numb
   countdown.left(clock.edgeTime(now), clock.uplinkMs(now)) ?? NaN;
 
 describe('the time left to bid', () => {
+  it("is shorter by a new bidder's reservation, beyond the cap", () => {
+    expect(live(1_000).left(50_000, 40, 400)).toBe(9_000);
+  });
+
   it.each<[string, [number, number][], number, number]>([
     ['a symmetric path', [[40, 40]], 120, 190],
     ['a slow uplink', [[70, 10]], 0, 70],

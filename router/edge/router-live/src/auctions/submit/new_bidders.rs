@@ -6,7 +6,7 @@
 use super::CommandSubmitter;
 use admission::KeyedValues;
 use auction::{
-    Action, AuctionId, AuctionView, Command, Currency, Id, Money, Phase, Rights, Terms,
+    Action, Actor, AuctionId, AuctionView, Command, Currency, Id, Money, Phase, Rights, Terms,
     standing::{AT_LIMIT, ESTABLISHED},
 };
 use commerce_core::bidders::reservations::{CorrectReservations, Correction, Reservation, ReserveBid, Reserved};
@@ -29,6 +29,8 @@ const MAX_CACHED_LOTS: usize = 50_000;
 const MAX_IN_FLIGHT: usize = 64;
 /// How many request deadlines a bid may take to reach its shard: to reserve, to queue, to retry, and for clock skew.
 const IN_FLIGHT_DEADLINES: u64 = 6;
+/// What a reservation takes apart from its travel between regions: a transaction and an fsync.
+const RESERVATION_TIME: Duration = Duration::from_millis(20);
 
 /// The terms of a lot that has a limit for new bidders.
 #[derive(Clone, Copy)]
@@ -114,14 +116,22 @@ fn maximum_of(action: &Action) -> Option<Money> {
 }
 
 impl CommandSubmitter {
-    /// Whether a command's actor is subject to the limit. For an established bidder it tests one bit.
-    pub(in crate::auctions) fn is_by_new_bidder(&self, command: &Command) -> bool {
-        command.actor.rights.0 & ESTABLISHED == 0 && !self.options.bidders.new_bidder_limits.is_empty()
+    /// Whether the actor is subject to the limit. For an established bidder it tests one bit.
+    pub(in crate::auctions) fn is_new_bidder(&self, actor: &Actor) -> bool {
+        actor.rights.0 & ESTABLISHED == 0 && !self.options.bidders.new_bidder_limits.is_empty()
+    }
+
+    /// How long a bid on any of `auctions` would wait for its reservation, which the bidder's countdown must allow for.
+    pub fn reservation_time(&self, bidder: &Actor, auctions: &mut dyn Iterator<Item = &AuctionId>) -> Option<Duration> {
+        let map_epoch = self.routes.map().epoch;
+        let mut limits = auctions.filter_map(|auction| self.known_limit(auction, map_epoch));
+        let is_limited = self.is_new_bidder(bidder) && limits.any(|limit| limit.0.is_some());
+        is_limited.then(|| RESERVATION_TIME + self.routes.commit_time(self.routes.shard_of(&bidder.id)))
     }
 
     /// Whether a command must pass [`CommandSubmitter::reserve`].
     pub(in crate::auctions) fn needs_reservation(&self, command: &Command) -> bool {
-        self.is_by_new_bidder(command)
+        self.is_new_bidder(&command.actor)
             && command.actor.rights.0 & AT_LIMIT == 0
             && command.actor.rights.has(Rights::BIDDER)
             && maximum_of(&command.action).is_some()
