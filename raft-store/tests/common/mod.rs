@@ -23,7 +23,12 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{net::TcpListener, sync::oneshot, task::JoinHandle, time::Instant};
+use tokio::{
+    net::{TcpListener, TcpSocket},
+    sync::oneshot,
+    task::JoinHandle,
+    time::Instant,
+};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Status, service::interceptor::InterceptedService};
 
@@ -139,6 +144,18 @@ pub struct TestCluster {
     pub disk_stall: DiskStallOptions,
     pub partition: Arc<Partition>,
     listeners: BTreeMap<u64, std::net::TcpListener>,
+    reserved_ports: Vec<TcpSocket>,
+}
+
+/// Listens on a free port, and adds a socket to `reserved` that keeps the port while its node is down. Another test
+/// could otherwise take it, and would then receive this cluster's heartbeats under the same node ids.
+fn listen_on_reserved_port(reserved: &mut Vec<TcpSocket>) -> std::net::TcpListener {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let listener = std::net::TcpListener::bind(socket.local_addr().unwrap()).unwrap();
+    reserved.push(socket);
+    listener
 }
 
 impl TestCluster {
@@ -150,8 +167,9 @@ impl TestCluster {
     /// The given number of nodes, not yet started.
     pub fn with_nodes(nodes: u64, shards: u32, raft: RaftOptions) -> TestCluster {
         let mut listeners = BTreeMap::new();
+        let mut reserved_ports = Vec::new();
         let initial_members = (1..=nodes).map(|id| {
-            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            let listener = listen_on_reserved_port(&mut reserved_ports);
             let grpc = listener.local_addr().unwrap().to_string();
             listeners.insert(id, listener);
             Node {
@@ -185,6 +203,7 @@ impl TestCluster {
             disk_stall: DiskStallOptions::default(),
             partition: Arc::default(),
             listeners,
+            reserved_ports,
         }
     }
 
@@ -307,7 +326,7 @@ impl TestCluster {
 
     /// Like `join`, sending the request through the node `of`.
     pub async fn join_via(&mut self, of: u64, id: u64) {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = listen_on_reserved_port(&mut self.reserved_ports);
         let grpc = listener.local_addr().unwrap().to_string();
         let node = Node {
             id: NodeId(id),
