@@ -113,14 +113,16 @@ async fn read_win(cx: &Context, view: &AuctionView) -> Result<Option<Win>> {
     if !is_sold(view) {
         return Ok(None);
     }
-    let (stored, show) = tokio::try_join!(
-        cx.ports.cluster.stored_order(&view.id),
-        commerce_shows::show_of(cx, &view.id)
-    )?;
-    let stored = stored.map_err(Error::rejected)?;
+    let read_buyer = async {
+        let stored = cx.ports.cluster.stored_order(&view.id).await?;
+        let stored = stored.map_err(Error::rejected)?;
+        let buyer_ids = same_person(cx, &stored.buyer).await?;
+        Ok((stored, buyer_ids))
+    };
+    let ((stored, buyer_ids), show) = tokio::try_join!(read_buyer, commerce_shows::show_of(cx, &view.id))?;
     Ok(Some(Win {
         buyer: stored.buyer.clone(),
-        buyer_ids: same_person(cx, &stored.buyer).await?,
+        buyer_ids,
         offer: stored.offer,
         price: stored.amount,
         runners_up: stored.runners_up.iter().map(|(bidder, _)| bidder.clone()).collect(),

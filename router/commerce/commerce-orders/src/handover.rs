@@ -25,6 +25,7 @@ use commerce_types::{
     ids::is_registered,
     shipping::Destination,
 };
+use futures_util::future::BoxFuture;
 use order_model as model;
 use order_model::{
     Action, Actor, Address, CancelReason, Deadline, EarlierCharge, Line, LineIndex, Order, RestoreAction,
@@ -42,18 +43,30 @@ pub async fn hand_over(cx: &Context, auction: &AuctionId) -> Result<bool> {
     let Some(view) = cx.ports.cluster.auction(auction, Consistency::Linearizable).await? else {
         return Ok(false);
     };
-    hand_over_view(cx, &view).await
+    let record_if_new = async {
+        if recorded_hash(cx, &view).await? == Some(close::closing_hash(&view)) {
+            return Ok(());
+        }
+        record_close(cx, &view).await
+    };
+    run_once(cx, &view, Box::pin(record_if_new)).await
 }
 
-/// Like [`hand_over`], for a caller that has made a linearizable read of the auction.
+/// Like [`hand_over`], for the close's job, which has made a linearizable read of the auction. It does not first look
+/// for the sale, because the job is normally the first to arrive and the winner is waiting.
 #[erased::boxed]
 pub async fn hand_over_view(cx: &Context, view: &AuctionView) -> Result<bool> {
+    run_once(cx, view, Box::pin(record_close(cx, view))).await
+}
+
+/// Runs `handover` if the auction needs one, or joins the one that is running. Returns whether the auction sold.
+async fn run_once(cx: &Context, view: &AuctionView, handover: BoxFuture<'_, Result<()>>) -> Result<bool> {
     let is_sold = close::is_sold(view);
     // A close without a sale matters only if it replaces one from before a restore.
     let may_supersede = matches!(view.phase, Phase::Closed(_)) && !view.truncations.is_empty();
     if is_sold || may_supersede {
         let key = format!("handover {} {}", view.id, close::closing_hash(view));
-        cx.single_flight(&key, Box::pin(record_close(cx, view))).await?;
+        cx.single_flight(&key, handover).await?;
     }
     Ok(is_sold)
 }
@@ -85,28 +98,32 @@ impl Procedure for AwaitHandover {
     }
 }
 
-async fn record_close(cx: &Context, view: &AuctionView) -> Result<()> {
+/// The closing hash of the auction's sale, if its seller has one.
+async fn recorded_hash(cx: &Context, view: &AuctionView) -> Result<Option<String>> {
     // A stale read misses a sale, which the transaction then finds. Only a restore can undo one that was recorded.
     let records = cx.records.with_consistency(match view.truncations.is_empty() {
         true => Consistency::Leader,
         false => Consistency::Linearizable,
     });
-    let known = records.get::<Sale>(&view.definition.seller, view.id.as_str()).await?;
-    let known_hash = known.map(|sale| sale.value.closing_hash);
-    if known_hash == Some(close::closing_hash(view)) {
-        return Ok(());
+    let sale = records.get::<Sale>(&view.definition.seller, view.id.as_str()).await?;
+    Ok(sale.map(|sale| sale.value.closing_hash))
+}
+
+async fn record_close(cx: &Context, view: &AuctionView) -> Result<()> {
+    let winner = view.leader.as_ref().filter(|_| close::is_sold(view));
+    let (close, mut saved) = tokio::try_join!(close::read(cx, view), SavedCheckout::of(cx, winner))?;
+    if close::is_sold(view) && !close.has_job && recorded_hash(cx, view).await?.is_none() {
+        return old_data::hook(cx)?.import_sale(cx, close).await;
     }
-    let close = close::read(cx, view).await?;
-    if close::is_sold(view) && !close.has_job && known_hash.is_none() {
-        old_data::hook(cx)?.import_sale(cx, close).await?;
-    } else {
-        let saved = SavedCheckout::of_winner(cx, &close).await?;
-        let needs_card = view.definition.terms.vetting.as_ref().is_some_and(|it| it.needs_card);
-        let saves_cards = cx.ports.payments.saved_methods().is_some();
-        let lacks_card = needs_card && saves_cards && saved.as_ref().is_none_or(|saved| saved.source.is_none());
-        cx.call(&RecordClose(Close { lacks_card, ..close }, saved)).await?;
+    // An older release may have offered the lot to a runner-up.
+    let buyer = close.win.as_ref().map(|win| &win.buyer);
+    if buyer != winner {
+        saved = SavedCheckout::of(cx, buyer).await?;
     }
-    Ok(())
+    let needs_card = view.definition.terms.vetting.as_ref().is_some_and(|it| it.needs_card);
+    let saves_cards = cx.ports.payments.saved_methods().is_some();
+    let lacks_card = needs_card && saves_cards && saved.as_ref().is_none_or(|saved| saved.source.is_none());
+    cx.call(&RecordClose(Close { lacks_card, ..close }, saved)).await
 }
 
 /// Makes a seller's sale agree with its auction after a restore, without moving money: it cancels no paid order, and
@@ -192,12 +209,12 @@ struct SavedCheckout {
 }
 
 impl SavedCheckout {
-    async fn of_winner(cx: &Context, close: &Close) -> Result<Option<SavedCheckout>> {
-        let Some(win) = close.win.as_ref().filter(|win| is_registered(&win.buyer)) else {
+    async fn of(cx: &Context, buyer: Option<&Id>) -> Result<Option<SavedCheckout>> {
+        let Some(buyer) = buyer.filter(|buyer| is_registered(buyer)) else {
             return Ok(None);
         };
         let read_ms = cx.now_ms();
-        let wallet = Wallet::of(cx, &win.buyer).await?;
+        let wallet = Wallet::of(cx, buyer).await?;
         let source = cx.ports.payments.saved_methods().and(wallet.charge_source());
         Ok(wallet.address.map(|address| SavedCheckout {
             address,

@@ -18,6 +18,13 @@ pub(crate) const BUYER: &str = "m-ann";
 
 /// Sells the lots of one show to `BUYER`.
 pub(crate) async fn sell(world: &World, count: usize) -> Vec<Id> {
+    let lots = close_sold_lots(world, count).await;
+    sleep_ms(60_000).await;
+    lots
+}
+
+/// Like [`sell`], but returns at the close, before any job has run.
+async fn close_sold_lots(world: &World, count: usize) -> Vec<Id> {
     let lots: Vec<Id> = (0..count).map(|number| id(&format!("lot{number}"))).collect();
     world.register_seller(&id(SELLER)).await;
     world.register(&id(BUYER));
@@ -26,7 +33,6 @@ pub(crate) async fn sell(world: &World, count: usize) -> Vec<Id> {
         world.open_lot(lot, &id(SELLER), &["m-bob", BUYER].map(id), 5_000);
     }
     world.close_lots().await;
-    sleep_ms(60_000).await;
     lots
 }
 
@@ -77,6 +83,18 @@ fn checkout_payment_and_shipping_take_three_round_trips_for_1_or_50_lots() {
     for count in [1, 50] {
         assert_eq!(round_trips(count, false), [3, 3, 3, 3], "{count} lots");
     }
+}
+
+/// The order does not exist before its handover, so this checkout also waits for that.
+#[test]
+fn a_checkout_at_the_close_takes_nine_round_trips() {
+    simulate(Config::scripted(HOP_MS), async |world| {
+        let lots = close_sold_lots(world, 1).await;
+        let started_ms = world.elapsed_ms();
+        let action = Intent::Act(checkout(&id(BUYER), 1, lots.clone()));
+        send(world, BUYER, &lots[0], action, "key").await.unwrap();
+        assert_eq!((world.elapsed_ms() - started_ms).div_ceil(2 * HOP_MS), 9);
+    });
 }
 
 /// The attempt is committed before the provider is called, and its result afterwards.
