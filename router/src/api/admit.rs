@@ -130,8 +130,7 @@ async fn run_in_slot(
         work::stop_shedding();
     }
     let mut response = route(routes, request).await;
-    let is_crowded = |class| state.services.admission.is_crowded(class);
-    if priority.class == Class::Join && !is_public(&response) && (is_crowded(Class::Join) || is_crowded(Class::Read)) {
+    if priority.class == Class::Join && !is_public(&response) && state.services.admission.has_crowd() {
         let cookie = HeaderValue::from_static(SET_ADMITTED_COOKIE);
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }
@@ -146,7 +145,8 @@ fn is_public(response: &Response) -> bool {
 
 /// A node with fewer slots than a seller has turns never sees a hot partition, so its own queue counts too.
 fn are_orders_queueing(state: &AppState) -> bool {
-    state.services.commerce.has_hot_partition() || state.services.admission.is_queueing(Class::Order)
+    let admission = &state.services.admission;
+    state.services.commerce.has_hot_partition() || admission.is_queueing(Class::Order) || admission.has_crowd()
 }
 
 /// While a seller is hot, most checkouts and order actions are refused. They queue for their seller first, so that a

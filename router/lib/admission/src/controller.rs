@@ -113,13 +113,14 @@ impl Controller {
         delay.map(|delay| Busy::new(class, delay))
     }
 
-    /// Whether a request of this class is waiting, or has just been refused.
+    /// Whether joins or reads are waiting, or have just been refused.
     #[must_use]
-    pub fn is_crowded(&self, class: Class) -> bool {
+    pub fn has_crowd(&self) -> bool {
         let now = Instant::now();
-        self.0
-            .local
-            .update(|scheduler| scheduler.is_waiting(class) || scheduler.is_congested(class, now))
+        self.0.local.update(|scheduler| {
+            let is_crowded = |class| scheduler.is_waiting(class) || scheduler.is_congested(class, now);
+            is_crowded(Class::Join) || is_crowded(Class::Read)
+        })
     }
 
     /// Whether work of this class is waiting for a slot.

@@ -7,6 +7,9 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 /// The part of a request's wait that a reservation leaves for the node's gate. Without it, a long queue would give each
 /// turn to a request that is about to expire.
 const NODE_WAIT_MIN: Duration = Duration::from_millis(250);
+/// A key's work holds the node's slots while it waits for its commit. With all of its own slots, one key could hold all
+/// of an overloaded node's, and the steps of admitted pages and sales would be refused.
+const CROWDED_DIVISOR: usize = 4;
 
 /// Each key's gate, and the number of its users.
 type Gates = Arc<Mutex<HashMap<String, (Gate, usize)>>>;
@@ -48,31 +51,36 @@ impl KeyedGates {
         if let Some(reserved) = reserved.filter(|reserved| reserved.key == key) {
             return Ok(*reserved);
         }
-        let (gate, mut keyed) = self.join(key);
+        let (gate, mut keyed) = self.join(key, self.slots);
         keyed.permit = Some(gate.admit(class).await?);
         Ok(keyed)
     }
 
-    /// Waits for a slot now, which the current request's next [`KeyedGates::admit`] then returns.
+    /// Waits for a slot now, which the current request's next [`KeyedGates::admit`] then returns. While the node
+    /// `has_crowd`, the key gets only a quarter of its slots.
     ///
     /// # Errors
     /// If none becomes free in time.
     #[erased::boxed]
-    pub async fn reserve(&self, key: &str, class: Class) -> Result<(), Busy> {
-        let (gate, mut keyed) = self.join(key);
+    pub async fn reserve(&self, key: &str, class: Class, has_crowd: bool) -> Result<(), Busy> {
+        let divisor = if has_crowd { CROWDED_DIVISOR } else { 1 };
+        let (gate, mut keyed) = self.join(key, self.slots.div_ceil(divisor));
         keyed.permit = Some(gate.admit_leaving(class, NODE_WAIT_MIN, crate::Retry::Booked).await?);
         work::reserve(Box::new(keyed));
         Ok(())
     }
 
-    fn join(&self, key: &str) -> (Gate, KeyedPermit) {
-        let mut gates = self.gates.lock();
-        let (gate, users) = gates
-            .entry(key.to_owned())
-            .or_insert_with(|| (Gate::new(self.slots), 0));
-        *users += 1;
+    /// Every arrival sets the gate's slots, so a reduction cannot outlast its crowd.
+    fn join(&self, key: &str, slots: usize) -> (Gate, KeyedPermit) {
+        let gate = {
+            let mut gates = self.gates.lock();
+            let (gate, users) = gates.entry(key.to_owned()).or_insert_with(|| (Gate::new(slots), 0));
+            *users += 1;
+            gate.clone()
+        };
+        gate.update(|scheduler| scheduler.slots = slots);
         let (gates, key, permit) = (self.gates.clone(), key.to_owned(), None);
-        (gate.clone(), KeyedPermit { gates, key, permit })
+        (gate, KeyedPermit { gates, key, permit })
     }
 }
 
@@ -108,14 +116,28 @@ mod tests {
     async fn a_request_does_not_wait_for_its_own_slot() {
         let gates = KeyedGates::new(1);
         let request = async {
-            gates.reserve("hot", Class::Order).await.unwrap();
+            gates.reserve("hot", Class::Order, false).await.unwrap();
             assert!(gates.is_any_full());
             drop(gates.admit("hot", Class::Order).await.unwrap());
             assert!(!gates.is_any_full());
-            gates.reserve("unused", Class::Order).await.unwrap();
+            gates.reserve("unused", Class::Order, false).await.unwrap();
         };
         work::Work::new(Class::Order, None).run(request).await;
         assert!(gates.gates.lock().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_key_has_a_quarter_of_its_slots_only_during_a_crowd() {
+        let gates = KeyedGates::new(4);
+        let _held = gates.admit("hot", Class::Order).await.unwrap();
+        let reserve = async |has_crowd| {
+            let request = work::Work::new(Class::Order, None).run(gates.reserve("hot", Class::Order, has_crowd));
+            request.await.0
+        };
+        assert!(reserve(true).await.is_err());
+        assert!(reserve(false).await.is_ok());
+        assert!(reserve(true).await.is_err());
+        assert!(gates.admit("hot", Class::Order).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]
@@ -125,7 +147,7 @@ mod tests {
         let held = gates.admit("hot", Class::Order).await.unwrap();
         let began = Instant::now();
         let request = async {
-            gates.reserve("hot", Class::Order).await.unwrap();
+            gates.reserve("hot", Class::Order, false).await.unwrap();
             assert!(node.admit(Class::Order).await.is_err());
         };
         let release = async {

@@ -42,6 +42,8 @@ impl Context {
                 seller
             }
         };
-        self.writers.reserve(seller.as_str(), Class::Order).await
+        self.writers
+            .reserve(seller.as_str(), Class::Order, admission.has_crowd())
+            .await
     }
 }

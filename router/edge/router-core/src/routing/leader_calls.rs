@@ -1,17 +1,20 @@
 //! Reads and writes at a shard's leader, other than auction commands.
 //!
 //! An overloaded leader may refuse such a call while its request has had no effect (`admission::work`), so this module
-//! tells reads from writes. A refusal is not retried, and other retries to a live leader have a budget.
+//! tells reads from writes. Such a refusal is not retried.
 
 use super::{Attempt, Outcome, RequestKind, RouteError, ShardRouter};
 use crate::{
     metrics,
     ports::{PortError, Refusal},
 };
-use admission::work::{self, PendingWrite};
+use admission::work::PendingWrite;
 use auction::{Reason, Reply};
 use marketplace::account::{AccountOp, AccountResult};
 use placement::{NodeId, ShardId};
+use std::time::Duration;
+
+const CALL_BACKOFF_MAX: Duration = Duration::from_millis(500);
 
 impl ShardRouter {
     /// Sends a request that may have an effect to the shard's leader, retrying until the deadline.
@@ -43,7 +46,6 @@ impl ShardRouter {
         F: Fn(NodeId) -> Fut,
         Fut: Future<Output = Result<T, PortError>>,
     {
-        self.retry_budget.deposit();
         metrics::leader_call();
         let attempt = |node, _| {
             let (write, response) = (has_effect.map(|_| PendingWrite::begin()), request(node));
@@ -73,14 +75,6 @@ impl ShardRouter {
     pub(super) fn is_live_leader(&self, shard: ShardId, node: NodeId) -> bool {
         self.clocks.leader(shard) == Some(node) && self.clocks.is_reachable(node)
     }
-
-    /// Whether a call that `node` has failed may be sent again. Retries during a failover are free, and so are those
-    /// of work that must finish.
-    pub(super) fn may_retry(&self, shard: ShardId, node: NodeId) -> bool {
-        let is_expired = work::time_left().is_some_and(|left| left.is_zero());
-        let is_free = work::sheddable_class().is_none() || !self.is_live_leader(shard, node);
-        !is_expired && (is_free || self.retry_budget.try_withdraw())
-    }
 }
 
 /// The `has_effect` of an account command, for [`ShardRouter::call_leader`].
@@ -104,5 +98,24 @@ fn to_attempt<T>(node: NodeId, response: Result<T, PortError>) -> Attempt<Result
             tracing::debug!(node = node.0, %why, "the leader refused a request");
             Attempt::Reply(Reply::NotExecuted)
         }
+    }
+}
+
+/// The least delay before a live leader gets a call again that it has been failing for `elapsed`. It grows
+/// exponentially, so that a corrupt block behind a popular page does not multiply that page's calls.
+pub(super) fn call_backoff(elapsed: Duration) -> Duration {
+    (elapsed / 4).min(CALL_BACKOFF_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_that_keeps_failing_makes_few_attempts() {
+        let next = |elapsed: &Duration| Some(*elapsed + call_backoff(*elapsed));
+        let attempts = std::iter::successors(Some(Duration::from_millis(20)), next);
+        let count = attempts.take_while(|elapsed| *elapsed < Duration::from_secs(5)).count();
+        assert!(count < 30, "{count} attempts");
     }
 }

@@ -28,7 +28,7 @@ use crate::{
     metrics,
     ports::{Auctions, ClusterMapSource, Freshness, OutgoingCommand, PortError, Refusal, ShardClocks},
 };
-use admission::RetryBudget;
+use admission::work;
 use auction::{AuctionId, AuctionView, Command, Event, Reason, Reply, Verdict};
 pub use leader_calls::account_effect;
 use parking_lot::RwLock;
@@ -72,7 +72,6 @@ pub struct ShardRouter {
     pub request_timeout: Duration,
     deadline: Duration,
     leaders: RwLock<BTreeMap<ShardId, CachedLeader>>,
-    retry_budget: RetryBudget,
 }
 
 /// The node that last served a shard, and the leader that the port reported at that time. A different report is newer
@@ -100,7 +99,6 @@ impl ShardRouter {
             request_timeout,
             deadline,
             leaders: RwLock::default(),
-            retry_budget: RetryBudget::default(),
         }
     }
 
@@ -362,16 +360,21 @@ impl ShardRouter {
                 retry.replicas(replicas(&map, shard));
             }
             let is_redirect = matches!(reply, Reply::NotLeader { .. });
+            let is_expired = || work::time_left().is_some_and(|left| left.is_zero());
             match retry.next(reply, self.clocks.leader(shard), started.elapsed().as_millis() as u64) {
                 Step::Done(verdict) => return Ok(Outcome::Verdict(verdict)),
                 Step::GiveUp(why) => return Err(why),
-                Step::Send { .. } if kind == RequestKind::Call && !is_redirect && !self.may_retry(shard, node) => {
+                Step::Send { .. } if kind == RequestKind::Call && !is_redirect && is_expired() => {
                     return Err(RouteError::Unavailable);
                 }
                 Step::Send { node: next, after_ms } => {
+                    let mut delay = Duration::from_millis(after_ms);
+                    if kind == RequestKind::Call && !is_redirect && self.is_live_leader(shard, node) {
+                        delay = delay.max(leader_calls::call_backoff(started.elapsed()));
+                    }
                     node = next;
-                    if after_ms > 0
-                        && let Some(leader) = self.backoff(shard, Duration::from_millis(after_ms)).await
+                    if !delay.is_zero()
+                        && let Some(leader) = self.backoff(shard, delay).await
                         && leader != node
                     {
                         retry.switch_to(leader);
