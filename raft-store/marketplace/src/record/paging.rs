@@ -123,6 +123,15 @@ impl RecordTable {
         self.pageable_bytes + self.superseded.key_bytes
     }
 
+    /// The number of maps that the next merge takes out of memory. Each kind of each partition has its own.
+    #[must_use]
+    pub fn overlay_maps(&self) -> u64 {
+        let pageable = self.by_kind.iter().filter(|(kind, _)| !is_resident(kind));
+        let records: usize = pageable.map(|(_, partitions)| partitions.len()).sum();
+        let tombstones: usize = self.superseded.by_kind.values().map(BTreeMap::len).sum();
+        (records + tombstones) as u64
+    }
+
     /// Adds a record of the snapshot that is being loaded. Only a resident one is kept in memory.
     pub fn load_stored(&mut self, record: Record) {
         if is_resident(&record.kind) {

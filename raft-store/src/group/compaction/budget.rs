@@ -11,6 +11,8 @@ use std::cmp::Reverse;
 const DECODED_FACTOR: u64 = 4;
 /// The heap of an overlay, relative to its keys and values.
 const OVERLAY_FACTOR: u64 = 2;
+/// The heap of a map with one record, beside that record's key and value. With many new users, it exceeds them.
+const OVERLAY_MAP_BYTES: u64 = 700;
 /// The allocations of an entry that do not depend on its size.
 const ENTRY_OVERHEAD_BYTES: u64 = 256;
 
@@ -22,12 +24,17 @@ pub(super) struct LogSize {
     /// The part of `encoded_bytes` that no snapshot covers.
     pub(super) uncovered_bytes: u64,
     pub(super) overlay_bytes: u64,
+    pub(super) overlay_maps: u64,
 }
 
 impl LogSize {
     /// An estimate of the heap that the log and the overlays occupy.
     pub(super) fn memory_bytes(&self) -> u64 {
-        self.encoded_bytes * DECODED_FACTOR + self.entries * ENTRY_OVERHEAD_BYTES + self.overlay_bytes * OVERLAY_FACTOR
+        self.encoded_bytes * DECODED_FACTOR + self.entries * ENTRY_OVERHEAD_BYTES + self.overlay_memory_bytes()
+    }
+
+    fn overlay_memory_bytes(&self) -> u64 {
+        self.overlay_bytes * OVERLAY_FACTOR + self.overlay_maps * OVERLAY_MAP_BYTES
     }
 }
 
@@ -52,7 +59,7 @@ pub(super) fn plan(logs: &[LogSize], budget: u64, cost: impl Fn(usize) -> u64) -
         if total <= budget {
             break;
         }
-        steps[at] = if log.overlay_bytes * OVERLAY_FACTOR > log.memory_bytes() / 2 {
+        steps[at] = if log.overlay_memory_bytes() > log.memory_bytes() / 2 {
             (log.memory_bytes() >= cost(at)).then_some(Compaction::Merge)
         } else if log.uncovered_bytes < log.encoded_bytes / 2 {
             Some(Compaction::Purge)
@@ -76,6 +83,7 @@ mod tests {
         LogSize {
             entries: 0,
             overlay_bytes: 0,
+            overlay_maps: 0,
             encoded_bytes,
             uncovered_bytes: encoded_bytes * uncovered_percent / 100,
         }
@@ -97,6 +105,16 @@ mod tests {
         }];
         assert_eq!(plan(&logs, 1_400, |_| 0), [None]);
         assert_eq!(plan(&logs, 1_399, |_| 0), [Some(Compaction::Merge)]);
+    }
+
+    #[test]
+    fn small_records_of_many_partitions_count_with_their_maps() {
+        let logs = [LogSize {
+            overlay_bytes: 10 * 50,
+            overlay_maps: 10,
+            ..log(0, 0)
+        }];
+        assert_eq!(plan(&logs, 5_000, |_| 0), [Some(Compaction::Merge)]);
     }
 
     #[test]

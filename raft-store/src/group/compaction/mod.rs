@@ -96,11 +96,16 @@ fn log_size(group: &Group) -> LogSize {
         let snapshot = metrics.snapshot.map_or(0, |id| id.index);
         (snapshot, next_index(&metrics.purged), next_index(&metrics.last_log))
     };
+    let (overlay_bytes, overlay_maps) = {
+        let state = group.replica.state.read();
+        (state.overlay_bytes(), state.records.overlay_maps())
+    };
     LogSize {
         entries: end.saturating_sub(first),
         encoded_bytes: group.log.bytes(),
         uncovered_bytes: group.log.bytes_after(snapshot),
-        overlay_bytes: group.replica.state.read().overlay_bytes(),
+        overlay_bytes,
+        overlay_maps,
     }
 }
 
