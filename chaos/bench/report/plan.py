@@ -48,12 +48,6 @@ def parse_restore(stdout: str, status: int) -> Figures:
     return figures | {"auctions": size} | {key: figures[f"{key}_{size}"] for key in ("seconds", "node_peak_mib")}
 
 
-def reads_more(figures: Figures, request: str) -> bool:
-    """Whether any count of a request is higher on the larger site."""
-    counts = [f"{request}_{count}" for count in ("leader_calls", "records", "archive_rows")]
-    return any((figures.get(f"{count}_large") or 0) > (figures.get(f"{count}_small") or 0) for count in counts)
-
-
 def parse_growth_reads(stdout: str, status: int) -> Figures:
     """Replaces the figures of each request, which stay in the log, with those of the search that grew most."""
     figures = parse_json(stdout, status)
@@ -63,9 +57,7 @@ def parse_growth_reads(stdout: str, status: int) -> Figures:
     dropped = set(requests) - {"idle_second", "page_load"}
     kept = {key: value for key, value in figures.items() if REQUEST_FIGURE.sub("", key) not in dropped}
     ends = ("cpu_us_small", "cpu_us_large", "cpu_ratio")
-    kept |= {f"worst_search_{end}": figures[f"{worst}_{end}"] for end in ends}
-    reading_more = [request for request in figures["over_target"].split() if reads_more(figures, request)]
-    return kept | {"over_target_reading_more": " ".join(reading_more)}
+    return kept | {f"worst_search_{end}": figures[f"{worst}_{end}"] for end in ends}
 
 
 def parse_delay(stdout: str, status: int) -> Figures:
@@ -147,6 +139,7 @@ def benchmarks(shards: int, *, short: bool) -> list[Benchmark]:
             )
             for part in GROWTH_PARTS
         ),
+        Benchmark("lone-bid", "chaos bench bids --clients 1"),
         Benchmark("bids", "chaos bench baselines", prepare="chaos/peers/install out/peers log"),
         Benchmark(
             "links",

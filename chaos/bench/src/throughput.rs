@@ -2,6 +2,7 @@
 
 pub(super) mod auction_count;
 pub(super) mod baselines;
+mod bid_floor;
 pub(super) mod bids;
 pub(super) mod hot_auction;
 pub(super) mod sales;

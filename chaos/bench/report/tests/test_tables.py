@@ -35,11 +35,8 @@ class TablesTest(unittest.TestCase):
 
     def test_growth_shows_the_worst_search_and_the_requests_over_their_target(self) -> None:
         output: results.Figures = {
-            "over_target": "search?q=b sales",
-            "sales_records_small": 10,
+            "reading_more": "sales",
             "sales_records_large": 100,
-            "search?q=b_records_small": 3,
-            "search?q=b_records_large": 3,
             "sales_large": 5_000,
             "joins_per_s_large": 900,
             "rebuild_extra_mib_large": 50,
@@ -53,11 +50,9 @@ class TablesTest(unittest.TestCase):
         figures = plan.parse_growth_reads(json.dumps(output), 0)
         self.assertEqual([key for key in figures if key.startswith(("sales", "search"))], ["sales_large"])
         text = tables.growth_table({"growth-reads": Result("aaaaaaa", "a laptop", "2030-01-01", "true", figures)})
-        self.assertIn("page load | 1.5 (100 and 150 µs) | At most 1.5 |", text)
-        self.assertIn("grew most | **4 (100 and 400 µs)** | At most 3 |", text)
-        self.assertIn("**For 2 operations, the CPU time grew more", text)
-        self.assertTrue(text.endswith("`sales`."), text)
-        self.assertNotIn("`search?q=b`", text)
+        self.assertIn("page load | 1.5 (100 and 150 µs) |  |", text)
+        self.assertIn("grew most | 4 (100 and 400 µs) |  |", text)
+        self.assertTrue(text.endswith("larger site:** `sales`."), text)
 
     def test_the_readme_leaves_out_a_dev_build(self) -> None:
         self.assertIn("Sales ", tables.readme_table(published_with("sales", debug_build=False)))

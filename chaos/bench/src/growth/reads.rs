@@ -40,7 +40,8 @@ pub(super) struct Reads {
 
 pub(super) struct MeasuredRequest {
     pub(super) path: &'static str,
-    pub(super) covers_all_history: bool,
+    /// It reads all history, or a list that a small site has not filled.
+    pub(super) may_grow: bool,
     /// `None` if the binary lacks the route.
     pub(super) cost: Option<Cost>,
 }
@@ -135,7 +136,7 @@ async fn measure_requests(site: &Site, contents: &Contents, users: &[User]) -> R
             .fold(path.to_owned(), |path, &(name, value)| path.replace(name, value));
         requests.push(MeasuredRequest {
             path,
-            covers_all_history: note == "all",
+            may_grow: note == "all" || note.starts_with("window="),
             cost: Box::pin(measure_request(site, user, &filled, status)).await?,
         });
     }

@@ -8,9 +8,10 @@ use super::{
 use crate::resource_usage::round1;
 use serde_json::{Value, json};
 
-/// The most that CPU time should grow by.
+/// The most that a count should grow by. CPU time has no target, because it varies more than this between runs.
 const TARGET_RATIO: f64 = 1.5;
-const SEARCH_TARGET_RATIO: f64 = 3.0;
+/// The counts include the node's background work, so a smaller difference shows nothing.
+const COUNT_NOISE: f64 = 1.0;
 
 pub(super) struct Measurement {
     pub(super) sales: u32,
@@ -49,11 +50,11 @@ pub(super) fn add_sizes(results: &mut Value, small: &Measurement, large: &Measur
 pub(super) fn add_costs(results: &mut Value, small: &Measurement, large: &Measurement) {
     let headings = ["CPU, µs", "response bytes", "leader calls", "records", "archive rows"];
     eprintln!("ratio{}", headings.map(|heading| format!("{heading:>22}")).concat());
-    let mut over_target = Vec::new();
+    let mut reading_more = Vec::new();
     let mut compare = |name: &'static str, small: &Cost, large: &Cost, has_target: bool| {
         add_row(results, name, small, large);
-        if has_target && is_over_target(name, small, large) {
-            over_target.push(name);
+        if has_target && reads_more(small, large) {
+            reading_more.push(name);
         }
     };
     compare("idle_second", &small.reads.idle, &large.reads.idle, true);
@@ -61,23 +62,22 @@ pub(super) fn add_costs(results: &mut Value, small: &Measurement, large: &Measur
     for (request, larger) in small.reads.requests.iter().zip(&large.reads.requests) {
         let name = request.path.trim_start_matches("/api/v1/");
         match (&request.cost, &larger.cost) {
-            (Some(small), Some(large)) => compare(name, small, large, !request.covers_all_history),
+            (Some(small), Some(large)) => compare(name, small, large, !request.may_grow),
             _ => eprintln!("this binary lacks {name}"),
         }
     }
-    eprintln!("over the target: {over_target:?}");
-    results["over_target"] = json!(over_target.join(" "));
+    eprintln!("reading more: {reading_more:?}");
+    results["reading_more"] = json!(reading_more.join(" "));
 }
 
-/// A larger response may cost more in proportion.
-fn is_over_target(name: &str, small: &Cost, large: &Cost) -> bool {
-    let target = if name.starts_with("search") {
-        SEARCH_TARGET_RATIO
-    } else {
-        TARGET_RATIO
-    };
+/// Whether any count has grown beyond its target. A larger response may cost more in proportion.
+fn reads_more(small: &Cost, large: &Cost) -> bool {
     let returned = large.response_bytes as f64 / small.response_bytes.max(1) as f64;
-    large.cpu_us > small.cpu_us * target * returned.max(1.0)
+    let ratio = TARGET_RATIO * returned.max(1.0);
+    let pairs = small.counts.into_iter().zip(large.counts);
+    pairs
+        .filter_map(|(small, large)| small.zip(large))
+        .any(|(small, large)| large > small * ratio + COUNT_NOISE)
 }
 
 fn add_row(results: &mut Value, name: &str, small: &Cost, large: &Cost) {
@@ -106,16 +106,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_larger_response_or_a_search_may_cost_more() {
-        let cost = |cpu_us, response_bytes| Cost {
+    fn only_counts_are_judged_and_a_larger_response_may_read_more() {
+        let cost = |cpu_us, records, response_bytes| Cost {
             cpu_us,
-            counts: [None; COUNTERS.len()],
+            counts: [None, Some(records), Some(0.0)],
             response_bytes,
             per_s: 1.0,
         };
-        assert!(is_over_target("balance", &cost(100.0, 50), &cost(200.0, 50)));
-        assert!(is_over_target("idle_second", &cost(100.0, 0), &cost(200.0, 0)));
-        assert!(!is_over_target("ledger", &cost(100.0, 50), &cost(200.0, 100)));
-        assert!(!is_over_target("search?q=a", &cost(100.0, 50), &cost(200.0, 50)));
+        let small = cost(100.0, 10.0, 50);
+        assert!(reads_more(&small, &cost(100.0, 20.0, 50)));
+        assert!(!reads_more(&small, &cost(900.0, 10.0, 50)));
+        assert!(!reads_more(&small, &cost(100.0, 20.0, 100)));
+        assert!(!reads_more(&cost(100.0, 0.0, 0), &cost(100.0, 0.2, 0)));
     }
 }

@@ -5,6 +5,7 @@
 //! the machine with the cluster, so the results include node and client CPU time per accepted bid, and the background
 //! load.
 
+use super::bid_floor;
 use crate::{
     resource_usage,
     setup::{BidderPair, pairs_with_auctions, start_cluster_in},
@@ -20,7 +21,7 @@ use tokio::task::JoinSet;
 /// Options of `chaos bench bids`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct BidsOptions {
-    /// Pairs of bidders, each with one bid in flight.
+    /// Pairs of bidders, each with one bid in flight. With one, the results include the floor of sockets and fsyncs.
     #[arg(long, default_value_t = 256)]
     pub(super) clients: usize,
     /// Seconds to measure, after a short warm-up.
@@ -35,6 +36,7 @@ pub(crate) struct BidsOptions {
 }
 
 const WARM_UP: Duration = Duration::from_secs(2);
+const FLOOR_TIME: Duration = Duration::from_secs(2);
 
 /// One client's results. `accepted` holds latencies in microseconds.
 struct Counts {
@@ -71,13 +73,20 @@ pub(crate) async fn bids(options: &BidsOptions) -> Result<serde_json::Value> {
     }
     let panics = cluster.panics();
     ensure!(panics.is_empty(), "a node panicked: {panics:?}");
-    drop((cluster, dir));
+    drop(cluster);
     let all = Counts {
         accepted: latency,
         refused,
         unknown,
     };
-    Ok(figures(options, &all, &spent))
+    let mut figures = figures(options, &all, &spent);
+    if options.clients == 1 {
+        let floor = tokio::task::spawn_blocking(move || bid_floor::median_latency(dir.path(), FLOOR_TIME)).await??;
+        let floor_us = floor.as_micros() as f64;
+        figures["floor_ms"] = (floor_us / 1e3).into();
+        figures["floor_ratio"] = resource_usage::round1(all.accepted.value_at_quantile(0.5) as f64 / floor_us).into();
+    }
+    Ok(figures)
 }
 
 /// The results as JSON. The groups of `spent` are the nodes and the clients.

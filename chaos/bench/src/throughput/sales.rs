@@ -44,7 +44,7 @@ enum Part {
     Snapshot,
     /// Checkouts of one seller's orders.
     Checkouts,
-    /// Bids, as the unit of a sale's CPU time.
+    /// Bids on the same cluster.
     Bids,
     /// The latency of a checkout of ten lots and of its confirmation, with 40 to 100 ms between the nodes.
     Distance,
@@ -76,12 +76,10 @@ async fn measure_costs(options: &SalesOptions, results: &mut Value) -> Result<()
     let (clients, count) = (usize::from(options.clients), options.sales as usize);
     let mut shop = Shop::start(&options.dir, options.shards, Some("fake"), Vec::new()).await?;
     shop.wait_until_ready().await?;
-    let mut sale_cpu_us = None;
     if options.has(Part::Sales) || options.has(Part::Snapshot) {
         let before = measure_sales(&shop, "before", clients, count).await?;
         ensure!(shop.snapshots()? == 0, "a shard took a snapshot early; lower --sales");
         before.report(results, "sale", "");
-        sale_cpu_us = Some(before.cpu_us());
         if options.has(Part::Snapshot) {
             shop.take_snapshots().await?;
             let after = measure_sales(&shop, "after", clients, count).await?;
@@ -100,7 +98,6 @@ async fn measure_costs(options: &SalesOptions, results: &mut Value) -> Result<()
         let bids = bid_for(&mut pairs, Duration::from_secs(BID_SECONDS));
         let bid_cpu_us = Cost::of(&shop, bids).await?.cpu_us();
         results["cpu_us_per_bid"] = bid_cpu_us.round().into();
-        results["cpu_per_sale_in_bids"] = json!(sale_cpu_us.map(|sale| rounded(sale / bid_cpu_us)));
     }
     shop.ensure_no_panics()
 }
