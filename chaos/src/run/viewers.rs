@@ -9,6 +9,8 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// How long viewers stay connected after the dump, to receive the last events.
 const LINGER: Duration = Duration::from_secs(1);
+/// The same after an overload, which may have told a viewer to return this much later.
+const OVERLOAD_LINGER: Duration = Duration::from_secs(450);
 
 /// The tasks of all viewers. Clones share them.
 #[derive(Clone)]
@@ -18,6 +20,7 @@ pub(crate) struct EventViewers {
     auctions: Arc<SharedAuctions>,
     recorder: Arc<Recorder>,
     seed: u64,
+    linger: Duration,
     tasks: TaskTracker,
     /// Ends the random reconnects.
     stop: CancellationToken,
@@ -40,6 +43,11 @@ impl EventViewers {
             auctions: auctions.clone(),
             recorder: recorder.clone(),
             seed,
+            linger: if plan.overload.is_some() {
+                OVERLOAD_LINGER
+            } else {
+                LINGER
+            },
             tasks: TaskTracker::new(),
             stop: stop.clone(),
             done: CancellationToken::new(),
@@ -55,11 +63,11 @@ impl EventViewers {
         }
     }
 
-    /// Waits for the last events, then stops the viewers.
+    /// Waits for the last events, then stops the viewers that have not left.
     pub(crate) async fn finish(self) {
-        tokio::time::sleep(LINGER).await;
-        self.done.cancel();
         self.tasks.close();
+        let _ = tokio::time::timeout(self.linger, self.tasks.wait()).await;
+        self.done.cancel();
         self.tasks.wait().await;
     }
 
