@@ -480,10 +480,18 @@ async fn check_leader_transfer(admin: &AdminClient, cluster: &Cluster) {
         let wanted = json!({"shard": 1, "leader": to, "done": done});
         assert_eq!((status, &transfer), (200, &wanted));
     }
-    let overview = admin.get(cluster, "overview").await;
-    let led = overview["shards"].as_array().unwrap().iter();
-    let led: Vec<&Value> = led.filter(|one| one["id"] == 1).map(|one| &one["leader"]).collect();
-    assert_eq!(led, [to]);
+    // The transfer ends with the election. The overview names no leader until that one can commit.
+    let poller = Poller::every_ms(20);
+    let overview = loop {
+        let overview = admin.get(cluster, "overview").await;
+        let mut shards = overview["shards"].as_array().unwrap().iter();
+        let leader = &shards.find(|one| one["id"] == 1).unwrap()["leader"];
+        if !leader.is_null() {
+            assert_eq!(leader, to);
+            break overview;
+        }
+        retry!(poller, "shard 1 has no leader").await;
+    };
     let last = overview["audit"].as_array().unwrap().last().unwrap();
     let text = format!("shard 1: prefer-leader {to} for olga");
     assert_eq!((&last["who"], &last["what"]), (&json!("olga"), &json!(text)), "{last}");
