@@ -34,8 +34,8 @@ const NODES: [u64; 3] = [ABSENT, GOOD, VICTIM];
 
 /// Enough for several merges, and for a log too long to keep.
 const RECORDS: usize = 320;
-/// A node polls its logs once a second. It takes a snapshot at one poll, and purges at a later one.
-const PURGE_TIME: Duration = Duration::from_secs(4);
+/// A node polls its logs for compaction once a second.
+const COMPACTION_TIME: Duration = Duration::from_secs(3);
 const MERGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long records may stay unreadable.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -124,9 +124,12 @@ impl LatentFault<'_> {
         }
         match self.step.kind {
             FaultKind::CorruptBlocksWithLag => {
-                let count = self.records.len() + RECORDS;
-                self.records.grow_to(testbed, count, self.step.seed).await?;
-                sleep(PURGE_TIME).await;
+                // The first batch causes a snapshot beyond node 1's log, and the second a purge up to that snapshot.
+                for _ in 0..2 {
+                    let count = self.records.len() + RECORDS;
+                    self.records.grow_to(testbed, count, self.step.seed).await?;
+                    sleep(COMPACTION_TIME).await;
+                }
             }
             FaultKind::CorruptBlocksWithWipe => disk::clear(&testbed.home(ABSENT).join("data"))?,
             _ => {}
