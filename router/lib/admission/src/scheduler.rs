@@ -244,8 +244,11 @@ impl<T> Scheduler<T> {
 
     /// The delay until a refused request should return. See [`RetrySchedule::book`].
     pub(crate) fn book_retry(&mut self, class: Class, now: Instant, jitter: f64) -> Duration {
-        // A slot serves at least one request a second, and a listing leads to several.
+        // A slot serves at least one request a second, but a join or a listing leads to several. The classes that a
+        // crowd fills must together stay within what a starved node has to spare, or their retries keep it overloaded.
         let slots = match class {
+            Class::Read => self.slots / 2,
+            Class::Join => self.slots / 4,
             Class::Listing => self.slots / SLOTS_PER_HELD_LISTING,
             _ => self.slots,
         };
