@@ -93,6 +93,8 @@ pub struct StreamStats {
     pub lost: u64,
     /// Packets lost on the trunk and recovered by FEC.
     pub fec_recovered: u64,
+    /// Video layers that do not fit a trunk on the way to this node.
+    pub withheld_layers: u32,
     /// Video frames of the current stream.
     pub frames: u64,
 }
@@ -452,6 +454,7 @@ fn stream_stats(hub: &StreamHub) -> StreamStats {
         packets: tracks.iter().map(|t| t.packets.load(Ordering::Relaxed)).sum(),
         lost: tracks.iter().map(|t| t.lost.load(Ordering::Relaxed)).sum(),
         fec_recovered: tracks.iter().map(|t| t.fec_recovered.load(Ordering::Relaxed)).sum(),
+        withheld_layers: tracks.iter().filter(|t| t.is_withheld()).count() as u32,
         // Simulcast layers carry the same frames, so take the maximum and not the sum.
         frames: tracks
             .iter()

@@ -34,6 +34,8 @@ metric_table::declare! {
         "Time from a packet's arrival at this node until it is sent to a viewer, without the wait of batched audio; samples the oldest packet of one send in 17",
         buckets = RESIDENCE_BUCKETS;
     TRUNK_ROUND_TRIP: Histogram = "rushroom_media_trunk_round_trip_seconds", "Round-trip time to a parent relay";
+    TRUNK_LIMITED: Gauge = "rushroom_media_trunk_limited_streams",
+        "Streams of which this node withholds layers, or all video, because the trunk to a relay (child) is congested";
     DELAY: Histogram = "rushroom_media_delay_seconds",
         "Video frame delay, by leg: uplink (capture to complete at the origin) or hop (complete at the parent, on average, to complete here); samples one frame in 16";
     LAYER_CHANGES: Counter = "rushroom_media_layer_changes_total",
@@ -145,6 +147,23 @@ impl PausedViewer {
 impl Drop for PausedViewer {
     fn drop(&mut self) {
         gauge!(PAUSED_VIEWERS).decrement(1.0);
+    }
+}
+
+/// Counts a stream as limited by the trunk to a child until dropped.
+pub(crate) struct LimitedStream(metrics::Gauge);
+
+impl LimitedStream {
+    pub(crate) fn new(child: u64) -> LimitedStream {
+        let gauge = gauge!(TRUNK_LIMITED, "child" => child.to_string());
+        gauge.increment(1.0);
+        LimitedStream(gauge)
+    }
+}
+
+impl Drop for LimitedStream {
+    fn drop(&mut self) {
+        self.0.decrement(1.0);
     }
 }
 

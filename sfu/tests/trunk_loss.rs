@@ -1,6 +1,8 @@
-//! Loss recovery on a trunk with 2% loss in both directions and a round trip of 80 ms or 180 ms.
+//! Impaired trunks: 2% loss in both directions at a round trip of 80 ms or 180 ms, and a bottleneck.
 
-use crate::support::{Node, connect_peers, until};
+use crate::simulcast::{link, publisher, viewer};
+use crate::support::network::Network;
+use crate::support::{Node, connect_peers, until, within};
 use emulator::{LinkProfile, LinkStats, Proxy};
 use proto::relay::v1::{SubscribeReply, SubscribeRequest, UnsubscribeRequest};
 use sfu::{ControlError, Peer, RelayControl, TonicControl};
@@ -151,4 +153,49 @@ async fn fec_recovers_most_loss_on_a_long_trunk() {
         "seed {SEED}: too many packets were lost: {result:?}"
     );
     assert!(result.fec_recovered * 2 >= result.down.lost, "seed {SEED}: {result:?}");
+}
+
+/// The second relay receives the stream from the first, over a clean link.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_narrow_trunk_gives_its_whole_region_a_lower_layer() {
+    let network = Network::new(|_, _| LinkProfile::default());
+    let mut nodes = vec![network.node(1, "east").await];
+    for id in [2, 3] {
+        nodes.push(network.node(id, "west").await);
+    }
+    connect_peers(&nodes);
+    let publisher = publisher(&nodes[0]).await;
+    nodes[0].up().await;
+    let viewers = [viewer(&nodes[1], None).await, viewer(&nodes[2], None).await];
+    for viewer in &viewers {
+        viewer.until("the highest layer", |seen| seen.height == 720).await;
+    }
+    let root = nodes.iter().find(|node| node.media.stats()[0].parent == Some(1));
+    let root = root.expect("one relay receives from the origin").id;
+    let withheld = async |layers: u32| {
+        while nodes[1..]
+            .iter()
+            .any(|node| node.media.stats()[0].withheld_layers != layers)
+        {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+
+    network.impair(root, 1, link(1_200_000)).await;
+    within("the highest layer to be withheld", withheld(1)).await;
+    for viewer in &viewers {
+        let from = viewer.until("the middle layer", |seen| seen.height == 360).await.frames;
+        viewer.until("two seconds of it", |seen| seen.frames >= from + 40).await;
+    }
+    network.impair(root, 1, link(100_000)).await;
+    within("all video to be withheld", withheld(3)).await;
+    network.impair(root, 1, LinkProfile::default()).await;
+    for viewer in viewers {
+        viewer.until("the highest layer again", |seen| seen.height == 720).await;
+        viewer.stop().await;
+    }
+    publisher.stop().await;
+    for node in &nodes {
+        node.stop().await;
+    }
 }

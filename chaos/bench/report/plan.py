@@ -21,6 +21,9 @@ LINKS = {
     "seller_loss": "Seller, 10% loss",
     "seller_400k": "Seller, 400 kbit/s",
     "seller_outage": "Seller, 5 s outage",
+    "trunk_narrow": "Trunk, 1.2 Mbit/s",
+    "trunk_loss": "Trunk, 1% loss",
+    "trunk_outage": "Trunk, 5 s outage",
 }
 # The parts of `chaos bench growth`. They share their cached sites, so a failed part repeats only its own measurement.
 GROWTH_PARTS = ["start", "quiet-hour", "restore", "reads"]

@@ -171,7 +171,7 @@ GROWTH_ROWS = {
 # Each peer, with the target for its CPU per viewer relative to ours.
 SFU_PEERS = {"str0m": 2, "Medooze": 2, "LiveKit": 4, "MediaMTX": 2, "Janus": 2}
 # Targets of single cases of `links`, in percent.
-FROZEN_TARGETS = {"seller_distant": 5}
+FROZEN_TARGETS = {"trunk_narrow": 15, "seller_distant": 5}
 CONCEALED_TARGETS = {"single_400k": 2, "layers_400k": 2, "seller_400k": 2, "layers_loss": 3, "seller_loss": 3}
 # Counts that qualify a result, by the end of their keys.
 CAVEATS = {
@@ -310,6 +310,9 @@ def links_table(results: Results) -> str:
     rows = []
     for case, label in LINKS.items():
         ours = with_prefix(result.figures, f"{case}_")
+        if not ours:
+            continue
+        is_trunk = case.startswith("trunk_")
         theirs = with_prefix(result.figures, f"livekit_{case}_")
         targets = {
             key: min(theirs.get(key, inf), FROZEN_TARGETS.get(case, inf))
@@ -317,8 +320,10 @@ def links_table(results: Results) -> str:
         }
         targets |= {"concealed_percent": CONCEALED_TARGETS.get(case, inf), "top_layer_back_s": 8}
         if "sent_ratio" in ours:
-            targets |= {"sent_ratio": 1.15, "bid_ratio": 2}
-        rows += [[label, "Rushroom", *link_cells(ours, targets)], ["", "LiveKit", *link_cells(theirs, {})]]
+            targets |= {"sent_ratio": 1.15, "bid_ratio": 1.5 if is_trunk else 2}
+        rows.append([label, "Rushroom", *link_cells(ours, targets)])
+        if not is_trunk:
+            rows.append(["", "LiveKit", *link_cells(theirs, {})])
     header = ["Frozen", "Paused", "Total (control)", "Concealed (control)", "Sent", "Bid", "Top layer back", "Idle"]
     return table(["Link", "Server", *header], rows)
 

@@ -647,6 +647,22 @@ tests:
       - alertname: RushroomEdgeFull
         eval_time: 45s
         exp_alerts: []
+  - name: RushroomTrunkCongested
+    interval: 15s
+    input_series:
+      - {series: 'rushroom_media_trunk_limited_streams{instance="n1",child="4"}', values: '2x8 0 1x30'}
+      - {series: 'rushroom_media_trunk_limited_streams{instance="n1",child="5"}', values: '1x4 0x40'}
+    alert_rule_test:
+      - alertname: RushroomTrunkCongested
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: "ticket", instance: "n1", child: "4"}
+            exp_annotations:
+              summary: "The link from n1 to node 4 is too narrow for its video"
+              runbook: docs/operations/runbooks.md#rushroomtrunkcongested
+      - alertname: RushroomTrunkCongested
+        eval_time: 4m
+        exp_alerts: []
   - name: RushroomWorkGivenUp
     interval: 15s
     input_series:

@@ -266,6 +266,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refused {{ printf \"%.0f\" $value }} connections in 5 minutes"
           runbook: docs/operations/runbooks.md#rushroomedgefull
+      - alert: RushroomTrunkCongested
+        expr: max_over_time(rushroom_media_trunk_limited_streams[1m]) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The link from {{ $labels.instance }} to node {{ $labels.child }} is too narrow for its video"
+          runbook: docs/operations/runbooks.md#rushroomtrunkcongested
       - alert: RushroomWorkGivenUp
         expr: sum(rushroom_shard_media_jobs_pending{work="given_up"}) > 0
         for: 1m

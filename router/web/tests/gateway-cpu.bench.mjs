@@ -43,7 +43,8 @@ async function startLoad(node, defer, port, load) {
   const auctions = await Promise.all(
     Array.from({ length: streams }, () => startEncoderAuction(node, crypto.randomUUID())),
   );
-  for (const auction of auctions) sendClip(encoders.signal, clip, auction[protocol].replace(/:\d+/, `:${port}`));
+  for (const auction of auctions)
+    sendClip(encoders.signal, clip, auction.released[protocol].replace(/:\d+/, `:${port}`));
   await Promise.all(auctions.map((auction) => untilLive(node, auction)));
   return { gateway, auctions, hasLowLayer, isTranscoded: clip === bFrameClip };
 }

@@ -12,10 +12,10 @@ import { withPrefix } from './links/figures.mjs';
 import { livekitFiles, startLivekit } from './links/livekit.mjs';
 import { measure } from './links/measure.mjs';
 import { createMedia, emulateLargeCamera, startEncoder } from './links/media.mjs';
-import { SERVER_ADDRESS, startPhone, stopPainting } from './links/phone.mjs';
+import { NODE_ORIGIN, REGION_ORIGIN, SERVER_ADDRESS, startPhone, stopPainting } from './links/phone.mjs';
 import { installProbe, startBidder } from './links/probe.mjs';
 import { withCleanup } from './links/processes.mjs';
-import { openAuction, rushroom, startNode } from './links/rushroom.mjs';
+import { openAuction, rushroom, startNode, startRegion } from './links/rushroom.mjs';
 
 function refuse(message) {
   console.error(`links: ${message}`);
@@ -55,7 +55,8 @@ async function runCase(spec, { server, node, phones, media, seconds, savePath },
     defer(() => page.goto('about:blank'));
     return page;
   };
-  const auction = await openAuction(node);
+  const isTrunk = spec.side === 'region';
+  const auction = await openAuction(node, isTrunk ? REGION_ORIGIN : NODE_ORIGIN);
   let encoder;
   if (spec.source === 'encoder') {
     const { url, token } = server.whip(auction);
@@ -67,7 +68,7 @@ async function runCase(spec, { server, node, phones, media, seconds, savePath },
     await server.publish(studio, auction);
     await stopPainting(studio);
   }
-  const page = await openPage('viewer');
+  const page = await openPage(isTrunk ? 'region' : 'viewer');
   await installProbe(page);
   await server.watch(page, auction);
   await stopPainting(page);
@@ -89,7 +90,13 @@ async function run({ beside, servers, cases, seconds, save }, defer) {
   const running = { rushroom, livekit: servers.includes('livekit') && (await startLivekit(beside, defer)) };
   const results = { bench: 'links', seconds };
   for (const name of cases) {
-    for (const server of servers) {
+    const isTrunk = CASES[name].side === 'region';
+    if (isTrunk && !phones.region) {
+      phones.region = await startPhone('region', media, defer);
+      await startRegion(phones.region.link, dir, defer);
+    }
+    // LiveKit's open-source server does not cascade.
+    for (const server of servers.filter((one) => one === 'rushroom' || !isTrunk)) {
       const key = server === 'rushroom' ? name : `${server}_${name}`;
       const setup = { server: running[server], node, phones, media, seconds, savePath: save && join(save, key) };
       const figures = await withCleanup((deferInCase) => runCase(CASES[name], setup, deferInCase)).catch((error) => {

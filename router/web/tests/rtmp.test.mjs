@@ -242,12 +242,12 @@ a=sendonly|a=rtcp-mux|a=rtpmap:96 ${codec}/90000|`.replaceAll(/[|\n]/g, '\r\n');
 }
 
 /** The auction's RTMP URL with a key as the cluster would have signed it 12 hours before `expiresMs`. */
-function urlExpiringAt({ id, rtmp, key }, expiresMs) {
+function urlExpiringAt({ id, released, key }, expiresMs, until = '') {
   const master = createHash('sha256').update(`rushroom token key 1\n${SECRET}`).digest();
   const signingKey = createHmac('sha256', master).update('rushroom seals 1').digest();
-  const text = `${key.split('.')[0]}.${expiresMs}`;
+  const text = `${key.split('.')[0]}.${expiresMs}${until}`;
   const signature = createHmac('sha256', signingKey).update(`gateway key ${id}\n${text}`).digest('base64url');
-  return rtmp.replace(key, `${text}.${signature}`);
+  return released.rtmp.replace(key, `${text}.${signature}`);
 }
 
 const BRIEF_VIDEO =
@@ -275,7 +275,7 @@ for (const [id, problem, advice, start] of [
     (t, auction) => publish(t, auction.srt, '-mpegts_flags latm'),
   ],
   ['rtmp-wrong-key', 'key_refused', /paste/, (t, auction) => publish(t, auction.rtmp.slice(0, -4))],
-  ['srt-no-key', 'key_refused', /paste/, (t, auction) => publish(t, auction.srt.split(':key=')[0])],
+  ['srt-no-key', 'key_refused', /paste/, (t, auction) => publish(t, auction.srt.split(auction.key)[0])],
   ['rtmp-expired-key', 'key_expired', /paste/, (t, auction) => publish(t, urlExpiringAt(auction, Date.now()))],
   [
     'whip-wrong-key',
@@ -322,7 +322,7 @@ test("only the auction's own key publishes", OPTIONS, async (t) => {
     `exit codes: ${codes}`,
   );
   await until(t.signal, () => countLogged('refused (') >= refusals + urls.length);
-  assert.equal(countLogged('code 401') - unauthorized, 6, 'an empty key and an access token are malformed');
+  assert.equal(countLogged('code 401') - unauthorized, 4, 'only the altered key and the other key are well formed');
   assert.equal(gateway.countLogged('guarded'), 0);
   for (const secret of [extended, other.key, auction.token])
     assert.ok(!gateway.log.includes(secret), 'a refused key is not logged');
@@ -331,7 +331,7 @@ test("only the auction's own key publishes", OPTIONS, async (t) => {
 test('a garbled URL is refused, and its key is not logged', OPTIONS, async (t) => {
   const { rtmp, srt, key } = await startAuction('garbled');
   const signature = key.split('.').at(-1);
-  const urls = [rtmp, srt].flatMap((url) => [url.replace(/.key=/, '/'), url.replace('garbled', signature)]);
+  const urls = [rtmp, srt].flatMap((url) => [url.replace('rr1.', ''), url.replace('garbled', signature)]);
   const refusals = countLogged('refused (');
   await Promise.all(urls.map((url) => exitCode(publish(t, url))));
   await until(t.signal, () => countLogged('refused (') >= refusals + urls.length);
@@ -343,22 +343,34 @@ test('reading from the gateway is refused even with the key', OPTIONS, async (t)
   publish(t, auction.srt);
   await until(t.signal, () => gateway.countLogged('private', 'publishing'));
   const read = (url) => exitCode(ffmpeg(t, '-i', url, '-frames:v', '1', '-f', 'null', '-'));
-  assert.deepEqual(await Promise.all([auction.rtmp, auction.srt.replace('publish:', 'read:')].map(read)), [1, 1]);
+  assert.deepEqual(
+    await Promise.all([auction.rtmp, auction.srt.replace('streamid=', 'streamid=read:')].map(read)),
+    [1, 1],
+  );
 });
 
-test('a stream that has outlasted its key reconnects with it', OPTIONS, async (t) => {
-  const auction = await startAuction('outlasts');
-  const { page } = await watch(t, auction.id);
-  const expiresMs = Date.now() + 20_000;
-  const url = urlExpiringAt(auction, expiresMs);
-  const first = publish(t, url);
-  await plays(page);
-  await until(t.signal, () => Date.now() > expiresMs);
-  first.kill('SIGKILL');
-  await until(t.signal, hasNoChildren);
-  publish(t, url);
-  await until(t.signal, () => gateway.countLogged('outlasts', 'publishing') > 1);
-  await plays(page);
+for (const [name, urlOf] of Object.entries({
+  'past-expiry': (auction) => urlExpiringAt(auction, Date.now() - 1_000, '.9999999999999'),
+  'released-srt': (auction) => auction.released.srt,
+  blackmagic: (auction) => auction.srt.replace('streamid=', 'streamid=%23!::bmd_uuid=1,bmd_name=Studio,u='),
+})) {
+  test(`the key ${name} publishes`, OPTIONS, async (t) => {
+    publish(t, urlOf(await startAuction(name)));
+    await until(t.signal, () => gateway.countLogged(name, 'publishing'));
+  });
+}
+
+test('an encoder that was replaced cannot take the stream back, and the seller is told', OPTIONS, async (t) => {
+  const auction = await startAuction('rivals');
+  const studio = await openStudio(t, auction);
+  const laptop = exitCode(publish(t, auction.rtmp));
+  await until(t.signal, () => gateway.countLogged('rivals', 'publishing'));
+  const phone = publish(t, auction.rtmp);
+  await laptop;
+  await until(t.signal, () => gateway.countLogged('rivals', 'publishing') > 1);
+  assert.notEqual(await exitCode(publish(t, auction.rtmp)), 0);
+  assert.match(await studio.textContent('[data-warning=second_encoder]'), /Stop the one/);
+  assert.equal(phone.exitCode, null);
 });
 
 for (const protocol of ['rtmp', 'srt']) {

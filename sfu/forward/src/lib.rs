@@ -7,7 +7,7 @@
 //!
 //! ```text
 //!   RTP packet --> rtp (parse) --> codec (keyframe?) --> packet_cache --+--> rtp_munger, codec_munger --> subscriber
-//!                                                          |    |       '--> trunk --> child node --> nack, fec
+//!                                                          |    |       '--> pacer, trunk --> child node --> nack, fec
 //!                                  retransmit (on a NACK) -'    '- gop (on a join)
 //!
 //!   subscriber's PLI  --> keyframe (coalesce) --> publisher
@@ -26,6 +26,7 @@ extern crate std;
 pub mod capture;
 pub mod codec;
 pub mod congestion;
+pub mod nack;
 pub mod publisher;
 pub mod relay;
 pub mod rtp;

@@ -1,4 +1,3 @@
 //! Loss recovery on a publisher's uplink: NACKs and redundant audio.
 
-pub mod nack;
 pub mod red;

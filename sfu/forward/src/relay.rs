@@ -1,8 +1,9 @@
-//! Cascading between SFU nodes: the relay tree, subscriptions, the trunk protocol and loss recovery (NACK, FEC).
+//! Cascading between SFU nodes: the relay tree, subscriptions, the trunk protocol, its pacing and FEC.
 
+pub mod arrivals;
 pub mod backoff;
 pub mod fec;
-pub mod nack;
+pub mod pacer;
 pub mod path;
 pub mod subscription;
 pub mod tracks;

@@ -1,25 +1,22 @@
-//! Limits the clients that are not yet authorized, per address and in total.
+//! Limits the clients that are not yet authorized.
 //!
 //! If a full table refused newcomers, idle connections could lock every seller out. Instead, the address with the most
-//! clients loses its oldest one.
+//! clients loses one. It is chosen at random, because a stranger who shares a seller's address could otherwise replace
+//! every client faster than an encoder shows its key.
 
 use parking_lot::Mutex;
 use std::{
-    cmp::Reverse,
-    collections::{HashMap, VecDeque},
+    collections::HashMap,
+    hash::BuildHasher as _,
     net::{IpAddr, Ipv6Addr},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tokio_util::sync::CancellationToken;
 
 /// The time that a client has from connecting to being authorized.
 pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_CLIENTS: usize = 512;
-const MAX_CLIENTS_PER_ADDRESS: usize = 32;
-/// An address at its limit cannot replace a younger client. Otherwise, many encoders that reconnect through one proxy
-/// could keep evicting each other.
-const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 pub(crate) struct Admission {
     table: Mutex<ClientTable>,
@@ -35,14 +32,13 @@ pub(crate) struct SetupTicket {
 
 #[derive(Default)]
 struct ClientTable {
-    /// Each queue has its oldest client first, and is never empty.
-    by_address: HashMap<IpAddr, VecDeque<PendingClient>>,
+    /// No list is empty.
+    by_address: HashMap<IpAddr, Vec<PendingClient>>,
     next_id: u64,
 }
 
 struct PendingClient {
     id: u64,
-    entered_at: Instant,
     eviction: CancellationToken,
 }
 
@@ -53,65 +49,48 @@ impl Admission {
         })
     }
 
-    /// Returns `None` if the peer's address has too many recent clients.
-    pub(crate) fn enter(self: &Arc<Self>, peer: IpAddr) -> Option<SetupTicket> {
-        self.enter_at(peer, Instant::now())
-    }
-
-    fn enter_at(self: &Arc<Self>, peer: IpAddr, now: Instant) -> Option<SetupTicket> {
+    /// Takes a place, from another client if the table is full.
+    pub(crate) fn enter(self: &Arc<Self>, peer: IpAddr) -> SetupTicket {
         let address = subscriber_address(peer);
         let mut table = self.table.lock();
-        if !table.make_space(address, now) {
-            return None;
+        if table.by_address.values().map(Vec::len).sum::<usize>() >= MAX_CLIENTS {
+            table.evict();
         }
         let id = table.next_id;
         table.next_id += 1;
         let eviction = CancellationToken::new();
         let client = PendingClient {
             id,
-            entered_at: now,
             eviction: eviction.clone(),
         };
-        table.by_address.entry(address).or_default().push_back(client);
-        Some(SetupTicket {
+        table.by_address.entry(address).or_default().push(client);
+        SetupTicket {
             admission: Arc::clone(self),
             address,
             id,
             eviction,
-        })
+        }
     }
 }
 
 impl ClientTable {
-    /// Evicts a client if necessary. Returns whether `address` may add one.
-    fn make_space(&mut self, address: IpAddr, now: Instant) -> bool {
-        let victim = match self.by_address.get_key_value(&address) {
-            Some(own @ (_, clients)) if clients.len() >= MAX_CLIENTS_PER_ADDRESS => {
-                if now < clients[0].entered_at + GRACE_PERIOD {
-                    return false;
-                }
-                Some(own)
-            }
-            _ if self.by_address.values().map(VecDeque::len).sum::<usize>() < MAX_CLIENTS => None,
-            _ => self.busiest_address(),
-        };
-        if let Some((&address, clients)) = victim {
-            clients[0].eviction.cancel();
-            let id = clients[0].id;
-            self.remove(address, id);
-        }
-        true
-    }
-
     /// Sites are compared first, because one site has enough IPv6 subnets to give each of its clients its own.
-    fn busiest_address(&self) -> Option<(&IpAddr, &VecDeque<PendingClient>)> {
+    fn evict(&mut self) {
         let mut by_site: HashMap<IpAddr, usize> = HashMap::with_capacity(self.by_address.len());
         for (address, clients) in &self.by_address {
             *by_site.entry(site_address(*address)).or_default() += clients.len();
         }
-        self.by_address
+        // The map's hasher has a random key.
+        let random = |id: u64| self.by_address.hasher().hash_one((id, self.next_id));
+        let busiest = self
+            .by_address
             .iter()
-            .max_by_key(|(address, clients)| (by_site[&site_address(**address)], clients.len(), Reverse(clients[0].id)))
+            .max_by_key(|(address, clients)| (by_site[&site_address(**address)], clients.len(), random(clients[0].id)));
+        if let Some((&address, clients)) = busiest {
+            let victim = &clients[random(u64::MAX) as usize % clients.len()];
+            victim.eviction.cancel();
+            self.remove(address, victim.id);
+        }
     }
 
     fn remove(&mut self, address: IpAddr, id: u64) {
@@ -169,31 +148,26 @@ mod tests {
     }
 
     #[test]
-    fn an_address_at_its_limit_replaces_only_a_stale_client() {
+    fn a_stranger_at_a_sellers_address_cannot_keep_the_encoder_out() {
         let admission = Admission::new();
-        let now = Instant::now();
-        let enter = |at| admission.enter_at(address(1), at);
-        let mut tickets: Vec<_> = (0..100).filter_map(|_| enter(now)).collect();
-        assert_eq!(tickets.len(), MAX_CLIENTS_PER_ADDRESS);
-        assert!(admission.enter_at(address(2), now).is_some());
-        tickets.push(enter(now + GRACE_PERIOD).unwrap());
-        assert_eq!(evicted(&tickets), [0]);
-        tickets.remove(0);
-        assert!(enter(now).is_none(), "an evicted ticket frees no second place");
-        tickets.pop();
-        assert!(enter(now).is_some());
-        drop(tickets);
+        let mut stranger: Vec<_> = (0..MAX_CLIENTS).map(|_| admission.enter(address(1))).collect();
+        let mut connect = || {
+            let encoder = admission.enter(address(1));
+            // Enough to replace the whole table while the encoder shows its key.
+            stranger.extend((0..MAX_CLIENTS).map(|_| admission.enter(address(1))));
+            !encoder.eviction.is_cancelled()
+        };
+        assert!((0..100).any(|_| connect()));
+        drop(stranger);
         assert!(admission.table.lock().by_address.is_empty());
     }
 
     #[test]
-    fn a_full_table_evicts_from_the_busiest_address_and_then_by_age() {
+    fn a_full_table_evicts_from_the_busiest_address() {
         let admission = Admission::new();
-        let enter = |number| admission.enter(address(number)).unwrap();
-        let mut tickets: Vec<_> = (0..MAX_CLIENTS - 1).chain([7, 1_000]).map(enter).collect();
-        assert_eq!(evicted(&tickets), [7]);
-        tickets.push(enter(1_001));
-        assert_eq!(evicted(&tickets), [0, 7]);
+        let enter = |number| admission.enter(address(number));
+        let tickets: Vec<_> = (0..MAX_CLIENTS - 1).chain([7, 1_000]).map(enter).collect();
+        assert!(matches!(evicted(&tickets)[..], [7 | 511]));
     }
 
     #[test]
@@ -207,14 +181,10 @@ mod tests {
     #[test]
     fn the_subnets_of_one_ipv6_site_evict_only_each_other() {
         let admission = Admission::new();
-        let seller = admission.enter(address(1)).unwrap();
-        let enter = |subnet| {
-            admission
-                .enter(Ipv6Addr::new(0x2001, 0xdb8, 0, subnet, 0, 0, 0, 1).into())
-                .unwrap()
-        };
+        let seller = admission.enter(address(1));
+        let enter = |subnet| admission.enter(Ipv6Addr::new(0x2001, 0xdb8, 0, subnet, 0, 0, 0, 1).into());
         let site: Vec<_> = (0..=MAX_CLIENTS as u16).map(enter).collect();
         assert!(!seller.eviction.is_cancelled());
-        assert_eq!(evicted(&site), [0, 1]);
+        assert_eq!(evicted(&site).len(), 2);
     }
 }

@@ -4,18 +4,14 @@ mod stream_url;
 
 use crate::diagnosis::{Problem, Warning};
 use crate::metrics::RefusalCause;
-use parking_lot::Mutex;
 use reqwest::header::{CONTENT_TYPE, IF_MATCH, LOCATION, USER_AGENT};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::{Deserialize, Serialize};
-use std::cmp::Reverse;
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::Semaphore;
 
 const MAX_CONCURRENT_KEY_CHECKS: usize = 16;
-const MAX_EXTENDED_KEYS: usize = 4_096;
 const KEY_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 const OFFER_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,7 +22,7 @@ const UNREACHABLE: Refusal = Refusal::Status(502);
 /// Contains nothing that the client sent, because a garbled URL can have the key anywhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("the stream's name must be live/ID?key=KEY, or publish:live/ID:key=KEY for SRT")]
+    #[error("no complete stream key was sent; paste it again from the studio")]
     MalformedName,
     #[error("server replied with code {0}")]
     Status(u16),
@@ -71,47 +67,11 @@ struct GatewayRequest<'a> {
 #[derive(Deserialize)]
 struct GatewayGrant {
     live: bool,
-    extended_key: Option<String>,
 }
 
 pub(crate) struct WhipAnswer {
     pub(crate) sdp: String,
     pub(crate) session_path: String,
-}
-
-/// The latest extension of each key that a stream has outlasted. The encoder reconnects with the original.
-#[derive(Default)]
-struct ExtendedKeys(HashMap<String, (Instant, String)>);
-
-impl ExtendedKeys {
-    fn current(&self, original: &str) -> String {
-        self.0
-            .get(original)
-            .map_or(original, |(_, key)| key.as_str())
-            .to_owned()
-    }
-
-    fn insert(&mut self, original: &str, extended: String, now: Instant) {
-        self.0.insert(original.to_owned(), (now, extended));
-        if self.0.len() > MAX_EXTENDED_KEYS {
-            self.evict();
-        }
-    }
-
-    /// Forgets the oldest extension of the seller who has the most.
-    fn evict(&mut self) {
-        let mut by_seller: HashMap<&str, usize> = HashMap::new();
-        for key in self.0.keys() {
-            *by_seller.entry(seller_of(key)).or_default() += 1;
-        }
-        let victim = self
-            .0
-            .iter()
-            .max_by_key(|(key, (at, _))| (by_seller[seller_of(key)], Reverse(*at)));
-        if let Some(key) = victim.map(|(key, _)| key.clone()) {
-            self.0.remove(&key);
-        }
-    }
 }
 
 fn seller_of(key: &str) -> &str {
@@ -123,7 +83,6 @@ pub(crate) struct Cluster {
     http: reqwest::Client,
     /// Only new clients wait for this, so they cannot delay the polls of running streams.
     key_checks: Semaphore,
-    extended_keys: Mutex<ExtendedKeys>,
 }
 
 impl Cluster {
@@ -132,7 +91,6 @@ impl Cluster {
             base_url: base_url.trim_end_matches('/').to_owned(),
             http,
             key_checks: Semaphore::new(MAX_CONCURRENT_KEY_CHECKS),
-            extended_keys: Mutex::default(),
         })
     }
 
@@ -192,15 +150,11 @@ impl StreamClient {
         seller_of(&self.key)
     }
 
-    fn current_key(&self) -> String {
-        self.cluster.extended_keys.lock().current(&self.key)
-    }
-
     async fn request_grant(&self, report: Option<&StreamReport>, timeout: Duration) -> Result<GatewayGrant, Refusal> {
         let body = GatewayRequest {
             action: "publish",
             path: format!("live/{}", self.room),
-            query: format!("key={}", self.current_key()),
+            query: format!("key={}", self.key),
             report,
         };
         let request = self.cluster.request(Method::POST, "/api/v1/gateway/authorize", timeout);
@@ -211,16 +165,8 @@ impl StreamClient {
     /// Tells the seller's studio what is wrong, and returns the stream's state.
     pub(crate) async fn report(&self, report: &StreamReport) -> StreamState {
         match self.request_grant(Some(report), POLL_TIMEOUT).await {
-            Ok(grant) => {
-                if let Some(key) = grant.extended_key {
-                    self.cluster.extended_keys.lock().insert(&self.key, key, Instant::now());
-                }
-                if grant.live {
-                    StreamState::Live
-                } else {
-                    StreamState::Down
-                }
-            }
+            Ok(grant) if grant.live => StreamState::Live,
+            Ok(_) => StreamState::Down,
             Err(Refusal::Status(401)) => StreamState::InvalidKey,
             Err(Refusal::Status(403)) => StreamState::Forbidden,
             Err(_) => StreamState::Unknown,
@@ -232,7 +178,7 @@ impl StreamClient {
         let request = self
             .cluster
             .request(Method::POST, &path, OFFER_TIMEOUT)
-            .bearer_auth(self.current_key())
+            .bearer_auth(&self.key)
             .header(CONTENT_TYPE, "application/sdp");
         let response = send(request.body(sdp)).await?;
         let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
@@ -260,34 +206,5 @@ impl StreamClient {
     /// If this fails, the session times out.
     pub(crate) async fn delete_session(self, session_path: String) {
         let _ = send(self.cluster.request(Method::DELETE, &session_path, DELETE_TIMEOUT)).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_least_recently_extended_key_is_forgotten() {
-        let mut keys = ExtendedKeys::default();
-        let mut now = Instant::now();
-        for number in (0..MAX_EXTENDED_KEYS).chain([0, MAX_EXTENDED_KEYS]) {
-            now += Duration::from_secs(1);
-            keys.insert(&number.to_string(), format!("{number}+"), now);
-        }
-        assert_eq!(["0", "1", "2"].map(|key| keys.current(key)), ["0+", "1", "2+"]);
-    }
-
-    #[test]
-    fn a_seller_with_many_keys_displaces_no_other_sellers_extension() {
-        let mut keys = ExtendedKeys::default();
-        let mut now = Instant::now();
-        keys.insert("ann.1", "ann.2".into(), now);
-        for number in 0..MAX_EXTENDED_KEYS {
-            now += Duration::from_millis(1);
-            keys.insert(&format!("bob.{number}"), "bob.extended".into(), now);
-        }
-        assert_eq!(keys.current("ann.1"), "ann.2");
-        assert_eq!(keys.current("bob.0"), "bob.0");
     }
 }

@@ -49,16 +49,23 @@ pub(crate) enum Warning {
     NoLowLayer,
     HighBitrate,
     PacketLoss,
+    SecondEncoder,
 }
 
 impl Warning {
-    pub(crate) const ALL: [Warning; 3] = [Warning::NoLowLayer, Warning::HighBitrate, Warning::PacketLoss];
+    pub(crate) const ALL: [Warning; 4] = [
+        Warning::NoLowLayer,
+        Warning::HighBitrate,
+        Warning::PacketLoss,
+        Warning::SecondEncoder,
+    ];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
             Warning::NoLowLayer => "no_low_layer",
             Warning::HighBitrate => "high_bitrate",
             Warning::PacketLoss => "packet_loss",
+            Warning::SecondEncoder => "second_encoder",
         }
     }
 }

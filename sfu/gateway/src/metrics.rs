@@ -11,7 +11,7 @@ metric_table::declare! {
     STREAM_LIMIT: Gauge = "rushroom_gateway_stream_limit", "Maximum streams of the gateway";
     PROBLEMS: Gauge = "rushroom_gateway_stream_problems", "Streams that lack video or audio, by problem";
     WARNINGS: Gauge = "rushroom_gateway_stream_warnings",
-        "Degraded streams, by warning: no_low_layer, high_bitrate, packet_loss or source_lagging";
+        "Degraded streams, by warning: no_low_layer, high_bitrate, packet_loss, second_encoder or source_lagging";
     REFUSALS: Counter = "rushroom_gateway_refusals_total",
         "Refused connections, by protocol and cause: limit, timeout, protocol, key or cluster";
     RECEIVED: Counter = "rushroom_gateway_received_bytes_total", "Video and audio received from encoders";

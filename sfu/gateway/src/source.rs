@@ -17,4 +17,9 @@ pub(crate) trait TagSource: Send {
 
     /// How long the transport holds back all data: SRT's negotiated latency, or zero.
     fn transport_delay(&self) -> Duration;
+
+    /// Whether another encoder with a key for the same room has just been refused.
+    fn has_rival(&self) -> bool {
+        false
+    }
 }

@@ -50,6 +50,17 @@ impl Media {
         video.is_some_and(|track| track.codec != Codec::H264)
     }
 
+    /// Whether this node is the origin of video whose lowest layer is too much for slow viewers.
+    pub fn lacks_low_layer(&self, auction: &str) -> bool {
+        let lowest = self.ingested_stream(auction).and_then(|(_, live)| {
+            let layers = live.layers(self.inner.clock.ms());
+            layers
+                .first()
+                .map_or_else(|| live.video(), |layer| live.track(layer.track))
+        });
+        lowest.is_some_and(|track| track.read(|state| state.bitrate.is_exceeded()) == Some(true))
+    }
+
     /// Whether this node is the origin of video whose layers have all stopped, or never began. Padding does not count.
     pub fn is_video_stalled(&self, auction: &str) -> bool {
         let Some((hub, live)) = self.ingested_stream(auction) else {

@@ -31,7 +31,7 @@ use crate::transport::dtls_budget::BudgetedRuntime;
 use crate::{Answer, MediaError, StreamEvent};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
-use forward::publisher::nack::WINDOW_PACKETS;
+use forward::nack::WINDOW_PACKETS;
 use forward::relay::tracks::TRACKS_MAX;
 use parking_lot::Mutex;
 use rtc::interceptor::Registry;
@@ -179,7 +179,7 @@ impl Publication {
             };
             let source = &mut sources[index];
             metrics::packets_in(PeerKind::Publisher, 1);
-            for (sequence, raw) in source.sequencer.on_packet(packet) {
+            for (sequence, raw) in source.sequencer.on_packet(packet, self.uplink.clock.ms()) {
                 self.uplink.on_packet(&source.track, &raw);
                 self.hub.push(&source.live, &source.track, sequence, raw);
             }

@@ -42,6 +42,7 @@ impl Inner {
             .relay
             .issue_key(request.node, request.instance, request.known_key, remote);
         let (key, secret) = issued.ok_or_else(|| unavailable("cannot create a trunk key"))?;
+        self.relay.set_reports_arrivals(request.node, request.reports_arrivals);
         let (hub, (fresh, _)) = self.hub(&request.auction, |hub| {
             hub.demand(|demand| {
                 let granted = demand.lease(request.node, until, request.depth);

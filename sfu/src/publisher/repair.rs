@@ -7,7 +7,7 @@ use crate::metrics;
 use crate::signaling::publisher_repair::{RedFormat, RepairOffer};
 use crate::signaling::sdp::TWCC_URI;
 use bytes::Bytes;
-use forward::publisher::nack::LossTracker;
+use forward::nack::LossTracker;
 use forward::publisher::red;
 use rtc::interceptor::{
     AttributedPacket, Interceptor, Packet, RTPHeaderExtension, Registry, Slot, StreamInfo, TaggedPacket,
@@ -123,7 +123,7 @@ impl RepairInterceptor {
             stream.mid = extension(header, self.offer.mid_id);
             stream.rid = extension(header, self.offer.rid_id);
         }
-        let is_new = stream.loss.on_packet(header.sequence_number, now_ms);
+        let is_new = stream.loss.on_rtp_packet(header.sequence_number, now_ms);
         if stream.loss.take_keyframe_need() {
             self.context.on_unrepairable_loss(stream.ssrc);
         }
@@ -230,6 +230,7 @@ impl Protocol<TaggedPacket, TaggedPacket, ()> for RepairInterceptor {
             // Repairs of a stopped layer would take a narrow uplink from the layers that remain.
             let has_stopped = stream.is_video && stream.loss.has_stopped(advanced_at_ms);
             if stream.accepts_nacks && !has_stopped && !due.is_empty() {
+                let due: Vec<u16> = due.into_iter().map(|sequence| sequence as u16).collect();
                 let nack = TransportLayerNack {
                     sender_ssrc: self.rtcp_ssrc,
                     media_ssrc: stream.ssrc,

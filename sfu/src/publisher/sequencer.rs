@@ -1,4 +1,5 @@
-//! Numbers a publisher's packets for the hub, and adds those that repeat H.264 parameter sets.
+//! Numbers a publisher's packets for the hub, repairs a lone wrong timestamp, and adds the packets that repeat H.264
+//! parameter sets.
 //!
 //! NACKs and reports to the publisher are generated earlier, from its own sequence numbers. Viewers, relays and the
 //! recorder see only the numbers assigned here.
@@ -10,12 +11,14 @@ use bytes::Bytes;
 use forward::Codec;
 use forward::sequence::SequenceUnwrapper;
 use forward::stream::parameter_sets::{ParameterSetInserter, Placement};
+use forward::stream::timestamps::TimestampFilter;
 use rtc::rtp::{Header, Packet};
 use rtc::shared::marshal::Marshal as _;
 
 /// Numbers the packets of one SSRC.
 pub(crate) struct Sequencer {
     unwrapper: SequenceUnwrapper,
+    timestamps: TimestampFilter,
     /// `None` unless the codec is H.264.
     inserter: Option<ParameterSetInserter>,
 }
@@ -29,13 +32,18 @@ impl Sequencer {
         });
         Sequencer {
             unwrapper: SequenceUnwrapper::default(),
+            timestamps: TimestampFilter::new(format.codec.clock_rate()),
             inserter,
         }
     }
 
     /// The packets to forward for this one, each with its extended sequence number.
-    pub(crate) fn on_packet(&mut self, packet: Packet) -> impl Iterator<Item = (u64, Bytes)> + use<> {
+    pub(crate) fn on_packet(&mut self, mut packet: Packet, now_ms: u64) -> impl Iterator<Item = (u64, Bytes)> + use<> {
         let sequence = self.unwrapper.extend(packet.header.sequence_number);
+        // Padding that probes for bandwidth may repeat an old timestamp.
+        if !packet.payload.is_empty() {
+            packet.header.timestamp = self.timestamps.repair(sequence, packet.header.timestamp, now_ms);
+        }
         let placement = match &mut self.inserter {
             Some(inserter) => inserter.on_packet(sequence, packet.header.timestamp, &packet.payload),
             None => Some(Placement {

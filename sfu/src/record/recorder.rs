@@ -23,7 +23,7 @@ use crate::record::segment::{FrameTime, Limits, Mark, Segment, Segmenter};
 use crate::record::setup::{AuctionClock, RecordingOptions, RecordingSource};
 use crate::stream::tap::TappedPacket;
 use crate::stream::{LiveStream, MediaClock, Track};
-use forward::publisher::nack::WINDOW_PACKETS;
+use forward::nack::WINDOW_PACKETS;
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -38,6 +38,8 @@ pub(crate) struct SilenceLimit {
 pub(crate) struct Association {
     pub(crate) node: u64,
     pub(crate) remote: SocketAddr,
+    /// Whether the child reports when numbered frames arrive.
+    pub(crate) reports_arrivals: bool,
     cipher: TrunkCipher,
     /// Smoothed round-trip time. 0 until measured.
     rtt_ms: u64,
@@ -66,6 +68,7 @@ impl Association {
         Association {
             node,
             remote,
+            reports_arrivals: false,
             cipher,
             rtt_ms: 0,
             assumed_rtt_ms: 0,
@@ -92,7 +95,7 @@ impl Association {
 
     pub(crate) fn on_sent(&mut self, frame: &Frame<'_>, now: u64) {
         self.sent_at = now;
-        if let Frame::Media { .. } = frame {
+        if frame.paced_stream().is_some() {
             self.media_at = Some(now);
         }
     }
@@ -141,7 +144,6 @@ impl Association {
         };
         LinkStatus {
             rtt_ms: self.distance.map_or(self.assumed_rtt_ms, |_| self.rtt_ms),
-            distance,
             is_silent: self.is_silent(now, silence_ms),
         }
     }

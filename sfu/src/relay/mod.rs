@@ -2,6 +2,7 @@
 //! the trunk, one encrypted UDP flow per node pair (`socket`, `crypto`, `cipher`), from the parent's `sender` to the
 //! child's `receiver`.
 
+mod child_stream;
 mod cipher;
 mod crypto;
 pub(crate) mod grpc;

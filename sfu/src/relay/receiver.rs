@@ -1,4 +1,5 @@
-//! The child's side of the trunk: tracks each stream's parent, NACKs missing packets, and fails over to the standby.
+//! The child's side of the trunk: tracks each stream's parent, reports arrivals, NACKs missing packets, and fails over
+//! to the standby.
 //!
 //! ```text
 //!   parent --media, or a keepalive every 20 ms--> receiving
@@ -12,10 +13,11 @@
 //!
 //! This module is sans-IO. `RelaySocket` holds it under a lock and owns the socket and the clock.
 
-use crate::metrics;
+use crate::metrics::{self, PeerKind};
 use crate::stream::{LiveStream, StreamHub, Track};
-use forward::relay::nack::{NackGenerator, NackTiming};
-use forward::relay::path::Distance;
+use forward::nack::LossTracker;
+use forward::relay::arrivals::ArrivalLog;
+use forward::relay::tracks::TrackSet;
 use forward::relay::trunk::{Frame, NACK_MAX};
 use forward::sequence::nearest32;
 use std::collections::HashMap;
@@ -34,7 +36,6 @@ const CYCLE: u64 = 1 << 32;
 pub(crate) struct LinkStatus {
     /// 0 until measured.
     pub(crate) rtt_ms: u64,
-    pub(crate) distance: Distance,
     /// Whether expected traffic has stopped.
     pub(crate) is_silent: bool,
 }
@@ -49,11 +50,6 @@ struct PendingRequest {
     retries: u32,
 }
 
-struct IncomingTrack {
-    newest: u64,
-    gaps: NackGenerator,
-}
-
 /// The receive state of one relayed stream.
 struct IncomingStream {
     hub: Weak<StreamHub>,
@@ -64,7 +60,8 @@ struct IncomingStream {
     pending: Option<PendingRequest>,
     /// The node to fail over to.
     standby: Option<u64>,
-    tracks: HashMap<u8, IncomingTrack>,
+    tracks: HashMap<u8, LossTracker>,
+    arrivals: ArrivalLog,
 }
 
 /// A parent's announcement of where a track starts (`Frame::Begin`).
@@ -100,17 +97,17 @@ impl IncomingStream {
             retries: 0,
         });
         if self.parent != Some(node) {
-            self.tracks.values_mut().for_each(|track| track.gaps.retry(now));
+            self.tracks.values_mut().for_each(|track| track.retry(now));
         }
         (node, self.want_frame(stream, request_id))
     }
 
     fn want_frame(&self, stream: u64, request_id: u32) -> Frame<'static> {
-        let next = |(number, track): (&u8, &IncomingTrack)| (*number, (track.newest + 1) as u32);
+        let next = |(number, track): (&u8, &LossTracker)| Some((*number, (track.newest()? + 1) as u32));
         Frame::Subscribe {
             stream,
             request_id,
-            next: self.tracks.iter().map(next).collect(),
+            next: self.tracks.iter().filter_map(next).collect(),
         }
     }
 
@@ -128,10 +125,20 @@ impl IncomingStream {
     }
 
     fn set_parent(&mut self, node: Option<u64>) {
-        self.parent = node;
+        if std::mem::replace(&mut self.parent, node) != node {
+            self.arrivals = ArrivalLog::default();
+            // A parent of release 0.5.0 would never release them.
+            self.set_withheld(TrackSet::NONE);
+        }
         if let Some(hub) = self.hub.upgrade() {
             hub.parent
                 .send_if_modified(|parent| std::mem::replace(parent, node) != node);
+        }
+    }
+
+    fn set_withheld(&self, tracks: TrackSet) {
+        if let (Some(hub), Some(live)) = (self.hub.upgrade(), self.live.upgrade()) {
+            hub.set_withheld(&live, tracks);
         }
     }
 
@@ -166,7 +173,7 @@ impl IncomingStream {
         Some(self.request(stream, standby, *next_id, now))
     }
 
-    /// Queues the NACKs that are due.
+    /// Queues the NACKs that are due, and keyframe requests for loss that they cannot repair.
     fn nack(&mut self, stream: u64, now: u64, link: &impl Fn(u64) -> LinkStatus, out: &mut Vec<OutgoingFrame>) {
         let (Some(live), Some(hub), Some(node)) = (self.live.upgrade(), self.hub.upgrade(), self.source()) else {
             return;
@@ -174,16 +181,19 @@ impl IncomingStream {
         // Stop NACKing a layer that is no longer wanted. It starts afresh if it is wanted again.
         let wanted = hub.status.borrow().tracks;
         self.tracks.retain(|track, _| wanted.contains(*track));
-        let LinkStatus { rtt_ms, distance, .. } = link(node);
-        for (number, track) in &mut self.tracks {
-            track.gaps.set_timing(distance.nack_timing());
-            let (mut due, before) = (Vec::new(), track.gaps.lost());
-            track.gaps.due(now, rtt_ms, &mut due);
-            let lost = track.gaps.lost();
-            if lost > before {
-                metrics::packets_lost(lost - before);
-                if let Some(track) = live.track(*number) {
-                    track.lost.store(lost, Ordering::Relaxed);
+        let rtt_ms = link(node).rtt_ms;
+        for (number, loss) in &mut self.tracks {
+            let mut due = Vec::new();
+            loss.due(now, rtt_ms, &mut due);
+            if loss.take_keyframe_need()
+                && let Some(track) = live.track(*number)
+            {
+                let lost = loss.take_lost();
+                metrics::packets_lost(lost);
+                track.lost.fetch_add(lost, Ordering::Relaxed);
+                if track.admit_keyframe_request(now) {
+                    metrics::keyframe_request(PeerKind::Trunk);
+                    out.push((node, Frame::Keyframe { stream, track: *number }));
                 }
             }
             for part in due.chunks(NACK_MAX) {
@@ -238,6 +248,7 @@ impl RelayReceiver {
             pending: None,
             standby: None,
             tracks: HashMap::new(),
+            arrivals: ArrivalLog::default(),
         });
         let is_requested = incoming.pending.as_ref().is_some_and(|pending| pending.node == parent);
         let is_receiving = incoming.parent == Some(parent) && is_feeding;
@@ -285,11 +296,7 @@ impl RelayReceiver {
         };
         let first = CYCLE + u64::from(start.first);
         let newest = nearest32(first, start.newest);
-        let incoming_track = incoming.tracks.entry(start.track).or_insert_with(|| IncomingTrack {
-            newest: first - 1,
-            gaps: NackGenerator::new(NackTiming::TRUNK),
-        });
-        incoming_track.gaps.begin(first);
+        incoming.tracks.entry(start.track).or_default().begin(first, now);
         let since = now.saturating_sub(u64::from(start.age));
         track.on_gop_announced((first <= newest).then_some((newest, since)));
     }
@@ -309,13 +316,9 @@ impl RelayReceiver {
         };
         let track = live.track(number)?;
         incoming.on_traffic(node, false);
-        let incoming_track = incoming.tracks.entry(number).or_insert_with(|| IncomingTrack {
-            newest: CYCLE + u64::from(sequence),
-            gaps: NackGenerator::new(NackTiming::TRUNK),
-        });
-        let extended = nearest32(incoming_track.newest, sequence);
-        incoming_track.newest = incoming_track.newest.max(extended);
-        incoming_track.gaps.packet(extended, now);
+        let loss = incoming.tracks.entry(number).or_default();
+        let extended = nearest32(loss.newest().unwrap_or(CYCLE + u64::from(sequence)), sequence);
+        loss.on_packet(extended, now);
         Some(Arrival {
             hub,
             live,
@@ -324,12 +327,41 @@ impl RelayReceiver {
         })
     }
 
-    /// Returns the stream requests and NACKs that are due.
+    /// A stream whose current parent is `node`.
+    fn stream_from(&mut self, node: u64, stream: u64) -> Option<&mut IncomingStream> {
+        let incoming = self.streams.get_mut(&stream)?;
+        (incoming.parent == Some(node)).then_some(incoming)
+    }
+
+    /// Notes the arrival of a `Frame::Numbered`.
+    pub(crate) fn on_numbered(&mut self, node: u64, stream: u64, number: u16, now_us: i64) {
+        if let Some(incoming) = self.stream_from(node, stream) {
+            incoming.arrivals.record(number, now_us);
+        }
+    }
+
+    /// Handles a parent's `Frame::Withheld`.
+    pub(crate) fn on_withheld(&mut self, node: u64, stream: u64, tracks: TrackSet) {
+        if let Some(incoming) = self.stream_from(node, stream) {
+            incoming.set_withheld(tracks);
+        }
+    }
+
+    /// Returns the stream requests, reports of arrivals and NACKs that are due.
     pub(crate) fn tick(&mut self, now: u64, link: impl Fn(u64) -> LinkStatus) -> Vec<OutgoingFrame> {
         let mut out = Vec::new();
         self.streams.retain(|_, incoming| incoming.live.strong_count() > 0);
         for (stream, incoming) in &mut self.streams {
             out.extend(incoming.poll_failover(*stream, &mut self.request_id, now, &link));
+            if let (Some(parent), Some(feedback)) = (incoming.parent, incoming.arrivals.poll(now as i64 * 1_000)) {
+                out.push((
+                    parent,
+                    Frame::Arrivals {
+                        stream: *stream,
+                        feedback,
+                    },
+                ));
+            }
             incoming.nack(*stream, now, &link, &mut out);
         }
         out
@@ -380,7 +412,6 @@ mod tests {
             self.receiver.tick(now, |node| LinkStatus {
                 rtt_ms: 10,
                 is_silent: silent.contains(&node),
-                ..LinkStatus::default()
             })
         }
     }
@@ -414,10 +445,8 @@ mod tests {
     fn missing_packets_are_nacked_at_the_standby_after_failover() {
         let mut relay = Relay::new();
         relay.on_media(7, 102, 2);
-        for now in (10..100).step_by(10) {
-            relay.tick(now, &[]);
-        }
-        assert_eq!(relay.tick(100, &[]), [], "the NACK retries are exhausted");
+        assert_eq!(relay.tick(100, &[]).len(), 1);
+        assert_eq!(relay.tick(105, &[]), [], "the retransmission may be in flight");
         let nack = Frame::Nack {
             stream: 1,
             track: 0,

@@ -1,8 +1,8 @@
-//! The parent's side of the trunk: catches children up from the ring buffer, and serves their NACKs and keyframe
-//! requests.
+//! The parent's side of the trunk: catches children up from the ring buffer, forwards live packets to them, and serves
+//! their NACKs and keyframe requests. Every packet passes the pacer of its `ChildStream`.
 //!
 //! ```text
-//!   Subscribe ----> paced catch-up through each track's ring --> caught up: the child receives live packets
+//!   Subscribe ----> catch-up from each track's ring --> the child receives live packets
 //!                     '-- a track that the child has: from its next sequence number   (it is changing parents)
 //!                     '-- a new track: from the latest keyframe                       (its first viewers start at once)
 //! ```
@@ -10,45 +10,29 @@
 //! Packets keep the origin's sequence numbers on every node. A child can therefore resume from any node that has the
 //! stream, and can detect duplicates.
 
-use crate::metrics::{self, PeerKind};
+use crate::relay::child_stream::{ChildStream, Cursor, Payload};
 use crate::relay::cipher::Role;
 use crate::relay::socket::RelaySocket;
 use crate::stream::{LiveStream, StoredPacket, StreamHub, Track};
+use forward::congestion::twcc::TwccFeedback;
+use forward::relay::pacer::Purpose;
 use forward::relay::trunk::Frame;
 use forward::sequence::nearest32;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-/// Packets per track and tick during catch-up: 3,200 a second, or about 30 Mbit/s.
-const CATCH_UP_BURST: usize = 16;
-
-/// A child's position in a track's ring.
-struct Cursor {
-    track: u8,
-    /// `None` until this node has a start point for the track.
-    next: Option<u64>,
-}
-
-/// A child that is catching up with a stream.
-struct CatchUp {
-    node: u64,
-    stream: u64,
-    hub: Weak<StreamHub>,
-    live: Weak<LiveStream>,
-    cursors: Vec<Cursor>,
-}
-
-/// The streams that this node can serve, and the catch-ups in progress.
+/// The streams that this node can serve, and those that it is sending.
 #[derive(Default)]
 pub(crate) struct RelaySender {
     streams: Mutex<HashMap<u64, (Weak<StreamHub>, Weak<LiveStream>)>>,
-    catch_ups: Mutex<Vec<CatchUp>>,
+    /// By child node and stream. Locked before the receiver and the associations.
+    children: Mutex<HashMap<u64, HashMap<u64, ChildStream>>>,
 }
 
 impl RelaySender {
     pub(crate) fn is_busy(&self) -> bool {
-        !self.catch_ups.lock().is_empty()
+        !self.children.lock().is_empty()
     }
 }
 
@@ -68,6 +52,45 @@ impl RelaySocket {
         is_leased.then_some((hub, live))
     }
 
+    /// Runs `update` on a stream that `node` has subscribed to, and then sends what its budget allows.
+    fn with_child(&self, node: u64, stream: u64, update: impl FnOnce(&mut ChildStream)) {
+        let mut children = self.sender.children.lock();
+        if let Some(child) = children.get_mut(&node).and_then(|streams| streams.get_mut(&stream)) {
+            child.pacer.advance(self.clock.us());
+            update(child);
+            self.flush(child);
+        }
+    }
+
+    fn flush(&self, child: &mut ChildStream) {
+        if let Some(association) = self.associations.lock().of(child.node, Role::Parent) {
+            child.flush(self, association);
+        }
+    }
+
+    /// Forwards a live packet, and the FEC repair packet of the group that it completes to the children that want one.
+    pub(super) fn send_live(
+        &self,
+        nodes: &[u64],
+        stream: u64,
+        track: &Track,
+        sequence: u64,
+        stored: &Arc<StoredPacket>,
+    ) {
+        let is_video = track.codec.is_video();
+        let add_to_group = || track.fec.lock().add(sequence, &stored.raw, is_video).cloned();
+        let parity = self.is_fec_wanted().then(add_to_group).flatten();
+        for &node in nodes {
+            self.with_child(node, stream, |child| {
+                let stored = stored.clone();
+                child.push(track, Purpose::Live, Payload::Media { sequence, stored });
+                if let Some(group) = parity.as_ref().filter(|_| self.is_fec_wanted_by(node)) {
+                    child.push(track, Purpose::Parity, Payload::Parity(group.clone()));
+                }
+            });
+        }
+    }
+
     /// Handles a child's `Frame::Subscribe`. `next` holds the next sequence number of each track that the child already has.
     pub(crate) fn on_subscribe(&self, node: u64, stream: u64, request_id: u32, next: &[(u8, u32)]) {
         let Some((hub, live)) = self.leased_stream(node, stream) else {
@@ -76,7 +99,13 @@ impl RelaySocket {
         if !hub.demand.lock().request(node, request_id) {
             return;
         }
-        let (tracks, subscribed) = (live.tracks.load(), hub.child_tracks_of(node));
+        let reports_arrivals = self.reports_arrivals(node);
+        let mut children = self.sender.children.lock();
+        let streams = children.entry(node).or_default();
+        let known = streams.remove(&stream);
+        let mut child = known
+            .filter(|child| child.reports_arrivals == reports_arrivals && child.live.as_ptr() == Arc::as_ptr(&live))
+            .unwrap_or_else(|| ChildStream::new(node, &hub, &live, reports_arrivals));
         let cursor = |track: &Arc<Track>| {
             let known = next.iter().find(|(number, _)| *number == track.number);
             let next = known.and_then(|(_, next)| resume(track, *next));
@@ -88,22 +117,14 @@ impl RelaySocket {
                 next,
             }
         };
-        let catch_up = CatchUp {
-            node,
-            stream,
-            hub: Arc::downgrade(&hub),
-            live: Arc::downgrade(&live),
-            cursors: tracks
-                .iter()
-                .filter(|track| subscribed.contains(track.number))
-                .map(cursor)
-                .collect(),
-        };
-        let mut catch_ups = self.sender.catch_ups.lock();
-        catch_ups.retain(|other| (other.node, other.stream) != (node, stream));
-        catch_ups.push(catch_up);
-        drop(catch_ups);
-        self.advance_catch_ups();
+        let (tracks, subscribed) = (live.tracks.load(), hub.child_tracks_of(node));
+        let subscribed = tracks.iter().filter(|track| subscribed.contains(track.number));
+        child.catch_up = Some(subscribed.map(cursor).collect());
+        child.pacer.advance(self.clock.us());
+        child.pacer.clear();
+        self.catch_up(&mut child, &hub, &live);
+        self.flush(&mut child);
+        streams.insert(stream, child);
     }
 
     /// Tells a child where a track starts: the first and newest sequence numbers, and the first packet's age in
@@ -119,43 +140,65 @@ impl RelaySocket {
         self.send(node, Role::Parent, &frame);
     }
 
-    /// Sends the next burst of every catch-up.
-    pub(crate) fn advance_catch_ups(&self) {
-        let mut catch_ups = self.sender.catch_ups.lock();
-        catch_ups.retain_mut(|catch_up| !self.advance(catch_up));
+    /// The periodic work of every stream that is being sent.
+    pub(crate) fn advance_children(&self) {
+        let mut children = self.sender.children.lock();
+        children.retain(|_, streams| {
+            let with_upper_layers = streams.values().filter(|child| child.pacer.has_upper_layer()).count();
+            streams.retain(|_, child| self.advance(child, with_upper_layers));
+            !streams.is_empty()
+        });
     }
 
-    /// Sends one burst. Returns true if the child has caught up, or its stream or lease has ended.
-    fn advance(&self, catch_up: &mut CatchUp) -> bool {
-        let (Some(hub), Some(live)) = (catch_up.hub.upgrade(), catch_up.live.upgrade()) else {
-            return true;
-        };
-        if !hub.demand.lock().is_leased(catch_up.node) {
-            return true;
-        }
-        let mut is_behind = false;
-        for cursor in &mut catch_up.cursors {
-            if let Some(track) = live.track(cursor.track) {
-                self.find_start(catch_up.node, (&*hub, &*live), &track, cursor);
-                is_behind |= match cursor.next {
-                    Some(_) => self.send_cached(catch_up.node, &live, &track, cursor, CATCH_UP_BURST) == CATCH_UP_BURST,
-                    // Audio needs no start point, and a simulcast layer may be inactive. Both are simply forwarded live
-                    // once they arrive.
-                    None => track.codec.is_video() && track.layer.is_empty(),
-                };
+    /// Returns false if the stream or its lease has ended.
+    fn advance(&self, child: &mut ChildStream, with_upper_layers: usize) -> bool {
+        child.pacer.advance(self.clock.us());
+        if child.catch_up.is_some() || child.pacer.is_allocation_due() {
+            let (Some(hub), Some(live)) = (child.hub.upgrade(), child.live.upgrade()) else {
+                return false;
+            };
+            if !hub.demand.lock().is_leased(child.node) {
+                return false;
+            }
+            self.catch_up(child, &hub, &live);
+            let others_can_yield = with_upper_layers > usize::from(child.pacer.has_upper_layer());
+            if child.pacer.is_allocation_due()
+                && let Some(frame) = child.allocate(&hub, &live, others_can_yield, self.clock.ms())
+            {
+                self.send(child.node, Role::Parent, &frame);
             }
         }
-        if is_behind {
-            return false;
-        }
-        hub.demand(|demand| demand.start_forwarding(catch_up.node));
-        // Send the packets that arrived before live forwarding took effect.
-        for cursor in &mut catch_up.cursors {
-            if let Some(track) = live.track(cursor.track) {
-                self.send_cached(catch_up.node, &live, &track, cursor, usize::MAX);
-            }
-        }
+        self.flush(child);
         true
+    }
+
+    /// Queues the cached packets that the child lacks, and starts live forwarding once its video has a start point.
+    fn catch_up(&self, child: &mut ChildStream, hub: &StreamHub, live: &LiveStream) {
+        let Some(mut cursors) = child.catch_up.take() else {
+            return;
+        };
+        let mut is_waiting = false;
+        for cursor in &mut cursors {
+            if let Some(track) = live.track(cursor.track) {
+                self.find_start(child.node, (hub, live), &track, cursor);
+                // Audio needs no start point, and a simulcast layer may be inactive. Both are simply forwarded live
+                // once they arrive.
+                is_waiting |= cursor.next.is_none() && track.codec.is_video() && track.layer.is_empty();
+            }
+        }
+        // Forwarding starts before the rings are read, so that no packet falls between the two.
+        if !is_waiting {
+            hub.demand(|demand| demand.start_forwarding(child.node));
+        }
+        for cursor in &mut cursors {
+            if let (Some(track), Some(next)) = (live.track(cursor.track), &mut cursor.next) {
+                for (sequence, stored) in cached_from(&track, *next) {
+                    *next = sequence + 1;
+                    child.push(&track, Purpose::Replay, Payload::Media { sequence, stored });
+                }
+            }
+        }
+        child.catch_up = is_waiting.then_some(cursors);
     }
 
     fn find_start(&self, node: u64, (hub, live): (&StreamHub, &LiveStream), track: &Track, cursor: &mut Cursor) {
@@ -174,26 +217,6 @@ impl RelaySocket {
         }
     }
 
-    /// Sends a child up to `limit` cached packets and returns the count.
-    fn send_cached(&self, node: u64, live: &LiveStream, track: &Track, cursor: &mut Cursor, limit: usize) -> usize {
-        let Some(next) = cursor.next else { return 0 };
-        let mut packets: Vec<(u64, Arc<StoredPacket>)> = Vec::new();
-        track.read(|state| {
-            let Some(newest) = state.ring.newest() else { return };
-            let cached = (next.max(state.ring.oldest())..=newest)
-                .filter_map(|number| state.ring.get(number).map(|stored| (number, stored.clone())));
-            packets.extend(cached.take(limit));
-        });
-        if let Some((last, _)) = packets.last() {
-            cursor.next = Some(last + 1);
-        }
-        for (number, stored) in &packets {
-            self.send(node, Role::Parent, &self.frame(live, track.number, *number, stored));
-        }
-        metrics::packets_out(PeerKind::Trunk, packets.len() as u64);
-        packets.len()
-    }
-
     /// Handles a child's keyframe request.
     pub(crate) fn on_keyframe_request(&self, node: u64, stream: u64, track: u8) {
         if let Some((hub, live)) = self.leased_stream(node, stream)
@@ -203,25 +226,37 @@ impl RelaySocket {
         }
     }
 
+    /// Handles a child's report of arrivals.
+    pub(crate) fn on_arrivals(&self, node: u64, stream: u64, feedback: &TwccFeedback) {
+        self.with_child(node, stream, |child| child.pacer.on_feedback(feedback));
+    }
+
     /// Handles a child's NACK.
     pub(crate) fn on_nack(&self, node: u64, stream: u64, track: u8, sequences: &[u32]) {
-        let Some((_, live)) = self.leased_stream(node, stream) else {
+        let Some(track) = self.leased_stream(node, stream).and_then(|(_, live)| live.track(track)) else {
             return;
         };
-        let Some(track) = live.track(track) else { return };
-        let mut sent = 0;
-        for sequence in sequences {
-            let found = track.read(|state| {
-                let number = nearest32(state.ring.newest()?, *sequence);
-                state.ring.get(number).map(|stored| (number, stored.clone()))
-            });
-            if let Some((number, stored)) = found {
-                self.send(node, Role::Parent, &self.frame(&live, track.number, number, &stored));
-                sent += 1;
+        let cached = |sequence: &u32| {
+            track.read(|state| {
+                let sequence = nearest32(state.ring.newest()?, *sequence);
+                let stored = state.ring.get(sequence)?.clone();
+                Some(Payload::Media { sequence, stored })
+            })
+        };
+        self.with_child(node, stream, |child| {
+            for payload in sequences.iter().filter_map(cached) {
+                child.push(&track, Purpose::Retransmission, payload);
             }
-        }
-        metrics::retransmitted(PeerKind::Trunk, sent);
+        });
     }
+}
+
+fn cached_from(track: &Track, first: u64) -> Vec<(u64, Arc<StoredPacket>)> {
+    track.read(|state| {
+        let numbers = first.max(state.ring.oldest())..=state.ring.newest().unwrap_or(0);
+        let cached = |number| Some((number, state.ring.get(number)?.clone()));
+        numbers.filter_map(cached).collect()
+    })
 }
 
 /// Extends a child's next sequence number. Returns `None` if it has left the ring, so that the child must start afresh.

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A packet is sent by the task that received it: the publisher's task at the origin, or this socket's task on a relay.
-//! There is no send queue. A full socket drops the packet, and the child NACKs it.
+//! Only video that exceeds its child's budget waits for the timer. A full socket drops the packet, and the child NACKs it.
 
 use crate::config::Options;
 use crate::metrics::{self, PeerKind};
@@ -19,7 +19,7 @@ use crate::relay::probe;
 use crate::relay::receiver::{LinkStatus, RelayReceiver, TrackStart};
 use crate::relay::sender::RelaySender;
 use crate::stream::capture_time::ParentClocks;
-use crate::stream::{KeyframeSource, LiveStream, MediaClock, RelaySink, StoredPacket, StreamHub};
+use crate::stream::{KeyframeSource, LiveStream, MediaClock, RelaySink, StoredPacket, StreamHub, Track};
 use bytes::{Bytes, BytesMut};
 use forward::capture::RtpTimeMapping;
 use forward::relay::fec;
@@ -44,7 +44,7 @@ const PING_MS: u64 = 500;
 pub(crate) struct RelaySocket {
     socket: Socket,
     pub(crate) clock: MediaClock,
-    associations: Mutex<Associations>,
+    pub(super) associations: Mutex<Associations>,
     pub(crate) sender: RelaySender,
     receiver: Mutex<RelayReceiver>,
     clocks: ParentClocks,
@@ -76,16 +76,10 @@ impl KeyframeSource for TrunkSource {
 }
 
 impl RelaySink for RelaySocket {
-    fn forward(&self, nodes: &[u64], live: &LiveStream, track: u8, sequence: u64, stored: &Arc<StoredPacket>) {
-        for node in nodes {
-            self.send(*node, Role::Parent, &self.frame(live, track, sequence, stored));
-        }
-        if self.clock.ms() < self.fec_until_ms.load(Ordering::Relaxed) {
-            self.send_fec(nodes, live, track, (sequence, stored));
-        }
+    fn forward(&self, nodes: &[u64], live: &LiveStream, track: &Track, sequence: u64, stored: &Arc<StoredPacket>) {
+        self.send_live(nodes, live.number, track, sequence, stored);
         self.send_capture_timing(nodes, live, track);
         self.keep_active();
-        metrics::packets_out(PeerKind::Trunk, nodes.len() as u64);
     }
 }
 
@@ -108,18 +102,6 @@ impl RelaySocket {
         }
     }
 
-    pub(crate) fn frame<'a>(&self, live: &LiveStream, track: u8, sequence: u64, stored: &'a StoredPacket) -> Frame<'a> {
-        let sent_ms = self.clock.ms() as u32;
-        Frame::Media {
-            epoch: live.epoch,
-            stream: live.number,
-            track,
-            sequence: sequence as u32,
-            sent_ms,
-            rtp: &stored.raw,
-        }
-    }
-
     pub(crate) fn send(&self, node: u64, role: Role, frame: &Frame<'_>) {
         let mut associations = self.associations.lock();
         if let Some(association) = associations.of(node, role) {
@@ -127,7 +109,7 @@ impl RelaySocket {
         }
     }
 
-    fn send_on(&self, association: &mut Association, frame: &Frame<'_>) {
+    pub(super) fn send_on(&self, association: &mut Association, frame: &Frame<'_>) {
         association.on_sent(frame, self.clock.ms());
         if let Some(datagram) = association.encrypt(frame)
             && self.socket.send(&datagram, association.remote).is_err()
@@ -136,30 +118,28 @@ impl RelaySocket {
         }
     }
 
-    /// Adds a packet to the track's FEC group. When the group is complete, sends its repair packet to the children that
-    /// requested FEC.
-    fn send_fec(&self, nodes: &[u64], live: &LiveStream, number: u8, (sequence, stored): (u64, &StoredPacket)) {
-        let Some(track) = live.track(number) else { return };
-        let mut encoder = track.fec.lock();
-        let Some(group) = encoder.add(sequence, &stored.raw, track.codec.is_video()) else {
-            return;
-        };
-        let numbers = group.numbers();
-        let frame = Frame::Parity {
-            stream: live.number,
-            track: number,
-            first: numbers.start as u32,
-            count: (numbers.end - numbers.start) as u8,
-            length: group.length(),
-            sum: group.sum(),
-        };
-        let (mut associations, now) = (self.associations.lock(), self.clock.ms());
-        for node in nodes {
-            let association = associations.of(*node, Role::Parent);
-            if let Some(association) = association.filter(|association| association.is_fec_enabled(now)) {
-                self.send_on(association, &frame);
-            }
+    /// Whether any child has requested FEC.
+    pub(super) fn is_fec_wanted(&self) -> bool {
+        self.clock.ms() < self.fec_until_ms.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_fec_wanted_by(&self, node: u64) -> bool {
+        let associations = self.associations.lock();
+        let child = associations.get(node, Role::Parent);
+        child.is_some_and(|child| child.is_fec_enabled(self.clock.ms()))
+    }
+
+    /// Records whether a child takes part in congestion control, which one of release 0.5.0 does not.
+    pub(crate) fn set_reports_arrivals(&self, node: u64, reports_arrivals: bool) {
+        if let Some(child) = self.associations.lock().of(node, Role::Parent) {
+            child.reports_arrivals = reports_arrivals;
         }
+    }
+
+    pub(super) fn reports_arrivals(&self, node: u64) -> bool {
+        let associations = self.associations.lock();
+        let child = associations.get(node, Role::Parent);
+        child.is_some_and(|child| child.reports_arrivals)
     }
 
     /// Handles an FEC repair packet, which recovers its group's missing packet if exactly one is missing.
@@ -197,14 +177,13 @@ impl RelaySocket {
     }
 
     /// Sends a track's capture time mapping to the children, if an update is due.
-    fn send_capture_timing(&self, nodes: &[u64], live: &LiveStream, number: u8) {
-        let due = live
-            .track(number)
-            .and_then(|track| track.capture.due_update(self.clock.ms()));
-        let Some((mapping, hop_delays_us)) = due else { return };
+    fn send_capture_timing(&self, nodes: &[u64], live: &LiveStream, track: &Track) {
+        let Some((mapping, hop_delays_us)) = track.capture.due_update(self.clock.ms()) else {
+            return;
+        };
         let frame = Frame::Capture {
             stream: live.number,
-            track: number,
+            track: track.number,
             mapping,
             hop_delays_us,
         };
@@ -358,7 +337,7 @@ impl RelaySocket {
                 self.on_child_frame(node, &frame);
             }
             (frame, Role::Child) => {
-                if let Frame::Media { .. } = frame {
+                if frame.paced_stream().is_some() {
                     association.on_media_received(self.clock.ms());
                 }
                 drop(associations);
@@ -380,6 +359,7 @@ impl RelaySocket {
                 sequences,
             } => self.on_nack(node, *stream, *track, sequences),
             Frame::Keyframe { stream, track } => self.on_keyframe_request(node, *stream, *track),
+            Frame::Arrivals { stream, feedback } => self.on_arrivals(node, *stream, feedback),
             _ => metrics::dropped("trunk_misplaced"),
         }
     }
@@ -423,18 +403,27 @@ impl RelaySocket {
                 mapping,
                 hop_delays_us,
             } => self.on_capture_timing(node, (stream, track), mapping, &hop_delays_us),
-            Frame::Keepalive => {}
+            Frame::Numbered { number, frame } => {
+                let (stream, arrived_us) = (frame.paced_stream(), self.clock.us());
+                // The inner frame comes first, because it may make its sender the parent.
+                self.on_parent_frame(node, *frame);
+                if let Some(stream) = stream {
+                    self.receiver.lock().on_numbered(node, stream, number, arrived_us);
+                }
+            }
+            Frame::Withheld { stream, tracks } => self.receiver.lock().on_withheld(node, stream, tracks),
+            Frame::Keepalive | Frame::Padding { .. } => {}
             _ => metrics::dropped("trunk_misplaced"),
         }
     }
 
-    /// Periodic work: catch-ups, keepalives, pings, clock and FEC requests, failover and NACKs.
+    /// Periodic work: pacing, keepalives, pings, clock and FEC requests, failover and NACKs.
     fn tick(&self, last_tick: &mut u64, last_ping: &mut u64) {
         let now = self.clock.ms();
         let passed = now
             .saturating_sub(std::mem::replace(last_tick, now))
             .min(TICK_CHARGE_MAX_MS);
-        self.advance_catch_ups();
+        self.advance_children();
         let requests = {
             let mut receiver = self.receiver.lock();
             let mut associations = self.associations.lock();

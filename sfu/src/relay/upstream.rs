@@ -344,6 +344,7 @@ impl Upstream {
             instance: relay.instance(),
             tracks: self.hub.status.borrow().tracks.bits(),
             max_height,
+            reports_arrivals: true,
         };
         let began = relay.clock.ms();
         let reply = self.context.control.subscribe(peer, request).await;

@@ -34,7 +34,7 @@ pub(crate) const ABS_CAPTURE_TIME_URI: &str = "http://www.webrtc.org/experiments
 
 /// Estimates a publisher's clock and derives its tracks' mappings from it.
 pub(crate) struct UplinkTiming {
-    clock: MediaClock,
+    pub(crate) clock: MediaClock,
     seller: Mutex<SenderClock>,
     /// Id of the `abs-capture-time` extension, if it was offered.
     extension_id: Option<u8>,

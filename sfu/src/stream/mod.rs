@@ -118,12 +118,22 @@ impl LiveStream {
         self.tracks.load().iter().find(|t| t.codec.is_video()).cloned()
     }
 
-    /// The active simulcast layers, lowest first. Empty without simulcast.
+    /// The tracks that do not fit a trunk on the way to this node.
+    pub(crate) fn withheld(&self) -> TrackSet {
+        let tracks = self.tracks.load();
+        let withheld = tracks.iter().filter(|track| track.is_withheld());
+        withheld.fold(TrackSet::NONE, |all, track| all.with(track.number))
+    }
+
+    /// The active simulcast layers, lowest first, without the upper ones that are withheld. Empty without simulcast.
     pub(crate) fn layers(&self, now: u64) -> Vec<Layer> {
         let tracks = self.tracks.load();
         let named = tracks.iter().filter(|track| !track.layer.is_empty());
         let mut layers: Vec<Layer> = named.map(|track| track.layer_status(now)).collect();
         simulcast::sort(&mut layers);
+        let withheld = self.withheld();
+        let lowest = layers.first().map(|layer| layer.track);
+        layers.retain(|layer| Some(layer.track) == lowest || !withheld.contains(layer.track));
         layers
     }
 
@@ -169,7 +179,7 @@ pub(crate) struct WorkerWaker {
 
 /// Forwards packets to child relays.
 pub(crate) trait RelaySink: Send + Sync {
-    fn forward(&self, nodes: &[u64], live: &LiveStream, track: u8, sequence: u64, stored: &Arc<StoredPacket>);
+    fn forward(&self, nodes: &[u64], live: &LiveStream, track: &Track, sequence: u64, stored: &Arc<StoredPacket>);
 }
 
 /// The part of a hub's state that other tasks watch.
@@ -291,7 +301,7 @@ impl StreamHub {
             .get(usize::from(track.number))
             .filter(|nodes| !nodes.is_empty())
         {
-            self.children.forward(nodes, live, track.number, sequence, &stored);
+            self.children.forward(nodes, live, track, sequence, &stored);
         }
         self.wake_workers(match (track.codec.is_video(), stored.header.marker) {
             (false, _) => Wakeup::Audio,
@@ -387,12 +397,23 @@ impl StreamHub {
         self.child_tracks.lock().get(node)
     }
 
+    /// Sets the tracks that the parent withholds. This node unsubscribes from them, so that they start afresh later.
+    pub(crate) fn set_withheld(&self, live: &LiveStream, withheld: TrackSet) {
+        if live.withheld() != withheld {
+            for track in live.tracks.load().iter() {
+                track.withheld.store(withheld.contains(track.number), Ordering::Relaxed);
+            }
+            self.update_wanted_tracks();
+        }
+    }
+
     /// Recomputes the tracks needed by this node and its children, and notifies the upstream task.
     pub(crate) fn update_wanted_tracks(&self) {
         let live = self.live.load();
         let local = live.as_ref().map_or(TrackSet::ALL, |live| live.needed(self.clock.ms()));
         let nodes: Vec<u64> = self.demand.lock().leased().collect();
-        let tracks = local.union(self.child_tracks.lock().union(&nodes));
+        let withheld = live.as_ref().map_or(TrackSet::NONE, |live| live.withheld());
+        let tracks = local.union(self.child_tracks.lock().union(&nodes)).without(withheld);
         self.status.send_if_modified(|status| {
             let before = std::mem::replace(&mut status.tracks, tracks);
             if let Some(relayed) = live.as_ref().filter(|live| !live.origin) {

@@ -8,6 +8,7 @@ use forward::Codec;
 use forward::congestion::simulcast::{BitrateMeter, Layer};
 use forward::relay::fec::FecEncoder;
 use forward::rtp::Header;
+use forward::stream::bitrate::BitrateCheck;
 use forward::stream::encoder::EncoderMonitor;
 use forward::stream::gop::GopTracker;
 use forward::stream::keyframe::KeyframeThrottle;
@@ -16,7 +17,7 @@ use forward::subscriber::playout::RepairHistory;
 use forward::subscriber::temporal::TemporalMeter;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::time::Instant;
 
 /// A received RTP packet with its parsed header and arrival time.
@@ -32,6 +33,8 @@ pub(crate) struct TrackState {
     pub(crate) ring: PacketCache<Arc<StoredPacket>>,
     pub(crate) gop: GopTracker,
     pub(crate) encoder: EncoderMonitor,
+    /// Whether the track is too much for slow viewers, if it is the lowest layer.
+    pub(crate) bitrate: BitrateCheck,
     /// How late holes in a video ring were filled, which covers every link before this node.
     pub(crate) repairs: RepairHistory,
     pub(crate) temporal: TemporalMeter,
@@ -68,6 +71,7 @@ pub(crate) struct Track {
     parent_rate: AtomicU64,
     /// Local downtracks that receive this track or are switching to it.
     pub(super) guards: AtomicU64,
+    pub(super) withheld: AtomicBool,
     pub(crate) capture: CaptureTiming,
     /// Set while this node packages the track for HLS.
     pub(crate) hls_tap: ArcSwapOption<Tap>,
@@ -85,6 +89,7 @@ impl Track {
             ring: PacketCache::new(ring),
             gop: GopTracker::default(),
             encoder: EncoderMonitor::default(),
+            bitrate: BitrateCheck::LOWEST_LAYER,
             repairs: RepairHistory::default(),
             temporal: TemporalMeter::default(),
             throttle: KeyframeThrottle::new(keyframe_gap_ms),
@@ -99,6 +104,7 @@ impl Track {
             height: AtomicU16::new(0),
             parent_rate: AtomicU64::new(0),
             guards: AtomicU64::new(0),
+            withheld: AtomicBool::new(false),
             capture: CaptureTiming::default(),
             hls_tap: ArcSwapOption::empty(),
             fec: Mutex::default(),
@@ -130,6 +136,11 @@ impl Track {
         }
     }
 
+    /// Whether the track does not fit a trunk on the way to this node.
+    pub(crate) fn is_withheld(&self) -> bool {
+        self.withheld.load(Ordering::Relaxed)
+    }
+
     /// Stores the bitrate and height that the parent reports.
     pub(crate) fn set_parent_stats(&self, rate: u64, height: u16) {
         self.parent_rate.store(rate, Ordering::Relaxed);
@@ -156,7 +167,7 @@ impl Track {
     }
 
     /// Passes a keyframe request through the throttle. Returns whether to send it upstream now.
-    pub(super) fn admit_keyframe_request(&self, now_ms: u64) -> bool {
+    pub(crate) fn admit_keyframe_request(&self, now_ms: u64) -> bool {
         if !self.codec.is_video() {
             return false;
         }
@@ -231,6 +242,7 @@ impl Track {
         if has_video {
             state.encoder.on_packet(sequence, timestamp, keyframe, now);
             state.encoder.on_payload(payload_len);
+            state.bitrate.record(payload_len, now);
             state.temporal.on_packet(self.codec, timestamp, payload);
         }
         if keyframe {

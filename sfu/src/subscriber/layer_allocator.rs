@@ -72,6 +72,12 @@ impl LayerAllocator {
             simulcast
         };
         let lowest = live.track(layers[0].track)?;
+        if lowest.is_withheld() {
+            return Some(Allocation {
+                quality: Quality::Paused,
+                track: lowest,
+            });
+        }
         let ladder = Ladder {
             layers,
             cap: self.limit(live).lowered(self.shed_layers, layers),

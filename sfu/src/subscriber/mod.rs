@@ -446,7 +446,7 @@ impl Viewer {
         // Browsers report on video more often than on audio, so its loss protects the audio too. Loss before this node
         // does not count: every viewer reports it, and RED would not help.
         if fraction_lost > 0
-            && downtrack.upstream_lateness_ms(clock.ms()) == 0
+            && !downtrack.has_upstream_loss(clock.ms())
             && let Some(audio) = self.downtracks.iter_mut().find(|downtrack| !downtrack.negotiated.video)
         {
             audio.on_loss_report(fraction_lost);

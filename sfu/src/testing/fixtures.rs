@@ -32,7 +32,7 @@ impl KeyframeSource for CountedSource {
 }
 
 impl RelaySink for Counts {
-    fn forward(&self, nodes: &[u64], _: &LiveStream, _: u8, _: u64, _: &Arc<StoredPacket>) {
+    fn forward(&self, nodes: &[u64], _: &LiveStream, _: &Track, _: u64, _: &Arc<StoredPacket>) {
         self.copies.fetch_add(nodes.len() as u64, Ordering::Relaxed);
     }
 }

@@ -90,6 +90,11 @@ impl Network {
         }
     }
 
+    /// Changes the link from `parent` to `child`.
+    pub async fn impair(&self, child: u64, parent: u64, profile: LinkProfile) {
+        self.links.lock().await[&(child, parent)].down.change(profile, profile);
+    }
+
     /// Drops all media on a node's future trunks, while its gRPC service keeps responding.
     pub fn mute(&self, node: u64) {
         self.muted.lock().unwrap().insert(node);

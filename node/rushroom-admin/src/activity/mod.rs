@@ -90,6 +90,7 @@ impl ActivityMonitor {
                 parent: stream.parent,
                 packets: stream.packets,
                 lost: stream.lost,
+                withheld_layers: stream.withheld_layers,
             });
         let streams = streams.collect();
         let history = self.history.lock();

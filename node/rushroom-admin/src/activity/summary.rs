@@ -110,6 +110,7 @@ fn streams(reports: &[pb::ActivityReport]) -> Vec<api::StreamActivity> {
                 viewers: stream.viewers,
                 packets: stream.packets,
                 lost: stream.lost,
+                withheld_layers: stream.withheld_layers,
             });
         }
     }

@@ -130,6 +130,7 @@ impl Streams for StreamAdapter {
             large_packets: report.large_packets,
             unsupported_audio: report.unsupported_audio,
             codec_unfit_for_hls: self.media.codec_unfit_for_hls(auction.as_str()),
+            lacks_low_layer: self.media.lacks_low_layer(auction.as_str()),
             video_stalled: self.media.is_video_stalled(auction.as_str()),
             source_lag_ms: self.media.source_lag(auction.as_str()).as_millis() as u64,
             unwatched_layers: self.media.unwatched_layers(auction.as_str()),

@@ -50,7 +50,7 @@ use serde::{Deserialize, Serialize};
 pub use signing_key::JsonWebKeySet;
 use signing_key::SigningKey;
 use std::{collections::HashMap, sync::Arc};
-pub use stream_key::{extended_gateway_key, gateway_key};
+pub use stream_key::gateway_key;
 
 /// The issuer and audience of access tokens. Other audiences are rejected even if the signature is valid.
 const AUDIENCE: &str = "rushroom";
@@ -184,6 +184,9 @@ struct Claims {
     /// For a stream key, the auction that it is restricted to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     auction: Option<String>,
+    /// A stream key that stays valid after `exp`, which then only dates it for revocation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    lasting: bool,
 }
 
 impl Claims {
@@ -309,6 +312,7 @@ impl Tokens {
             exp: user.expires_at_ms / 1000,
             ms: user.expires_at_ms % 1000,
             auction: auction.map(|id| id.as_str().into()),
+            lasting: auction.is_some(),
         };
         let claims = serde_json::to_vec(&claims).ok()?;
         Some(self.ring.load().keys.first()?.sign(&claims))
@@ -410,7 +414,7 @@ impl KeyRing {
         if claims.iss != AUDIENCE || !audiences.contains(&claims.aud.as_str()) {
             return Err(TokenError::Audience);
         }
-        if claims.end_ms() <= wall_ms() {
+        if claims.end_ms() <= wall_ms() && !claims.lasting {
             return Err(TokenError::Expired);
         }
         Ok(claims)

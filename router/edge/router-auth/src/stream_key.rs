@@ -4,22 +4,20 @@
 //! rights. A stream key has its own audience, so access token verification rejects it.
 //!
 //! A JWT can exceed the 512 bytes of an SRT stream ID, and hardware encoders' fields are shorter still. RTMP and SRT
-//! encoders therefore get a gateway key with the same rights: `SELLER.EXPIRY.HMAC`, signed for one auction.
+//! encoders therefore get a gateway key with the same rights: `SELLER.EXPIRY.UNTIL.HMAC`, signed for one auction.
 //!
-//! An encoder cannot fetch a new key, so the gateway gets `SELLER.EXPIRY.UNTIL.HMAC` for a stream that outlasts its key.
-//! That key is valid until `UNTIL`. It keeps `EXPIRY`, from which revocation derives the time of issue.
+//! An encoder cannot fetch a new key, so both kinds last as long as their auction accepts a stream. Their expiry only
+//! dates them for revocation. Keys from release 0.5.0 and earlier do expire, and most of those have no `UNTIL`.
 
 use super::{TokenError, Tokens, User, VerifiedToken, signer::Signer};
 use auction::{AuctionId, Id, Rights};
 use router_core::util::time::wall_ms;
 
 pub(super) const AUDIENCE: &str = "rushroom-publish";
-/// A key is pasted into an encoder's settings, where it may leak.
+/// The longest time from a key's issue to its expiry.
 const MAX_LIFETIME_MS: u64 = 12 * 3_600_000;
-/// How long a stream that has outlasted its key may take to reconnect.
-const EXTENSION_MS: u64 = 10 * 60_000;
-/// The most that extensions add up to. The holder of a leaked key can also extend it while the seller is live.
-const EXTENSION_MAX_MS: u64 = 36 * 3_600_000;
+/// An `UNTIL` in the year 2286, which an edge of release 0.5.0 accepts too.
+const NEVER_MS: u64 = 9_999_999_999_999;
 
 fn gateway_purpose(auction: &AuctionId) -> String {
     format!("gateway key {auction}")
@@ -27,15 +25,7 @@ fn gateway_purpose(auction: &AuctionId) -> String {
 
 /// Issues a gateway key, which consists of `[A-Za-z0-9._-]`.
 pub fn gateway_key(signer: &Signer, seller: &Id, auction: &AuctionId, expires_ms: u64) -> String {
-    signer.sign(&gateway_purpose(auction), &format!("{seller}.{expires_ms}"))
-}
-
-/// Extends a verified gateway key for a short time. `None` if the key itself lasts longer.
-pub fn extended_gateway_key(signer: &Signer, auction: &AuctionId, key: &VerifiedToken) -> Option<String> {
-    let (seller, expires_ms, until_ms) = (&key.id, key.expires_at_ms, wall_ms() + EXTENSION_MS);
-    let until_ms = until_ms.min(expires_ms + EXTENSION_MAX_MS);
-    (until_ms > expires_ms)
-        .then(|| signer.sign(&gateway_purpose(auction), &format!("{seller}.{expires_ms}.{until_ms}")))
+    signer.sign(&gateway_purpose(auction), &format!("{seller}.{expires_ms}.{NEVER_MS}"))
 }
 
 impl Tokens {
@@ -110,7 +100,7 @@ mod tests {
     use router_core::options::{Options, Secret};
 
     #[test]
-    fn a_guest_token_outlasts_the_payment_window_and_a_stream_key_does_not() {
+    fn a_guest_token_outlasts_the_payment_window_and_a_stream_keys_expiry_is_near() {
         let tokens = Tokens::new(&Options::default());
         let id = |text| Id::parse(text).unwrap();
         let (_, guest) = tokens.mint(&id("ann"), "Ann", Rights::SELLER).unwrap();
@@ -122,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_key_is_valid_for_one_auction_until_it_expires_or_its_guest_is_banned() {
+    fn a_gateway_key_is_valid_for_one_auction_until_its_guest_is_banned() {
         let options = Options::default();
         let (tokens, signer) = (Tokens::new(&options), Signer::new(&options));
         let [ann, tea, cup] = ["ann", "tea", "cup"].map(|text| Id::parse(text).unwrap());
@@ -133,29 +123,25 @@ mod tests {
         assert_eq!((&token.id, token.claimed), (&ann, Rights::SELLER));
         assert_eq!(verify(&cup, &key), Err(TokenError::Signature));
         assert_eq!(verify(&tea, &key.replacen("ann", "bob", 1)), Err(TokenError::Signature));
-        let expired = gateway_key(&signer, &ann, &tea, wall_ms());
-        assert_eq!(verify(&tea, &expired), Err(TokenError::Expired));
         assert!(tokens.verify(&key).is_err(), "it is no access token");
         tokens.set_banned_guests(vec![ann]);
         assert_eq!(verify(&tea, &key), Err(TokenError::Denied));
     }
 
     #[test]
-    fn an_extended_key_outlasts_the_expiry_and_keeps_its_time_of_issue() {
+    fn only_a_key_of_an_earlier_release_expires() {
         let options = Options::default();
         let (tokens, signer) = (Tokens::new(&options), Signer::new(&options));
         let [ann, tea] = ["ann", "tea"].map(|text| Id::parse(text).unwrap());
         let verify = |key: &str| tokens.verify_gateway_key(&signer, &tea, key);
-        let mut token = verify(&gateway_key(&signer, &ann, &tea, wall_ms() + 3_600_000)).unwrap();
-        assert_eq!(extended_gateway_key(&signer, &tea, &token), None);
-        token.expires_at_ms = wall_ms() - 3_600_000;
-        let extended = extended_gateway_key(&signer, &tea, &token).unwrap();
-        assert_eq!(verify(&extended).as_ref(), Ok(&token));
-        token.expires_at_ms = wall_ms() - EXTENSION_MAX_MS;
-        let lapsed = extended_gateway_key(&signer, &tea, &token).unwrap();
-        assert_eq!(verify(&lapsed), Err(TokenError::Expired));
-        tokens.set_banned_guests(vec![ann]);
-        assert_eq!(verify(&extended), Err(TokenError::Denied));
+        let past_ms = wall_ms() - 1_000;
+        let token = verify(&gateway_key(&signer, &ann, &tea, past_ms)).unwrap();
+        assert_eq!(token.expires_at_ms, past_ms);
+        let whip_key = tokens.sign(&token, AUDIENCE, Some(&tea)).unwrap();
+        assert_eq!(tokens.verify_publisher(&whip_key), Ok((token, Some(tea.clone()))));
+        let released = |expires_ms: u64| signer.sign("gateway key tea", &format!("ann.{expires_ms}"));
+        assert!(verify(&released(past_ms + 3_600_000)).is_ok());
+        assert_eq!(verify(&released(past_ms)), Err(TokenError::Expired));
     }
 
     #[test]

@@ -43,7 +43,7 @@ async fn stream_key(kit: &TestEdge, seller: &TestUser, auction: &str) -> Value {
 }
 
 fn gateway_key(stream_key: &Value) -> &str {
-    stream_key["rtmp_key"].as_str().unwrap().split_once("?key=").unwrap().1
+    stream_key["rtmp_key"].as_str().unwrap().splitn(3, '.').last().unwrap()
 }
 
 /// Sends a request with all the fields that MediaMTX sends.
@@ -61,8 +61,8 @@ async fn a_stream_key_has_gateway_urls_only_if_there_is_a_gateway() {
     let body = stream_key(&kit, &seller, "tea").await;
     let key = gateway_key(&body);
     assert_eq!(body["rtmp_url"], "rtmp://ingest.example:1935/live");
-    assert_eq!(body["rtmp_key"], format!("tea?key={key}"));
-    let srt_url = format!("srt://ingest.example:8890?streamid=publish:live/tea:key={key}");
+    assert_eq!(body["rtmp_key"], format!("rr1.tea.{key}"));
+    let srt_url = format!("srt://ingest.example:8890?streamid=rr1.tea.{key}");
     assert_eq!(body["srt_url"], srt_url);
 
     let plain = TestEdge::over(kit.fake.clone(), options(), |ports| ports).await;
@@ -138,7 +138,7 @@ async fn known_warnings_reach_the_seller_beside_a_problem_until_the_next_report(
     let (kit, seller) = with_gateway().await;
     let body = stream_key(&kit, &seller, "tea").await;
     let key = gateway_key(&body);
-    let all = json!(["no_low_layer", "high_bitrate", "packet_loss"]);
+    let all = json!(["no_low_layer", "high_bitrate", "packet_loss", "second_encoder"]);
     let loss = json!(["packet_loss"]);
     let untidy = json!(["from_a_later_release", "packet_loss", "b_frames", "packet_loss"]);
     // key | report | the warnings that the seller then reads
@@ -242,29 +242,29 @@ async fn the_key_of_an_ended_auction_is_reported_in_the_sellers_next_studio() {
 }
 
 #[tokio::test]
-async fn only_a_live_streams_key_is_extended_and_signing_out_revokes_the_extension() {
-    let (kit, seller) = with_gateway_and(Options {
-        token_ttl_ms: 300_000,
+async fn keys_outlast_their_expiry_until_the_seller_signs_out() {
+    let (kit, seller) = with_gateway().await;
+    let brief = Options {
+        token_ttl_ms: 1,
+        urls: ExternalUrls {
+            rtmp_gateway: "rtmp://ingest.example".into(),
+            ..ExternalUrls::default()
+        },
         ..options()
-    })
-    .await;
-    let body = stream_key(&kit, &seller, "tea").await;
-    let poll = || authorize(&kit, "publish", "live/tea", gateway_key(&body), ENCODER);
-    assert_eq!(poll().await, (200, json!({"live": false})));
-    publish(&kit, "tea", 2);
-    let (_, grant) = poll().await;
-    let extended = grant["extended_key"].as_str().unwrap();
-    let offer = || {
-        let request = kit.http.post(kit.url("/whip/tea")).bearer_auth(extended);
-        send_json(request.header("content-type", "application/sdp").body("v=0"))
     };
-    assert_eq!(offer().await.0, 201);
+    let kit = TestEdge::over(kit.fake.clone(), brief, |ports| ports).await;
+    let body = stream_key(&kit, &seller, "tea").await;
+    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    let keys = [gateway_key(&body), body["token"].as_str().unwrap()];
+    for key in keys {
+        assert_eq!(offer_status(&kit, "tea", key).await, 201);
+    }
     let id = Id::parse(&seller.id).unwrap();
-    kit.fake
-        .accounts
-        .apply(&id, AccountOp::SignOut { session: None })
-        .unwrap();
-    assert_eq!(offer().await.0, 401);
+    let sign_out = AccountOp::SignOut { session: None };
+    kit.fake.accounts.apply(&id, sign_out).unwrap();
+    for key in keys {
+        assert_eq!(offer_status(&kit, "tea", key).await, 401);
+    }
 }
 
 #[tokio::test]

@@ -7449,7 +7449,7 @@ export interface components {
          * @description Why a stream is worse than it could be. Later releases may add values.
          * @enum {string}
          */
-        EncoderWarning: "b_frames" | "long_keyframe_interval" | "large_packets" | "unsupported_audio" | "source_lagging" | "no_low_layer" | "high_bitrate" | "packet_loss";
+        EncoderWarning: "b_frames" | "long_keyframe_interval" | "large_packets" | "unsupported_audio" | "source_lagging" | "no_low_layer" | "high_bitrate" | "packet_loss" | "second_encoder";
         /** @description An auction whose watermark was behind the shard's clock when a leader epoch began. */
         EpochBacklog: {
             /** @description Auction id. */
@@ -7907,7 +7907,10 @@ export interface components {
         };
         /** @description The gateway may admit the client. */
         GatewayGrant: {
-            /** @description The key to use from now on, for a live stream whose key is about to expire. It lasts ten minutes. */
+            /**
+             * @deprecated
+             * @description Always absent, because keys no longer expire.
+             */
             extended_key?: string | null;
             /** @description Whether the show or auction has a publisher, which may be this gateway. */
             live: boolean;
@@ -7915,7 +7918,7 @@ export interface components {
         /** @description What the gateway knows about a connected encoder, for its seller's studio. */
         GatewayReport: {
             problem?: components["schemas"]["EncoderProblem"] | null;
-            /** @description Any of `no_low_layer`, `high_bitrate` and `packet_loss`. Other names are ignored. */
+            /** @description Any of `no_low_layer`, `high_bitrate`, `packet_loss` and `second_encoder`. Other names are ignored. */
             warnings?: string[];
         };
         /** @description A client's attempt to use the gateway. Other fields are ignored. */
@@ -13116,7 +13119,7 @@ export interface components {
         StreamKey: {
             /**
              * Format: int64
-             * @description Expiry in Unix milliseconds. A stream that has already started continues.
+             * @description The key lasts at least until this Unix time in milliseconds, and then for as long as its show or auction is open.
              */
             expires_ms: number;
             /** @description The secret stream key for `rtmp_url`. */
@@ -13169,6 +13172,11 @@ export interface components {
              * @description Viewers on this SFU.
              */
             viewers: number;
+            /**
+             * Format: int32
+             * @description Video layers that this SFU does not get, because a trunk on the way to it is congested.
+             */
+            withheld_layers?: number;
         };
         /** @description A video stream on one SFU. */
         StreamStatus: {

@@ -25,6 +25,7 @@ export const ENCODER_WARNINGS = [
   'no_low_layer',
   'high_bitrate',
   'packet_loss',
+  'second_encoder',
 ] as const;
 
 export interface EncoderStatus {

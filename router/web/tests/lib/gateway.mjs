@@ -127,6 +127,7 @@ export async function startEncoderAuction(cluster, id) {
   await post(cluster, '/auctions', lot, token);
   await post(cluster, `/auctions/${id}/start`, {}, token);
   const settings = await post(cluster, `/auctions/${id}/stream-key`, {}, token);
+  const key = settings.rtmp_key.slice(`rr1.${id}.`.length);
   return {
     id,
     seller,
@@ -135,6 +136,11 @@ export async function startEncoderAuction(cluster, id) {
     rtmps: `rtmps://127.0.0.1:1936/live/${settings.rtmp_key}`,
     rtmp: `${settings.rtmp_url}/${settings.rtmp_key}`,
     srt: settings.srt_url,
-    key: settings.rtmp_key.split('?key=')[1],
+    key,
+    /** The URLs in the form of release 0.5.0 and earlier. */
+    released: {
+      rtmp: `${settings.rtmp_url}/${id}?key=${key}`,
+      srt: settings.srt_url.replace(settings.rtmp_key, `publish:live/${id}:key=${key}`),
+    },
   };
 }

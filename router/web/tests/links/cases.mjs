@@ -1,7 +1,9 @@
 // The benchmark's cases. Each impairs the link of one `side`, and `recovers` also times the return of the top layer.
+// `clean` replaces parts of `CLEAN` before and after the impairment.
 
 export const CLEAN = { kbps: 8_000, rtt_ms: 50, loss: 0 };
 const OUTAGE = { shape: { loss: 1 }, outageSeconds: 5, recovers: true };
+const TRUNK = { source: 'browser', side: 'region', clean: { rtt_ms: 150 } };
 
 export const CASES = {
   single_2m: { source: 'encoder', side: 'viewer', shape: { kbps: 2_000 }, recovers: true },
@@ -15,4 +17,7 @@ export const CASES = {
   seller_loss: { source: 'browser', side: 'seller', shape: { loss: 0.1 } },
   seller_400k: { source: 'browser', side: 'seller', shape: { kbps: 400 }, recovers: true },
   seller_outage: { source: 'browser', side: 'seller', ...OUTAGE },
+  trunk_narrow: { ...TRUNK, shape: { kbps: 1_200 }, recovers: true },
+  trunk_loss: { ...TRUNK, clean: { rtt_ms: 80 }, shape: { loss: 0.01 } },
+  trunk_outage: { ...TRUNK, ...OUTAGE },
 };

@@ -23,7 +23,7 @@ class Timeline {
   readings = [];
 
   constructor(spec, { page, link, auction }) {
-    Object.assign(this, { page, link, auction, direction: spec.side === 'viewer' ? 'down' : 'up' });
+    Object.assign(this, { page, link, auction, direction: spec.side === 'seller' ? 'up' : 'down' });
   }
 
   async read(phase) {
@@ -75,16 +75,18 @@ function saveTrace(path, recording, readings, impairedAt) {
 /** Returns the case's figures. `savePath` is the path of its trace and screenshot, without an extension. */
 export async function measure(spec, { page, link, auction, seconds, savePath }) {
   const timeline = new Timeline(spec, { page, link, auction });
+  const clean = { ...CLEAN, ...spec.clean };
+  await link.shape(clean);
   await timeline.read('warm-up');
   const warmUpSeconds = await timeline.awaitTopLayer('warm-up', Date.now(), WARM_UP_LIMIT_SECONDS);
   const control = await timeline.run('control', CONTROL_SECONDS);
 
-  await link.shape({ ...CLEAN, ...spec.shape });
+  await link.shape({ ...clean, ...spec.shape });
   const impaired = await timeline.run('impaired', spec.outageSeconds ?? seconds);
   // A screenshot stalls the page, so it is taken outside the measured time.
   const screenshot = () => savePath && saveScreenshot(page, `${savePath}.png`);
   if (!spec.outageSeconds) await screenshot();
-  await link.shape(CLEAN);
+  await link.shape(clean);
   const restoredAt = Date.now();
   if (spec.outageSeconds) impaired.push(...(await timeline.run('recovery', seconds - spec.outageSeconds)).slice(1));
   const backSeconds = spec.recovers

@@ -11,7 +11,9 @@ import { supervise } from './processes.mjs';
 export const SERVER_ADDRESS = process.env.ADDRESS;
 export const NODE_ORIGIN = `http://${SERVER_ADDRESS}:8080`;
 export const PEER_PAGE_ORIGIN = `http://${SERVER_ADDRESS}:8090`;
-const ADDRESSES = { viewer: '198.51.100.2', seller: '198.51.100.3' };
+const ADDRESSES = { viewer: '198.51.100.2', seller: '198.51.100.3', region: '198.51.100.4' };
+/** The node in the `region` namespace, whose link is a trunk. */
+export const REGION_ORIGIN = `http://${ADDRESSES.region}:8080`;
 const LINK = fileURLToPath(new URL('link.py', import.meta.url));
 
 function startLink(role, defer) {
@@ -29,7 +31,7 @@ function startLink(role, defer) {
   return { pid: child.pid, shape: request, counters: () => request(null) };
 }
 
-/** `role` is `viewer` or `seller`. The camera and the microphone play the files of `media`. */
+/** `role` is `viewer`, `seller` or `region`. The camera and the microphone play the files of `media`. */
 export async function startPhone(role, media, defer) {
   const link = startLink(role, defer);
   await link.shape(CLEAN);
@@ -43,9 +45,9 @@ export async function startPhone(role, media, defer) {
       '--disable-gpu',
       '--disable-quic',
       '--no-proxy-server',
-      `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${SERVER_ADDRESS}`,
+      `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${SERVER_ADDRESS}, EXCLUDE ${ADDRESSES.region}`,
       '--autoplay-policy=no-user-gesture-required',
-      `--unsafely-treat-insecure-origin-as-secure=${NODE_ORIGIN},${PEER_PAGE_ORIGIN}`,
+      `--unsafely-treat-insecure-origin-as-secure=${NODE_ORIGIN},${REGION_ORIGIN},${PEER_PAGE_ORIGIN}`,
       '--use-fake-ui-for-media-stream',
       '--use-fake-device-for-media-stream',
       `--use-file-for-fake-video-capture=${media.camera}`,

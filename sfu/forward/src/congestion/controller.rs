@@ -26,7 +26,7 @@ use slow_start::SlowStart;
 
 const SECOND_US: i64 = 1_000_000;
 /// IP and UDP headers, the SRTP tag and header extensions.
-pub(super) const PACKET_OVERHEAD_BYTES: i64 = 52;
+pub(crate) const PACKET_OVERHEAD_BYTES: i64 = 52;
 const ESTIMATE_MIN_BPS: i64 = 50_000;
 const ESTIMATE_MAX_BPS: i64 = 200_000_000;
 /// The rate of a GOP replay on a link without a known limit.
@@ -61,6 +61,11 @@ pub enum PacketKind {
 pub struct CongestionController {
     now_us: i64,
     started_us: i64,
+    /// Whether the highest quality is sent until the link shows a limit.
+    starts_at_top: bool,
+    /// Whether other traffic will make way for the lowest layer, and the estimate that this layer then keeps.
+    protects_lowest: bool,
+    floor_bps: i64,
     has_twcc: bool,
     has_feedback: bool,
     history: SendHistory,
@@ -90,6 +95,19 @@ pub struct CongestionController {
 }
 
 impl CongestionController {
+    /// A controller for a child relay, whose own viewers already climb from the lowest layer.
+    pub fn starting_at_top() -> CongestionController {
+        CongestionController {
+            starts_at_top: true,
+            ..CongestionController::default()
+        }
+    }
+
+    /// Sets whether the lowest layer continues through congestion, from the next [`Self::allocate`] on.
+    pub fn protect_lowest_layer(&mut self, protects_lowest: bool) {
+        self.protects_lowest = protects_lowest;
+    }
+
     /// Sets whether packets can carry TWCC numbers and probes can be sent, which both need RTX.
     pub fn set_twcc(&mut self, has_twcc: bool) {
         self.has_twcc = has_twcc;
@@ -283,14 +301,15 @@ impl CongestionController {
     }
 
     fn set_estimate(&mut self, bps: i64) {
-        self.estimate_bps = bps.clamp(ESTIMATE_MIN_BPS, ESTIMATE_MAX_BPS);
+        self.estimate_bps = bps.max(self.floor_bps).clamp(ESTIMATE_MIN_BPS, ESTIMATE_MAX_BPS);
     }
 
     fn request_full_feedback(&mut self) {
         self.full_feedback_until_us = self.now_us + RECENT_US;
     }
 
-    fn is_paced(&self) -> bool {
+    /// Whether live video has to wait for the budget.
+    pub fn is_paced(&self) -> bool {
         self.limited_us.is_some() || self.is_probing()
     }
 

@@ -3,7 +3,6 @@
 //! Distance is the minimum of a window of round trips, so a busy machine or a lost ping does not look like distance.
 //! Jitter is the window's spread. On a LAN every timeout keeps its base value.
 
-use super::nack::NackTiming;
 use alloc::collections::VecDeque;
 
 /// Samples in the window: 16 s of pings.
@@ -18,8 +17,6 @@ const ROUND_TRIP_MAX_MS: u64 = 400;
 const LOSS_MARGIN_MS: u64 = 40;
 /// The child expects keepalives for 1.5 s, so a longer silence would never be detected.
 const SILENCE_MAX_MS: u64 = 1_000;
-/// Round trips that a distant path gets to repair one packet.
-const NACK_ROUNDS: u64 = 3;
 /// Round trips that a lease renewal may take, with one TCP retransmission in each direction.
 const RENEWAL_ROUND_TRIPS: u64 = 4;
 
@@ -82,17 +79,6 @@ impl Distance {
         adapted.min(SILENCE_MAX_MS).max(base_ms)
     }
 
-    /// NACK timing that repeats no request while its retransmission can still be in flight.
-    pub fn nack_timing(self) -> NackTiming {
-        let base = NackTiming::TRUNK;
-        let retry_min_ms = base.retry_min_ms + self.upper_ms();
-        NackTiming {
-            retry_min_ms,
-            give_up_ms: base.give_up_ms.max(base.reorder_ms + NACK_ROUNDS * retry_min_ms),
-            ..base
-        }
-    }
-
     /// The lease to request, which is also the timeout of the request.
     pub fn lease_ms(self, base_ms: u64) -> u64 {
         base_ms + RENEWAL_ROUND_TRIPS * self.upper_ms()
@@ -102,8 +88,6 @@ impl Distance {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::relay::nack::NackGenerator;
-    use alloc::vec::Vec;
 
     fn distance(samples: impl IntoIterator<Item = u64>) -> Distance {
         let mut path = PathEstimator::default();
@@ -121,7 +105,6 @@ mod tests {
         ] {
             assert!(lan.is_lan());
             assert_eq!((lan.silence_ms(60), lan.lease_ms(2_000)), (60, 2_000));
-            assert_eq!(lan.nack_timing(), NackTiming::TRUNK);
         }
     }
 
@@ -139,20 +122,5 @@ mod tests {
     fn a_route_change_is_followed_within_one_window() {
         assert_eq!(distance([1; WINDOW].into_iter().chain([200; WINDOW])), distance([200]));
         assert!(distance([200; WINDOW].into_iter().chain([1])).is_lan());
-    }
-
-    #[test]
-    fn a_distant_path_gets_three_attempts_and_none_overlaps() {
-        let mut gaps = NackGenerator::new(NackTiming::TRUNK);
-        gaps.set_timing(distance([300, 320]).nack_timing());
-        gaps.packet(10, 0);
-        gaps.packet(12, 0);
-        let is_due = |now: &u64| {
-            let mut due = Vec::new();
-            gaps.due(*now, 305, &mut due);
-            !due.is_empty()
-        };
-        let sent_at: Vec<u64> = (0..=665 + 320).filter(is_due).collect();
-        assert_eq!((&sent_at[..], gaps.lost()), (&[5, 335, 665][..], 0));
     }
 }

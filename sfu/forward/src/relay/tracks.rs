@@ -11,7 +11,7 @@ pub const TRACKS_MAX: u8 = 8;
 
 /// A set of track numbers, as a bitmask.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TrackSet(u8);
+pub struct TrackSet(pub(super) u8);
 
 impl Default for TrackSet {
     fn default() -> TrackSet {
@@ -43,6 +43,11 @@ impl TrackSet {
     /// The union of both sets.
     pub fn union(self, others: TrackSet) -> TrackSet {
         TrackSet(self.0 | others.0)
+    }
+
+    /// The tracks that are not among `others`.
+    pub fn without(self, others: TrackSet) -> TrackSet {
+        TrackSet(self.0 & !others.0)
     }
 
     /// Whether the set contains `track`.

@@ -13,6 +13,10 @@
 //!   keepalive  8
 //!   enable FEC 9
 //!   parity    10 | track u8 | stream u64 | first u32 | count u8 | XOR of lengths u16 | XOR of the RTP packets
+//!   numbered  11 | number u16 | a media, parity or padding frame
+//!   padding   12 | stream u64 | zeros
+//!   arrivals  13 | stream u64 | first number u16 | count u8 | arrival time u32, or 0 if lost ...
+//!   withheld  14 | stream u64 | bit mask of tracks u8
 //!   capture   32 | track u8 | stream u64 | RTP timestamp u32 | capture time i64 | clock rate u32 | count u8 | delay u32 ...
 //!   time req. 33 | request time i64
 //!   time      34 | request time i64 | responder's time i64
@@ -24,15 +28,24 @@
 //! The trunk sequence is the low 32 bits of the packet's extended sequence number at the origin. It is the same on
 //! every hop, so a node can NACK any other node and detect duplicates.
 //!
+//! Frames 11 to 14 are for congestion control. A parent uses them only with a child whose lease has `reports_arrivals`.
+//!
 //! Integers are big-endian. Send times and ages are in ms, all other times in µs, each on its sender's clock.
 
+use super::arrivals::ARRIVALS_MAX;
+use super::tracks::TrackSet;
 use crate::capture::RtpTimeMapping;
+use crate::congestion::twcc::TwccFeedback;
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 /// Length of the datagram header that precedes the encrypted frame.
 pub const DATAGRAM_HEADER_LEN: usize = 16;
 /// Length of a media frame's header.
 pub const MEDIA_HEADER_LEN: usize = 22;
+/// What a numbered media frame adds to its RTP packet on the link: IP and UDP, the datagram's header and tag, the number
+/// and the frame's header.
+pub const MEDIA_OVERHEAD_BYTES: usize = 28 + DATAGRAM_HEADER_LEN + 16 + 3 + MEDIA_HEADER_LEN;
 /// Most sequence numbers in one NACK frame.
 pub const NACK_MAX: usize = 255;
 /// Most tracks in one subscribe frame.
@@ -127,6 +140,34 @@ pub enum Frame<'a> {
         /// XOR of their bytes.
         sum: &'a [u8],
     },
+    /// A frame whose arrival the child must report.
+    Numbered {
+        /// Counts the numbered frames of the inner frame's stream.
+        number: u16,
+        /// A media, parity or padding frame.
+        frame: Box<Frame<'a>>,
+    },
+    /// Fills a bandwidth probe.
+    Padding {
+        /// Stream id.
+        stream: u64,
+        /// Ignored.
+        zeros: &'a [u8],
+    },
+    /// Reports when numbered frames arrived.
+    Arrivals {
+        /// Stream id.
+        stream: u64,
+        /// The times keep only their low 32 bits, and become odd.
+        feedback: TwccFeedback,
+    },
+    /// The tracks that do not fit this trunk or an earlier one. It is repeated four times a second.
+    Withheld {
+        /// Stream id.
+        stream: u64,
+        /// The tracks that the parent does not send.
+        tracks: TrackSet,
+    },
     /// Maps a track's RTP timestamps to capture time.
     Capture {
         /// Stream id.
@@ -208,6 +249,25 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Reads the body of a numbered frame.
+    fn numbered(&mut self) -> Option<Frame<'a>> {
+        let number = self.u16()?;
+        let inner = Some(core::mem::take(&mut self.0)).filter(|inner| matches!(inner.first(), Some(1 | 10 | 12)));
+        let frame = Box::new(Frame::decode(inner?)?);
+        Some(Frame::Numbered { number, frame })
+    }
+
+    /// Reads the body of an arrivals frame.
+    fn arrivals(&mut self) -> Option<Frame<'a>> {
+        let stream = self.u64()?;
+        let first = self.u16()?;
+        let count = self.u8()?;
+        let arrival = |time_us: u32| (time_us != 0).then_some(i64::from(time_us));
+        let arrivals = (0..count).map(|_| self.u32().map(arrival)).collect::<Option<_>>()?;
+        let feedback = TwccFeedback { first, arrivals };
+        Some(Frame::Arrivals { stream, feedback })
+    }
+
     /// Reads the body of a capture frame.
     fn capture(&mut self) -> Option<Frame<'a>> {
         let (track, stream) = (self.u8()?, self.u64()?);
@@ -239,6 +299,21 @@ impl Writer<'_> {
         self
     }
 
+    /// A count and up to `max` items.
+    fn list<T>(self, items: &[T], max: usize, write: impl FnMut(Self, &T) -> Self) -> Self {
+        let items = &items[..items.len().min(max)];
+        items.iter().fold(self.bytes(&[items.len() as u8]), write)
+    }
+
+    fn arrivals(self, feedback: &TwccFeedback) -> Self {
+        let write = |out: Self, time_us: &Option<i64>| out.u32(time_us.map_or(0, |time_us| time_us as u32 | 1));
+        self.u16(feedback.first).list(&feedback.arrivals, ARRIVALS_MAX, write)
+    }
+
+    fn u16(self, value: u16) -> Self {
+        self.bytes(&value.to_be_bytes())
+    }
+
     fn u32(self, value: u32) -> Self {
         self.bytes(&value.to_be_bytes())
     }
@@ -256,6 +331,15 @@ impl<'a> Frame<'a> {
     /// Appends the frame to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.write(Writer(out));
+    }
+
+    /// The stream whose pacer has sent this frame. `None` for a control frame.
+    pub fn paced_stream(&self) -> Option<u64> {
+        match self {
+            Frame::Media { stream, .. } | Frame::Parity { stream, .. } | Frame::Padding { stream, .. } => Some(*stream),
+            Frame::Numbered { frame, .. } => frame.paced_stream(),
+            _ => None,
+        }
     }
 
     fn write<'b>(&self, out: Writer<'b>) -> Writer<'b> {
@@ -276,9 +360,8 @@ impl<'a> Frame<'a> {
                 track,
                 sequences,
             } => {
-                let sequences = &sequences[..sequences.len().min(NACK_MAX)];
-                let head = out.bytes(&[2, *track]).u64(*stream).bytes(&[sequences.len() as u8]);
-                sequences.iter().fold(head, |out, sequence| out.u32(*sequence))
+                let head = out.bytes(&[2, *track]).u64(*stream);
+                head.list(sequences, NACK_MAX, |out, sequence| out.u32(*sequence))
             }
             Frame::Keyframe { stream, track } => out.bytes(&[3, *track]).u64(*stream),
             Frame::Ping { sent_ms } => out.bytes(&[4]).u32(*sent_ms),
@@ -288,10 +371,8 @@ impl<'a> Frame<'a> {
                 request_id,
                 next,
             } => {
-                let next = &next[..next.len().min(TRACKS_MAX)];
-                let head = out.bytes(&[6]).u64(*stream).u32(*request_id).bytes(&[next.len() as u8]);
-                next.iter()
-                    .fold(head, |out, (track, next)| out.bytes(&[*track]).u32(*next))
+                let head = out.bytes(&[6]).u64(*stream).u32(*request_id);
+                head.list(next, TRACKS_MAX, |out, (track, next)| out.bytes(&[*track]).u32(*next))
             }
             Frame::Begin {
                 stream,
@@ -311,18 +392,21 @@ impl<'a> Frame<'a> {
                 sum,
             } => {
                 let head = out.bytes(&[10, *track]).u64(*stream).u32(*first).bytes(&[*count]);
-                head.bytes(&length.to_be_bytes()).bytes(sum)
+                head.u16(*length).bytes(sum)
             }
+            Frame::Numbered { number, frame } => frame.write(out.bytes(&[11]).u16(*number)),
+            Frame::Padding { stream, zeros } => out.bytes(&[12]).u64(*stream).bytes(zeros),
+            Frame::Arrivals { stream, feedback } => out.bytes(&[13]).u64(*stream).arrivals(feedback),
+            Frame::Withheld { stream, tracks } => out.bytes(&[14]).u64(*stream).bytes(&[tracks.0]),
             Frame::Capture {
                 stream,
                 track,
                 mapping,
                 hop_delays_us,
             } => {
-                let hop_delays_us = &hop_delays_us[..hop_delays_us.len().min(HOPS_MAX)];
                 let head = out.bytes(&[32, *track]).u64(*stream).u32(mapping.rtp).i64(mapping.at);
-                let head = head.u32(mapping.rate).bytes(&[hop_delays_us.len() as u8]);
-                hop_delays_us.iter().fold(head, |out, delay| out.u32(*delay))
+                let head = head.u32(mapping.rate);
+                head.list(hop_delays_us, HOPS_MAX, |out, delay| out.u32(*delay))
             }
             Frame::TimeRequest { sent_us } => out.bytes(&[33]).i64(*sent_us),
             Frame::TimeResponse { sent_us, peer_us } => out.bytes(&[34]).i64(*sent_us).i64(*peer_us),
@@ -376,6 +460,16 @@ impl<'a> Frame<'a> {
             8 => Frame::Keepalive,
             9 => Frame::EnableFec,
             10 => reader.parity()?,
+            11 => reader.numbered()?,
+            12 => Frame::Padding {
+                stream: reader.u64()?,
+                zeros: core::mem::take(&mut reader.0),
+            },
+            13 => reader.arrivals()?,
+            14 => Frame::Withheld {
+                stream: reader.u64()?,
+                tracks: TrackSet(reader.u8()?),
+            },
             32 => reader.capture()?,
             33 => Frame::TimeRequest { sent_us: reader.i64()? },
             34 => Frame::TimeResponse {
@@ -402,6 +496,7 @@ mod tests {
         let head = match frame {
             Frame::Media { .. } => MEDIA_HEADER_LEN,
             Frame::Parity { .. } => 17,
+            Frame::Numbered { .. } => 12,
             _ => out.len(),
         };
         assert_eq!(Frame::decode(&out), Some(frame));
@@ -470,6 +565,27 @@ mod tests {
             sent_us: 7,
             peer_us: -8,
         });
+    }
+
+    #[test]
+    fn congestion_frames_round_trip() {
+        let numbered = |frame| Frame::Numbered {
+            number: 1,
+            frame: Box::new(frame),
+        };
+        let stream = 2;
+        let padding = numbered(Frame::Padding { stream, zeros: &[0; 9] });
+        check(padding.clone());
+        let tracks = TrackSet::NONE.with(3);
+        check(Frame::Withheld { stream, tracks });
+        let feedback = TwccFeedback {
+            first: 4,
+            arrivals: vec![Some(1), None, Some(u32::MAX.into())],
+        };
+        check(Frame::Arrivals { stream, feedback });
+        let mut nested = vec![];
+        numbered(padding).encode(&mut nested);
+        assert_eq!(Frame::decode(&nested), None);
     }
 
     #[test]

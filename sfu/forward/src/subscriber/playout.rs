@@ -6,8 +6,10 @@
 
 /// How long a repair is remembered.
 const HISTORY_SECONDS: usize = 20;
-/// A receiver's own buffer hides a packet that is less late than this.
+/// A packet that is less late than this was only reordered.
 const LATENESS_MIN_MS: u64 = 30;
+/// libwebrtc counts a freeze when a frame is 150 ms late. A faster repair is a stutter, which is not worth a delay.
+const FREEZE_MIN_MS: u16 = 140;
 /// Repairs that are at least this far apart are separate incidents.
 const INCIDENT_GAP_MS: u64 = 100;
 /// The limit on the time from capture to display.
@@ -59,9 +61,22 @@ impl RepairHistory {
         peak.lateness_ms = peak.lateness_ms.max(lateness_ms as u16);
     }
 
-    /// The lateness to expect: the worst recent incident's, but at most three times that of the next worst. A single
-    /// incident therefore counts as 0, while a repair that needed three attempts on a lossy link counts fully.
+    /// Whether the path keeps losing packets, however fast they are repaired.
+    pub fn is_lossy(&self, now_ms: u64) -> bool {
+        self.worst_two(now_ms).1 > 0
+    }
+
+    /// The lateness to hide: the worst recent incident's, but at most three times that of the next worst. It is 0
+    /// unless both would freeze the video, while a repair that needed three attempts on a lossy link counts fully.
     pub fn lateness_ms(&self, now_ms: u64) -> u64 {
+        match self.worst_two(now_ms) {
+            (worst, next_worst @ FREEZE_MIN_MS..) => u64::from(worst.min(3 * next_worst)),
+            _ => 0,
+        }
+    }
+
+    /// The lateness of the two worst recent incidents.
+    fn worst_two(&self, now_ms: u64) -> (u16, u16) {
         let mut worst = 0u16;
         let mut next_worst = 0u16;
         for peak in &self.peaks {
@@ -70,7 +85,7 @@ impl RepairHistory {
                 worst = worst.max(peak.lateness_ms);
             }
         }
-        u64::from(worst.min(3 * next_worst))
+        (worst, next_worst)
     }
 }
 
@@ -147,6 +162,21 @@ mod tests {
             controller.on_retransmission(400, 4_000 + second);
         }
         assert!(run(&mut controller, 5_000..9_000, 0, 100).is_empty());
+    }
+
+    #[test]
+    fn repairs_that_cause_no_freeze_add_no_delay() {
+        let mut history = RepairHistory::default();
+        (0..20).for_each(|second| history.record(115, second * 1_000));
+        history.record(220, 19_500);
+        assert!(history.is_lossy(19_500));
+        assert_eq!(
+            history.lateness_ms(19_500),
+            0,
+            "one second attempt is a single incident"
+        );
+        history.record(200, 19_700);
+        assert_eq!(history.lateness_ms(19_700), 220);
     }
 
     #[test]

@@ -81,7 +81,7 @@ enum Codec {
 struct ParsedBody<'a> {
     codec: Codec,
     packet_type: u8,
-    composition_offset_ms: i64,
+    composition_offset_ms: Option<i64>,
     payload: &'a [u8],
 }
 
@@ -89,6 +89,19 @@ impl Tag {
     /// This tag with another decoding time.
     pub(crate) fn at(&self, dts_ms: i64) -> Tag {
         Tag { dts_ms, ..self.clone() }
+    }
+
+    /// This tag with another presentation time, if its format has one.
+    pub(crate) fn with_composition_offset(self, offset_ms: i64) -> Tag {
+        let payload_at = self.body.len() - self.payload().len();
+        let differs = |body: ParsedBody<'_>| body.composition_offset_ms.is_some_and(|own_ms| own_ms != offset_ms);
+        if !self.parse().is_some_and(differs) {
+            return self;
+        }
+        let mut body = self.body.to_vec();
+        body[payload_at - 3..payload_at].copy_from_slice(&offset_ms.to_be_bytes()[5..]);
+        let body = body.into();
+        Tag { body, ..self }
     }
 
     pub(crate) fn role(&self) -> TagRole {
@@ -105,7 +118,7 @@ impl Tag {
 
     /// Whether ffmpeg can start decoding at this video frame.
     pub(crate) fn is_keyframe(&self) -> bool {
-        if self.has_codec(Codec::H265) {
+        if self.is_h265() {
             // Some senders, such as MediaMTX, do not mark H.265 keyframes.
             return self
                 .nal_headers()
@@ -123,12 +136,16 @@ impl Tag {
         self.has_codec(Codec::H264)
     }
 
+    pub(crate) fn is_h265(&self) -> bool {
+        self.has_codec(Codec::H265)
+    }
+
     pub(crate) fn is_aac(&self) -> bool {
         self.has_codec(Codec::Aac)
     }
 
     pub(crate) fn pts_ms(&self) -> i64 {
-        self.dts_ms + self.parse().map_or(0, |body| body.composition_offset_ms)
+        self.dts_ms + self.parse().and_then(|body| body.composition_offset_ms).unwrap_or(0)
     }
 
     /// The data after the audio or video header. Empty if that header is truncated.
@@ -178,7 +195,11 @@ impl Tag {
             _ => rest.try_get_u8().ok()?,
         };
         let has_offset = matches!(codec, Codec::H264 | Codec::H265) && (!is_enhanced || packet_type == CODED_FRAMES);
-        let composition_offset_ms = if has_offset { rest.split_off(..3)?.get_int(3) } else { 0 };
+        let composition_offset_ms = if has_offset {
+            Some(rest.split_off(..3)?.get_int(3))
+        } else {
+            None
+        };
         Some(ParsedBody {
             codec,
             packet_type,

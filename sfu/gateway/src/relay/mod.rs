@@ -1,20 +1,21 @@
 //! Republishes one encoder's stream for as long as it is connected, and reports its problems to the studio.
 //!
 //! ```text
-//!   source --> Timeline --> Tracks --> WhipSession
-//!                           Poller --> Supervisor: starts and ends sessions
+//!   source --> StrayFilter --> Timeline --> Tracks --> WhipSession
+//!                                           Poller --> Supervisor: starts and ends sessions
 //! ```
 //!
 //! The timeline and the tracks outlive a session, so a stream moves to another node with its lag and its transcoder.
 //! No handler of the event loop waits, so HTTP requests never hold up media.
 
 mod poller;
+pub(crate) mod stray_tags;
 mod supervisor;
 mod throttle;
-mod timeline;
+pub(crate) mod timeline;
 
 use crate::cluster::{StreamClient, StreamReport};
-use crate::diagnosis::Problem;
+use crate::diagnosis::{Problem, Warning};
 use crate::flv::TagRole;
 use crate::metrics::{self, StreamGauges};
 use crate::source::{SourceEvent, TagSource};
@@ -24,6 +25,7 @@ use poller::Poller;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use stray_tags::StrayFilter;
 use supervisor::{Decision, Supervisor};
 use throttle::ReadThrottle;
 use timeline::Timeline;
@@ -52,6 +54,7 @@ enum RelayEnd {
 pub(crate) async fn run(source: impl TagSource, stream: StreamClient, toolbox: Arc<Toolbox>, stop: CancellationToken) {
     let now = Instant::now();
     let mut relay = Relay {
+        strays: StrayFilter::default(),
         timeline: Timeline::new(source.transport_delay()),
         throttle: ReadThrottle::new(now),
         tracks: Tracks::new(toolbox, stream.seller(), now),
@@ -78,6 +81,7 @@ pub(crate) async fn run(source: impl TagSource, stream: StreamClient, toolbox: A
 
 struct Relay {
     stream: StreamClient,
+    strays: StrayFilter,
     timeline: Timeline,
     throttle: ReadThrottle,
     tracks: Tracks,
@@ -121,7 +125,7 @@ impl Relay {
                         return RelayEnd::Idle;
                     }
                     self.tracks.handle_timeouts(Instant::now());
-                    self.report(Instant::now());
+                    self.report(source.has_rival(), Instant::now());
                 }
                 frame = self.tracks.next() => {
                     let outcome = self.publish(&frame, Instant::now());
@@ -146,14 +150,12 @@ impl Relay {
             }
             SourceEvent::Tag(tag) => {
                 metrics::count_received_bytes(tag.body.len());
-                match tag.role() {
-                    TagRole::Config => self.tracks.push(tag, now),
-                    TagRole::Frame => {
-                        let placed = self.timeline.place(&tag, now);
-                        self.throttle.on_frame(placed.dts_ms);
-                        self.tracks.push(placed, now);
+                for mut tag in self.strays.push(tag).into_iter().flatten() {
+                    if tag.role() == TagRole::Frame {
+                        tag = self.timeline.place(&tag, now);
+                        self.throttle.on_frame(tag.dts_ms);
                     }
-                    TagRole::Other => {}
+                    self.tracks.push(tag, now);
                 }
             }
         }
@@ -177,14 +179,15 @@ impl Relay {
         }
     }
 
-    fn report(&mut self, now: Instant) {
+    fn report(&mut self, has_rival: bool, now: Instant) {
         let problem = match self.tracks.problem(now) {
             None | Some(Problem::UndecodableAudio) if self.supervisor.is_unavailable() => {
                 Some(Problem::ServerUnavailable)
             }
             problem => problem,
         };
-        let warnings = self.tracks.warnings(now);
+        let mut warnings = self.tracks.warnings(now);
+        warnings.extend(has_rival.then_some(Warning::SecondEncoder));
         self.gauges.update(problem, &warnings, self.is_lagging);
         let connected = self.session.as_ref().filter(|session| session.is_connected());
         let report = StreamReport { problem, warnings };

@@ -7,7 +7,7 @@ use super::{
 };
 use bytes::BytesMut;
 
-/// The number of bytes between acknowledgements, unless the client sets another.
+/// The most bytes that the client is told to leave unacknowledged.
 pub(super) const WINDOW_BYTES: u32 = 2_500_000;
 const DYNAMIC_BANDWIDTH_LIMIT: u8 = 2;
 const STREAM_BEGIN: [u8; 6] = [0, 0, 0, 0, 0, MEDIA_STREAM];
@@ -21,9 +21,7 @@ pub(super) struct CommandHandler {
 impl CommandHandler {
     /// Appends the response to `out`. For `publish`, returns the candidate URLs instead.
     pub(super) fn handle(&mut self, body: &[u8], out: &mut BytesMut) -> Result<Option<Vec<String>>, ProtocolError> {
-        // An AMF3 command is AMF0 after a zero byte.
-        let values = amf::decode(body.strip_prefix(&[0]).unwrap_or(body))?;
-        match values.as_slice() {
+        match decode(body)?.as_slice() {
             [
                 AmfValue::String(b"connect"),
                 AmfValue::Number(transaction),
@@ -46,9 +44,45 @@ impl CommandHandler {
                 return Ok(Some(urls.collect()));
             }
             [AmfValue::String(b"play"), ..] => return Err(ProtocolError::Playback),
-            _ => {}
+            values => respond_to_other(values, out),
         }
         Ok(None)
+    }
+}
+
+/// Handles a command of a client that is already publishing, whose stream no command ends.
+pub(super) fn handle_while_publishing(body: &[u8], out: &mut BytesMut) {
+    respond_to_other(&decode(body).unwrap_or_default(), out);
+}
+
+fn decode(body: &[u8]) -> Result<Vec<AmfValue<'_>>, ProtocolError> {
+    // An AMF3 command is AMF0 after a zero byte.
+    amf::decode(body.strip_prefix(&[0]).unwrap_or(body))
+}
+
+/// Responds to a command that has no effect here, because some encoders wait for that.
+fn respond_to_other(values: &[AmfValue<'_>], out: &mut BytesMut) {
+    let [AmfValue::String(name), AmfValue::Number(transaction), ..] = values else {
+        return;
+    };
+    match *name {
+        b"_result" | b"_error" => return,
+        b"FCPublish" => write_event(
+            out,
+            CONTROL_STREAM,
+            "onFCPublish",
+            status_fields("status", "NetStream.Publish.Start", "Ready"),
+        ),
+        b"FCUnpublish" => write_event(
+            out,
+            CONTROL_STREAM,
+            "onFCUnpublish",
+            status_fields("status", "NetStream.Unpublish.Success", "Stopped"),
+        ),
+        _ => {}
+    }
+    if *transaction > 0.0 {
+        write_result(out, *transaction, AmfValue::Null, AmfValue::Null);
     }
 }
 
@@ -87,14 +121,17 @@ fn write_result(out: &mut BytesMut, transaction: f64, properties: AmfValue<'_>, 
 }
 
 fn write_status(out: &mut BytesMut, level: &str, code: &str, description: &str) {
-    let status = AmfValue::Object(status_fields(level, code, description));
+    write_event(out, MEDIA_STREAM, "onStatus", status_fields(level, code, description));
+}
+
+fn write_event<'a>(out: &mut BytesMut, stream_id: u8, name: &'a str, status: Vec<(&'a [u8], AmfValue<'a>)>) {
     let values = [
-        AmfValue::String(b"onStatus"),
+        AmfValue::String(name.as_bytes()),
         AmfValue::Number(0.0),
         AmfValue::Null,
-        status,
+        AmfValue::Object(status),
     ];
-    write_message(out, MEDIA_STREAM, message::COMMAND, &amf::encode(&values));
+    write_message(out, stream_id, message::COMMAND, &amf::encode(&values));
 }
 
 fn status_fields<'a>(level: &'a str, code: &'a str, description: &'a str) -> Vec<(&'a [u8], AmfValue<'a>)> {

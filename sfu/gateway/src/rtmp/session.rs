@@ -67,7 +67,7 @@ impl ServerSession {
             budget: WorkBudget::Setup {
                 used: WorkCounts::default(),
             },
-            received_bytes: 0,
+            received_bytes: 1 + 2 * HANDSHAKE_BYTES as u64,
             acknowledged_bytes: 0,
             window_bytes: command::WINDOW_BYTES,
         }
@@ -135,8 +135,10 @@ impl ServerSession {
         Ok(SessionStep::Continue)
     }
 
+    /// A client that obeys its window stops before that is full, so the acknowledgement is due at half of it.
     fn acknowledge(&mut self) {
-        if self.received_bytes - self.acknowledged_bytes >= u64::from(self.window_bytes) {
+        let window_bytes = self.window_bytes.min(command::WINDOW_BYTES);
+        if self.received_bytes - self.acknowledged_bytes > u64::from(window_bytes / 2) {
             self.acknowledged_bytes = self.received_bytes;
             let sequence_number = (self.received_bytes as u32).to_be_bytes();
             write_control(&mut self.output, message::ACKNOWLEDGEMENT, &sequence_number);
@@ -159,6 +161,9 @@ impl ServerSession {
             (message::COMMAND | message::AMF3_COMMAND, SessionPhase::Commands(handler)) => {
                 let urls = handler.handle(&body, &mut self.output)?;
                 return Ok(urls.map_or(SessionStep::Continue, SessionStep::Publish));
+            }
+            (message::COMMAND | message::AMF3_COMMAND, SessionPhase::Publishing) => {
+                command::handle_while_publishing(&body, &mut self.output);
             }
             (message::AGGREGATE, SessionPhase::Publishing) => {
                 self.aggregate = TagHeader::peek(&body).map(|first| AggregateMessage {

@@ -1,6 +1,11 @@
 //! Tests of whole connections, over in-memory streams and with a simulated clock.
 
-use super::{RtmpConnection, error::ProtocolError, message, samples};
+use super::{
+    RtmpConnection,
+    amf::{self, AmfValue},
+    error::ProtocolError,
+    message, samples,
+};
 use crate::{
     flv::{
         Tag,
@@ -267,13 +272,41 @@ async fn reading_stops_while_the_client_ignores_responses() {
 #[tokio::test(start_paused = true)]
 async fn pings_and_full_windows_are_answered() {
     let data = hex(&format!("{PING} 02 000000 000004 05 00000000 00000010"));
-    let sent_bytes = samples::publish_request("a?key=k").len() + data.len();
+    let sent_bytes = samples::handshake().len() + samples::publish_request("a?key=k").len() + data.len();
     let mut link = Link::admitted(&data).await;
     link.drain().await.unwrap();
     let responses = link.responses().await;
     assert!(contains(&responses, b"NetStream.Publish.Start"));
     assert!(contains(&responses, &hex("000006 04 00000000 0007 01020304")));
     assert!(responses.ends_with(&hex(&format!("000004 03 00000000 {sent_bytes:08x}"))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_obeys_its_window_is_acknowledged_before_it_is_full() {
+    let mut link = Link::admitted(&encoded(9, &[0; 100_000]).repeat(24)).await;
+    link.drain().await.unwrap();
+    assert!(contains(&link.responses().await, &hex("000004 03 00000000")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_call_gets_a_response_before_and_after_publishing() {
+    let call = |name: &str, transaction: f64| {
+        let values = [AmfValue::String(name.as_bytes()), AmfValue::Number(transaction)];
+        amf::encode(&values)
+    };
+    let calls = [("releaseStream", 7.0), ("FCPublish", 8.0), ("_result", 9.0)];
+    let calls = calls.map(|(name, transaction)| encoded(message::COMMAND, &call(name, transaction)));
+    let mut early = Link::with_input(&[samples::handshake(), calls.concat()].concat()).await;
+    early.client.shutdown().await.unwrap();
+    early.server.accept().await.unwrap_err();
+    let mut late = Link::admitted(&calls.concat()).await;
+    late.drain().await.unwrap();
+    for link in [early, late] {
+        let responses = link.responses().await;
+        let is_answered = [7.0, 8.0, 9.0].map(|transaction| contains(&responses, &call("_result", transaction)));
+        assert_eq!(is_answered, [true, true, false]);
+        assert!(contains(&responses, b"onFCPublish"));
+    }
 }
 
 #[tokio::test(start_paused = true)]

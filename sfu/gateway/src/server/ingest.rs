@@ -1,17 +1,19 @@
 //! The state that all listeners share, and the life of an authorized encoder's connection.
 
-use super::stream_table::{StreamClaim, StreamTable};
+use super::stream_table::{EncoderActivity, StreamClaim, StreamTable};
 use crate::admission::Admission;
 use crate::cluster::{Cluster, StreamClient};
 use crate::rtmp::RtmpConnection;
 use crate::source::{SourceEvent, TagSource};
 use crate::srt::SrtConnection;
+use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::Instrument as _;
@@ -27,25 +29,37 @@ pub(super) enum EncoderConnection {
     Srt(Box<SrtConnection>),
 }
 
-impl TagSource for EncoderConnection {
+/// The connection of the encoder that holds a room.
+pub(super) struct ClaimedSource {
+    connection: EncoderConnection,
+    activity: Arc<Mutex<EncoderActivity>>,
+}
+
+impl TagSource for ClaimedSource {
     async fn receive(&mut self) -> io::Result<SourceEvent> {
-        match self {
+        let event = match &mut self.connection {
             EncoderConnection::Rtmp(connection) => connection.receive().await,
             EncoderConnection::Srt(connection) => connection.receive().await,
-        }
+        }?;
+        self.activity.lock().received_at = Some(Instant::now());
+        Ok(event)
     }
 
     fn transport_delay(&self) -> Duration {
-        match self {
+        match &self.connection {
             EncoderConnection::Rtmp(connection) => connection.transport_delay(),
             EncoderConnection::Srt(connection) => connection.transport_delay(),
         }
+    }
+
+    fn has_rival(&self) -> bool {
+        self.activity.lock().has_rival()
     }
 }
 
 type RelayFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// Republishes a stream until it ends or the token is cancelled.
-pub(super) type RelayFn = Box<dyn Fn(EncoderConnection, StreamClient, CancellationToken) -> RelayFuture + Send + Sync>;
+pub(super) type RelayFn = Box<dyn Fn(ClaimedSource, StreamClient, CancellationToken) -> RelayFuture + Send + Sync>;
 
 /// An encoder with a valid key and a place among the streams.
 pub(super) struct AdmittedEncoder {
@@ -89,7 +103,11 @@ impl Ingest {
         let Some(_turn) = claim.wait_for_turn().await else {
             return;
         };
-        let relay = (self.relay)(encoder.connection, encoder.stream, claim.stop.clone());
+        let source = ClaimedSource {
+            connection: encoder.connection,
+            activity: claim.activity.clone(),
+        };
+        let relay = (self.relay)(source, encoder.stream, claim.stop.clone());
         relay.instrument(span).await;
     }
 

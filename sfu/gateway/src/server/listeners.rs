@@ -57,10 +57,7 @@ pub(super) async fn accept_rtmp(ingest: Arc<Ingest>, listener: TcpListener, tls:
         };
         // A dual-stack socket maps all of IPv4 into one IPv6 /64.
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        let Some(ticket) = ingest.admission.enter(peer.ip()) else {
-            report_refusal(Protocol::Rtmp, RefusalCause::Limit, peer, &rtmp_setup::TOO_MANY_CLIENTS);
-            continue;
-        };
+        let ticket = ingest.admission.enter(peer.ip());
         let client = RtmpClient {
             socket,
             peer,

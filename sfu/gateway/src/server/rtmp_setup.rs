@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 
-pub(super) const TOO_MANY_CLIENTS: &str = "too many connections have not shown a key yet";
+const TOO_MANY_CLIENTS: &str = "too many connections have not shown a key yet";
 
 pub(super) struct RtmpClient {
     pub(super) socket: TcpStream,

@@ -2,6 +2,9 @@
 //!
 //! An encoder that changes networks reconnects before its old connection has timed out. The new connection stops the
 //! old relay and waits for it to end, so a room never has two WHIP sessions or two transcoders.
+//!
+//! Two encoders with one key would replace each other forever. So once a room has been taken from an encoder that was
+//! still sending, its new encoder keeps it for as long as that one sends.
 
 use crate::metrics;
 use crate::rate_limit::SellerLimiter;
@@ -17,6 +20,11 @@ const MAX_STREAMS_PER_SELLER: usize = 8;
 /// Each connection gets a new work budget and writes to the log. The edges limit only each key, and a seller can have many.
 const CLAIM_INTERVAL: Duration = Duration::from_millis(500);
 const CLAIM_BURST: u32 = 32;
+/// An encoder whose last data is older has lost its connection.
+const SENDING: Duration = Duration::from_secs(1);
+/// How long after a rival's last attempt the room stays with its encoder, and how long the seller is warned.
+const CONTESTED: Duration = Duration::from_secs(300);
+const RIVAL_SHOWN: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub(super) enum StreamLimit {
@@ -26,6 +34,8 @@ pub(super) enum StreamLimit {
     Seller(usize),
     #[error("the seller reconnects too often")]
     Rate,
+    #[error("another encoder is streaming with this key; stop that one first")]
+    SecondEncoder,
 }
 
 pub(super) struct StreamTable {
@@ -40,14 +50,35 @@ struct RoomEntry {
     seller: String,
     claims: usize,
     stop_newest: CancellationToken,
+    newest: Arc<Mutex<EncoderActivity>>,
+    /// When a connection last arrived while another was sending.
+    contested_at: Option<Instant>,
     /// Held by the connection whose relay is running.
     turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+/// What the table and a connection know of each other.
+#[derive(Default)]
+pub(super) struct EncoderActivity {
+    pub(super) received_at: Option<Instant>,
+    rival_refused_at: Option<Instant>,
+}
+
+impl EncoderActivity {
+    pub(super) fn has_rival(&self) -> bool {
+        is_within(self.rival_refused_at, RIVAL_SHOWN)
+    }
+}
+
+fn is_within(event: Option<Instant>, span: Duration) -> bool {
+    event.is_some_and(|at| at.elapsed() < span)
 }
 
 /// A connection's place in the table, until it is dropped.
 pub(super) struct StreamClaim {
     /// Cancelled when a newer connection claims the room, or the gateway stops.
     pub(super) stop: CancellationToken,
+    pub(super) activity: Arc<Mutex<EncoderActivity>>,
     table: Arc<StreamTable>,
     room: String,
     turn: Arc<tokio::sync::Mutex<()>>,
@@ -63,7 +94,7 @@ impl StreamTable {
         })
     }
 
-    /// A takeover adds no stream, so only the rate limit can refuse it.
+    /// A takeover adds no stream, so the limits on streams do not refuse it.
     pub(super) fn claim(self: &Arc<Self>, room: &str, seller: &str) -> Result<StreamClaim, StreamLimit> {
         if !self.limiter.lock().admit(seller, Instant::now().into_std()) {
             return Err(StreamLimit::Rate);
@@ -78,12 +109,19 @@ impl StreamTable {
             }
         }
         let entry = rooms.entry(room.to_owned()).or_default();
+        let is_sending = is_within(entry.newest.lock().received_at, SENDING);
+        if is_sending && is_within(entry.contested_at.replace(Instant::now()), CONTESTED) {
+            entry.newest.lock().rival_refused_at = Some(Instant::now());
+            return Err(StreamLimit::SecondEncoder);
+        }
+        entry.newest = Arc::default();
         entry.seller = seller.to_owned();
         entry.claims += 1;
         entry.stop_newest.cancel();
         entry.stop_newest = self.stop_all.child_token();
         let claim = StreamClaim {
             stop: entry.stop_newest.clone(),
+            activity: entry.newest.clone(),
             table: self.clone(),
             room: room.to_owned(),
             turn: entry.turn.clone(),
@@ -148,6 +186,24 @@ mod tests {
         assert!(timeout(Duration::from_secs(60), third.wait_for_turn()).await.is_err());
         drop(running);
         assert!(third.wait_for_turn().await.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn of_two_sending_encoders_the_newer_keeps_the_room_until_it_falls_silent() {
+        let table = StreamTable::new(1, CancellationToken::new());
+        let send = |claim: &StreamClaim| claim.activity.lock().received_at = Some(Instant::now());
+        let laptop = table.claim("lamp", "ann").unwrap();
+        send(&laptop);
+        let phone = table.claim("lamp", "ann").unwrap();
+        assert!(laptop.stop.is_cancelled() && !phone.activity.lock().has_rival());
+        for _ in 0..500 {
+            tokio::time::advance(Duration::from_secs(2)).await;
+            send(&phone);
+            assert_eq!(table.claim("lamp", "ann").err(), Some(StreamLimit::SecondEncoder));
+        }
+        assert!(!phone.stop.is_cancelled() && phone.activity.lock().has_rival());
+        tokio::time::advance(SENDING).await;
+        assert!(table.claim("lamp", "ann").is_ok());
     }
 
     #[tokio::test(start_paused = true)]

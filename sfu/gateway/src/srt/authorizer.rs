@@ -117,8 +117,8 @@ impl Authorizer {
         if !self.limiter.lock().admit(stream.seller(), Instant::now()) {
             return Err(SetupError::Limit);
         }
-        let peer = canonical(held.peer);
-        let bridge = Bridge::new(self.port.connect(held.peer)?, held)?;
+        let peer = canonical(held.path.peer);
+        let bridge = Bridge::new(self.port.connect(held.path)?, held)?;
         let connection = self.factory.open(bridge).await?;
         Ok(SrtPublisher {
             peer,
@@ -150,16 +150,20 @@ pub(super) fn canonical(peer: SocketAddr) -> SocketAddr {
     SocketAddr::new(peer.ip().to_canonical(), peer.port())
 }
 
-/// Converts `publish:PATH[:USER:PASSWORD]:QUERY`, which some encoders leave percent-encoded, to `PATH?QUERY`.
+/// The text in which to find the key. `None` if the caller asks to receive. Some encoders leave the ID percent-encoded.
+///
+/// The form of release 0.5.0, `publish:PATH[:USER:PASSWORD]:QUERY`, becomes `PATH?QUERY`.
 pub(super) fn stream_url(stream_id: &str) -> Option<String> {
     let decoded = percent_encoding::percent_decode_str(stream_id).decode_utf8_lossy();
-    let mut parts = decoded.split('#').next()?.strip_prefix("publish:")?.split(':');
-    let path = parts.next()?;
-    Some(
-        parts
-            .next_back()
-            .map_or_else(|| path.to_owned(), |query| format!("{path}?{query}")),
-    )
+    if decoded.starts_with("read:") || decoded.contains("m=request") {
+        return None;
+    }
+    let released = decoded.split('#').next().and_then(|id| {
+        let (path, rest) = id.strip_prefix("publish:")?.split_once(':')?;
+        let query = rest.rsplit(':').next().filter(|query| query.contains("key="))?;
+        Some(format!("{path}?{query}"))
+    });
+    Some(released.unwrap_or_else(|| decoded.into_owned()))
 }
 
 #[cfg(test)]
@@ -184,8 +188,8 @@ mod tests {
         ] {
             assert_eq!(stream_url(id).as_deref(), Some("live/a?key=k"), "{id}");
         }
-        assert_eq!(stream_url("publish:live/a").as_deref(), Some("live/a"));
+        assert_eq!(stream_url("%23!::r=a,m=publish").as_deref(), Some("#!::r=a,m=publish"));
         assert_eq!(stream_url("read:live/a:key=k"), None);
-        assert_eq!(stream_url(""), None);
+        assert_eq!(stream_url("#!::r=a,m=request"), None);
     }
 }

@@ -4,8 +4,9 @@
 //! Socket errors count as packet loss, because libsrt retransmits and detects a dead peer.
 
 use super::packet::{CONCLUSION, Field, Handshake, INDUCTION, MAX_DATAGRAM_BYTES, is_sender_packet};
+use super::port::CallerPath;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Instant;
 
 /// The kernel drops the excess of a flood from the caller's own queue.
@@ -13,7 +14,7 @@ pub(super) const MAX_DATAGRAMS_PER_TICK: usize = 128;
 
 /// A handshake that is waiting for its response.
 pub(super) struct HeldHandshake {
-    pub(super) peer: SocketAddr,
+    pub(super) path: CallerPath,
     pub(super) conclusion: Handshake,
     pub(super) received_at: Instant,
 }
@@ -74,7 +75,7 @@ impl Bridge {
             let Ok((length, source)) = self.public.recv_from(&mut buffer) else {
                 break;
             };
-            if source != self.held.peer {
+            if source != self.held.path.peer {
                 continue;
             }
             let datagram = &buffer[..length];

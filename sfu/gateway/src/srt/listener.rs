@@ -5,7 +5,7 @@ use super::authorizer::{Authorizer, SetupError, SrtPublisher, canonical};
 use super::bridge::HeldHandshake;
 use super::connection::ConnectionFactory;
 use super::packet::{Handshake, MAX_DATAGRAM_BYTES};
-use super::port::PublicPort;
+use super::port::{CallerPath, HandshakeSocket, PublicPort};
 use super::receiver::{ReceiverProcess, ReceiverSettings};
 use crate::admission::Admission;
 use crate::cluster::Cluster;
@@ -15,7 +15,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -61,9 +60,11 @@ impl SrtListener {
             tracker: tracker.clone(),
         };
         let port = PublicPort::bind(options.address)?;
+        #[cfg(test)]
+        let address = port.address;
         let (sender, publishers) = mpsc::channel(BACKLOG);
         let server = HandshakeServer {
-            socket: UdpSocket::from_std(port.handshake_socket()?)?,
+            socket: port.handshake_socket()?,
             table: AttemptTable::new(Instant::now()),
             admission,
             authorizer: Arc::new(Authorizer::new(cluster, port, factory)),
@@ -73,7 +74,7 @@ impl SrtListener {
         };
         let listener = Self {
             #[cfg(test)]
-            address: server.socket.local_addr()?,
+            address,
             publishers,
             stop: stop.clone().drop_guard(),
             tracker,
@@ -100,12 +101,13 @@ impl SrtListener {
 
 struct FinishedAttempt {
     id: AttemptId,
+    path: CallerPath,
     conclusion: Handshake,
     result: Result<SrtPublisher, SetupError>,
 }
 
 struct HandshakeServer {
-    socket: UdpSocket,
+    socket: HandshakeSocket,
     table: AttemptTable,
     admission: Arc<Admission>,
     authorizer: Arc<Authorizer>,
@@ -121,32 +123,29 @@ impl HandshakeServer {
             tokio::select! {
                 biased;
                 Some(Ok(attempt)) = self.attempts.join_next() => self.finish(attempt),
-                received = self.socket.recv_from(&mut buffer) => {
-                    if let Ok((length, peer)) = received
+                received = self.socket.receive(&mut buffer) => {
+                    if let Ok((length, path)) = received
                         && let Some(handshake) = Handshake::parse(&buffer[..length])
                     {
-                        self.on_handshake(peer, handshake);
+                        self.on_handshake(path, handshake);
                     }
                 }
             }
         }
     }
 
-    fn on_handshake(&mut self, peer: SocketAddr, handshake: Handshake) {
-        match self.table.on_handshake(peer, &handshake, Instant::now()) {
+    fn on_handshake(&mut self, path: CallerPath, handshake: Handshake) {
+        match self.table.on_handshake(path.peer, &handshake, Instant::now()) {
             HandshakeAction::Ignore => {}
-            HandshakeAction::Respond(response) => self.send(peer, &response),
-            HandshakeAction::Authorize(id) => self.start(id, handshake),
+            HandshakeAction::Respond(response) => self.socket.send(path, response.bytes()),
+            HandshakeAction::Authorize(id) => self.start(id, path, handshake),
         }
     }
 
-    fn start(&mut self, id: AttemptId, conclusion: Handshake) {
-        let Some(ticket) = self.admission.enter(id.peer.ip().to_canonical()) else {
-            self.refuse(id, &conclusion, &SetupError::Limit);
-            return;
-        };
+    fn start(&mut self, id: AttemptId, path: CallerPath, conclusion: Handshake) {
+        let ticket = self.admission.enter(id.peer.ip().to_canonical());
         let held = HeldHandshake {
-            peer: id.peer,
+            path,
             conclusion: conclusion.clone(),
             received_at: Instant::now(),
         };
@@ -154,26 +153,25 @@ impl HandshakeServer {
         let setup = AbortOnDropHandle::new(self.tracker.spawn(Arc::clone(&self.authorizer).admit(held, ticket)));
         self.attempts.spawn(async move {
             let result = setup.await.unwrap_or_else(|panic| Err(SetupError::Open(panic.into())));
-            FinishedAttempt { id, conclusion, result }
+            FinishedAttempt {
+                id,
+                path,
+                conclusion,
+                result,
+            }
         });
     }
 
     fn finish(&mut self, attempt: FinishedAttempt) {
         let enqueue = |publisher| self.publishers.try_send(publisher).map_err(|_| SetupError::Limit);
-        match attempt.result.and_then(enqueue) {
-            Ok(()) => self.table.finish(attempt.id, None, Instant::now()),
-            Err(error) => self.refuse(attempt.id, &attempt.conclusion, &error),
+        let rejection = attempt.result.and_then(enqueue).err().map(|error| {
+            report_refusal(Protocol::Srt, error.cause(), canonical(attempt.id.peer), &error);
+            error.code()
+        });
+        self.table.finish(attempt.id, rejection, Instant::now());
+        if let Some(code) = rejection {
+            self.socket
+                .send(attempt.path, attempt.conclusion.rejection(code).bytes());
         }
-    }
-
-    fn refuse(&mut self, id: AttemptId, conclusion: &Handshake, error: &SetupError) {
-        report_refusal(Protocol::Srt, error.cause(), canonical(id.peer), error);
-        self.table.finish(id, Some(error.code()), Instant::now());
-        self.send(id.peer, &conclusion.rejection(error.code()));
-    }
-
-    /// The caller repeats its request if this fails.
-    fn send(&self, peer: SocketAddr, response: &Handshake) {
-        let _ = self.socket.try_send_to(response.bytes(), peer);
     }
 }

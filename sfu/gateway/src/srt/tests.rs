@@ -27,6 +27,10 @@ struct TestGateway {
 
 impl TestGateway {
     async fn start(passphrase: Option<&str>) -> Self {
+        Self::start_on(([127, 0, 0, 1], 0).into(), passphrase).await
+    }
+
+    async fn start_on(address: SocketAddr, passphrase: Option<&str>) -> Self {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mock = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
@@ -39,7 +43,7 @@ impl TestGateway {
             }
         });
         let options = SrtOptions {
-            address: ([127, 0, 0, 1], 0).into(),
+            address,
             passphrase: passphrase.map(str::to_owned),
             latency: DEFAULT_LATENCY,
         };
@@ -139,6 +143,16 @@ async fn a_stream_flows_during_a_key_check_that_ends_in_a_rejected_handshake() {
     drop(publisher);
     assert!(!eventually(seller.wait()).await.unwrap().success());
     gateway.close().await;
+}
+
+#[tokio::test]
+async fn a_wildcard_listener_responds_from_the_address_that_was_called() {
+    for wildcard in ["0.0.0.0:0", "[::]:0"] {
+        let mut gateway = TestGateway::start_on(wildcard.parse().unwrap(), None).await;
+        let _seller = publish(([127, 0, 0, 5], gateway.listener.address.port()).into(), "");
+        assert!(next_is_intact(&mut gateway.admit().await).await);
+        gateway.close().await;
+    }
 }
 
 #[tokio::test]

@@ -20,6 +20,7 @@ mod tests;
 mod toolbox;
 mod video;
 
+pub(crate) use ffmpeg::Codec;
 pub(crate) use frame::{AudioFrame, Frame, Layer, VideoFrame};
 pub(crate) use toolbox::{ToolOptions, Toolbox};
 
@@ -59,7 +60,7 @@ impl Tracks {
             main: MainLayer::new(tools.clone(), now),
             low: LowLayer::new(tools.clone(), now),
             audio: AudioTrack::new(tools, now),
-            quality: QualityMonitor::default(),
+            quality: QualityMonitor::new(),
             queue: FrameQueue::default(),
             now,
         }

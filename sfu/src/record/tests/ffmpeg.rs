@@ -125,7 +125,8 @@ fn ingest(fmtp: String, packets: impl Iterator<Item = Packet>) -> Vec<Packet> {
             ..rtc::rtp::Header::default()
         };
         let payload = packet.payload;
-        sequencer.on_packet(rtc::rtp::Packet { header, payload })
+        let now_ms = u64::from(packet.timestamp / 90);
+        sequencer.on_packet(rtc::rtp::Packet { header, payload }, now_ms)
     });
     let parse = |(sequence, raw): (u64, Bytes)| {
         let header = Header::parse(&raw).unwrap();

@@ -5,10 +5,10 @@ use crate::stream::{MediaClock, StoredPacket};
 use forward::rtp::PlayoutDelay;
 
 impl DownTrack {
-    /// How late the track's lost packets recently reached this node. 0 if the path to it is clean.
-    pub(crate) fn upstream_lateness_ms(&self, now_ms: u64) -> u64 {
+    /// Whether the track keeps losing packets before it reaches this node.
+    pub(crate) fn has_upstream_loss(&self, now_ms: u64) -> bool {
         self.track()
-            .map_or(0, |track| track.read(|state| state.repairs.lateness_ms(now_ms)))
+            .is_some_and(|track| track.read(|state| state.repairs.is_lossy(now_ms)))
     }
 
     /// Notes that a packet was resent in response to a NACK.
@@ -25,7 +25,7 @@ impl DownTrack {
         let (Some(track), Some(_)) = (&self.track, self.negotiated.playout_delay_id) else {
             return;
         };
-        let upstream_ms = self.upstream_lateness_ms(now_ms);
+        let upstream_ms = track.read(|state| state.repairs.lateness_ms(now_ms));
         let transit_ms = || u64::from(track.capture.delays_us().pop().unwrap_or(0)) / 1_000 + rtt_ms / 2;
         self.playout.update(upstream_ms, transit_ms, now_ms);
     }

@@ -52,6 +52,8 @@ pub struct EncoderStatus {
     pub video_stalled: bool,
     /// How far the source's media time has fallen behind the wall clock.
     pub source_lag_ms: u64,
+    /// The lowest layer is too much for slow viewers.
+    pub lacks_low_layer: bool,
 }
 
 /// A request for one file of a live stream's HLS presentation.

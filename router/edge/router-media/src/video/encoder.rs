@@ -39,21 +39,23 @@ pub(crate) enum EncoderWarning {
     UnsupportedAudio,
     /// The video arrives 2 s or more late, because the encoder or its uplink is too slow.
     SourceLagging,
-    /// The gateway has no CPU for a low simulcast layer, so viewers on slow links may get no video.
+    /// The lowest layer exceeds 1 Mbit/s, so viewers on slow links get no video.
     NoLowLayer,
     /// The bitrate that reaches the gateway is too high for many mobile links.
     HighBitrate,
     /// SRT packets are lost between the encoder and the gateway, and are not recovered in time.
     PacketLoss,
+    /// Another encoder keeps connecting with a key for this stream, and is refused.
+    SecondEncoder,
 }
 
 impl EncoderWarning {
     fn from_gateway(warning: GatewayWarning) -> Option<EncoderWarning> {
         match warning {
-            GatewayWarning::NoLowLayer => Some(EncoderWarning::NoLowLayer),
             GatewayWarning::HighBitrate => Some(EncoderWarning::HighBitrate),
             GatewayWarning::PacketLoss => Some(EncoderWarning::PacketLoss),
-            GatewayWarning::Unknown => None,
+            GatewayWarning::SecondEncoder => Some(EncoderWarning::SecondEncoder),
+            GatewayWarning::NoLowLayer | GatewayWarning::Unknown => None,
         }
     }
 }
@@ -81,6 +83,8 @@ pub struct EncoderBody {
 
 impl EncoderBody {
     fn new(status: EncoderStatus, problem: Option<EncoderProblem>, reported: &[GatewayWarning]) -> EncoderBody {
+        // The gateway knows this before the origin has measured it.
+        let lacks_low_layer = status.lacks_low_layer || reported.contains(&GatewayWarning::NoLowLayer);
         let reported = reported.iter().copied().map(EncoderWarning::from_gateway);
         let measured = [
             status.b_frames.then_some(EncoderWarning::BFrames),
@@ -88,6 +92,7 @@ impl EncoderBody {
             status.large_packets.then_some(EncoderWarning::LargePackets),
             status.unsupported_audio.then_some(EncoderWarning::UnsupportedAudio),
             (status.source_lag_ms >= LAG_WARNING_MS).then_some(EncoderWarning::SourceLagging),
+            lacks_low_layer.then_some(EncoderWarning::NoLowLayer),
         ];
         EncoderBody {
             problem,

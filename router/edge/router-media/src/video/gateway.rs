@@ -11,7 +11,7 @@ use super::{
 use auction::{AuctionView, Id, Reason, rules::phase::Access};
 use axum::{extract::State, http::StatusCode};
 use futures_util::future::join;
-use router_auth::{TokenError, extended_gateway_key, invalid_token, visibility::authorize_read};
+use router_auth::{TokenError, invalid_token, visibility::authorize_read};
 use router_core::{
     http::{
         Json,
@@ -51,7 +51,7 @@ pub(crate) struct GatewayRequest {
 pub(crate) struct GatewayReport {
     /// Absent if nothing is wrong.
     problem: Option<EncoderProblem>,
-    /// Any of `no_low_layer`, `high_bitrate` and `packet_loss`. Other names are ignored.
+    /// Any of `no_low_layer`, `high_bitrate`, `packet_loss` and `second_encoder`. Other names are ignored.
     #[serde(default)]
     #[schema(value_type = Vec<String>)]
     warnings: BTreeSet<GatewayWarning>,
@@ -83,7 +83,8 @@ impl GatewayRequest {
 pub(crate) struct GatewayGrant {
     /// Whether the show or auction has a publisher, which may be this gateway.
     live: bool,
-    /// The key to use from now on, for a live stream whose key is about to expire. It lasts ten minutes.
+    /// Always absent, because keys no longer expire.
+    #[schema(deprecated)]
     #[serde(skip_serializing_if = "Option::is_none")]
     extended_key: Option<String>,
 }
@@ -138,7 +139,6 @@ pub(crate) async fn authorize_client(
     if !request.is_allowed_action() {
         return Err(Problem::reason(Reason::Auth).with_detail("the gateway is only for publishing"));
     }
-    let extended_key = extended_gateway_key(&state.signer, &auction, &token);
     let seller = state.authorizer.confirm_gateway_key(token).await.map_err(refusal)?;
     // Not a refusal, because a seller who signs out of their only browser does not mean to end the stream.
     let Some(seller) = seller else {
@@ -152,12 +152,14 @@ pub(crate) async fn authorize_client(
         report_expired_key(&state, &auction, &request).await;
     }
     let live = view?.stream.is_some();
-    let extended_key = extended_key.filter(|_| live);
     if let Some(GatewayReport { problem, warnings }) = request.report {
         let store_problem = IngestReport::Gateway(problem).store(&*state.streams, &auction);
         join(store_problem, store_warnings(&state, &auction, &warnings)).await;
     }
-    Ok(axum::Json(GatewayGrant { live, extended_key }))
+    Ok(axum::Json(GatewayGrant {
+        live,
+        extended_key: None,
+    }))
 }
 
 #[cfg(test)]

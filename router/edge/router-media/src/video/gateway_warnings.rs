@@ -10,13 +10,14 @@ use auction::{AuctionId, Id};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The values of `EncoderWarning` that only the gateway can detect.
+/// The values of `EncoderWarning` that the gateway detects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum GatewayWarning {
     NoLowLayer,
     HighBitrate,
     PacketLoss,
+    SecondEncoder,
     /// From a later release.
     #[serde(other)]
     Unknown,

@@ -23,7 +23,7 @@ pub struct StreamKeyBody {
     url: String,
     /// A bearer token that can only publish to this auction.
     token: String,
-    /// Expiry in Unix milliseconds. A stream that has already started continues.
+    /// The key lasts at least until this Unix time in milliseconds, and then for as long as its show or auction is open.
     expires_ms: u64,
     /// The server URL for an RTMP encoder. Absent unless the operator runs an RTMP gateway.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -51,7 +51,11 @@ pub async fn create(
     let (token, expires_ms) = key.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     tracing::info!(%auction, seller = %user.id, expires_ms, "issued a stream key");
     let url = format!("{}/whip/{auction}", state.routes.public_url(&state.options.public_url));
-    let key = gateway_key(&state.signer, &user.id, &auction, expires_ms);
+    // One plain token, which the gateway finds however an encoder reshapes its URL.
+    let key = format!(
+        "rr1.{auction}.{}",
+        gateway_key(&state.signer, &user.id, &auction, expires_ms)
+    );
     let [rtmp, srt] = [&state.options.urls.rtmp_gateway, &state.options.urls.srt_gateway]
         .map(|base| (!base.is_empty()).then(|| base.trim_end_matches('/')));
     Ok(axum::Json(StreamKeyBody {
@@ -59,7 +63,7 @@ pub async fn create(
         token,
         expires_ms,
         rtmp_url: rtmp.map(|base| format!("{base}/{APPLICATION}")),
-        rtmp_key: rtmp.map(|_| format!("{auction}?key={key}")),
-        srt_url: srt.map(|base| format!("{base}?streamid=publish:{APPLICATION}/{auction}:key={key}")),
+        rtmp_key: rtmp.map(|_| key.clone()),
+        srt_url: srt.map(|base| format!("{base}?streamid={key}")),
     }))
 }

@@ -101,4 +101,7 @@ pub struct StreamRelay {
     pub packets: u64,
     /// Packets lost between the parent and this node, after all retransmissions.
     pub lost: u64,
+    /// Video layers that this SFU does not get, because a trunk on the way to it is congested.
+    #[serde(default)]
+    pub withheld_layers: u32,
 }

@@ -186,6 +186,7 @@ export const cluster = {
   'cluster.video.summary': 'Viewers: {viewers} · Nodes: {nodes}',
   'cluster.video.origin': 'Origin',
   'cluster.video.orphan': 'No parent',
+  'cluster.video.congested': 'Congested link',
   'cluster.video.loss': '{share} loss',
   'cluster.video.watch': 'Watch',
   'cluster.video.sameRegion': 'Within a region',

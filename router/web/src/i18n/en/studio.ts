@@ -179,8 +179,8 @@ export const studio = {
   'studio.encoder.rtmpKey': 'Stream key (RTMP)',
   'studio.encoder.srtUrl': 'URL with stream key (SRT)',
   'studio.encoder.gatewayHint':
-    'WHIP has the least delay, so use it if your encoder supports it. With RTMP or SRT, send H.264 video and AAC audio.',
-  'studio.encoder.hint': 'Keep your token and keys private: anyone who has one can stream here. Expires {when}.',
+    'RTMP and SRT reach the most viewers, because the site adds a smaller version for slow connections. Send H.264 video and AAC audio.',
+  'studio.encoder.hint': 'Keep your token and keys private: anyone who has one can stream here until it ends.',
   'studio.problem.unsupported_codec':
     'Viewers get no video, because this site cannot convert your encoder’s video format right now. Set the video codec to H.264 (8-bit, 4:2:0, progressive) and restart the stream.',
   'studio.problem.b_frames':
@@ -216,18 +216,21 @@ export const studio = {
   'studio.warning.source_lagging':
     'Your video reaches shoppers several seconds late, because your encoder or its connection can’t keep up. Lower the resolution or bitrate and restart the stream.',
   'studio.warning.no_low_layer':
-    'Viewers on slow connections may get no video, because this site has no capacity to make a smaller version of your stream right now. A lower bitrate reaches more of them.',
+    'Viewers on slow connections get no video, because your stream has no smaller version. Lower the bitrate to 900 kbps, or with WHIP, turn on simulcast.',
   'studio.warning.high_bitrate':
     'Your bitrate is too high for many phones. Set the video bitrate to 2,500 kbps or less.',
   'studio.warning.packet_loss':
     'The video skips, because data is lost between your encoder and this site. Raise the SRT latency, lower the bitrate, or move to a better connection.',
+  'studio.warning.second_encoder':
+    'A second encoder keeps trying to stream here, and is refused. Stop the one that you are not using.',
   'studio.warning.browserLagging':
     'Your video reaches shoppers several seconds late. Close other apps, or move to a faster connection.',
   'studio.warning.browserCodec':
     'If the audience is large, some viewers get no video, because this browser does not send H.264. Stream from Chrome or Safari instead.',
   'studio.obs': 'Recommended settings for OBS 30 or later',
-  'studio.obs.service': 'Under Stream, choose the WHIP service. Under Output, choose Advanced mode.',
-  'studio.obs.video': 'Video: H.264, 1280×720, 30 fps, CBR at 2,500 kbps. Audio: Opus.',
+  'studio.obs.service':
+    'Under Stream, choose Custom for RTMP, or the WHIP service. Under Output, choose Advanced mode.',
+  'studio.obs.video': 'Video: H.264, 1280×720, 30 fps, CBR at 2,500 kbps, or 900 kbps for WHIP without simulcast.',
   'studio.obs.keyframes': 'Keyframe interval: 1 second. With the default, new viewers wait up to 10 seconds for video.',
   'studio.obs.bFrames':
     'B-frames: 0, because they make video stutter in browsers. For x264, choose the baseline profile and the zerolatency tune.',

@@ -184,6 +184,7 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.video.summary': '시청자 {viewers}명 · 노드 {nodes}개',
   'cluster.video.origin': '오리진',
   'cluster.video.orphan': '상위 없음',
+  'cluster.video.congested': '회선 혼잡',
   'cluster.video.loss': '손실 {share}',
   'cluster.video.watch': '방송 보기',
   'cluster.video.sameRegion': '같은 리전',

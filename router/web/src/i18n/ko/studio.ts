@@ -179,9 +179,8 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.encoder.rtmpKey': '스트림 키 (RTMP)',
   'studio.encoder.srtUrl': '스트림 키가 포함된 주소 (SRT)',
   'studio.encoder.gatewayHint':
-    '인코더가 지원한다면 지연이 가장 짧은 WHIP을 사용하세요. RTMP나 SRT로 보낼 때는 영상을 H.264, 오디오를 AAC로 설정하세요.',
-  'studio.encoder.hint':
-    '토큰이나 키가 있으면 누구나 여기에 영상을 송출할 수 있으니 공유하지 마세요. {when}에 만료돼요.',
+    'RTMP나 SRT로 보내면 서버가 저화질 영상을 함께 만들어 네트워크가 느린 시청자도 볼 수 있어요. 영상은 H.264, 오디오는 AAC로 설정하세요.',
+  'studio.encoder.hint': '토큰이나 키가 있으면 종료될 때까지 누구나 여기에 영상을 송출할 수 있으니 공유하지 마세요.',
   'studio.problem.unsupported_codec':
     '지금은 인코더의 영상 형식을 변환할 수 없어 영상이 나오지 않아요. 영상 코덱을 H.264(8비트, 4:2:0, 프로그레시브)로 설정하고 방송을 다시 시작해 주세요.',
   'studio.problem.b_frames':
@@ -217,18 +216,22 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.warning.source_lagging':
     '인코더나 네트워크가 느려 영상이 시청자에게 몇 초 늦게 도착해요. 해상도나 비트레이트를 낮추고 방송을 다시 시작해 주세요.',
   'studio.warning.no_low_layer':
-    '지금은 서버에 저화질 영상을 만들 여유가 없어 네트워크가 느린 시청자에게는 영상이 나오지 않을 수 있어요. 비트레이트를 낮추면 더 많은 시청자가 볼 수 있어요.',
+    '저화질 영상이 없어 네트워크가 느린 시청자에게는 영상이 나오지 않아요. 비트레이트를 900 kbps로 낮추거나, WHIP에서는 사이멀캐스트를 켜 주세요.',
   'studio.warning.high_bitrate':
     '비트레이트가 높아 휴대폰에서는 시청하기 어려울 수 있어요. 영상 비트레이트를 2,500 kbps 이하로 설정해 주세요.',
   'studio.warning.packet_loss':
     '인코더와 서버 사이에서 데이터가 손실되어 화면이 끊겨요. SRT 지연 시간(latency)을 늘리거나, 비트레이트를 낮추거나, 더 안정적인 네트워크로 바꿔 주세요.',
+  'studio.warning.second_encoder':
+    '다른 인코더가 계속 송출을 시도해 차단하고 있어요. 사용하지 않는 인코더를 꺼 주세요.',
   'studio.warning.browserLagging':
     '영상이 시청자에게 몇 초 늦게 도착해요. 다른 앱을 닫거나 더 빠른 네트워크로 바꿔 주세요.',
   'studio.warning.browserCodec':
     '이 브라우저는 H.264를 보내지 않아 시청자가 많으면 일부에게 영상이 나오지 않아요. Chrome이나 Safari에서 방송해 주세요.',
   'studio.obs': 'OBS 권장 설정 (버전 30 이상)',
-  'studio.obs.service': '‘방송’에서 서비스를 WHIP으로, ‘출력’에서 출력 방식을 ‘고급’으로 선택하세요.',
-  'studio.obs.video': '영상은 H.264, 1280×720, 30 fps, CBR 2,500 kbps, 오디오는 Opus로 설정하세요.',
+  'studio.obs.service':
+    '‘방송’에서 서비스를 ‘사용자 지정’(RTMP) 또는 WHIP으로, ‘출력’에서 출력 방식을 ‘고급’으로 선택하세요.',
+  'studio.obs.video':
+    '영상은 H.264, 1280×720, 30 fps, CBR 2,500 kbps로 설정하세요. 사이멀캐스트가 없는 WHIP에서는 900 kbps가 알맞아요.',
   'studio.obs.keyframes': '키프레임 간격은 1초로 설정하세요. 기본값에서는 새 시청자가 영상을 최대 10초 기다려요.',
   'studio.obs.bFrames':
     'B-프레임은 브라우저에서 끊김을 일으키므로 0으로 설정하세요. x264는 프로파일을 baseline, 조정을 zerolatency로 선택하세요.',

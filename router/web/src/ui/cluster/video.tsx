@@ -67,6 +67,8 @@ function Branch({ tree: { relay, children }, isRoot = false }: { tree: RelayTree
             <span class="badge live">{t('cluster.video.origin')}</span>
           ) : isRoot ? (
             <span class="badge warn">{t('cluster.video.orphan')}</span>
+          ) : relay.withheld_layers ? (
+            <span class="badge warn">{t('cluster.video.congested')}</span>
           ) : (
             <span class={loss >= LOSS_WARNING ? 'badge warn' : 'hint'}>
               {t('cluster.video.loss', {

@@ -1,7 +1,7 @@
 /** For sellers who send their picture with a program of their own: where to, and a key that opens this auction's stream only. */
 import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../../core/types';
-import { reason, t, when } from '../../i18n';
+import { reason, t } from '../../i18n';
 import { call, Refused } from '../../net/api';
 import { ENCODER_PROBLEMS, ENCODER_WARNINGS, type EncoderStatus, pollEncoder } from '../../net/encoder';
 import { origin } from '../../net/origins';
@@ -10,7 +10,6 @@ import { origin } from '../../net/origins';
 interface StreamKey {
   url: string;
   token: string;
-  expires_ms: number;
   rtmp_url?: string;
   rtmp_key?: string;
   srt_url?: string;
@@ -80,7 +79,7 @@ export function Encoder({ id }: { id: string }) {
           )}
           {key.srt_url && <Copied id="encoder-srt-url" label={t('studio.encoder.srtUrl')} text={key.srt_url} secret />}
           {(key.rtmp_url || key.srt_url) && <p class="hint">{t('studio.encoder.gatewayHint')}</p>}
-          <p class="hint">{t('studio.encoder.hint', { when: when(key.expires_ms) })}</p>
+          <p class="hint">{t('studio.encoder.hint')}</p>
           <div class="field" data-testid="encoder-settings">
             <h3>{t('studio.obs')}</h3>
             {OBS_SETTINGS.map((setting) => (

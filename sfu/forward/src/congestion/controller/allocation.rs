@@ -45,9 +45,17 @@ impl CongestionController {
             self.schedule.due_us = self.now_us + PROBE_INTERVAL_MIN_US;
             self.request_full_feedback();
         }
-        let known = self.quality.and_then(|quality| ladder.rung(quality));
+        let known = match self.starts_at_top && self.limited_us.is_none() {
+            true => Some(ladder.top()),
+            false => self.quality.and_then(|quality| ladder.rung(quality)),
+        };
         let current = known.unwrap_or(ladder.lowest_full()).min(ladder.top());
         self.needed_bps = self.rung_bps(ladder, current);
+        self.floor_bps = 0;
+        if self.protects_lowest && current > 0 {
+            self.floor_bps = self.rung_bps(ladder, ladder.lowest_full()) * 3 / 2;
+            self.set_estimate(self.estimate_bps);
+        }
         let rung = if let Some(lower) = self.step_down(ladder, current) {
             lower
         } else if current == ladder.top() {

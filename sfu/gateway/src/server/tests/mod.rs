@@ -3,7 +3,7 @@
 mod encoder;
 
 use self::encoder::TestEncoder;
-use super::ingest::{EncoderConnection, Ingest, RelayFn};
+use super::ingest::{ClaimedSource, Ingest, RelayFn};
 use super::{cluster_client, listen_for_rtmp, listen_on_each};
 use crate::admission::SETUP_TIMEOUT;
 use crate::source::{SourceEvent, TagSource as _};
@@ -32,7 +32,7 @@ enum RelayEvent {
     Ended,
 }
 
-async fn report_frames(mut source: EncoderConnection, stop: CancellationToken, events: mpsc::Sender<RelayEvent>) {
+async fn report_frames(mut source: ClaimedSource, stop: CancellationToken, events: mpsc::Sender<RelayEvent>) {
     events.send(RelayEvent::Started).await.unwrap();
     while let Some(Ok(SourceEvent::Tag(tag))) = stop.run_until_cancelled(source.receive()).await {
         assert_ne!(tag.dts_ms, i64::from(POISON_MS), "an injected bug");

@@ -209,6 +209,7 @@ impl AudioTrack {
                 codec,
                 config: self.config.clone(),
                 target: Target::Audio,
+                is_interlaced: false,
                 cpus: Vec::new(),
                 stop: CancellationToken::new(),
             };

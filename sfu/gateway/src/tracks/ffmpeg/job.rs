@@ -59,6 +59,8 @@ pub(crate) struct Job {
     pub(crate) codec: Codec,
     pub(crate) config: Option<Tag>,
     pub(crate) target: Target,
+    /// Deinterlacing delays the video by a frame, so other sources skip it.
+    pub(crate) is_interlaced: bool,
     /// If empty, those of the gateway.
     pub(crate) cpus: Vec<usize>,
     /// Kills the process.
@@ -81,8 +83,8 @@ impl Job {
         };
         let encoding = match self.target {
             Target::Audio => OPUS.to_owned(),
-            Target::MainLayer { start_ms } => video_options(start_ms, &MAIN_LIMITS),
-            Target::LowLayer => video_options(0, &LOW_LIMITS),
+            Target::MainLayer { start_ms } => video_options(start_ms, self.is_interlaced, &MAIN_LIMITS),
+            Target::LowLayer => video_options(0, self.is_interlaced, &LOW_LIMITS),
         };
         let demuxer = self.codec.demuxer();
         let line = format!("{INPUT} {decoding} -f {demuxer} -i pipe:0 {OUTPUT} {encoding} pipe:1");
@@ -90,7 +92,7 @@ impl Job {
     }
 }
 
-fn video_options(start_ms: i64, limits: &VideoLimits) -> String {
+fn video_options(start_ms: i64, is_interlaced: bool, limits: &VideoLimits) -> String {
     let VideoLimits {
         min_frame_interval_ms,
         longer_side,
@@ -98,8 +100,9 @@ fn video_options(start_ms: i64, limits: &VideoLimits) -> String {
         keyframes,
     } = limits;
     let keeps_keyframes = u8::from(*keyframes == SOURCE_KEYFRAMES);
+    let deinterlace = if is_interlaced { "yadif=deint=interlaced," } else { "" };
     format!(
-        "-vf trim=start={start_ms}ms,\
+        "-vf {deinterlace}trim=start={start_ms}ms,\
          select='key*{keeps_keyframes}+isnan(prev_selected_t)+gte(t-prev_selected_t,{min_frame_interval_ms}/1000)',\
          scale='min(iw,{longer_side})':'min(ih,{longer_side})':force_original_aspect_ratio=decrease:\
          force_divisible_by=2:flags=bilinear {rate_control} -force_key_frames {keyframes} {X264}"

@@ -6,7 +6,7 @@ mod installation;
 mod job;
 mod process;
 
-pub(super) use container::Codec;
+pub(crate) use container::Codec;
 pub(super) use installation::{Encoders, Installation};
 pub(super) use job::{Job, Target};
 #[cfg(test)]

@@ -9,6 +9,7 @@ const MAX_MACROBLOCKS: u32 = 36_864;
 pub(crate) struct VideoFormat {
     /// Progressive 8-bit 4:2:0, and not oversized.
     pub(crate) plays_in_browsers: bool,
+    pub(crate) is_progressive: bool,
     /// An SPS need not declare them, so the timestamps must be watched too.
     pub(crate) declares_b_frames: bool,
     pub(crate) size: FrameSize,
@@ -36,6 +37,7 @@ impl VideoFormat {
         };
         Some(VideoFormat {
             plays_in_browsers: sps.is_8_bit_420() && sps.is_progressive && size.macroblocks() <= MAX_MACROBLOCKS,
+            is_progressive: sps.is_progressive,
             declares_b_frames: sps.reordered_frames.is_some_and(|count| count > 0),
             size,
         })

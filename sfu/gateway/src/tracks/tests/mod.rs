@@ -2,6 +2,7 @@
 
 mod audio;
 mod budget;
+mod damage;
 mod h264;
 mod low_layer;
 mod memory;

@@ -10,7 +10,9 @@ use crate::{
 };
 use bytes::BytesMut;
 use std::{
+    io::Write as _,
     path::{Path, PathBuf},
+    process::Stdio,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -105,6 +107,40 @@ async fn a_large_source_gets_a_360p_layer_with_the_same_keyframes() {
     for toolbox in toolboxes().await {
         let mut tracks = publish(toolbox, read_track(&source.stdout, TrackKind::Video, 2_000));
         assert_gop(&mut tracks, Layer::Low, [START_MS, START_MS + 700], 40 * 23).await;
+    }
+}
+
+#[tokio::test]
+async fn interlaced_video_loses_its_comb_lines() {
+    let ffmpeg = |arguments: &str, input: &[u8]| {
+        let mut command = std::process::Command::new(SYSTEM_FFMPEG);
+        command
+            .args(arguments.split(' '))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        let mut child = command.stderr(Stdio::null()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(input).unwrap();
+        child.wait_with_output().unwrap().stdout
+    };
+    // The two fields are dark and bright in turn, and swap with every frame.
+    let combed = "color=s=64x64:r=25:d=1,geq=lum='40+160*mod(Y+N,2)':cb=128:cr=128,setfield=tff";
+    let source = ffmpeg(
+        &format!("-f lavfi -i {combed} -c:v libx264 -flags +ildct+ilme -bf 0 -f flv -"),
+        &[],
+    );
+    for toolbox in toolboxes().await {
+        let mut tracks = publish(toolbox, read_track(&source, TrackKind::Video, 2_000));
+        let mut annex_b = Vec::new();
+        let mut frames = 0;
+        while frames < 4 {
+            if let Frame::Video(frame) = next_frame(&mut tracks).await {
+                annex_b.extend(frame.nal_units.iter().flat_map(|unit| [&[0, 0, 1], &unit[..]].concat()));
+                frames += 1;
+            }
+        }
+        let pixels = ffmpeg("-f h264 -i - -pix_fmt gray -f rawvideo -", &annex_b);
+        let row = |number: usize| pixels[(3 * 64 + number) * 64 + 32];
+        assert!(row(30).abs_diff(row(31)) < 40, "{} and {}", row(30), row(31));
     }
 }
 

@@ -11,6 +11,22 @@ use crate::{
 };
 use std::{sync::atomic::Ordering, time::Duration};
 
+fn idr_of(bytes: usize) -> Tag {
+    let mut frame = frame_of(0, true, &[]);
+    frame.nal_units.push(vec![0x65_u8; bytes].into());
+    frame_tag(&frame)
+}
+
+#[test]
+fn a_small_picture_gets_a_low_layer_by_its_bitrate() {
+    for (kbps, running) in [(900, &[][..]), (2_500, &[Target::LowLayer])] {
+        let gateway = TestGateway::new();
+        let mut stream = gateway.publish("ann", SMALL_SPS);
+        stream.push((1_000..=7_000).step_by(1_000).map(|ms| idr_of(kbps * 125).at(ms)));
+        assert_eq!(gateway.running(), running);
+    }
+}
+
 #[test]
 fn an_undeclared_b_frame_is_never_copied() {
     let gateway = TestGateway::new();
@@ -139,7 +155,7 @@ fn a_low_layer_yields_at_once_and_returns_when_the_slot_is_free() {
 fn a_slow_low_layer_is_shed_without_harm_to_the_main_layer() {
     let gateway = TestGateway::new();
     let mut stream = gateway.publish("ann", LARGE_SPS);
-    stream.push((40..8_000).step_by(40).map(idr));
+    stream.push((40..8_000).step_by(40).map(|ms| idr_of(12_500).at(ms)));
     assert!(gateway.running().is_empty());
     assert_eq!(gateway.launch_count(), 1);
     assert_eq!(stream.warnings(), [Warning::NoLowLayer]);
@@ -174,9 +190,7 @@ fn after_a_loss_the_video_freezes_only_until_a_keyframe_is_due() {
 #[test]
 fn a_high_bitrate_is_reported_while_it_lasts() {
     let mut stream = TestGateway::new().publish("ann", SMALL_SPS);
-    let mut six_megabits = frame_of(0, true, &[]);
-    six_megabits.nal_units.push(vec![0x65_u8; 750_000].into());
-    stream.push((1_000..=6_000).step_by(1_000).map(|ms| frame_tag(&six_megabits).at(ms)));
+    stream.push((1_000..=6_000).step_by(1_000).map(|ms| idr_of(750_000).at(ms)));
     assert_eq!(stream.warnings(), [Warning::HighBitrate]);
     stream.push((7_000..=12_000).step_by(1_000).map(idr));
     assert!(stream.warnings().is_empty());

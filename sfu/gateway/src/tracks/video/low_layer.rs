@@ -14,13 +14,15 @@ use crate::tracks::{
     h264::{self, FrameSize, VideoFormat},
     toolbox::SellerTools,
 };
+use forward::stream::bitrate::BitrateCheck;
 use std::{
     task::{Context, Poll, ready},
     time::{Duration, Instant},
 };
 
-/// One and a half times the area of 640 by 360 pixels. A smaller source is its own low layer.
-const MIN_SOURCE_MACROBLOCKS: u32 = 1_350;
+/// One and a half times the area of 640 by 360 pixels. Until its bitrate is known, a larger source is taken to need a
+/// low layer.
+const LARGE_SOURCE_MACROBLOCKS: u32 = 1_350;
 /// The delay doubles while failures are frequent, because viewers have to change layers each time.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(10);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(160);
@@ -29,6 +31,7 @@ pub(crate) struct LowLayer {
     tools: SellerTools,
     claim: Claim,
     source_size: FrameSize,
+    source_bitrate: BitrateCheck,
     transcoder: Option<Transcoder>,
     is_sharing_slot: bool,
     retry_at: Instant,
@@ -43,6 +46,7 @@ impl LowLayer {
             claim: tools.claim(),
             tools,
             source_size: FrameSize::default(),
+            source_bitrate: BitrateCheck::LOWEST_LAYER,
             transcoder: None,
             is_sharing_slot: false,
             retry_at: now,
@@ -55,6 +59,8 @@ impl LowLayer {
     /// Takes a frame of the main layer.
     pub(crate) fn push(&mut self, frame: &VideoFrame, main: &MainLayer, now: Instant) {
         self.received_at = now;
+        self.source_bitrate
+            .record(frame.size_bytes(), frame.pts_ms.unsigned_abs());
         self.review_transcoder(main, now);
         if frame.is_idr {
             let format = frame.nal_units.first().and_then(|sps| VideoFormat::from_sps(sps));
@@ -85,9 +91,10 @@ impl LowLayer {
 
     /// Whether the stream should have a low layer, but has none.
     pub(crate) fn is_missing(&self) -> bool {
-        self.tools.is_low_layer_on()
-            && self.source_size.macroblocks() >= MIN_SOURCE_MACROBLOCKS
-            && self.transcoder.is_none()
+        let is_large = self.source_size.macroblocks() >= LARGE_SOURCE_MACROBLOCKS;
+        let is_needed = self.source_bitrate.is_exceeded().unwrap_or(is_large);
+        let has_source = self.source_size != FrameSize::default();
+        self.tools.is_low_layer_on() && has_source && is_needed && self.transcoder.is_none()
     }
 
     /// A running ffmpeg would keep its output size, whatever the new aspect ratio.
@@ -112,6 +119,7 @@ impl LowLayer {
             codec,
             config: Some(config),
             target: Target::LowLayer,
+            is_interlaced: false,
             cpus: grant.cpus,
             stop: grant.revoked,
         };

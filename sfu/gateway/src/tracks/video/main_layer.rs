@@ -185,6 +185,7 @@ impl MainLayer {
             codec,
             config: source.config.clone(),
             target: Target::MainLayer { start_ms },
+            is_interlaced: source.is_interlaced(),
             cpus: grant.cpus,
             stop: grant.revoked,
         };

@@ -27,8 +27,9 @@ pub(super) struct SourceVideo {
     pub(super) gop: Vec<Tag>,
     gop_bytes: usize,
     has_had_keyframe: bool,
-    is_reordered: bool,
-    newest_pts_ms: i64,
+    /// Frames that precede their predecessor. One in a GOP may be a wrong timestamp, so it is forgotten with the GOP.
+    reordered_frames: u8,
+    previous_pts_ms: i64,
     newest_dts_ms: i64,
     /// The time of the last IDR frame, or else of the first frame.
     idr_ms: Option<i64>,
@@ -53,8 +54,8 @@ impl SourceVideo {
             gop: Vec::new(),
             gop_bytes: 0,
             has_had_keyframe: false,
-            is_reordered: false,
-            newest_pts_ms: i64::MIN,
+            reordered_frames: 0,
+            previous_pts_ms: i64::MIN,
             newest_dts_ms: 0,
             idr_ms: None,
             next_idr_ms: None,
@@ -76,8 +77,12 @@ impl SourceVideo {
         let frame = self.avc.as_mut().and_then(|avc| avc.read(tag));
         let is_idr = frame.as_ref().is_some_and(|frame| frame.is_idr);
         let is_keyframe = is_idr || tag.is_keyframe();
-        self.is_reordered |= tag.pts_ms() < self.newest_pts_ms && !is_keyframe;
-        self.newest_pts_ms = self.newest_pts_ms.max(tag.pts_ms());
+        let is_reordered = tag.pts_ms() < self.previous_pts_ms && !is_keyframe;
+        self.reordered_frames = match self.reordered_frames {
+            1 if is_idr => 0,
+            count => count.saturating_add(is_reordered.into()),
+        };
+        self.previous_pts_ms = tag.pts_ms();
         self.newest_dts_ms = tag.dts_ms;
         if is_idr || self.idr_ms.is_none() {
             self.next_idr_ms = self.idr_ms.map(|previous_ms| 2 * tag.dts_ms - previous_ms);
@@ -104,10 +109,15 @@ impl SourceVideo {
         match self.avc.as_ref().and_then(AvcReader::format) {
             _ if !self.has_had_keyframe => None,
             Some(format) if format.plays_in_browsers => {
-                (format.declares_b_frames || self.is_reordered).then_some(Problem::BFrames)
+                (format.declares_b_frames || self.reordered_frames > 0).then_some(Problem::BFrames)
             }
             _ => Some(Problem::UnsupportedCodec),
         }
+    }
+
+    pub(super) fn is_interlaced(&self) -> bool {
+        let format = self.avc.as_ref().and_then(AvcReader::format);
+        format.is_some_and(|format| !format.is_progressive)
     }
 
     pub(super) fn has_rare_keyframes(&self) -> bool {

@@ -6,8 +6,8 @@ use alloc::vec;
 /// A tracker that has missed `count` packets, starting with number 65,535.
 fn with_gap(count: u16, now: u64) -> LossTracker {
     let mut tracker = LossTracker::default();
-    assert!(tracker.on_packet(65_534, 0));
-    assert!(tracker.on_packet(u16::MAX.wrapping_add(count), now));
+    assert!(tracker.on_rtp_packet(65_534, 0));
+    assert!(tracker.on_rtp_packet(u16::MAX.wrapping_add(count), now));
     tracker
 }
 
@@ -39,7 +39,7 @@ fn attempts_are_a_round_trip_apart_and_copied_on_a_long_path() {
 #[test]
 fn a_repair_counts_once_and_ends_the_requests() {
     let mut tracker = with_gap(1, 0);
-    let is_new = [65_535, 65_535, 0, 65_000].map(|sequence| tracker.on_packet(sequence, 1));
+    let is_new = [65_535, 65_535, 0, 65_000].map(|sequence| tracker.on_rtp_packet(sequence, 1));
     assert_eq!(is_new, [true, false, false, false]);
     assert_eq!(tracker.deadline(), None);
     assert!(!tracker.take_keyframe_need());
@@ -51,7 +51,10 @@ fn loss_that_cannot_be_repaired_needs_a_keyframe() {
     schedule(&mut unanswered, 50);
     assert!(unanswered.take_keyframe_need());
     assert!(!unanswered.take_keyframe_need());
-    assert!(unanswered.on_packet(65_535, 3_000), "a late repair is still accepted");
+    assert!(
+        unanswered.on_rtp_packet(65_535, 3_000),
+        "a late repair is still accepted"
+    );
 
     let mut large = with_gap(2_000, 0);
     assert!(large.take_keyframe_need());
@@ -62,10 +65,43 @@ fn loss_that_cannot_be_repaired_needs_a_keyframe() {
 }
 
 #[test]
+fn loss_of_the_first_packets_is_detected_when_the_start_is_known() {
+    let mut tracker = LossTracker::default();
+    tracker.begin(10, 9_000);
+    tracker.on_packet(12, 9_000);
+    tracker.begin(5, 9_000);
+    let mut due = Vec::new();
+    tracker.due(9_005, 20, &mut due);
+    assert_eq!(due, [10, 11]);
+    assert!(!tracker.take_keyframe_need());
+}
+
+proptest::proptest! {
+    #[test]
+    fn every_packet_is_received_pending_or_counted_as_lost(
+        steps in proptest::collection::vec((1u64..4_000, 0u64..200), 1..80),
+    ) {
+        let mut tracker = LossTracker::default();
+        tracker.begin(1, 0);
+        let mut now = 0;
+        let mut received = 0;
+        for (sequence, wait) in steps {
+            now += wait;
+            let is_given_up = |packet: &MissingPacket| packet.sequence == sequence && packet.attempt_at.is_none();
+            let was_counted = tracker.missing.iter().any(is_given_up);
+            received += u64::from(tracker.on_packet(sequence, now) && !was_counted);
+            tracker.due(now, 20, &mut Vec::new());
+        }
+        let pending = tracker.missing.iter().filter(|packet| packet.attempt_at.is_some()).count() as u64;
+        proptest::prop_assert_eq!(Some(received + pending + tracker.take_lost()), tracker.newest());
+    }
+}
+
+#[test]
 fn memory_is_bounded() {
     let mut tracker = LossTracker::default();
     for step in 0..200_u16 {
-        tracker.on_packet(step.wrapping_mul(700), 0);
+        tracker.on_rtp_packet(step.wrapping_mul(700), 0);
         assert!(tracker.missing.len() < WINDOW_PACKETS);
     }
 }
@@ -122,14 +158,14 @@ fn simulate(seed: u64) -> Vec<Option<u64>> {
             }
         }
         while let Some(sequence) = media.receive(now) {
-            if tracker.on_packet(sequence, now) {
+            if tracker.on_rtp_packet(sequence, now) {
                 arrivals[usize::from(sequence)] = Some(now);
             }
         }
         let mut due = Vec::new();
         tracker.due(now, RTT_MS, &mut due);
         if !due.is_empty() {
-            feedback.send(now, due);
+            feedback.send(now, due.into_iter().map(|sequence| sequence as u16).collect());
         }
     }
     arrivals

@@ -1,4 +1,4 @@
-//! Detects loss in one RTP stream from a publisher, and schedules its NACKs (RFC 4585).
+//! Detects loss in one RTP stream from a publisher or a parent relay, and schedules its NACKs (RFC 4585).
 //!
 //! libwebrtc ignores a request for a packet that it has resent within the last round trip, so attempts are slightly
 //! more than a round trip apart. On a long path only two fit into the playout delay. Each NACK is then sent twice, so
@@ -43,27 +43,46 @@ pub struct LossTracker {
     /// In sequence order.
     missing: VecDeque<MissingPacket>,
     needs_keyframe: bool,
+    lost: u64,
 }
 
 impl LossTracker {
+    /// Sets the first expected sequence number, so that loss of the first packets is detected. Ignored once a packet
+    /// has arrived.
+    pub fn begin(&mut self, first: u64, now: u64) {
+        if self.newest.is_none() {
+            self.newest = first.checked_sub(1);
+            self.newest_at = now;
+        }
+    }
+
+    /// The highest extended sequence number so far.
+    pub fn newest(&self) -> Option<u64> {
+        self.newest
+    }
+
+    /// Like [`Self::on_packet`], for a 16-bit sequence number.
+    pub fn on_rtp_packet(&mut self, sequence: u16, now: u64) -> bool {
+        // Numbering starts in the second cycle, so that earlier packets do not underflow.
+        let near = self.newest.unwrap_or((1 << 16) + u64::from(sequence));
+        self.on_packet(nearest(near, sequence), now)
+    }
+
     /// Records a packet, and returns whether it is the newest or fills a gap.
-    pub fn on_packet(&mut self, sequence: u16, now: u64) -> bool {
-        // Numbering starts in the second cycle, so that nothing below underflows.
-        let newest = self.newest.unwrap_or((1 << 16) + u64::from(sequence) - 1);
-        let sequence = nearest(newest, sequence);
+    pub fn on_packet(&mut self, sequence: u64, now: u64) -> bool {
+        let newest = self.newest.unwrap_or(sequence.saturating_sub(1));
         if sequence <= newest {
             let index = self.missing.binary_search_by_key(&sequence, |packet| packet.sequence);
             return index.is_ok_and(|index| self.missing.remove(index).is_some());
         }
-        let oldest = sequence + 1 - WINDOW_PACKETS as u64;
+        let oldest = (sequence + 1).saturating_sub(WINDOW_PACKETS as u64);
         let forgotten = self.missing.partition_point(|packet| packet.sequence < oldest);
-        self.needs_keyframe |= self
-            .missing
-            .drain(..forgotten)
-            .any(|packet| packet.attempt_at.is_some());
+        let forgotten = self.missing.drain(..forgotten);
+        let abandoned = forgotten.filter(|packet| packet.attempt_at.is_some()).count();
+        self.give_up(abandoned as u64);
         let gap = newest + 1..sequence;
         if gap.start < oldest {
-            self.needs_keyframe = true;
+            self.give_up(gap.end - gap.start);
         } else if !gap.is_empty() {
             self.needs_keyframe |= now >= self.newest_at + OUTAGE_MS;
             self.missing.extend(gap.map(|sequence| MissingPacket {
@@ -78,16 +97,29 @@ impl LossTracker {
         true
     }
 
+    fn give_up(&mut self, packets: u64) {
+        self.lost += packets;
+        self.needs_keyframe |= packets > 0;
+    }
+
+    /// Makes every pending NACK due, because another sender has taken over.
+    pub fn retry(&mut self, now: u64) {
+        for packet in &mut self.missing {
+            packet.attempt_at = packet.attempt_at.and(Some(now));
+        }
+    }
+
     /// Appends the sequence numbers to NACK now to `out`, oldest first.
-    pub fn due(&mut self, now: u64, rtt_ms: u64, out: &mut Vec<u16>) {
+    pub fn due(&mut self, now: u64, rtt_ms: u64, out: &mut Vec<u64>) {
         let pending = self.missing.iter().filter(|packet| packet.attempt_at.is_some());
         let sends_copies = rtt_ms >= LONG_RTT_MS && pending.count() <= COPY_PENDING_MAX;
+        let mut expired = 0;
         for packet in &mut self.missing {
             let is_attempt = packet.attempt_at.take_if(|at| *at <= now).is_some();
             let is_copy = packet.copy_at.take_if(|at| *at <= now).is_some();
             let age = now.saturating_sub(packet.detected_at);
             if age >= GIVE_UP_MS {
-                self.needs_keyframe |= is_attempt;
+                expired += u64::from(is_attempt);
                 continue;
             }
             if is_attempt {
@@ -97,9 +129,15 @@ impl LossTracker {
                 packet.copy_at = sends_copies.then_some(now + COPY_AFTER_MS);
             }
             if is_attempt || is_copy {
-                out.push(packet.sequence as u16);
+                out.push(packet.sequence);
             }
         }
+        self.give_up(expired);
+    }
+
+    /// The number of packets given up since the last call.
+    pub fn take_lost(&mut self) -> u64 {
+        core::mem::take(&mut self.lost)
     }
 
     /// When the highest sequence number arrived.
