@@ -458,12 +458,12 @@ impl AppState {
         let history = history_state(&services, &ports);
         let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, commerce):
             history; identities: router_orders::orders::IdentityCache::default(),
-            sale_terms: SharedCache::new(sale_terms::CAPACITY),
+            sale_terms: SharedCache::new(sale_terms::CAPACITY), failed_transfers: SharedCache::new(sale_terms::CAPACITY),
             destinations: services.submitter.destinations.clone());
         let auctions = wire!(AuctionsState
             from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce)
             from ports(chats, admin, media_jobs) from history(redactions);
-            shipping_fees: wire!(StoredShippingFees from services(commerce)));
+            shipping_fees: wire!(StoredShippingFees from services(commerce)), lot_terms: orders.clone());
         let search = search_state(&services, &ports);
         let site = site_state(&services, &ports);
         let item_media = item_media_state(&services, &ports);
@@ -494,7 +494,7 @@ impl AppState {
             link_previews: wire!(LinkPreviews:
                 social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
             my_auctions: wire!(MyAuctionsState from services(routes, accounts, rooms): orders),
-            payments: wire!(PaymentsState from services(limits, audit, commerce)),
+            payments: wire!(PaymentsState from services(options, limits, tokens, audit, commerce)),
             probe: wire!(DependencyProbe from services(providers);
                 store: ports.media_store.clone(), warnings: Mutex::default()),
             public_pages: public_pages_state(&search, &show_directory),

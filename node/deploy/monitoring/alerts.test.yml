@@ -904,7 +904,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "ticket"}
             exp_annotations:
-              summary: "2 exposure limits hold back charges or payouts, or soon will"
+              summary: "2 balances wait for the staff, or soon will wait for a limit"
               runbook: docs/operations/runbooks.md#rushroomlimitneedsreview
       - alertname: RushroomLimitNeedsReview
         eval_time: 4m

@@ -399,7 +399,7 @@ groups:
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} exposure limits hold back charges or payouts, or soon will"
+          summary: "{{ $value }} balances wait for the staff, or soon will wait for a limit"
           runbook: docs/operations/runbooks.md#rushroomlimitneedsreview
       - alert: RushroomChargebackOpened
         expr: sum(increase(rushroom_commerce_chargebacks_total{state="open"}[30m])) > 0

@@ -30,7 +30,7 @@ mod wiring;
 
 pub use cluster::has_peers;
 pub use listen::raise_open_file_limit;
-pub use options::{mail_options, providers, stripe_settings};
+pub use options::{mail_options, order_options, providers, stripe_settings};
 pub use reload::ConfigSource;
 pub use signals::survive_hangup;
 

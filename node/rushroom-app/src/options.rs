@@ -161,20 +161,7 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         // A guest's token is their only access to their orders, so it lasts as long as a session.
         token_ttl_ms: config.auth_session_days * 86_400_000,
         session_ttl_ms: config.auth_session_days * 86_400_000,
-        orders: router::OrderOptions {
-            address_retention_ms: config.orders_address_days * 86_400_000,
-            payment_period_ms: config.orders_payment_hours * 3_600_000,
-            commission_bps: config.orders_commission_bps,
-            strike_lifetime_ms: config.bidders_strike_days * 86_400_000,
-            payout_delay_ms: config.payments_payout_delay_days * 86_400_000,
-            new_seller_delay_ms: config.payments_new_seller_delay_days * 86_400_000,
-            balance_policy: Some(config.balance_policy()),
-            bank_files: config.bank_files(),
-            ship_within_ms: config.orders_ship_days * 86_400_000,
-            complete_after_ms: config.orders_complete_days * 86_400_000,
-            upload_quota_bytes: config.items_quota_bytes,
-            ..router::OrderOptions::default()
-        },
+        orders: order_options(config),
         bidders: router::BidderPolicy {
             min_level: config.bidders_min_level,
             new_bidder_limits: config.bidders_new_limits.0.clone(),
@@ -198,6 +185,24 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         },
         ..router::Options::default()
     })
+}
+
+/// The settings of orders and payouts.
+pub fn order_options(config: &Config) -> router::OrderOptions {
+    router::OrderOptions {
+        address_retention_ms: config.orders_address_days * 86_400_000,
+        payment_period_ms: config.orders_payment_hours * 3_600_000,
+        commission_bps: config.orders_commission_bps,
+        strike_lifetime_ms: config.bidders_strike_days * 86_400_000,
+        payout_delay_ms: config.payments_payout_delay_days * 86_400_000,
+        new_seller_delay_ms: config.payments_new_seller_delay_days * 86_400_000,
+        balance_policy: Some(config.balance_policy()),
+        bank_files: config.bank_files(),
+        ship_within_ms: config.orders_ship_days * 86_400_000,
+        complete_after_ms: config.orders_complete_days * 86_400_000,
+        upload_quota_bytes: config.items_quota_bytes,
+        ..router::OrderOptions::default()
+    }
 }
 
 /// The `mail` settings, if e-mail is configured.

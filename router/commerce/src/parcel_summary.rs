@@ -17,7 +17,11 @@ use commerce_types::{
 };
 use marketplace::account::AccountOp;
 
-async fn summarize(cx: &Context, order: &Order, at: LineIndex) -> Result<ParcelSummary> {
+async fn summarize(cx: &Context, order: &Order, at: LineIndex, kind: ActivityKind) -> Result<ParcelSummary> {
+    let (lines, bill, charges) = match order.receipt_of(at).filter(|_| kind == ActivityKind::Receipt) {
+        Some(receipt) => (receipt.lines, receipt.bill, receipt.charges),
+        None => (order.billed_with(at), order.bill(at), Vec::new()),
+    };
     let mut seller_name = String::new();
     if is_registered(&order.seller)
         && let Ok(account) = cx.ports.cluster.account(&order.seller, AccountOp::Read).await?
@@ -25,11 +29,10 @@ async fn summarize(cx: &Context, order: &Order, at: LineIndex) -> Result<ParcelS
         seller_name.clone_from(&account.name);
     }
     let mut identities = Vec::new();
-    for terms in order.billed_identities(at) {
+    for terms in order.identities_of(&lines) {
         identities.push((terms.kind, commerce_identity::at_sale(cx, &order.seller, terms).await?));
     }
     identities.dedup();
-    let lines = order.billed_with(at);
     let first = &order.lines[lines[0]];
     let lots = lines.iter().map(|at| &order.lines[*at]).map(|line| SummaryLot {
         auction: line.auction.clone(),
@@ -45,7 +48,8 @@ async fn summarize(cx: &Context, order: &Order, at: LineIndex) -> Result<ParcelS
         identities,
         lots: lots.collect(),
         currency: order.currency,
-        bill: order.bill(at),
+        bill,
+        charges,
         carrier: parcel.carrier,
         tracking_number: parcel.tracking_number,
     })
@@ -65,6 +69,6 @@ pub(crate) async fn refresh(cx: &Context, mut activity: Activity) -> Result<Opti
     let Some(at) = named.first().copied() else {
         return Ok(None);
     };
-    activity.parcel = Some(Box::new(summarize(cx, &order, at).await?));
+    activity.parcel = Some(Box::new(summarize(cx, &order, at, activity.kind).await?));
     Ok(Some(activity))
 }

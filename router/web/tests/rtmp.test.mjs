@@ -242,10 +242,10 @@ a=sendonly|a=rtcp-mux|a=rtpmap:96 ${codec}/90000|`.replaceAll(/[|\n]/g, '\r\n');
 }
 
 /** The auction's RTMP URL with a key as the cluster would have signed it 12 hours before `expiresMs`. */
-function urlExpiringAt({ id, released, key }, expiresMs, until = '') {
+function urlExpiringAt({ id, released, key }, expiresMs, untilField = '') {
   const master = createHash('sha256').update(`rushroom token key 1\n${SECRET}`).digest();
   const signingKey = createHmac('sha256', master).update('rushroom seals 1').digest();
-  const text = `${key.split('.')[0]}.${expiresMs}${until}`;
+  const text = `${key.split('.')[0]}.${expiresMs}${untilField}`;
   const signature = createHmac('sha256', signingKey).update(`gateway key ${id}\n${text}`).digest('base64url');
   return released.rtmp.replace(key, `${text}.${signature}`);
 }

@@ -1,6 +1,8 @@
 // A sale in won, from the bid to the bank file. PortOne's script comes from the demo's stand-in, and Kakao's from ours.
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
 import { describe, test } from 'node:test';
 import * as b from './lib/browser.mjs';
 import { serveKakao } from './lib/kakao.mjs';
@@ -223,6 +225,10 @@ async function returnTransfer({ url, lookTwice, operator, seller: { page } }) {
   await page.waitForSelector('[data-batch=failed]:has-text("<b>해지된 계좌</b>")');
   assert.match(await page.textContent(`${b.at('bank-details')}[data-verified=true]`), /\*6789/);
 
+  await operator.page.goto(url('/staff?tab=exposures'));
+  await operator.page.waitForSelector('[data-wait=release_returned]');
+  await lookTwice(operator.page, 'waiting-money');
+
   await page.click('#bank-change');
   await page.waitForSelector(b.at('bank-change-warning'));
   await lookTwice(page, 'returned');
@@ -279,9 +285,23 @@ describe('without saved cards', () => {
   });
 });
 
-describe('with saved cards', () => {
+/** A second host name for the site, whose port must be known before the site starts. */
+const formHost = createServer().listen(0, '127.0.0.1').unref();
+await once(formHost, 'listening');
+const FORM_ORIGIN = `http://localhost:${formHost.address().port}`;
+
+function forwardFormHost(siteUrl) {
+  formHost.on('connection', (client) => {
+    const site = connect(new URL(siteUrl).port, '127.0.0.1');
+    for (const socket of [client, site]) socket.on('error', () => undefined).unref();
+    client.pipe(site).pipe(client);
+  });
+}
+
+describe('with saved cards, and forms on a second origin', () => {
   const { url, member, post, look } = startShop('won-cards', {
     RUSHROOM_PAYMENTS_PORTONE_BILLING_CHANNEL_KEY: 'channel-key-simulated',
+    RUSHROOM_PAYMENTS_PORTONE_FORM_ORIGIN: FORM_ORIGIN,
   });
 
   test('a buyer saves a card after a blocked script and a canceled window', { timeout: 120_000 }, async () => {
@@ -290,12 +310,16 @@ describe('with saved cards', () => {
     await post(buyer, '/me/wallet/address', { ...ADDRESS, country: 'KR' }, 'PUT');
     const setup = await post(buyer, '/me/wallet/card-setup', { return_path: '/me' });
     await page.route('**/browser-sdk.js', (route) => route.abort(), { times: 1 });
-    await page.goto(url(setup.url));
+    forwardFormHost(url(''));
+    await page.goto(url(setup.url), { waitUntil: 'commit' });
     await page.click(`${b.at('script-failed')} button`);
     await enterCardholder(page);
+    assert.equal(await page.evaluate(() => location.origin), FORM_ORIGIN);
+    assert.equal(await page.evaluate(() => localStorage.getItem('rushroom.account')), null);
     await answerWindow(page, 'cancel');
     await page.waitForSelector(b.at('form-error'));
     await look(page, 'form');
+    await page.evaluate(() => void Object.defineProperty(navigator, 'userAgent', { value: 'iPhone' }));
     await answerWindow(page, 'approve');
     await page.waitForSelector(`${b.at('wallet-card')}:has-text("••••")`);
     await leave(buyer);

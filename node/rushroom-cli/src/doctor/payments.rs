@@ -1,7 +1,7 @@
 //! Checks the account at the payment processor, without changing it, and that the commission covers its fees.
 
 use super::Finding;
-use rushroom_app::stripe_settings;
+use rushroom_app::{order_options, stripe_settings};
 use rushroom_config::{Config, PaymentsProvider};
 
 const CHECK: &str = "payments";
@@ -21,7 +21,13 @@ async fn check_stripe(config: &Config) -> Vec<Finding> {
         Check::Warning(problem) => Finding::warning(CHECK, problem.message, problem.fix),
         Check::Failed(problem) => Finding::failed(CHECK, problem.message, problem.fix),
     };
-    let checks = checks::run(stripe_settings(config)).await;
+    let mut checks = checks::run(stripe_settings(config)).await;
+    if config.bank_files().is_none() {
+        let wait_days = order_options(config)
+            .longest_payout_wait_ms(None, 0)
+            .div_ceil(86_400_000);
+        checks.extend(checks::check_payouts(stripe_settings(config), wait_days, config.payments_reserve_days).await);
+    }
     checks
         .into_iter()
         .map(finding)
@@ -41,7 +47,15 @@ async fn check_portone(config: &Config) -> Vec<Finding> {
         .into_iter()
         .map(finding)
         .chain(check_fees(config, "the gateway"))
+        .chain(check_form_origin(config))
         .collect()
+}
+
+fn check_form_origin(config: &Config) -> Option<Finding> {
+    let message = "PortOne's script runs on the site's own origin, where it can read the session of whoever pays";
+    let fix = "give the site a second host name, register it with your gateways, and set payments.portone.form_origin";
+    let is_shared = config.payments_portone_form_origin.is_empty();
+    is_shared.then(|| Finding::warning(CHECK, message, fix))
 }
 
 /// The site's settings are in the cluster, which need not be running.

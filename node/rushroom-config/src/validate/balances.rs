@@ -34,21 +34,29 @@ impl Config {
             fee_estimate_bps: self.payments_fee_estimate_bps,
             overrides: Vec::new(),
         };
-        let mut set = |amounts: &CurrencyAmounts, field: fn(&mut CurrencyLimits) -> &mut Money| {
-            for (currency, amount) in &amounts.0 {
-                *field(policy.limits_mut(*currency)) = *amount;
-            }
-        };
-        set(&self.payments_seller_limits, |it| &mut it.seller_base);
-        set(&self.payments_seller_max_limits, |it| &mut it.seller_max);
-        set(&self.payments_fee_allowances, |it| &mut it.fee_allowance);
-        set(&self.payments_buyer_limits, |it| &mut it.buyer_base);
-        set(&self.payments_buyer_max_limits, |it| &mut it.buyer_max);
-        set(&self.payments_refund_advances, |it| &mut it.refund_advance);
-        set(&self.payments_staff_credits, |it| &mut it.staff_credit);
-        set(&self.payments_charge_fee_estimates, |it| &mut it.charge_fee_estimate);
-        set(&self.payments_dispute_fee_estimates, |it| &mut it.dispute_fee_estimate);
+        set(&mut policy, &self.payments_seller_limits, |it| &mut it.seller_base);
+        set(&mut policy, &self.payments_buyer_limits, |it| &mut it.buyer_base);
+        set(&mut policy, &self.payments_refund_advances, |it| &mut it.refund_advance);
+        for (currency, limits) in &mut policy.overrides {
+            limits.derive_defaults(*currency);
+        }
+        set(&mut policy, &self.payments_seller_max_limits, |it| &mut it.seller_max);
+        set(&mut policy, &self.payments_fee_allowances, |it| &mut it.fee_allowance);
+        set(&mut policy, &self.payments_buyer_max_limits, |it| &mut it.buyer_max);
+        set(&mut policy, &self.payments_staff_credits, |it| &mut it.staff_credit);
+        set(&mut policy, &self.payments_charge_fee_estimates, |it| {
+            &mut it.charge_fee_estimate
+        });
+        set(&mut policy, &self.payments_dispute_fee_estimates, |it| {
+            &mut it.dispute_fee_estimate
+        });
         policy
+    }
+}
+
+fn set(policy: &mut BalancePolicy, amounts: &CurrencyAmounts, field: fn(&mut CurrencyLimits) -> &mut Money) {
+    for (currency, amount) in &amounts.0 {
+        *field(policy.limits_mut(*currency)) = *amount;
     }
 }
 
@@ -127,8 +135,8 @@ mod tests {
     use auction::Currency;
 
     /// The policy, or the keys of the errors.
-    fn policy_with(setting: &str) -> Result<BalancePolicy, Vec<String>> {
-        match read(&[&Flags::parse(&[setting.to_owned()])]) {
+    fn policy_with(settings: &str) -> Result<BalancePolicy, Vec<String>> {
+        match read(&[&Flags::parse(&Vec::from_iter(settings.split(' ').map(String::from)))]) {
             Ok(config) => Ok(config.balance_policy()),
             Err(errors) => Err(errors.into_iter().map(|error| error.key).collect()),
         }
@@ -137,8 +145,23 @@ mod tests {
     #[test]
     fn an_amount_changes_only_its_own_currency() {
         let mut expected = BalancePolicy::default();
-        expected.limits_mut(Currency(*b"EUR")).buyer_base = 7;
-        assert_eq!(policy_with("payments.buyer_limits=EUR=7"), Ok(expected));
+        expected.limits_mut(Currency(*b"EUR")).dispute_fee_estimate = 7;
+        assert_eq!(policy_with("payments.dispute_fee_estimates=EUR=7"), Ok(expected));
+    }
+
+    #[test]
+    fn three_limits_scale_the_others_and_loosen_none() {
+        for (dollars, expected) in [
+            (1, [25_000, 250, 10_000, 1]),
+            (400, [40_000, 400, 10_000, 400]),
+            (50_000, [250_000, 2_500, 100_000, 500]),
+        ] {
+            let keys = ["seller_limits", "buyer_limits", "refund_advances"];
+            let settings = keys.map(|key| format!("payments.{key}=USD={}", dollars * 100));
+            let own = policy_with(&settings.join(" ")).unwrap().limits(Currency(*b"USD"));
+            let derived = [own.seller_max, own.fee_allowance, own.buyer_max, own.staff_credit];
+            assert_eq!(derived.map(|cents| cents / 100), expected);
+        }
     }
 
     #[test]
@@ -149,8 +172,8 @@ mod tests {
             "payments.payouts=bank",
             "payments.reserve_bps=10001",
             "payments.risk_window_days=0",
-            "payments.seller_limits=USD=25000001",
-            "payments.buyer_limits=USD=10000001",
+            "payments.seller_limits=USD=2 payments.seller_max_limits=USD=1",
+            "payments.buyer_limits=USD=2 payments.buyer_max_limits=USD=1",
             "payments.staff_credits=500",
         ] {
             let key = setting.split('=').next().unwrap();

@@ -40,6 +40,7 @@ impl Config {
                 billing: given(&self.payments_portone_billing_channel_key),
             },
             public_url: self.auth_url.clone(),
+            form_origin: given(&self.payments_portone_form_origin),
             site: given(&self.payments_portone_site).unwrap_or_else(|| self.auth_url.clone()),
         }
     }
@@ -78,12 +79,27 @@ fn is_script_url(url: &str) -> bool {
     is_secure_url(url) && reqwest::Url::parse(url).is_ok_and(|url| url.username().is_empty())
 }
 
+fn is_second_origin(config: &Config) -> bool {
+    let text = &config.payments_portone_form_origin;
+    let Ok(url) = reqwest::Url::parse(text) else {
+        return text.is_empty();
+    };
+    let site = reqwest::Url::parse(&config.auth_url);
+    let is_other_host = site.is_ok_and(|site| site.host() != url.host());
+    is_secure_url(text) && url.origin().ascii_serialization() == *text && is_other_host
+}
+
 /// Whether the list has an item, and only valid ones.
 fn lists_only(list: &str, is_valid: fn(&str) -> bool) -> bool {
     split_list(list).next().is_some() && split_list(list).all(is_valid)
 }
 
 pub(super) const RULES: &[Rule] = &[
+    Rule {
+        keys: &["payments.portone.form_origin", "auth.url"],
+        is_valid: is_second_origin,
+        message: "must be an https origin without a path, whose host differs from that of auth.url",
+    },
     Rule {
         keys: &["payments.portone.mode", "payments.provider"],
         is_valid: |c| c.portone_mode().is_some() || (c.payments_portone_mode.is_empty() && !uses_portone(c)),

@@ -34,6 +34,8 @@ pub enum ActivityKind {
     ShowCanceled,
     /// A dispute waits for the staff.
     DisputeQueued,
+    /// Another queue of the staff is no longer empty. See [`Activity::shown_kind`].
+    WorkQueued,
     /// The user won a lot, and has nothing to do yet.
     Won,
     /// The user must pay for a lot.
@@ -334,6 +336,25 @@ impl Activity {
         }
     }
 
+    /// Tells an operator that the queue in this partition is no longer empty.
+    #[must_use]
+    pub fn of_staff_queue(queue: &Id, at_ms: u64) -> Activity {
+        Activity {
+            area: Area::Account,
+            room: Some(queue.clone()),
+            ..Activity::new(ActivityKind::DisputeQueued, queue.as_str(), at_ms)
+        }
+    }
+
+    /// Release 0.5.0 cannot read an inbox with `WorkQueued`, so that is stored as `DisputeQueued` with a `room`.
+    #[must_use]
+    pub fn shown_kind(&self) -> ActivityKind {
+        match self.kind {
+            ActivityKind::DisputeQueued if self.room.is_some() => ActivityKind::WorkQueued,
+            kind => kind,
+        }
+    }
+
     /// Names the lot or the show.
     #[must_use]
     pub fn titled(mut self, title: &str) -> Activity {
@@ -366,7 +387,7 @@ impl Activity {
             AuctionSoon | AuctionStarted | LotDue | ShowStarted => NoticeTopic::Reminders,
             ShowRescheduled | ShowCanceled => NoticeTopic::Reminders,
             SellerLive | ShowScheduled => NoticeTopic::Following,
-            DisputeQueued => NoticeTopic::Staff,
+            DisputeQueued | WorkQueued => NoticeTopic::Staff,
             Won | PaymentConfirmed | Receipt => NoticeTopic::Purchases,
             Sold | PaidOut => NoticeTopic::Sales,
             PaymentDue | Offered | PaymentDeclined | PaymentRejected | PreBidDiscarded => NoticeTopic::Payments,

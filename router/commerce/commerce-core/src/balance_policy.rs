@@ -19,6 +19,15 @@ const UNITS_PER_DOLLAR: &[(Money, &str)] = &[
     (1_500_000, "IDR"),
 ];
 const CENTS_PER_DOLLAR: Money = 100;
+/// An amount below the minimum of a batch waits this many intervals for more, up to a month. It is then sent, so that no
+/// balance is left for ever.
+const SMALL_BATCH_INTERVALS: u64 = 30;
+
+fn dollar_in(currency: Currency) -> Money {
+    let mut rates = UNITS_PER_DOLLAR.iter();
+    let rate = rates.find(|(_, codes)| codes.contains(currency.as_str()));
+    rate.map_or(CENTS_PER_DOLLAR, |(units, _)| *units)
+}
 
 /// The policy's amounts in one currency, in minor units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,9 +56,7 @@ impl CurrencyLimits {
     /// The defaults, which are worth about the same in each common currency. Any other gets the numbers of USD.
     #[must_use]
     pub fn default_for(currency: Currency) -> CurrencyLimits {
-        let mut rates = UNITS_PER_DOLLAR.iter();
-        let rate = rates.find(|(_, codes)| codes.contains(currency.as_str()));
-        let dollar = rate.map_or(CENTS_PER_DOLLAR, |(units, _)| *units);
+        let dollar = dollar_in(currency);
         CurrencyLimits {
             seller_base: 2_500 * dollar,
             seller_max: 250_000 * dollar,
@@ -61,6 +68,21 @@ impl CurrencyLimits {
             charge_fee_estimate: 30 * dollar / CENTS_PER_DOLLAR,
             dispute_fee_estimate: 15 * dollar,
         }
+    }
+
+    /// Scales the other defaults to `seller_base`, `buyer_base` and `refund_advance`. None rises above its default,
+    /// except that a maximum is at least its base.
+    pub fn derive_defaults(&mut self, currency: Currency) {
+        let defaults = CurrencyLimits::default_for(currency);
+        let scaled = |base: Money, default_base: Money, default: Money| {
+            let share = u128::from(default) * u128::from(base.min(default_base)) / u128::from(default_base);
+            // A tiny base, with which staff review everybody, must not stop charges and growth too.
+            (share as Money).max(default / 10)
+        };
+        self.seller_max = scaled(self.seller_base, defaults.seller_base, defaults.seller_max).max(self.seller_base);
+        self.fee_allowance = scaled(self.seller_base, defaults.seller_base, defaults.fee_allowance);
+        self.buyer_max = scaled(self.buyer_base, defaults.buyer_base, defaults.buyer_max).max(self.buyer_base);
+        self.staff_credit = self.refund_advance.min(defaults.staff_credit);
     }
 }
 
@@ -107,6 +129,14 @@ impl Default for BalancePolicy {
 }
 
 impl BalancePolicy {
+    /// The least time from a seller's last batch to one of this amount. The minimum is about half a US dollar.
+    #[must_use]
+    pub fn interval_before_ms(&self, currency: Currency, amount: Money) -> u64 {
+        let is_small = (1..dollar_in(currency) / 2).contains(&amount);
+        let intervals = if is_small { SMALL_BATCH_INTERVALS } else { 1 };
+        (intervals * self.batch_interval_ms).min(31 * DAY_MS)
+    }
+
     /// The amounts in one currency.
     #[must_use]
     pub fn limits(&self, currency: Currency) -> CurrencyLimits {
@@ -128,6 +158,13 @@ impl BalancePolicy {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tiny_balance_waits_a_month_for_more() {
+        let policy = BalancePolicy::default();
+        let days = [1, 699, 700].map(|won| policy.interval_before_ms(Currency(*b"KRW"), won) / DAY_MS);
+        assert_eq!(days, [30, 30, 1]);
+    }
 
     #[test]
     fn an_override_changes_one_amount_in_one_currency() {

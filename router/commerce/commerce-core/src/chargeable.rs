@@ -10,6 +10,9 @@ pub fn check_terms(cx: &Context, terms: &Terms) -> Result<()> {
     let Some(cards) = cx.ports.payments.charges() else {
         return Ok(());
     };
+    if let Some(why) = cards.limits().payout_obstacle.filter(|_| !cx.pays_by_bank_file()) {
+        return Err(Error::WrongState(format!("this site cannot pay its sellers: {why}")));
+    }
     let chargeable = chargeable_amount(cards, terms.currency, "currency")?;
     let prices = [
         ("start_price", Some(terms.start_price)),

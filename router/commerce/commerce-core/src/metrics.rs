@@ -16,7 +16,7 @@ metric_table::declare! {
     FAILING_PAYMENT_JOBS: Gauge = "rushroom_commerce_failing_payment_jobs",
         "Jobs on this node whose last six or more runs failed, by queue: charges (with their tax quotes), tax (filings), transfers (payouts, refunds, reversals), processor (saved cards, payout accounts)";
     WAITING_REVIEWS: Gauge = "rushroom_commerce_waiting_reviews",
-        "Exposure limits for which a charge or a payout waits, or soon will. One node reports them all, and the others 0";
+        "Balances that wait for the staff, or soon will wait for a limit. One node reports them all, and the others 0";
     WAITING_BANK_TRANSFERS: Gauge = "rushroom_commerce_waiting_bank_transfers",
         "Sellers' balances that wait for staff to export a bank file, in the shards that this node leads";
     UNBALANCED: Counter = "rushroom_commerce_unbalanced_commits_total",

@@ -85,3 +85,16 @@ impl Default for Options {
         }
     }
 }
+
+impl Options {
+    /// The longest time from a charge to the batch that pays it, without a reserve or a dispute. The arguments are the
+    /// site's own settings.
+    #[must_use]
+    pub fn longest_payout_wait_ms(&self, ship_ms: Option<u64>, withdrawal_ms: u64) -> u64 {
+        let policy = self.balance_policy.as_ref();
+        let delay_ms = self.payout_delay_ms.max(self.new_seller_delay_ms).max(withdrawal_ms);
+        let available_ms = delay_ms.max(policy.map_or(0, |policy| policy.availability_ms));
+        let batch_ms = policy.map_or(0, |policy| policy.batch_interval_ms);
+        ship_ms.unwrap_or(self.ship_within_ms) + self.complete_after_ms + available_ms + batch_ms
+    }
+}

@@ -107,6 +107,7 @@ impl Operation for SyncEntry {
         let name = format!("{since_ms:016}-{seller}");
         let is_pending = status_of(tx.context(), seller).await?.pending_since_ms() == Some(*since_ms);
         if is_pending {
+            commerce_core::inbox::staff::note_arrival::<QueuedIdentity>(tx).await?;
             tx.put(&name, &self.1).await?;
         } else {
             tx.delete::<QueuedIdentity>(&name).await?;

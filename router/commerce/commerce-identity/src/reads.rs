@@ -5,7 +5,10 @@ use crate::{
     status::{IdentityStatus, revision_name},
 };
 use auction::Id;
-use commerce_core::{context::Context, site};
+use commerce_core::{
+    context::{Context, Transaction},
+    site,
+};
 use commerce_types::{
     error::Result,
     identity::{BusinessDetails, IdentityRules, IdentityTerms, SellerIdentity, SellerKind},
@@ -30,6 +33,26 @@ pub async fn revision_of(cx: &Context, seller: &Id, revision: u64) -> Result<Opt
     let name = revision_name(revision);
     let stored = cx.records.get::<SellerIdentity>(seller, &name).await?;
     Ok(stored.map(|stored| stored.value))
+}
+
+/// The identity under which the transaction's seller sells now.
+pub async fn in_force(tx: &mut Transaction<'_>) -> Result<Option<SellerIdentity>> {
+    let status = tx.get::<IdentityStatus>("").await?.unwrap_or_default();
+    match status.in_force() {
+        Some(submission) => tx.get(&revision_name(submission.revision)).await,
+        None => Ok(None),
+    }
+}
+
+/// The name and address that the buyers of a lot have seen, if the transaction's seller sold it as a trader.
+pub async fn trader_address(tx: &mut Transaction<'_>, terms: Option<IdentityTerms>) -> Result<String> {
+    let Some(terms) = terms.filter(|terms| terms.is_disclosed) else {
+        return Ok(String::new());
+    };
+    let identity = tx.get::<SellerIdentity>(&revision_name(terms.revision)).await?;
+    let details = identity.as_ref().and_then(public_part);
+    let lines = details.map(|own| [own.legal_name, own.address, own.country].join("\n"));
+    Ok(lines.unwrap_or_default())
 }
 
 /// What a buyer may see of the identity that applied at a sale. `None` if it was not disclosed, or has been deleted.

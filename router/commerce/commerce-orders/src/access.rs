@@ -160,7 +160,13 @@ impl Access {
         let settings = SellerSettings::read(tx).await?;
         let instructions = settings.payment_instructions;
         let may_pay = is_seller_active && !is_unpaid_and_excluded(tx.context(), &order, at.line);
-        let return_address = line.terms.returns.map(|_| settings.return_address).unwrap_or_default();
+        let return_address = match line.terms.returns {
+            None => String::new(),
+            Some(_) if settings.return_address.is_empty() => {
+                commerce_identity::trader_address(tx, line.terms.identity).await?
+            }
+            Some(_) => settings.return_address,
+        };
         Ok(Some(OrderView {
             order,
             line: at.line,

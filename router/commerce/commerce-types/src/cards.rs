@@ -291,4 +291,8 @@ pub struct AccountLimits {
     pub currencies: Vec<Currency>,
     /// The ISO 3166-1 alpha-2 codes of the countries in which sellers can be paid.
     pub payout_countries: Vec<String>,
+    /// How long the site may hold a seller's money.
+    pub max_holding_ms: Option<u64>,
+    /// Why the processor would refuse every payout batch.
+    pub payout_obstacle: Option<&'static str>,
 }

@@ -56,6 +56,8 @@ pub struct FormOrigins {
     pub connections: Vec<String>,
     /// For `frame-src` and `form-action`.
     pub frames: Vec<String>,
+    /// The only origin on which the page may run the script. `None` for the site's own.
+    pub page: Option<String>,
 }
 
 /// Reads one provider's webhooks and forms.

@@ -24,6 +24,8 @@ use std::time::Duration;
 const FORM_LIFETIME: Duration = Duration::from_hours(1);
 /// A buyer who opened the form at its last moment can still finish in the gateway's window.
 const SETUP_LIFETIME: Duration = Duration::from_mins(90);
+/// The gateway's window only displays it.
+const OFFER_PERIOD_MS: u64 = 5 * 365 * 86_400_000;
 const PAGE_SIZE: usize = 100;
 /// A listing covers only 90 days by default.
 const BEFORE_ALL_KEYS: &str = "2025-01-01T00:00:00Z";
@@ -92,7 +94,12 @@ pub(crate) fn describe(client: &Client, user: &Id, form: &str) -> Result<FormPag
         "issueName": "낙찰 대금 자동 결제",
         "customer": { "customerId": setup.customer },
         "customData": custom_data(form),
-        "redirectUrl": client.site_url(&form_path(form)),
+        "redirectUrl": client.form_url(form),
+        // KG Inicis and Welcome need it on a phone. They would show an `interval` as a subscription.
+        "offerPeriod": { "range": {
+            "from": timestamps::rfc3339(setup.started_ms),
+            "to": timestamps::rfc3339(setup.started_ms + OFFER_PERIOD_MS),
+        } },
     });
     Ok(client.form_page(json!({ "kind": "billing_key", "request": request }), &setup.return_path))
 }

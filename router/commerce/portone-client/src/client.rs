@@ -20,6 +20,7 @@ pub(crate) struct Client {
     pub(crate) channels: Channels,
     pub(crate) site: String,
     public_url: String,
+    form_origin: Option<String>,
     sdk_url: Url,
 }
 
@@ -61,6 +62,7 @@ impl Client {
             channels: settings.channels,
             site: settings.site,
             public_url: settings.public_url,
+            form_origin: settings.form_origin,
         })
     }
 
@@ -98,6 +100,12 @@ impl Client {
         format!("{}{path}", self.public_url.trim_end_matches('/'))
     }
 
+    /// The page that runs the browser SDK, to which a phone returns from the gateway.
+    pub(crate) fn form_url(&self, form: &str) -> String {
+        let origin = self.form_origin.as_ref().unwrap_or(&self.public_url);
+        format!("{}{}", origin.trim_end_matches('/'), form_path(form))
+    }
+
     pub(crate) fn form_page(&self, parameters: Value, return_path: &str) -> FormPage {
         FormPage {
             script_url: self.sdk_url.to_string(),
@@ -118,6 +126,7 @@ impl Client {
             scripts: sources.clone(),
             connections: sources,
             frames,
+            page: self.form_origin.clone(),
         }
     }
 }

@@ -121,6 +121,8 @@ pub struct Settings {
     pub channels: Channels,
     /// The site's public base URL, without a path.
     pub public_url: String,
+    /// A second origin for the forms, on which the browser SDK cannot read users' sessions.
+    pub form_origin: Option<String>,
     /// Marks this site's payments, so that several sites can share a store.
     pub site: String,
 }

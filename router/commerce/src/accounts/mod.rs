@@ -221,6 +221,7 @@ pub async fn check_erasable(cx: &Context, account: &Account) -> Result<()> {
             0 => {}
             count => return Err(unfinished_sales(count)),
         }
+        debts::check_withdrawals(cx, &id).await?;
         cx.call(&debts::CheckSettled(id)).await?;
     }
     Ok(())

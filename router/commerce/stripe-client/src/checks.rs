@@ -110,6 +110,26 @@ pub async fn run(settings: Settings) -> Vec<Check> {
     checks
 }
 
+/// Compares the site's payouts with the rules for the account's country. `wait_days` is the longest time from a charge
+/// to its batch, without the reserve. [`run`] reports an account that cannot be read.
+#[erased::boxed]
+pub async fn check_payouts(settings: Settings, wait_days: u64, reserve_days: u64) -> Option<Check> {
+    let country = profile::own_account(&Client::new(settings).ok()?).await.ok()?.country?;
+    if let Some(why) = profile::payout_obstacle(&country) {
+        let message = format!("no seller can be paid, so no lot can be listed: {why}");
+        return Some(Check::Failed(problem(message, "set payments.payouts to bank_file")));
+    }
+    let limit_days = profile::holding_days(&country)?;
+    let rule = format!("Stripe lets a platform in {country} hold a seller's money for {limit_days} days");
+    if wait_days > limit_days {
+        let fix = "shorten orders.ship_days, orders.complete_days and the payout delays, or ask Stripe for longer";
+        let message = format!("{rule}, but a payout can take {wait_days}");
+        return Some(Check::Warning(problem(message, fix)));
+    }
+    (wait_days + reserve_days >= limit_days)
+        .then(|| Check::Passed(format!("{rule}, so the reserve ends before payments.reserve_days")))
+}
+
 fn check_account(client: &Client, account: &Account) -> Vec<Check> {
     let (payable, configured) = (profile::payout_countries(account), &client.configured.payout_countries);
     let country = account.country.as_deref().unwrap_or("an unknown country");

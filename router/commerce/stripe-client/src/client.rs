@@ -28,6 +28,8 @@ pub(crate) type Tags = Vec<(&'static str, String)>;
 pub(crate) struct Profile {
     pub(crate) currencies: Vec<String>,
     pub(crate) payout_countries: Vec<String>,
+    /// The account's own. Empty while it is unknown.
+    pub(crate) country: String,
 }
 
 impl Profile {
@@ -58,6 +60,7 @@ impl Client {
             configured: Profile {
                 currencies: settings.currencies,
                 payout_countries: settings.payout_countries,
+                country: String::new(),
             },
             profile: ArcSwapOption::empty(),
             public_url: settings.public_url,

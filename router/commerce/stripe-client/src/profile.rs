@@ -26,10 +26,13 @@ pub(crate) fn cached(client: &Client) -> Arc<Profile> {
     loaded.unwrap_or_else(|| Arc::new(client.configured.clone()))
 }
 
-/// The profile, which is read from Stripe if that has not succeeded yet.
+/// The profile, which is read from Stripe unless that has been done, or the settings have both lists.
 pub(crate) async fn get(client: &Client) -> Result<Arc<Profile>> {
     match client.profile.load_full() {
         Some(profile) => Ok(profile),
+        None if !client.configured.currencies.is_empty() && !client.configured.payout_countries.is_empty() => {
+            Ok(cached(client))
+        }
         None => refresh(client).await,
     }
 }
@@ -39,8 +42,11 @@ pub(crate) async fn refresh(client: &Client) -> Result<Arc<Profile>> {
     if profile.currencies.is_empty() {
         profile.currencies = unless_forbidden(settlement_currencies(client).await)?;
     }
-    if profile.payout_countries.is_empty() {
-        profile.payout_countries = unless_forbidden(own_account(client).await.map(|it| payout_countries(&it)))?;
+    if let Some(account) = unless_forbidden(own_account(client).await.map(Some))? {
+        if profile.payout_countries.is_empty() {
+            profile.payout_countries = payout_countries(&account);
+        }
+        profile.country = account.country.unwrap_or_default();
     }
     let profile = Arc::new(profile);
     client.profile.store(Some(profile.clone()));
@@ -48,11 +54,11 @@ pub(crate) async fn refresh(client: &Client) -> Result<Arc<Profile>> {
 }
 
 /// A restricted key that may not read a list leaves it unknown, rather than stop all payments.
-fn unless_forbidden(list: Result<Vec<String>>) -> Result<Vec<String>> {
+fn unless_forbidden<T: Default>(list: Result<T>) -> Result<T> {
     match list {
         Err(error) if error.status() == Some(403) => {
             tracing::warn!(%error, "cannot read the Stripe account's currencies or country; run `rushroom doctor`");
-            Ok(Vec::new())
+            Ok(T::default())
         }
         list => list,
     }
@@ -80,4 +86,19 @@ pub(crate) fn payout_countries(platform: &Account) -> Vec<String> {
 pub(crate) fn usable_currencies(profile: &Profile) -> impl Iterator<Item = &'static str> {
     let is_listed = |code: &&str| profile.currencies.is_empty() || profile.currencies.iter().any(|own| own == code);
     currency::supported().filter(is_listed)
+}
+
+/// How long a platform may hold its sellers' money (<https://docs.stripe.com/connect/account-balances#holding-funds>).
+pub(crate) fn holding_days(country: &str) -> Option<u64> {
+    match country {
+        "" => None,
+        "TH" => Some(10),
+        "US" => Some(730),
+        _ => Some(90),
+    }
+}
+
+/// Why no batch can be paid from this country.
+pub(crate) fn payout_obstacle(country: &str) -> Option<&'static str> {
+    (country == "BR").then_some("in Brazil, Stripe transfers only from a single charge, and a batch has several")
 }

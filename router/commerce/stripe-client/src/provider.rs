@@ -92,7 +92,7 @@ impl Stripe {
     pub async fn watch_account(self: Arc<Self>) {
         let mut backoff = PROFILE_RETRY_MIN;
         loop {
-            if retried(profile::refresh(&self.client).await).is_ok() {
+            if self.read_account().await.is_ok() {
                 backoff = PROFILE_RETRY_MIN;
                 tokio::time::sleep(PROFILE_INTERVAL).await;
             } else {
@@ -100,6 +100,11 @@ impl Stripe {
                 backoff = PROFILE_RETRY_MAX.min(backoff * 2);
             }
         }
+    }
+
+    /// Reads the account's country and currencies once.
+    pub async fn read_account(&self) -> ProviderResult<()> {
+        retried(profile::refresh(&self.client).await).map(drop)
     }
 }
 
@@ -234,6 +239,8 @@ impl Charges for Stripe {
                 .filter_map(Currency::parse)
                 .collect(),
             payout_countries: profile.payout_countries.clone(),
+            max_holding_ms: profile::holding_days(&profile.country).map(|days| days * 86_400_000),
+            payout_obstacle: profile::payout_obstacle(&profile.country),
         }
     }
 

@@ -372,7 +372,8 @@ const SAMPLES_OF_0_4_0: &str = include_str!("formats-7.golden");
 const SAMPLES_OF_0_5_0: &str = include_str!("formats-8.golden");
 
 /// The fields of the samples that only older releases wrote, each with all that it contains.
-const RETIRED_PATHS: [&str; 4] = [
+const RETIRED_PATHS: [&str; 5] = [
+    "job:balance.post_staff_credit",
     "job:order.notify",
     "job:thread.notify",
     "job:bidder.record_outcome/data/is_chargeback",

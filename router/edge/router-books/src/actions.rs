@@ -33,8 +33,8 @@ const MAX_REASON_CHARS: usize = 200;
 /// `hold` stops all payouts, and `release` resumes them, even during a ban. `end_delay` ends the delay for new sellers,
 /// for the lots that open afterwards. `adjust` credits or charges the seller. `commission_paid` and `debt_paid` record
 /// what the seller has paid the operator outside the payment provider.
-/// A large credit waits in `pending_credits`: `approve_credit` by a second operator posts it early, and `cancel_credit`
-/// drops it. `refund_unshipped` refunds every paid lot that has not shipped.
+/// A large credit waits in `pending_credits`: `approve_credit` posts it, and `cancel_credit` drops it. Its author can
+/// approve it only from its `due_ms`. `refund_unshipped` refunds every paid lot that has not shipped.
 /// `paid_by_hand` records what the operator has paid the seller outside the provider.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]

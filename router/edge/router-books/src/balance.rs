@@ -34,6 +34,10 @@ pub(crate) struct SellerQuery {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CurrencyBalance {
     currency: String,
+    /// What the site owes the seller, or, if negative, the seller the site. Beyond the amounts below, it includes
+    /// commission that the seller has paid on sales that were refunded later.
+    #[schema(required = false)]
+    net: i64,
     /// It waits for a delivery, for the delay after one, or in the reserve.
     pending: u64,
     /// It waits for a dispute, a confirmation, the staff or a payout account.
@@ -161,12 +165,15 @@ pub(crate) async fn read(state: &BooksState, reader: &User, seller: Id) -> Resul
             .map(upcoming_amount)
             .collect(),
         currency,
+        net: sums.net().clamp(i64::MIN.into(), i64::MAX.into()) as i64,
         pending: sums.pending.get(),
         held: sums.held.get(),
         available: sums.available.get(),
         owed: sums.owed.get(),
         commission_owed: sums.commission_owed.get(),
     });
+    let policy = state.commerce.balance_policy();
+    let terms = balances::earning_terms(&state.commerce);
     let stuck = balance.stuck.into_iter();
     Ok(SellerBalance {
         pending_credits,
@@ -184,10 +191,10 @@ pub(crate) async fn read(state: &BooksState, reader: &User, seller: Id) -> Resul
         }),
         new_seller_delay_ms: balance.new_seller_delay_ms,
         awaits_withdrawals: balance.awaits_withdrawals.then_some(true),
-        payout_schedule: state.commerce.balance_policy().map(|policy| PayoutSchedule {
-            availability_ms: policy.availability_ms,
-            reserve_bps: policy.reserve_bps,
-            reserve_ms: policy.reserve_ms,
+        payout_schedule: policy.zip(terms).map(|(policy, terms)| PayoutSchedule {
+            availability_ms: terms.availability_ms,
+            reserve_bps: terms.reserve_bps,
+            reserve_ms: terms.reserve_ms,
             batch_interval_ms: policy.batch_interval_ms,
         }),
         stuck_orders: (stuck.map(|lot| OrderLabel::new(&lot.auction, lot.offer, lot.title))).collect(),

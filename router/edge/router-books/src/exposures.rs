@@ -4,9 +4,10 @@ use crate::state::BooksState;
 use auction::{Currency, Id, Reason, Rights};
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
 use commerce::orders::{
+    balances::waits::{NextStep, StaffWait},
     model::Party,
     reviews::{self, ReadExposures, SetLimit, UserExposure},
-    risk::{ExposureBook, ExposureKey},
+    risk::{ExposureBook, ExposureKey, Listing},
 };
 use router_auth::AuthUser;
 use router_core::{
@@ -63,6 +64,53 @@ pub(crate) struct Exposure {
     /// When more charges settle, which lowers `amount`.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_settlement_ms: Option<u64>,
+    /// The user's money that waits for a person.
+    #[schema(required = false)]
+    waits: Vec<WaitingAmount>,
+}
+
+/// What a person must do for an amount. Later releases may add values.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum WaitingStep {
+    ApproveCredit,
+    ReviewLimit,
+    ReleaseHold,
+    AddAccount,
+    FixRefusal,
+    ReleaseReturned,
+    DecideDispute,
+    ConfirmDelivery,
+    PayByHand,
+}
+
+/// An amount that waits for a person.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct WaitingAmount {
+    step: WaitingStep,
+    amount: u64,
+    /// Since when some amount has waited for this step, in Unix milliseconds.
+    since_ms: u64,
+}
+
+impl From<StaffWait> for WaitingAmount {
+    fn from(wait: StaffWait) -> WaitingAmount {
+        WaitingAmount {
+            step: match wait.step {
+                NextStep::ApproveCredit => WaitingStep::ApproveCredit,
+                NextStep::ReviewLimit => WaitingStep::ReviewLimit,
+                NextStep::ReleaseHold => WaitingStep::ReleaseHold,
+                NextStep::AddAccount => WaitingStep::AddAccount,
+                NextStep::FixRefusal => WaitingStep::FixRefusal,
+                NextStep::ReleaseReturned => WaitingStep::ReleaseReturned,
+                NextStep::DecideDispute => WaitingStep::DecideDispute,
+                NextStep::ConfirmDelivery => WaitingStep::ConfirmDelivery,
+                NextStep::PayByHand => WaitingStep::PayByHand,
+            },
+            amount: wait.amount.get(),
+            since_ms: wait.since_ms,
+        }
+    }
 }
 
 impl From<UserExposure> for Exposure {
@@ -80,10 +128,11 @@ impl From<UserExposure> for Exposure {
             charge_limit: figures.charge_limit.get(),
             is_staff_limit: figures.is_staff_limit,
             settled_volume: figures.settled_volume.get(),
-            needs_review: found.is_waiting(),
+            needs_review: figures.listing(found.key.party) == Listing::Waiting,
             held_charges: figures.held_charges.get(),
             held_payouts: figures.held_payouts.get(),
             next_settlement_ms: figures.next_settlement_ms,
+            waits: found.waits.into_iter().map(WaitingAmount::from).collect(),
         }
     }
 }
@@ -97,8 +146,8 @@ pub(crate) struct ExposureList {
     next: Option<String>,
 }
 
-/// List the exposures of sellers and buyers: first those that need a review, and then by the share of their limit.
-/// Buyers within a tenth of their limit are left out. For operators and auditors.
+/// List the exposures of sellers and buyers: first those whose money waits for a person, and then by the share of
+/// their limit. Buyers within a tenth of their limit are left out. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/exposures", tag = "balances", params(PageQuery),
     responses((status = 200, body = ExposureList), Problems<400, 401, 403, 503>))]
 pub(crate) async fn list(

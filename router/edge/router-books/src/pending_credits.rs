@@ -1,4 +1,4 @@
-//! The staff's credits that wait for a delay or a second operator.
+//! The staff's credits that wait for an approval.
 
 use auction::Id;
 use commerce::{Context, orders::staff::StaffCredits};
@@ -20,7 +20,7 @@ pub(crate) struct PendingCredit {
     /// The operator's id.
     by: String,
     reason: String,
-    /// When it is posted without an approval, in Unix milliseconds.
+    /// From when its author may approve it, in Unix milliseconds.
     due_ms: u64,
 }
 

@@ -71,7 +71,7 @@ impl From<InboxEntry> for InboxItem {
         let activity = entry.activity;
         InboxItem {
             number: entry.number,
-            kind: activity.kind,
+            kind: activity.shown_kind(),
             area: activity.area,
             at_ms: activity.at_ms,
             read: entry.is_read,

@@ -1,5 +1,6 @@
 //! The pages of the web app that the inbox and e-mail link to.
 
+use auction::Id;
 use commerce::{
     ids::ShowId,
     inbox::{Activity, ActivityKind, Area, NoticeTopic},
@@ -18,6 +19,7 @@ pub(crate) fn path_of(activity: &Activity) -> String {
         {
             "/sales?tab=earnings".into()
         }
+        (_, Some(queue)) if activity.kind == ActivityKind::DisputeQueued => format!("/staff?tab={}", staff_tab(queue)),
         _ if activity.kind == ActivityKind::DisputeQueued => "/staff?tab=disputes".into(),
         (None, _) if matches!(activity.kind, ActivityKind::PaidOut | ActivityKind::PayoutReturned) => {
             "/sales?tab=earnings".into()
@@ -37,6 +39,14 @@ pub(crate) fn path_of(activity: &Activity) -> String {
         _ if activity.kind.is_about_identity() => "/sales?tab=identity".into(),
         (None, None) if activity.area == Area::Account => "/studio".into(),
         (None, None) => INBOX.into(),
+    }
+}
+
+/// The partition of each queue starts with its name.
+fn staff_tab(queue: &Id) -> &str {
+    match queue.as_str().split('-').next().unwrap_or_default() {
+        "applications" => "sellers",
+        name => name,
     }
 }
 

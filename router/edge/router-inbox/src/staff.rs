@@ -39,7 +39,7 @@ pub(crate) struct StaffQueues {
     /// The sellers' identities that await verification.
     #[schema(required = false)]
     identities: u64,
-    /// The exposure limits for which a charge or a payout waits, or soon will.
+    /// The entries of `admin/exposures` whose money waits for a person, or soon will wait for a limit.
     #[schema(required = false)]
     exposures: u64,
 }

@@ -173,23 +173,27 @@ async fn a_parcel_has_the_same_amounts_everywhere() {
 }
 
 #[tokio::test]
-async fn a_parcel_that_is_split_before_its_mail_gets_a_receipt_for_each_part() {
+async fn a_receipt_and_its_notices_stay_when_a_lot_is_refunded_and_the_parcel_splits() {
     let (server, shop, ann) = set_up().await;
     confirm_payment(&shop).await;
     shop.skip(DELAY_MS).await;
     server.take::<0>();
     shop.skip(HOUR_MS).await;
-    act(
-        &shop,
-        "cup",
-        &shop.seller,
-        json!({"action": "ship", "carrier": "CJ", "lots": []}),
-    )
-    .await;
-    assert_eq!(entries(&shop, &ann, "receipt").await, json!([33_000, 50_500]));
+    let mut issued = shop.get("orders/jar/receipt", &ann).await;
+    act(&shop, "jar", &shop.seller, json!({"action": "cancel"})).await;
+    act(&shop, "cup", &shop.seller, json!({"action": "ship", "carrier": "CJ"})).await;
+    issued["parcel"]["refunded"] = shop.get("orders/jar", &ann).await["total"].take();
+    for lot in ["jar", "cup"] {
+        let receipt = shop.get(&format!("orders/{lot}/receipt"), &ann).await;
+        assert_eq!(receipt["parcel"], issued["parcel"]);
+        assert_eq!(receipt["charges"], issued["charges"]);
+    }
+    for kind in ["receipt", "won"] {
+        assert_eq!(entries(&shop, &ann, kind).await, json!([83_500]));
+    }
     shop.skip(DELAY_MS).await;
     let [mail] = server.take();
-    assert_has(&mail["plain"], &["this parcel: ₩33,000", "this parcel: ₩50,500"]);
+    assert_has(&mail["plain"], &["Total: ₩83,500", "Refunds: ₩50,500"]);
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ pub struct ShippingAddress {
     /// Required in most countries.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub city: String,
-    /// State, province or prefecture. Required in AU, CA, JP and US.
+    /// State, province or prefecture. Required in AU, CA, JP and US. A US state's name is replaced by its code.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub region: String,
     /// A note for the courier.
@@ -140,11 +140,22 @@ impl ShippingAddress {
             line1: line("line1", &self.line1, 200, true)?,
             line2: line("line2", &self.line2, 200, false)?,
             city: line("city", &self.city, 80, !is_city_optional)?,
-            region: line("region", &self.region, 80, is_in(&NEEDS_REGION))?,
+            region: line("region", &self.region, 80, is_in(&NEEDS_REGION))
+                .and_then(|text| region(&country, text).map_err(invalid("region")))?,
             note: line("note", &self.note, 200, false)?,
             country,
         })
     }
+}
+
+/// Tax depends on a US state, so it is stored as its code.
+fn region(country: &str, text: String) -> Result<String, String> {
+    if country != "US" {
+        return Ok(text);
+    }
+    let code = commerce::address::known_region(country, &text)
+        .ok_or("must be a US state's code, such as CA, or its full name")?;
+    Ok(code.into())
 }
 
 /// Keeps the number as written. A recipient may have a foreign phone, so reformatting it for `country` could change it.
@@ -232,6 +243,8 @@ mod tests {
             ("KR", "06236", "", "", "call me", Some("phone")),
             ("US", "94103-1234", "Oakland", "CA", "+1 (415) 555-0100", None),
             ("US", "94103", "Oakland", "", "4155550100", Some("region")),
+            ("US", "94103", "Oakland", "california", "4155550100", None),
+            ("US", "94103", "Oakland", "Calif.", "4155550100", Some("region")),
             ("GB", "sw1a 1aa", "London", "", "020 7946 0000", None),
             ("GB", "SW1A 1AA", "", "", "020 7946 0000", Some("city")),
             ("HK", "", "Kowloon", "", "2123 4567", None),

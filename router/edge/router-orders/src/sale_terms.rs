@@ -14,6 +14,7 @@ use router_core::{
     ports::Freshness,
     viewer_state::{SaleTerms, ShippingArea},
 };
+use router_live::auctions::ports::LotTerms;
 use std::{sync::Arc, time::Duration};
 
 /// The lots whose terms an edge caches.
@@ -74,6 +75,13 @@ pub async fn of_lot(state: &OrdersState, view: &AuctionView) -> Result<SaleTerms
         processing_fixed: Some(terms.processing_fixed.get()).filter(|amount| *amount > 0),
         frozen,
     })
+}
+
+#[erased::boxed]
+impl LotTerms for OrdersState {
+    async fn of_lot(&self, lot: &AuctionView) -> Result<SaleTerms, Problem> {
+        of_lot(self, lot).await
+    }
 }
 
 /// Get a lot's shipping fees, and the seller's commission and processing fee.

@@ -1,4 +1,4 @@
-//! Gives live auctions and shows access to a lot's shipping fees.
+//! Gives live auctions access to a lot's shipping fees.
 
 use auction::AuctionView;
 use commerce::{
@@ -18,10 +18,6 @@ impl ShippingFees for StoredShippingFees {
     async fn of_lot(&self, lot: &AuctionView) -> Result<LotShipping> {
         let (terms, is_frozen) = terms::of_lot(&self.commerce, lot).await?;
         Ok(LotShipping {
-            withdrawal_days: terms.returns.map(|returns| returns.withdrawal_days()),
-            identity: terms.identity,
-            base_fee: terms.base_fee.get(),
-            additional_fee: terms.additional_fee.get(),
             rates: terms::rates_of_lot(&self.commerce, lot, &terms, is_frozen).await?,
             is_frozen,
         })

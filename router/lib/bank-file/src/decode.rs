@@ -2,13 +2,14 @@
 
 use crate::error::{Cause, FileError};
 use encoding_rs::{EUC_KR, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use icu_normalizer::ComposingNormalizerBorrowed;
 
 /// The largest file that is read.
 pub const MAX_FILE_BYTES: usize = 1 << 20;
 
 const SAVE_AS_CSV: &str = "open it in a spreadsheet and save it as \"CSV UTF-8\"";
 
-/// Returns the text, with `\n` as its only line ending.
+/// Returns the text in NFC, with `\n` as its only line ending.
 pub(crate) fn decode(bytes: &[u8]) -> Result<String, FileError> {
     if bytes.len() > MAX_FILE_BYTES {
         return Err(Cause::TooLarge.error("the file is larger than 1 MiB; download only this batch from the bank"));
@@ -29,7 +30,9 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, FileError> {
         let message = format!("the file is HTML or XML, which some banks name .xls; {SAVE_AS_CSV}");
         return Err(Cause::NotATable.error(message));
     }
-    Ok(text
+    // macOS stores Hangul decomposed.
+    Ok(ComposingNormalizerBorrowed::new_nfc()
+        .normalize(&text)
         .trim_start_matches('\u{feff}')
         .replace("\r\n", "\n")
         .replace('\r', "\n"))

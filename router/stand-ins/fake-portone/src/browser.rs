@@ -1,6 +1,7 @@
 //! The window that the browser SDK opens for `requestPayment` and `requestIssueBillingKey`.
 //!
-//! As at PortOne, it needs no secret, and the buyer controls every field of the request.
+//! As at PortOne, it needs no secret, and the buyer controls every field of the request. It applies the rules of the
+//! strictest gateway to every channel.
 
 use crate::error::{ApiError, ApiResult};
 use crate::model::billing_key::BillingKey;
@@ -12,6 +13,8 @@ use crate::wire::{decode, merged};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+
+const INICIS_AMOUNT_MIN: u64 = 1_000;
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
@@ -51,6 +54,8 @@ struct PaymentRequest {
     tax_free_amount: u64,
     currency: String,
     pay_method: String,
+    #[serde(default)]
+    bypass: Value,
 }
 
 #[derive(Deserialize)]
@@ -59,6 +64,7 @@ struct IssueRequest {
     billing_key_method: String,
     issue_id: Option<String>,
     issue_name: Option<String>,
+    offer_period: Option<Value>,
 }
 
 impl CommonRequest {
@@ -88,6 +94,14 @@ pub(crate) fn open(store: &mut Store, kind: WindowKind, request: &Value) -> ApiR
 
 fn open_payment(store: &mut Store, common: CommonRequest, request: PaymentRequest) -> ApiResult<Window> {
     let (channel, method) = common.select(store, &request.pay_method)?;
+    let allows_small = request.bypass["inicis_v2"]["acceptmethod"]
+        .to_string()
+        .contains("below1000");
+    if request.total_amount < INICIS_AMOUNT_MIN && !allows_small {
+        return Err(ApiError::invalid(
+            "KG Inicis takes less than 1,000 won only with below1000.",
+        ));
+    }
     let index = store.begin_attempt(Attempt {
         payment_id: request.payment_id,
         channel,
@@ -112,6 +126,11 @@ fn open_issue(store: &mut Store, common: CommonRequest, request: IssueRequest) -
     let (channel, method) = common.select(store, &request.billing_key_method)?;
     if method == Method::VirtualAccount {
         return Err(ApiError::invalid("A virtual account cannot be saved."));
+    }
+    if request.offer_period.is_none() {
+        return Err(ApiError::invalid(
+            "KG Inicis and Welcome require offerPeriod on a phone.",
+        ));
     }
     let key = BillingKey {
         id: store.new_id("billing-key"),

@@ -76,6 +76,10 @@ export function waitGroups({ upcoming = [] }: CurrencyBalance): WaitGroup[] {
 const waitingFor = (sums: CurrencyBalance | undefined, waits: PayoutWait[]): number =>
   (sums?.upcoming ?? []).reduce((sum, { wait, amount }) => sum + (waits.includes(wait) ? amount : 0), 0);
 
+/** The part of `net` that has no figure of its own. */
+const overpaidCommission = (sums: CurrencyBalance | undefined): number =>
+  sums?.net === undefined ? 0 : sums.net - sums.pending - sums.held - sums.available + sums.owed + sums.commission_owed;
+
 /** An adjustment is two decisions, so that a missing minus sign cannot pay a seller who should be charged. */
 const MONEY_DECISIONS = ['credit', 'charge', 'commission_paid', 'debt_paid', 'paid_by_hand'] as const;
 export type MoneyDecision = (typeof MONEY_DECISIONS)[number];
@@ -90,7 +94,8 @@ export function amountLimit(decision: Decision, { currencies }: SellerBalance, c
   const sums = currencies.find((one) => one.currency === currency);
   if (decision === 'commission_paid') return sums?.commission_owed ?? 0;
   // A hold also covers money that is not available yet, so the server may accept less.
-  if (decision === 'paid_by_hand') return waitingFor(sums, ['next_batch', 'hold', 'account', 'refused', 'returned']);
+  if (decision === 'paid_by_hand')
+    return waitingFor(sums, ['next_batch', 'hold', 'account', 'refused', 'returned']) || overpaidCommission(sums);
   return decision === 'debt_paid' ? (sums?.owed ?? 0) : MAX_MINOR;
 }
 
@@ -107,14 +112,14 @@ export function availableDecisions(balance: SellerBalance): Decision[] {
   return decisions;
 }
 
-/** No operator approves their own credit, or decides on their own balance. */
+/** An operator approves their own credit only after its delay, and never decides on their own balance. */
 export function creditDecisions(
-  { by }: Pick<PendingCredit, 'by'>,
+  { by, due_ms: dueMs }: Pick<PendingCredit, 'by' | 'due_ms'>,
   seller: string,
   operator: string | undefined,
 ): CreditDecision[] {
   if (operator === seller) return [];
-  return operator === by ? ['cancel_credit'] : ['approve_credit', 'cancel_credit'];
+  return operator === by && Date.now() < dueMs ? ['cancel_credit'] : ['approve_credit', 'cancel_credit'];
 }
 
 export interface DecisionDraft {

@@ -423,8 +423,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * List the exposures of sellers and buyers: first those that need a review, and then by the share of their limit.
-         *     Buyers within a tenth of their limit are left out. For operators and auditors.
+         * List the exposures of sellers and buyers: first those whose money waits for a person, and then by the share of
+         *     their limit. Buyers within a tenth of their limit are left out. For operators and auditors.
          */
         get: operations["getAdminExposures"];
         put?: never;
@@ -1761,7 +1761,8 @@ export interface paths {
         post?: never;
         /**
          * Remove all bids of a barred user who leads. The highest remaining bid takes the lead, and the auction goes on.
-         * @description For the seller and operators. Rejected with `stale` if the user does not lead, and with `wrong_phase` if they are
+         * @description If that would take a new bidder over their limit, their bids are removed too.
+         *     For the seller and operators. Rejected with `stale` if the user does not lead, and with `wrong_phase` if they are
          *     not barred.
          */
         delete: operations["deleteAuctionBidderBids"];
@@ -3813,7 +3814,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get the receipt of an order's parcel. For its buyer, its seller and operators. */
+        /** Get the receipt that has an order's charge. For its buyer, its seller and operators. */
         get: operations["getOrderReceipt"];
         put?: never;
         post?: never;
@@ -4371,7 +4372,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get a lot of a show, with its description, media and shipping fees. It need not have started. */
+        /** Get a lot of a show, with its description, media and terms of sale. It need not have started. */
         get: operations["getShowLot"];
         put?: never;
         post?: never;
@@ -6215,8 +6216,8 @@ export interface components {
          * @description `hold` stops all payouts, and `release` resumes them, even during a ban. `end_delay` ends the delay for new sellers,
          *     for the lots that open afterwards. `adjust` credits or charges the seller. `commission_paid` and `debt_paid` record
          *     what the seller has paid the operator outside the payment provider.
-         *     A large credit waits in `pending_credits`: `approve_credit` by a second operator posts it early, and `cancel_credit`
-         *     drops it. `refund_unshipped` refunds every paid lot that has not shipped.
+         *     A large credit waits in `pending_credits`: `approve_credit` posts it, and `cancel_credit` drops it. Its author can
+         *     approve it only from its `due_ms`. `refund_unshipped` refunds every paid lot that has not shipped.
          *     `paid_by_hand` records what the operator has paid the seller outside the provider.
          * @enum {string}
          */
@@ -7284,6 +7285,12 @@ export interface components {
             held: number;
             /**
              * Format: int64
+             * @description What the site owes the seller, or, if negative, the seller the site. Beyond the amounts below, it includes
+             *     commission that the seller has paid on sales that were refunded later.
+             */
+            net?: number;
+            /**
+             * Format: int64
              * @description The seller's debt, which later payouts repay.
              */
             owed: number;
@@ -7633,6 +7640,8 @@ export interface components {
              */
             settled_volume: number;
             user: string;
+            /** @description The user's money that waits for a person. */
+            waits?: components["schemas"]["WaitingAmount"][];
         };
         /** @description The result of a review. */
         ExposureLimitInput: {
@@ -7750,6 +7759,15 @@ export interface components {
         /** @description The sellers that the caller follows, most recently followed first. */
         FollowedSellers: {
             items: components["schemas"]["FollowedSeller"][];
+        };
+        /** @description How a form's page works on a second origin. */
+        FormIsolation: {
+            /** @description The origin on which to open the form's path. */
+            origin: string;
+            /** @description The origin of `return_path`. */
+            return_origin: string;
+            /** @description A bearer token that can only get and submit this form, for two hours. Absent if the request had such a token. */
+            token?: string | null;
         };
         /**
          * @deprecated
@@ -8101,7 +8119,7 @@ export interface components {
              * @description What happened. Later releases may add kinds, so a client must accept an unknown one.
              * @enum {string}
              */
-            kind: "show_scheduled" | "show_started" | "show_rescheduled" | "show_canceled" | "dispute_queued" | "won" | "payment_due" | "offered" | "payment_declined" | "payment_rejected" | "payment_confirmed" | "receipt" | "shipped" | "delivered" | "refunded" | "pre_bid_discarded" | "sold" | "payout_account_needed" | "payment_reported" | "payment_received" | "address_changed" | "paid_out" | "payout_returned" | "bank_account_changed" | "chargeback" | "payment_held" | "canceled" | "message" | "dispute_opened" | "dispute_resolved" | "refund_offered" | "refund_offer_declined" | "withdrawal_receipt" | "buyer_canceled" | "return_requested" | "return_shipped" | "return_arrived" | "return_closed" | "identity_required" | "identity_overdue" | "identity_verified" | "identity_rejected" | "application_approved" | "application_rejected";
+            kind: "show_scheduled" | "show_started" | "show_rescheduled" | "show_canceled" | "dispute_queued" | "work_queued" | "won" | "payment_due" | "offered" | "payment_declined" | "payment_rejected" | "payment_confirmed" | "receipt" | "shipped" | "delivered" | "refunded" | "pre_bid_discarded" | "sold" | "payout_account_needed" | "payment_reported" | "payment_received" | "address_changed" | "paid_out" | "payout_returned" | "bank_account_changed" | "chargeback" | "payment_held" | "canceled" | "message" | "dispute_opened" | "dispute_resolved" | "refund_offered" | "refund_offer_declined" | "withdrawal_receipt" | "buyer_canceled" | "return_requested" | "return_shipped" | "return_arrived" | "return_closed" | "identity_required" | "identity_overdue" | "identity_verified" | "identity_rejected" | "application_approved" | "application_rejected";
             /**
              * Format: int64
              * @description The number of further lots that it is about.
@@ -8497,28 +8515,10 @@ export interface components {
             lots: components["schemas"]["BatchLot"][];
         };
         /** @description What a shopper needs to decide on a lot. */
-        LotDetails: {
-            /**
-             * Format: int64
-             * @description The fee for each further lot.
-             */
-            additional_shipping_fee: number;
+        LotDetails: components["schemas"]["SaleTerms"] & {
             auction: components["schemas"]["Auction"];
             /** @description The item's images and videos, in display order. A copy without its own has those of the lot's `media_of`. */
             media: components["schemas"]["ItemMedia"][];
-            seller_identity?: components["schemas"]["SaleIdentity"] | null;
-            /** @description The fees by destination, which replace the two above. Absent if those apply everywhere. */
-            shipping_areas?: components["schemas"]["ShippingArea"][] | null;
-            /**
-             * Format: int64
-             * @description The fee for a parcel's first lot, in minor units. Neither fee can rise once the lot has taken a pre-bid.
-             */
-            shipping_fee: number;
-            /**
-             * Format: int64
-             * @description How many days after the delivery its buyer can withdraw. Absent without that right.
-             */
-            withdrawal_days?: number | null;
         };
         /** @description The seller's own lot number. */
         LotLabel: {
@@ -10164,7 +10164,7 @@ export interface components {
             title: string;
             withdrawal_stage?: components["schemas"]["WithdrawalStage"] | null;
         };
-        /** @description What a parcel has cost, and how it was paid. Amounts are in minor units. */
+        /** @description What some charges have paid for, in minor units. Once it is issued, only its refunds and its lots' states change. */
         ParcelReceipt: {
             buyer: components["schemas"]["OrderParty"];
             /** @description Empty until a payment has arrived. */
@@ -10342,7 +10342,7 @@ export interface components {
             currency: string;
             /**
              * Format: int64
-             * @description When it is posted without an approval, in Unix milliseconds.
+             * @description From when its author may approve it, in Unix milliseconds.
              */
             due_ms: number;
             /**
@@ -10713,6 +10713,7 @@ export interface components {
         };
         /** @description What a page needs to run a provider's script. */
         ProviderFormPage: {
+            isolation?: components["schemas"]["FormIsolation"] | null;
             /** @description What to pass to the script. Its fields depend on the provider. */
             parameters: Record<string, never>;
             /** @description The path on this site to go to afterwards. */
@@ -10857,7 +10858,7 @@ export interface components {
             amount: number;
             /**
              * Format: int64
-             * @description The part for this parcel. It is less if the lots that it paid for were shipped separately.
+             * @description The same as `amount`, because a charge is on one receipt.
              */
             applied: number;
             /**
@@ -12366,7 +12367,7 @@ export interface components {
             phone: string;
             /** @description Required in the countries whose format the server knows. */
             postal_code?: string;
-            /** @description State, province or prefecture. Required in AU, CA, JP and US. */
+            /** @description State, province or prefecture. Required in AU, CA, JP and US. A US state's name is replaced by its code. */
             region?: string;
         };
         /** @description A lot's shipping fees to an area, in minor units. An address takes those of the longest `prefix` that it matches. */
@@ -12912,7 +12913,7 @@ export interface components {
             disputes: number;
             /**
              * Format: int64
-             * @description The exposure limits for which a charge or a payout waits, or soon will.
+             * @description The entries of `admin/exposures` whose money waits for a person, or soon will wait for a limit.
              */
             exposures?: number;
             /**
@@ -13428,6 +13429,17 @@ export interface components {
          * @enum {string}
          */
         ViolationOutcome: "repaired" | "repairable" | "manual" | "failed";
+        /** @description An amount that waits for a person. */
+        WaitingAmount: {
+            /** Format: int64 */
+            amount: number;
+            /**
+             * Format: int64
+             * @description Since when some amount has waited for this step, in Unix milliseconds.
+             */
+            since_ms: number;
+            step: components["schemas"]["WaitingStep"];
+        };
         /** @description A restarted replica that does not vote until other voters have responded. */
         WaitingReplica: {
             /** @description The nodes that have not responded to it. */
@@ -13448,6 +13460,11 @@ export interface components {
              */
             waited_ms: number;
         };
+        /**
+         * @description What a person must do for an amount. Later releases may add values.
+         * @enum {string}
+         */
+        WaitingStep: "approve_credit" | "review_limit" | "release_hold" | "add_account" | "fix_refusal" | "release_returned" | "decide_dispute" | "confirm_delivery" | "pay_by_hand";
         /** @description The payouts in one currency that wait for an export. */
         WaitingTransfers: {
             /**

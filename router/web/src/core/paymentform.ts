@@ -27,7 +27,9 @@ export interface Cardholder {
   email: string;
 }
 
-export type SdkOutcome = { status: 'failed'; message: string } | { status: 'finished'; fields: Record<string, string> };
+/** `isError`: the window did not open. */
+export type SdkOutcome =
+  { status: 'failed'; message: string; isError?: true } | { status: 'finished'; fields: Record<string, string> };
 
 const RESULT_FIELDS = ['paymentId', 'txId', 'paymentToken', 'billingKey', 'billingIssueToken'];
 

@@ -7,7 +7,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { type FormRef, parseFormPath, readOutcome, type SdkOutcome } from '../core/paymentform';
 import { lang, money, t } from '../i18n';
 import { ignoreNotFound, problemOf } from '../net/api';
-import { getForm, type PaymentForm, submitForm } from '../net/paymentform';
+import { getForm, type PaymentForm, siteOrigin, submitForm } from '../net/paymentform';
 import { site } from '../state/branding';
 import { useTitle } from '../state/chrome';
 import { usePaged } from '../state/paged';
@@ -44,7 +44,7 @@ export default function PaymentFormPage(): VNode {
       {at && form && <OpenForm at={at} form={form} />}
       {list.items?.length === 0 && <p data-testid="form-closed">{t('payForm.closed')}</p>}
       {isSignedOut ? <p>{t('payForm.signedOut')}</p> : <PageEnd list={list} />}
-      <a class="button soft" data-testid="form-back" href={form?.return_path ?? '/purchases'}>
+      <a class="button soft" data-testid="form-back" href={form?.return_path ?? `${siteOrigin()}/purchases`}>
         {t(form ? 'payForm.back' : 'nav.purchases')}
       </a>
     </main>
@@ -59,7 +59,11 @@ function OpenForm({ at, form }: { at: FormRef; form: PaymentForm }): VNode {
     setProgress({ step: 'choosing', error });
   };
   const finish = async (outcome: SdkOutcome): Promise<void> => {
-    if (outcome.status === 'failed') return fail(`${t('payForm.unfinished')} ${outcome.message}`);
+    if (outcome.status === 'failed') {
+      // If the provider is down, the server then spares the buyer a strike. Naver Pay's message must be unchanged.
+      if (parameters.kind === 'payment' && outcome.isError) submitForm(at, {}).catch(() => undefined);
+      return fail(outcome.message || t('payForm.unfinished'));
+    }
     setProgress({ step: 'confirming' });
     try {
       // The form is gone once it is paid or closed, and the order's page says which.

@@ -1,4 +1,4 @@
-/** A parcel's receipt, to read or to print. */
+/** A receipt, to read or to print. */
 import type { VNode } from 'preact';
 import type { ParcelReceipt } from '../core/bill';
 import { offerInQuery } from '../core/order';
@@ -110,13 +110,12 @@ function Sheet({ receipt }: { receipt: ParcelReceipt }): VNode {
 }
 
 function Charge({ charge, currency }: { charge: ParcelReceipt['charges'][number]; currency: string }): VNode {
-  const { card, amount, applied, at_ms: atMs } = charge;
+  const { card, amount, at_ms: atMs } = charge;
   return (
     <li>
       <div>
         <p>{card ? chargedMethod(card) : t(charge.is_direct ? 'bill.direct' : 'bill.online')}</p>
         {atMs != null && <p class="hint">{fullDate(atMs)}</p>}
-        {applied < amount && <p class="hint">{t('bill.applied', { amount: money(applied, currency) })}</p>}
       </div>
       <strong class="money">{money(amount, currency)}</strong>
     </li>

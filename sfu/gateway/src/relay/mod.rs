@@ -150,7 +150,7 @@ impl Relay {
             }
             SourceEvent::Tag(tag) => {
                 metrics::count_received_bytes(tag.body.len());
-                for mut tag in self.strays.push(tag).into_iter().flatten() {
+                for mut tag in self.strays.push(tag) {
                     if tag.role() == TagRole::Frame {
                         tag = self.timeline.place(&tag, now);
                         self.throttle.on_frame(tag.dts_ms);

@@ -1,13 +1,13 @@
 //! Notices for the operators. Roles are stored with the accounts, so an index lists who may have that one.
 
-use super::{Activity, deliver};
+use super::{Activity, deliver, emit, emitting_write};
 use crate::{
-    context::Context,
+    context::{Context, Transaction},
     records::{Erasure, Export, Page, RecordKind, Retention},
 };
 use auction::{Id, Rights};
 use commerce_types::{error::Result, ids::fixed_id};
-use marketplace::account::AccountOp;
+use marketplace::{account::AccountOp, record::RecordWrite};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -39,29 +39,63 @@ pub async fn enroll(cx: &Context, user: &Id, rights: Rights) {
     }
 }
 
+async fn candidates(cx: &Context) -> Result<BTreeSet<Id>> {
+    let members = Page::first(MAX_MEMBERS);
+    let listed = cx.records.list::<StaffMember>(&fixed_id(PARTITION), members).await?;
+    let enrolled = listed.iter().filter_map(|member| Id::parse(&member.name));
+    Ok(enrolled.chain(cx.options.operators.iter().cloned()).collect())
+}
+
+async fn is_operator(cx: &Context, user: &Id) -> Result<bool> {
+    let Ok(account) = cx.ports.cluster.account(user, AccountOp::Read).await? else {
+        return Ok(false);
+    };
+    let has_role = account.rights.has(Rights::OPERATOR) || cx.options.operators.contains(user);
+    Ok(has_role && account.ban_reason.is_none())
+}
+
 /// Tells every current operator. One unavailable shard does not stop the others, and a repeat changes nothing.
 #[erased::boxed]
 pub async fn tell_operators(cx: &Context, activity: &Activity) -> Result<()> {
-    let listed = cx
-        .records
-        .list::<StaffMember>(&fixed_id(PARTITION), Page::first(MAX_MEMBERS))
-        .await?;
-    let mut users: BTreeSet<Id> = listed.iter().filter_map(|member| Id::parse(&member.name)).collect();
-    users.extend(cx.options.operators.iter().cloned());
     let mut result = Ok(());
-    for user in &users {
-        result = tell_if_operator(cx, user, activity).await.and(result);
+    for user in &candidates(cx).await? {
+        let told = match is_operator(cx, user).await {
+            Ok(true) => deliver(cx, user, activity.clone()).await,
+            other => other.map(drop),
+        };
+        result = told.and(result);
     }
     result
 }
 
-async fn tell_if_operator(cx: &Context, user: &Id, activity: &Activity) -> Result<()> {
-    let Ok(account) = cx.ports.cluster.account(user, AccountOp::Read).await? else {
-        return Ok(());
-    };
-    let is_operator = account.rights.has(Rights::OPERATOR) || cx.options.operators.contains(user);
-    if is_operator && account.ban_reason.is_none() {
-        deliver(cx, user, activity.clone()).await?;
+/// An unavailable shard must not keep work out of a queue. The notice reveals nothing, so a doubtful operator gets it.
+#[erased::boxed]
+async fn likely_operators(cx: &Context) -> Vec<Id> {
+    let configured = |_| cx.options.operators.iter().cloned().collect();
+    let mut operators = Vec::new();
+    for user in candidates(cx).await.unwrap_or_else(configured) {
+        if is_operator(cx, &user).await.unwrap_or(true) {
+            operators.push(user);
+        }
+    }
+    operators
+}
+
+/// Tells the operators if a queue of `T` has been empty. Call it in the transaction that adds an entry.
+pub async fn note_arrival<T: RecordKind>(tx: &mut Transaction<'_>) -> Result<()> {
+    if tx.list::<T>(Page::first(1)).await?.is_empty() {
+        for user in likely_operators(tx.context()).await {
+            emit(tx, &user, Activity::of_staff_queue(tx.partition(), tx.now_ms()))?;
+        }
     }
     Ok(())
+}
+
+/// Like [`note_arrival`], for a commit outside a transaction.
+pub async fn arrival_writes<T: RecordKind>(cx: &Context, queue: &Id) -> Result<Vec<RecordWrite>> {
+    if cx.records.count::<T>(queue).await? > 0 {
+        return Ok(Vec::new());
+    }
+    let write = |user: &Id| emitting_write(cx, user, Activity::of_staff_queue(queue, cx.now_ms()));
+    likely_operators(cx).await.iter().map(write).collect()
 }

@@ -161,7 +161,12 @@ async fn change(
             changed_ms: after.changed_ms,
         };
         let (index, name) = (after.status.index()?, entry_name(user, after.changed_ms));
-        cx.records.put(&index, &name, &entry).await?;
+        let mut listing = vec![put_at(&name, &entry, 0)?];
+        if after.status == ApplicationStatus::Pending {
+            listing.extend(inbox::staff::arrival_writes::<ApplicationEntry>(cx, &index).await?);
+        }
+        // After a conflict, the entry exists.
+        cx.records.commit(&index, listing).await?;
         let mut writes = vec![put_at("", &after, version)?];
         if let Some(activity) = decision_activity(&after) {
             writes.push(inbox::emitting_write(cx, user, activity)?);

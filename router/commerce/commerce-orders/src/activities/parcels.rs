@@ -1,4 +1,4 @@
-//! Keeps a buyer's inbox in step with an order's bills: one entry for all of its wins, and a receipt for each parcel.
+//! Keeps a buyer's inbox in step with an order's bills: one entry for all of its wins, and one for each receipt.
 //!
 //! [`sync`] derives both from the current order, so it may run late, twice or out of order. It usually runs in a
 //! commit that a win or a payment causes anyway.
@@ -16,8 +16,8 @@ use commerce_core::{
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     seller_status::SellerStatus,
 };
-use commerce_types::{bill::timing::PendingCharges, cards::DeclineReason, error::Result, ids::is_guest};
-use order_model::{LineIndex, LineState, Order, Payment};
+use commerce_types::{cards::DeclineReason, error::Result, ids::is_guest};
+use order_model::{LineIndex, LineState, Order};
 use serde::{Deserialize, Serialize};
 
 /// An older charge gets no notice, because the inbox may have dropped the one that it had.
@@ -48,15 +48,18 @@ pub fn remind_to_pay(tx: &mut Transaction<'_>, order: &Order, at_ms: u64) -> Res
     }
 }
 
-/// What the buyer must pay, or else their latest parcel.
+/// What the buyer must pay, or else their latest wins. Once those are paid, no refund or shipment changes it.
 fn wins(order: &Order) -> Option<Activity> {
     let unpaid = lines_to_pay(order);
-    let kept = order.lines_where(|line| !line.state().is_ended());
+    let kept = order.lines_where(|line| line.state() != LineState::Canceled);
     let latest = kept.last().copied().or(order.line_indexes().next_back())?;
-    let bill = order.bill(latest);
+    let (lines, bill) = match order.receipt_of(latest).filter(|own| own.lines.contains(&latest)) {
+        Some(receipt) => (receipt.lines, receipt.bill),
+        None => (order.billed_with(latest), order.bill(latest)),
+    };
     let has_tax = order.lines[latest].tax.waiting_since_ms.is_none();
     let total = bill.shipping_fee.filter(|_| has_tax).map(|_| bill.total);
-    let won = of_lots(Kind::Won, order, latest, order.billed_with(latest).len(), total);
+    let won = of_lots(Kind::Won, order, latest, lines.len(), total);
     let due = |at: &LineIndex| of_lots(Kind::PaymentDue, order, *at, unpaid.len(), amount_due(order, &unpaid));
     Some(Activity {
         id: Activity::new(Kind::Won, format!("{}.{}", order.seller, order.id), 0).id,
@@ -64,7 +67,7 @@ fn wins(order: &Order) -> Option<Activity> {
     })
 }
 
-/// Corrects an entry, without making it news again.
+/// Updates the entry of the wins, without making it news again.
 async fn amend(tx: &mut Transaction<'_>, mut entry: InboxEntry, activity: Activity) -> Result<()> {
     let at_ms = entry.activity.at_ms;
     entry.activity = Activity { at_ms, ..activity };
@@ -94,67 +97,37 @@ pub(crate) async fn sync(tx: &mut Transaction<'_>, order: &Order, news_ms: Optio
     send_receipts(tx, order).await
 }
 
-/// The time up to which an order's charges need no receipt. One that still awaits its e-mail does not count, because
-/// it will not show the lots that leave its parcel before then.
+/// The time before which an order's charges need no receipt. Release 0.5.0 sent one for each parcel instead.
 async fn covered_ms(tx: &mut Transaction<'_>, order: &Order) -> Result<u64> {
-    let erased_ms = SellerStatus::read(tx).await?.erased_ms.unwrap_or(0);
+    let erased_ms = SellerStatus::read(tx).await?.erased_ms.map_or(0, |at_ms| at_ms + 1);
     let mut covered_ms = erased_ms.max(tx.now_ms().saturating_sub(MAX_RECEIPT_AGE_MS));
     for line in &order.lines {
         let entry = tx.get::<InboxEntry>(&about(Kind::Receipt, order, line, 0).id).await?;
-        if let Some(sent) = entry.filter(|entry| !entry.awaits_mail) {
-            covered_ms = covered_ms.max(sent.activity.at_ms);
-        }
+        covered_ms = covered_ms.max(entry.map_or(0, |sent| sent.activity.at_ms));
     }
     Ok(covered_ms)
 }
 
-/// A receipt's time is that of the latest charge that it covers.
+/// A receipt's time is that of its latest charge.
 async fn send_receipts(tx: &mut Transaction<'_>, order: &Order) -> Result<()> {
-    let mut bills = order.bills();
-    bills.retain(|(_, bill)| !bill.charges.is_empty());
-    if bills.is_empty() {
-        return Ok(());
+    let mut receipts = order.receipts();
+    if !receipts.is_empty() {
+        let covered_ms = covered_ms(tx, order).await?;
+        receipts.retain(|receipt| receipt.timing.last_ms >= covered_ms);
     }
-    let covered_ms = covered_ms(tx, order).await?;
-    let is_unread = |payment: &Payment| payment.hold().is_some() && payment.facts.revision == 0;
-    let mut pending = PendingCharges {
-        first_ms: u64::MAX,
-        last_ms: 0,
-        can_grow: order.show.is_some(),
-        awaits_card: tx.context().ports.payments.charges().is_some() && order.payments.iter().any(is_unread),
-    };
-    let mut receipts = Vec::new();
-    for (first, bill) in bills {
-        let mut receipt = of_lots(
-            Kind::Receipt,
-            order,
-            first,
-            order.billed_with(first).len(),
-            Some(bill.paid),
-        );
-        let entry = tx.get::<InboxEntry>(&receipt.id).await?;
-        let since_ms = covered_ms.max(entry.as_ref().map_or(0, |entry| entry.activity.at_ms));
-        for charge in &bill.charges {
-            if let Some(at_ms) = charge.at_ms.filter(|at_ms| *at_ms > since_ms) {
-                pending.first_ms = pending.first_ms.min(at_ms);
-                receipt.at_ms = receipt.at_ms.max(at_ms);
-            }
+    for mut receipt in receipts {
+        let total = Some(receipt.bill.total);
+        let mut notice = of_lots(Kind::Receipt, order, receipt.lines[0], receipt.lines.len(), total);
+        notice.at_ms = receipt.timing.last_ms;
+        let sent = tx.get::<InboxEntry>(&notice.id).await?;
+        if sent.is_some_and(|sent| sent.activity.at_ms >= notice.at_ms) {
+            continue;
         }
-        if receipt.at_ms > 0 {
-            pending.last_ms = pending.last_ms.max(receipt.at_ms);
-            pending.can_grow &= !has_shipped(order, first);
-            receipts.push(receipt);
-        } else if let Some(entry) = entry {
-            amend(tx, entry, receipt).await?;
+        receipt.timing.awaits_card &= tx.context().ports.payments.charges().is_some();
+        if let Some(due_ms) = receipt.timing.wait_until_ms(tx.now_ms()) {
+            return tx.schedule_at(&SyncInbox::new(tx.partition(), order, None), due_ms);
         }
-    }
-    if !receipts.is_empty()
-        && let Some(due_ms) = pending.wait_until_ms(tx.now_ms())
-    {
-        return tx.schedule_at(&SyncInbox::new(tx.partition(), order, None), due_ms);
-    }
-    for receipt in &receipts {
-        inbox::add(tx, receipt).await?;
+        inbox::add(tx, &notice).await?;
     }
     Ok(())
 }

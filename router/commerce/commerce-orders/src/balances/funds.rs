@@ -100,10 +100,8 @@ impl Funds {
             true => Money::ZERO,
             false => super::risk::payout_allowance(tx, currency).await?.min(split.payable),
         };
-        let interval_ms = tx
-            .context()
-            .balance_policy()
-            .map_or(0, |policy| policy.batch_interval_ms);
+        let policy = tx.context().balance_policy();
+        let interval_ms = policy.map_or(0, |policy| policy.interval_before_ms(currency, allowed.get()));
         let mut earliest_ms = book.batches.bank.quoted_until_ms;
         let mut lacks_account = false;
         if tx.context().pays_by_bank_file()

@@ -1,9 +1,10 @@
 //! Whether a seller may be paid, and whether they are still new.
 
 use auction::Id;
+use commerce_bank::validate::is_held_by;
 use commerce_core::{
     context::{Context, Transaction},
-    payout_accounts::PayoutAccount,
+    payout_accounts::{BankAccount, PayoutAccount},
     records::{Erasure, Export, RecordKind, Retention},
     seller_status::SellerStatus,
 };
@@ -11,8 +12,9 @@ use commerce_types::error::Result;
 use order_model::{Deadlines, EarningTerms, Order};
 use serde::{Deserialize, Serialize};
 
+const DAY_MS: u64 = 86_400_000;
 /// A seller is new until this long after their first paid-out delivery, when most chargebacks for it have arrived.
-const NEW_SELLER_PERIOD_MS: u64 = 30 * 86_400_000;
+const NEW_SELLER_PERIOD_MS: u64 = 30 * DAY_MS;
 
 /// A decision of the staff to stop a seller's payouts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,7 +109,10 @@ impl PayoutBlock {
         } else if status.is_banned && !standing.is_ban_waived {
             Err(PayoutBlock::Banned)
         } else if is_by_bank {
-            PayoutAccount::ready_id(tx).await?.ok_or(PayoutBlock::NoAccount)
+            match tx.get::<BankAccount>("").await? {
+                Some(account) if is_own_account(tx, &account.details.holder).await? => Ok(account.id),
+                _ => Err(PayoutBlock::NoAccount),
+            }
         } else if provider.charges().is_some() && provider.payouts().is_none() {
             Err(PayoutBlock::NoAccount)
         } else if provider.payouts().is_some() {
@@ -117,6 +122,12 @@ impl PayoutBlock {
             (!provider.is_direct()).then(String::new).ok_or(PayoutBlock::NoAccount)
         })
     }
+}
+
+/// Whether a bank account's holder is the transaction's seller, as far as their identity tells.
+pub(crate) async fn is_own_account(tx: &mut Transaction<'_>, holder: &str) -> Result<bool> {
+    let identity = commerce_identity::in_force(tx).await?;
+    Ok(identity.is_none_or(|own| is_held_by(holder, &own.legal_name) || is_held_by(holder, &own.representative)))
 }
 
 /// Where the seller's balance goes, unless they must wait. It reads the account itself, so that no payout is requested
@@ -166,13 +177,22 @@ pub async fn deadlines(tx: &mut Transaction<'_>) -> Result<Deadlines> {
     })
 }
 
-/// How the earnings of a lot that opens now reach the balance. `None` if it gets a payout of its own.
+/// How the earnings of a lot that opens now reach the balance. `None` if it gets a payout of its own. The reserve
+/// ends within the time for which the provider lets the site hold a seller's money.
 #[must_use]
 pub fn earning_terms(cx: &Context) -> Option<EarningTerms> {
-    cx.balance_policy().map(|policy| EarningTerms {
+    let policy = cx.balance_policy()?;
+    let charges = cx.ports.payments.charges().filter(|_| !cx.pays_by_bank_file());
+    let holding_ms = charges.and_then(|charges| charges.limits().max_holding_ms);
+    let returns = cx.site.get().map(|site| site.returns).unwrap_or_default();
+    let withdrawal_ms = (u64::from(returns.withdrawal_days) + 1) * DAY_MS;
+    let waited_ms = cx.options.longest_payout_wait_ms(returns.ship_ms(), withdrawal_ms);
+    // A release is rounded up by at most a day.
+    let left_ms = holding_ms.map_or(u64::MAX, |limit_ms| limit_ms.saturating_sub(waited_ms + DAY_MS));
+    Some(EarningTerms {
         availability_ms: policy.availability_ms,
         reserve_bps: policy.reserve_bps,
-        reserve_ms: policy.reserve_ms,
+        reserve_ms: policy.reserve_ms.min(left_ms),
         covers_marked_payments: cx.pays_by_bank_file(),
     })
 }

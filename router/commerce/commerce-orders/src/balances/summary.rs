@@ -36,6 +36,9 @@ pub struct CurrencyBalance {
     pub owed: Money,
     /// The commission on payments outside the provider, which the seller has yet to pay.
     pub commission_owed: Money,
+    /// Commission that the seller has paid on sales that were refunded later.
+    #[serde(default)]
+    pub commission_credit: Money,
 }
 
 /// A seller's balance.
@@ -63,7 +66,7 @@ pub struct SellerBalance {
 }
 
 /// What each part of a seller's money in one currency waits for.
-fn upcoming(outlook: &Outlook, funds: &Funds, destination: &Destination) -> Vec<(Wait, Money)> {
+pub(super) fn upcoming(outlook: &Outlook, funds: &Funds, destination: &Destination) -> Vec<(Wait, Money)> {
     let blocked = destination.as_ref().err().map(|block| WaitReason::from(*block));
     let until = |reason, at_ms: u64| Wait {
         reason,
@@ -104,11 +107,19 @@ fn upcoming(outlook: &Outlook, funds: &Funds, destination: &Destination) -> Vec<
 }
 
 impl CurrencyBalance {
-    fn new(accounts: &Balances, outlook: &Outlook, parts: &[(Wait, Money)]) -> CurrencyBalance {
-        let commission = Money::from_balance(-accounts.of(Account::CommissionOwed));
+    /// What the site owes the seller. It is negative if the seller owes the site.
+    #[must_use]
+    pub fn net(&self) -> i128 {
+        let earned = self.pending + self.held + self.available + self.commission_credit;
+        i128::from(earned) - i128::from(self.owed + self.commission_owed)
+    }
+
+    pub(super) fn new(accounts: &Balances, outlook: &Outlook, parts: &[(Wait, Money)]) -> CurrencyBalance {
+        let commission = accounts.of(Account::CommissionOwed) + i128::from(outlook.of(Bucket::Fees));
         let mut balance = CurrencyBalance {
             owed: Money::from_balance(-accounts.of(Account::Debt)),
-            commission_owed: commission.excess_over(outlook.of(Bucket::Fees)),
+            commission_owed: Money::from_balance(-commission),
+            commission_credit: Money::from_balance(commission),
             ..CurrencyBalance::default()
         };
         for (wait, amount) in parts {
@@ -156,15 +167,19 @@ impl OrderSums {
     }
 }
 
+/// A site that pays no sellers needs no account from them.
+pub(super) async fn destination(tx: &mut Transaction<'_>) -> Result<Destination> {
+    let status = SellerStatus::read(tx).await?;
+    let needs_none = tx.context().ports.payments.is_direct() && !tx.context().pays_by_bank_file();
+    Ok(match PayoutBlock::check(tx, status).await? {
+        Err(PayoutBlock::NoAccount) if needs_none => Ok(String::new()),
+        checked => checked,
+    })
+}
+
 /// The balance of the transaction's seller.
 pub async fn summarize(tx: &mut Transaction<'_>) -> Result<SellerBalance> {
-    let status = SellerStatus::read(tx).await?;
-    let destination = match PayoutBlock::check(tx, status).await? {
-        Err(PayoutBlock::NoAccount) if tx.context().ports.payments.is_direct() && !tx.context().pays_by_bank_file() => {
-            Ok(String::new())
-        }
-        checked => checked,
-    };
+    let destination = destination(tx).await?;
     let needs_backfill = !sums::is_complete(tx).await?;
     let mut orders = match needs_backfill {
         true => OrderSums::from_open_orders(tx).await?,
@@ -197,7 +212,8 @@ pub async fn summarize(tx: &mut Transaction<'_>) -> Result<SellerBalance> {
 #[erased::boxed]
 pub async fn read(cx: &Context, seller: &Id) -> Result<SellerBalance> {
     let balance = cx.call(&ReadBalance(seller.clone())).await?;
-    if balance.needs_backfill && !balance.currencies.is_empty() {
+    let is_overpaid = balance.currencies.values().any(|own| !own.commission_credit.is_zero());
+    if (balance.needs_backfill && !balance.currencies.is_empty()) || is_overpaid {
         let backfill = BackfillSums { seller: seller.clone() };
         if let Err(error) = cx.call(&backfill).await {
             tracing::warn!(%seller, %error, "cannot backfill the sums of a balance; its next read tries again");

@@ -17,6 +17,7 @@ use commerce_core::{
 use commerce_types::error::Result;
 use order_model::{
     FINANCIAL_RECORD, LineIndex, Order,
+    ledger::Balances,
     outlook::{Bucket, Outlook},
 };
 use serde::{Deserialize, Serialize};
@@ -261,6 +262,12 @@ impl Operation for BackfillSums {
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
         let progress = tx.get::<BackfillProgress>("").await?.unwrap_or_default();
+        // Release 0.5.0 did not list overpaid commission, and such a seller may have no job that would.
+        for ledger in tx.list::<Balances>(Page::first(super::MAX_CURRENCIES)).await? {
+            if let Some(currency) = Currency::parse(&ledger.name) {
+                super::waits::note(tx, currency).await?;
+            }
+        }
         if progress.is_complete {
             return Ok(());
         }

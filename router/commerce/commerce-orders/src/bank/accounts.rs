@@ -3,7 +3,7 @@
 //! A stolen session could redirect the payouts, so a change delays them and notifies the seller.
 
 use super::{holders, ledgers, require_enabled, validate};
-use crate::jobs::payments::wake_seller;
+use crate::{balances::is_own_account, jobs::payments::wake_seller};
 use auction::Id;
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -37,7 +37,6 @@ pub async fn set_account(cx: &Context, seller: &Id, details: BankDetails) -> Res
     require_enabled(cx)?;
     let details = validate::normalize(&details)?;
     let confirmed = holders::confirm(cx, seller, &details).await?;
-    holders::check_identity(cx, seller, confirmed.as_deref().unwrap_or(&details.holder)).await?;
     let set = SetAccount {
         seller: seller.clone(),
         details,
@@ -67,6 +66,10 @@ impl Operation for SetAccount {
         let status = SellerStatus::read(tx).await?;
         if status.has_left(tx.context(), &self.seller).await? {
             return Err(Error::Forbidden("the account has been erased".into()));
+        }
+        if !is_own_account(tx, &self.details.holder).await? {
+            let why = "must be the legal name or the representative in the seller's identity";
+            return Err(Error::invalid("holder", why));
         }
         let redirects_money = match tx.get::<BankAccount>("").await? {
             Some(mut known) if known.details == self.details => {

@@ -1,4 +1,4 @@
-//! Compares an account's holder with the bank's records and with the seller's identity.
+//! Compares an account's holder with the bank's records.
 
 use super::validate;
 use crate::provider::with_timeout;
@@ -43,21 +43,6 @@ pub(super) async fn confirm(cx: &Context, seller: &Id, details: &BankDetails) ->
         HolderLookup::NoAccount => Err(Error::invalid("number", "the bank has no such account")),
         HolderLookup::Unsupported => Ok(None),
     }
-}
-
-pub(super) async fn check_identity(cx: &Context, seller: &Id, holder: &str) -> Result<()> {
-    let status = commerce_identity::status_of(cx, seller).await?;
-    if let Some(submission) = status.in_force()
-        && let Some(identity) = commerce_identity::revision_of(cx, seller, submission.revision).await?
-        && !validate::is_held_by(holder, &identity.legal_name)
-        && !validate::is_held_by(holder, &identity.representative)
-    {
-        return Err(Error::invalid(
-            "holder",
-            "must be the legal name or the representative in the seller's identity",
-        ));
-    }
-    Ok(())
 }
 
 /// A seller's lookups in one window of a day. In their partition, with an empty name.

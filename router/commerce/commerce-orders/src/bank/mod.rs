@@ -28,6 +28,7 @@ pub use reads::{BankFile, BankTransfer, WaitingTotal, download, file, list_files
 pub use records::{FileStatus, FileSummary};
 pub use restores::{Confirmation, PendingRestore, confirm_restore, recover, restore_status};
 pub use results::{Outcome, Recorded, TransferResult, cancel, record_rest, record_results};
+pub use returned::has_failed_transfer;
 
 use commerce_bank::{recovery_code, validate};
 use commerce_core::{context::Context, options::BankFileOptions, registry::Registry};

@@ -1,7 +1,12 @@
 //! Finds out whether a lot's payout has come back from the bank. Only the balance records that, not the order.
 
 use crate::balances::{Funds, PayoutBlock, Wait};
-use commerce_core::{context::Transaction, records::Page, seller_status::SellerStatus};
+use auction::Id;
+use commerce_core::{
+    context::{Context, Transaction},
+    records::Page,
+    seller_status::SellerStatus,
+};
 use commerce_types::error::Result;
 use order_model::{
     LineIndex, Order,
@@ -11,7 +16,7 @@ use order_model::{
 /// A return pauses the payouts, so it is among the seller's latest batches until its money is sent again.
 const BATCHES_TO_READ: usize = 20;
 
-/// What a lot that was paid out waits for, if a transfer since its credit has failed and none stands as paid.
+/// What a lot that was paid out waits for, if its transfer has failed and was not sent again.
 pub(crate) async fn wait_of_lot(tx: &mut Transaction<'_>, order: &Order, at: LineIndex) -> Result<Option<Wait>> {
     let line = &order.lines[at];
     let was_transferred = tx.context().pays_by_bank_file() && line.is_paid_out() && order.debt_repaid(at).is_zero();
@@ -26,11 +31,28 @@ pub(crate) async fn wait_of_lot(tx: &mut Transaction<'_>, order: &Order, at: Lin
     }
     batches.retain(|batch| batch.value.currency == order.currency);
     let statuses: Vec<BatchStatus> = batches.iter().map(|batch| batch.value.status).collect();
-    let is_paid = statuses.contains(&BatchStatus::Paid) || statuses.contains(&BatchStatus::ByHand);
-    if is_paid || !statuses.contains(&BatchStatus::Failed) {
+    if !statuses.contains(&BatchStatus::Failed) {
         return Ok(None);
     }
     let status = SellerStatus::read(tx).await?;
     let destination = PayoutBlock::check(tx, status).await?;
-    Ok(Some(Funds::read(tx, order.currency).await?.wait_of_lot(&destination)))
+    let funds = Funds::read(tx, order.currency).await?;
+    let is_paid = statuses.contains(&BatchStatus::Paid) || statuses.contains(&BatchStatus::ByHand);
+    // The lot was in the oldest of them. A later one that was paid before the return has not made up for it.
+    let is_still_back = statuses.last() == Some(&BatchStatus::Failed)
+        && destination
+            .as_ref()
+            .ok()
+            .is_none_or(|id| funds.book.batches.is_paused(id));
+    Ok((!is_paid || is_still_back).then(|| funds.wait_of_lot(&destination)))
+}
+
+/// Whether one of a seller's latest transfers has failed. If not, none of their lots waits for a returned one.
+#[erased::boxed]
+pub async fn has_failed_transfer(cx: &Context, seller: &Id) -> Result<bool> {
+    let batches = cx
+        .records
+        .list::<PayoutBatch>(seller, Page::last(BATCHES_TO_READ))
+        .await?;
+    Ok(batches.iter().any(|batch| batch.value.status == BatchStatus::Failed))
 }

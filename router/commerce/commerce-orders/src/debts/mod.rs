@@ -7,7 +7,7 @@ pub(crate) mod funding;
 pub(crate) mod payments;
 mod records;
 
-pub use erasure::{CheckSettled, check_settled};
+pub use erasure::{CheckSettled, check_settled, check_withdrawals};
 pub use records::{DebtPayment, DebtPaymentState, Overdraft};
 pub(crate) use records::{OpenDebtPage, ReversalSlot};
 

@@ -187,6 +187,7 @@ impl Operation for AdvanceBatch {
             return Ok(NextStep::Continue);
         }
         let listed = bank::list_due(tx, self.currency).await?;
+        balances::waits::note(tx, self.currency).await?;
         let funds = Funds::read(tx, self.currency).await?;
         let destination = balances::balance_destination(tx).await?;
         let is_by_bank = tx.context().pays_by_bank_file();
@@ -245,8 +246,9 @@ fn await_export(funds: &Funds, listed: Money, now_ms: u64) -> NextStep {
 /// Until when the job sleeps. Money that waits for a person or for the limit is checked hourly.
 fn rest(funds: &Funds, destination: Option<&str>, now_ms: u64) -> NextStep {
     let state = &funds.book.batches;
+    let release_ms = funds.split.reserve.first().map(|(until_ms, _)| *until_ms);
     if funds.split.payable.is_zero() {
-        NextStep::Sleep(funds.split.reserve.first().map(|(until_ms, _)| *until_ms))
+        NextStep::Sleep(release_ms)
     } else if destination.is_some_and(|account| state.is_paused(account)) {
         let why = "a payout has failed or was reversed; find out why, and then release the seller's payouts";
         NextStep::Blocked(now_ms + HOUR_MS, why.into())
@@ -255,7 +257,7 @@ fn rest(funds: &Funds, destination: Option<&str>, now_ms: u64) -> NextStep {
     } else if let Some(why) = &state.refusal {
         NextStep::Blocked(funds.next_batch_ms, why.clone())
     } else {
-        NextStep::Sleep(Some(funds.next_batch_ms))
+        NextStep::Sleep(Some(funds.next_batch_ms.min(release_ms.unwrap_or(u64::MAX))))
     }
 }
 

@@ -136,6 +136,7 @@ impl Operation for ReleasePayouts {
         let order = store::advance_money(tx, order).await?;
         // A payout that cannot be requested is due all the same.
         balances::count_order(tx, &order).await?;
+        balances::waits::note(tx, order.currency).await?;
         Ok(order.next_payout_ms())
     }
 }

@@ -8,6 +8,7 @@ use crate::{
 use auction::{Id, money::MONEY_MAX};
 use commerce_core::{
     context::{Context, Operation, Transaction},
+    inbox::staff,
     records::{Erasure, Export, Page, RecordKind, Retention},
     registry::Registry,
 };
@@ -53,7 +54,7 @@ impl RecordKind for ExposureRank {
     const RETENTION: Retention = WHILE_LISTED;
 }
 
-/// Named after an exposure that needs a review. The staff's badge counts these.
+/// Named after an exposure that needs a person. The staff's badge counts these.
 #[derive(Serialize, Deserialize)]
 pub struct WaitingReview {}
 
@@ -62,7 +63,7 @@ impl RecordKind for WaitingReview {
     const FORMAT: u32 = 1;
     const EXPORT: Export = INDEX;
     const ERASURE: Erasure = KEPT;
-    const RETENTION: Retention = Retention::Until("nothing waits for the limit");
+    const RETENTION: Retention = Retention::Until("nothing waits for a person");
 }
 
 fn name_of(key: &ExposureKey) -> String {
@@ -70,17 +71,25 @@ fn name_of(key: &ExposureKey) -> String {
 }
 
 impl UserExposure {
-    /// Whether a charge or a payout waits for the limit, or soon will.
-    #[must_use]
-    pub fn is_waiting(&self) -> bool {
-        self.exposure.listing(self.key.party) == Listing::Waiting
+    /// Whether the staff's badge and alert count it.
+    fn is_waiting(&self) -> bool {
+        self.listing() == Listing::Waiting
+    }
+
+    fn listing(&self) -> Listing {
+        match self.exposure.listing(self.key.party) {
+            _ if self.waits.iter().any(|wait| wait.step.is_news()) => Listing::Waiting,
+            Listing::Unlisted if !self.waits.is_empty() => Listing::Listed,
+            listing => listing,
+        }
     }
 
     /// Those that wait come first. Amounts in different currencies are compared as shares of their limits.
     fn entry_name(&self) -> String {
         let used_bps = self.exposure.amount.get().saturating_mul(10_000) / self.exposure.limit.get().max(1);
         let rank = sortable(MONEY_MAX.saturating_sub(used_bps));
-        format!("{}.{rank}.{}", u8::from(!self.is_waiting()), name_of(&self.key))
+        let is_idle = !self.is_waiting() && self.waits.is_empty();
+        format!("{}.{rank}.{}", u8::from(is_idle), name_of(&self.key))
     }
 }
 
@@ -106,8 +115,11 @@ impl Operation for IndexExposure {
         // The exposure is read after the list's head, which is always rewritten, so an older read cannot commit later.
         tx.force_commit();
         let current = read_one(tx.context(), &self.0).await?;
-        let listed = current.filter(|found| found.exposure.listing(self.0.party) != Listing::Unlisted);
+        let listed = current.filter(|found| found.listing() != Listing::Unlisted);
         let name = name_of(&self.0);
+        if listed.as_ref().is_some_and(UserExposure::is_waiting) {
+            staff::note_arrival::<WaitingReview>(tx).await?;
+        }
         if let Some(rank) = tx.get::<ExposureRank>(&name).await? {
             tx.delete::<UserExposure>(&rank.entry).await?;
             tx.delete::<ExposureRank>(&name).await?;
@@ -152,10 +164,9 @@ pub async fn list(cx: &Context, after: Option<&str>, limit: usize) -> Result<Exp
 
 /// Also repairs an entry whose exposure a restore has rewound, so that no job is left to update it.
 async fn refresh(cx: &Context, indexed: UserExposure) -> Option<UserExposure> {
-    let listing_of = |found: &UserExposure| found.exposure.listing(found.key.party);
     let read = async {
         match read_one(cx, &indexed.key).await? {
-            Some(current) if listing_of(&current) == listing_of(&indexed) => Ok(Some(current)),
+            Some(current) if current.listing() == indexed.listing() => Ok(Some(current)),
             _ => cx.call(&IndexExposure(indexed.key.clone())).await,
         }
     };

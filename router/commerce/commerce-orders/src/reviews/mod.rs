@@ -1,4 +1,4 @@
-//! What happens to the charges and payouts that exceed a limit: staff see them, and set the limit that resumes them.
+//! The staff's list of exposures and of the money that waits for a person, and the limits that resume it.
 //!
 //! ```text
 //!   resume    the job that follows a change of an exposure      index     the staff's list, worst first
@@ -8,7 +8,10 @@ pub mod index;
 mod resume;
 
 use crate::{
-    balances::risk::{Exposure, ExposureBook, ExposureKey, ReviewExposure},
+    balances::{
+        risk::{Exposure, ExposureBook, ExposureKey, ReviewExposure},
+        waits::{self, StaffWait},
+    },
     jobs::payments::wake_seller,
 };
 use auction::{Id, money::MONEY_MAX};
@@ -38,6 +41,18 @@ pub struct UserExposure {
     pub key: ExposureKey,
     /// The figures.
     pub exposure: Exposure,
+    /// The user's money that waits for a person.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waits: Vec<StaffWait>,
+}
+
+impl UserExposure {
+    async fn read(tx: &mut Transaction<'_>, key: ExposureKey) -> Result<UserExposure> {
+        let book = key.book(tx).await?;
+        let exposure = key.exposure_of(tx, &book).await?;
+        let waits = waits::read(tx, &key, &book).await?;
+        Ok(UserExposure { key, exposure, waits })
+    }
 }
 
 /// Reads all of a user's exposures. The caller must be staff.
@@ -58,8 +73,7 @@ impl Operation for ReadExposures {
         let mut found = Vec::new();
         for book in tx.list::<ExposureBook>(Page::first(MAX_BOOKS)).await? {
             if let Some(key) = ExposureKey::of_book(&self.0, &book.name) {
-                let exposure = key.exposure_of(tx, &book.value).await?;
-                found.push(UserExposure { key, exposure });
+                found.push(UserExposure::read(tx, key).await?);
             }
         }
         Ok(found)
@@ -105,7 +119,6 @@ impl Operation for SetLimit {
         if key.party == Party::Seller {
             wake_seller(tx)?;
         }
-        let exposure = key.exposure(tx).await?;
-        Ok(UserExposure { key, exposure })
+        UserExposure::read(tx, key).await
     }
 }

@@ -1,4 +1,4 @@
-//! Large credits by staff, which wait for a delay or a second operator.
+//! Large credits by staff, which wait for an approval: by a second operator, or by their author after a delay.
 //!
 //! A credit is paid from money that also belongs to other sellers. What one seller is credited at once is therefore
 //! limited over any period as long as the delay, whichever operators do it. So is what one operator credits to all
@@ -6,7 +6,10 @@
 
 use super::allowance::UseAllowance;
 use crate::{
-    balances::{self, SellerBook},
+    balances::{
+        self, SellerBook,
+        credits::{ImmediateCredit, PendingCredit, StaffCredit, StaffCredits},
+    },
     jobs::{orders::ORDER_QUEUE, payments::wake_seller},
     records::{SellerEntry, SellerEntryKind},
 };
@@ -15,11 +18,10 @@ use commerce_core::{
     context::{Context, Operation, Transaction},
     guest_owner::check_not_a_party,
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
-    records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
 use commerce_types::error::{Error, Result};
-use order_model::{FINANCIAL_RECORD, Money};
+use order_model::Money;
 use serde::{Deserialize, Serialize};
 
 /// Bounds each of the record's lists.
@@ -30,65 +32,9 @@ pub(super) fn register(registry: &mut Registry) {
     registry.operation::<PostCredit>().job::<PostCredit>();
 }
 
-/// A credit by an operator.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct StaffCredit {
-    /// The operator.
-    pub by: Id,
-    /// Why.
-    pub reason: String,
-    /// The currency.
-    pub currency: Currency,
-    /// The amount.
-    pub amount: Money,
-    /// It records a payment of the seller's debt. Otherwise it is an adjustment.
-    pub is_debt_payment: bool,
-}
-
-/// A credit that waits.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct PendingCredit {
-    /// Unique in the seller's partition.
-    pub id: u64,
-    /// The Unix time at which it is posted without an approval.
-    pub due_ms: u64,
-    /// The credit.
-    pub credit: StaffCredit,
-}
-
-#[derive(Serialize, Deserialize)]
-struct ImmediateCredit {
-    at_ms: u64,
-    currency: Currency,
-    amount: Money,
-}
-
-/// In a seller's partition, with an empty name.
-#[derive(Default, Serialize, Deserialize)]
-pub struct StaffCredits {
-    /// Oldest first.
-    pub pending: Vec<PendingCredit>,
-    /// Those of the last period that did not wait.
-    immediate: Vec<ImmediateCredit>,
-    /// How many have not waited, in all periods.
-    immediate_count: u64,
-}
-
-impl RecordKind for StaffCredits {
-    const KIND: &'static str = "staff_credits";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("the ledger has each credit once it is posted");
-    const ERASURE: Erasure = FINANCIAL_RECORD;
-    const RETENTION: Retention = Retention::Permanent;
-}
-
-async fn read(tx: &mut Transaction<'_>) -> Result<StaffCredits> {
-    Ok(tx.get("").await?.unwrap_or_default())
-}
-
 /// The seller's debt, less the payments of it that are waiting.
 pub(super) async fn unpaid_debt(tx: &mut Transaction<'_>, currency: Currency) -> Result<Money> {
-    let mut pending = read(tx).await?.pending;
+    let mut pending = StaffCredits::read(tx).await?.pending;
     pending.retain(|own| own.credit.is_debt_payment && own.credit.currency == currency);
     let waiting: Money = pending.iter().map(|own| own.credit.amount).sum();
     Ok(balances::debt(tx, currency).await?.excess_over(waiting))
@@ -104,7 +50,8 @@ pub(super) async fn request(tx: &mut Transaction<'_>, credit: StaffCredit) -> Re
         return post(tx, credit).await;
     };
     let now_ms = tx.now_ms();
-    let mut credits = read(tx).await?;
+    let currency = credit.currency;
+    let mut credits = StaffCredits::read(tx).await?;
     credits
         .immediate
         .retain(|own| own.at_ms + policy.credit_delay_ms > now_ms);
@@ -134,27 +81,28 @@ pub(super) async fn request(tx: &mut Transaction<'_>, credit: StaffCredit) -> Re
     } else if credits.pending.len() < MAX_CREDITS {
         let id = tx.next_published_sequence().await?;
         let due_ms = now_ms + policy.credit_delay_ms;
-        let seller = tx.partition().clone();
-        tx.schedule_at(&PostCredit { seller, id }, due_ms)?;
         credits.pending.push(PendingCredit { id, due_ms, credit });
     } else {
         return Err(Error::Limit(format!(
             "{MAX_CREDITS} credits are waiting; approve or cancel some first"
         )));
     }
-    tx.put("", &credits).await
+    tx.put("", &credits).await?;
+    balances::waits::note(tx, currency).await
 }
 
-/// Posts a waiting credit for a second operator.
+/// Posts a waiting credit.
 pub(super) async fn approve(tx: &mut Transaction<'_>, id: u64, approver: &Id) -> Result<()> {
-    let credit = take(tx, id).await?;
-    check_not_a_party(tx.context(), approver, std::slice::from_ref(&credit.by)).await?;
+    let PendingCredit { due_ms, credit, .. } = take(tx, id).await?;
+    if tx.now_ms() < due_ms {
+        check_not_a_party(tx.context(), approver, std::slice::from_ref(&credit.by)).await?;
+    }
     post(tx, credit).await
 }
 
 /// Removes a waiting credit.
-pub(super) async fn take(tx: &mut Transaction<'_>, id: u64) -> Result<StaffCredit> {
-    let mut credits = read(tx).await?;
+pub(super) async fn take(tx: &mut Transaction<'_>, id: u64) -> Result<PendingCredit> {
+    let mut credits = StaffCredits::read(tx).await?;
     let Some(position) = credits.pending.iter().position(|own| own.id == id) else {
         return Err(Error::invalid(
             "credit",
@@ -165,7 +113,8 @@ pub(super) async fn take(tx: &mut Transaction<'_>, id: u64) -> Result<StaffCredi
     let seller = tx.partition().clone();
     tx.unschedule(&PostCredit { seller, id });
     tx.put("", &credits).await?;
-    Ok(taken.credit)
+    balances::waits::note(tx, taken.credit.currency).await?;
+    Ok(taken)
 }
 
 async fn post(tx: &mut Transaction<'_>, credit: StaffCredit) -> Result<()> {
@@ -189,7 +138,7 @@ async fn post(tx: &mut Transaction<'_>, credit: StaffCredit) -> Result<()> {
     wake_seller(tx)
 }
 
-/// Posts a credit whose delay has passed.
+/// Release 0.5.0 scheduled it to post a credit without an approval. It now only puts the credit on the staff's list.
 #[derive(Serialize, Deserialize)]
 struct PostCredit {
     seller: Id,
@@ -206,23 +155,10 @@ impl Operation for PostCredit {
     }
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
-        let mut credits = read(tx).await?;
-        let Some(pending) = credits.pending.iter_mut().find(|own| own.id == self.id) else {
-            return Ok(());
-        };
-        // A restore may have lost its cancellation, so staff get the whole delay again.
-        if let Some(restore) = tx.last_restore().await?
-            && let Some(policy) = tx.context().balance_policy()
-        {
-            let resumed_ms = restore.resumed_ms.unwrap_or(restore.epoch);
-            pending.due_ms = pending.due_ms.max(resumed_ms + policy.credit_delay_ms);
+        for pending in StaffCredits::read(tx).await?.pending {
+            balances::waits::note(tx, pending.credit.currency).await?;
         }
-        if pending.due_ms > tx.now_ms() {
-            tx.schedule_at(self, pending.due_ms)?;
-            return tx.put("", &credits).await;
-        }
-        let credit = take(tx, self.id).await?;
-        post(tx, credit).await
+        Ok(())
     }
 }
 

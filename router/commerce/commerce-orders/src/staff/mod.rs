@@ -4,7 +4,7 @@ mod allowance;
 mod credits;
 mod unshipped;
 
-pub use credits::{PendingCredit, StaffCredit, StaffCredits};
+pub use crate::balances::credits::{PendingCredit, StaffCredit, StaffCredits};
 
 use crate::{
     balances::{self, Hold, PayoutStanding, SellerBook},
@@ -45,7 +45,7 @@ pub enum BalanceChange {
     Release,
     /// Ends the delay for new sellers and the wait for the withdrawal period, for the lots that open from now on.
     Trust,
-    /// Posts the waiting credit with this id. Its author cannot.
+    /// Posts the waiting credit with this id. Its author can only after a delay.
     ApproveCredit(u64),
     /// Drops the waiting credit with this id.
     CancelCredit(u64),
@@ -57,7 +57,7 @@ pub enum BalanceChange {
     CommissionPaid(Currency, u64),
     /// The seller has paid this much of their debt outside the provider.
     DebtPaid(Currency, u64),
-    /// The operator has paid the seller this much of their balance outside the provider.
+    /// The operator has paid the seller this much outside the provider: their balance, or overpaid commission.
     PaidByHand(Currency, u64),
 }
 
@@ -95,6 +95,35 @@ impl ChangeBalance {
         }
     }
 
+    fn cause(&self, kind: SellerEntryKind) -> SellerEntry {
+        SellerEntry {
+            kind,
+            by: Some(self.by.clone()),
+            reason: self.reason.clone(),
+        }
+    }
+
+    /// The payment covers what a batch could send first, and then overpaid commission.
+    async fn pay_by_hand(&self, tx: &mut Transaction<'_>, currency: Currency, paid: Money) -> Result<()> {
+        let overpaid = balances::summarize(tx).await?.of(currency).commission_credit;
+        if !balances::bank::catch_up(tx).await? {
+            let why = "the seller's bank transfers are being posted; retry";
+            return Err(Error::Unavailable(why.into()));
+        }
+        let allowed = balances::Funds::read(tx, currency).await?.allowed;
+        let returned = paid.excess_over(allowed).min(overpaid);
+        if returned < paid || paid.is_zero() {
+            let cause = self.cause(SellerEntryKind::CreditPayout);
+            balances::batches::pay_by_hand(tx, currency, paid - returned, cause).await?;
+        }
+        let mut book = SellerBook::read(tx, currency).await?;
+        book.totals.commission_paid = book.totals.commission_paid.excess_over(returned);
+        let cause = self.cause(SellerEntryKind::CommissionPaid);
+        balances::save_book(tx, currency, book, cause, Vec::new())
+            .await
+            .map(drop)
+    }
+
     async fn post(&self, tx: &mut Transaction<'_>, currency: Currency) -> Result<()> {
         let mut book = tx.get::<SellerBook>(currency.as_str()).await?.unwrap_or_default();
         let totals = &mut book.totals;
@@ -112,19 +141,7 @@ impl ChangeBalance {
                 let amount = checked(amount, owed, "the commission that is owed")?;
                 (SellerEntryKind::CommissionPaid, &mut totals.commission_paid, amount)
             }
-            BalanceChange::PaidByHand(_, paid) => {
-                let cause = SellerEntry {
-                    kind: SellerEntryKind::CreditPayout,
-                    by: Some(self.by.clone()),
-                    reason: self.reason.clone(),
-                };
-                if !balances::bank::catch_up(tx).await? {
-                    return Err(Error::Unavailable(
-                        "the seller's bank transfers are being posted; retry".into(),
-                    ));
-                }
-                return balances::batches::pay_by_hand(tx, currency, Money::new(paid), cause).await;
-            }
+            BalanceChange::PaidByHand(_, paid) => return self.pay_by_hand(tx, currency, Money::new(paid)).await,
             BalanceChange::DebtPaid(_, paid) => {
                 let amount = checked(paid, credits::unpaid_debt(tx, currency).await?, "the seller's debt")?;
                 return credits::request(tx, self.credit(currency, amount)).await;
@@ -137,12 +154,7 @@ impl ChangeBalance {
             | BalanceChange::RefundUnshipped => return Ok(()),
         };
         *sum += amount;
-        let cause = SellerEntry {
-            kind,
-            by: Some(self.by.clone()),
-            reason: self.reason.clone(),
-        };
-        balances::save_book(tx, currency, book, cause, Vec::new())
+        balances::save_book(tx, currency, book, self.cause(kind), Vec::new())
             .await
             .map(drop)
     }

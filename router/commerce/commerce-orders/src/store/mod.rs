@@ -277,6 +277,8 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
         post(tx, &order, &events, postings, tax, references).await?;
     } else if is_claim_changed {
         balances::risk::note_change(tx, order.currency).await?;
+    } else if !order.payments.is_empty() {
+        balances::waits::note(tx, order.currency).await?;
     }
     let is_by_user = events.iter().any(|event| event.actor.role != Role::System);
     for effect in effects {

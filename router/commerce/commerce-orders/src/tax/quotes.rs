@@ -20,7 +20,9 @@ use commerce_types::{
     },
 };
 use order_model::{Action, Line, Order, TaxAction, TaxBasis};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, sync::Arc};
 
 pub(super) fn register(registry: &mut Registry) {
     registry.job::<QuoteTax>().operation::<StoreQuote>();
@@ -37,8 +39,39 @@ impl RunJob for QuoteTax {
     }
 }
 
+/// The bases that this node's requests are having quoted, each with its seller and its order.
+#[derive(Default)]
+struct QuotesInFlight(Mutex<BTreeSet<QuoteKey>>);
+
+type QuoteKey = (Id, u64, String);
+
+struct QuoteFlight {
+    all: Arc<QuotesInFlight>,
+    key: QuoteKey,
+}
+
+impl QuoteFlight {
+    /// `None` if there is nothing to quote, or another request is doing it.
+    fn start(cx: &Context, order: &Order) -> Option<QuoteFlight> {
+        let key = (order.seller.clone(), order.id, order.unquoted(cx.now_ms()).pop()?.hash);
+        let all = cx.locals.get::<QuotesInFlight>();
+        let is_first = all.0.lock().insert(key.clone());
+        is_first.then(|| QuoteFlight { all, key })
+    }
+}
+
+impl Drop for QuoteFlight {
+    fn drop(&mut self) {
+        self.all.0.lock().remove(&self.key);
+    }
+}
+
 /// Lets a buyer see the tax without waiting for the job, which takes over if this fails.
 pub(crate) async fn quote_for_buyer(cx: &Context, order: &mut Order) {
+    // The service bills each call, so a buyer's concurrent requests make one.
+    let Some(_flight) = QuoteFlight::start(cx, order) else {
+        return;
+    };
     let quoted = Box::pin(quote_all(cx, order)).await;
     if let Err(error) = quoted.and_then(|calls| calls.map_err(Into::into)) {
         tracing::debug!(order = order.id, %error, "a tax quote is left to its job");

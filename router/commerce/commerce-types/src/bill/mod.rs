@@ -32,15 +32,13 @@ pub struct BillCharge {
     pub at_ms: Option<u64>,
     /// All of it, as on the buyer's statement.
     pub amount: Money,
-    /// The part for this parcel. It is less if the lots that it paid for were shipped separately.
-    pub applied: Money,
     /// Whether it went to the seller, as a bank transfer does.
     pub is_direct: bool,
     /// The card, from when the processor has named it until the order's personal data is erased.
     pub card: Option<CardLabel>,
 }
 
-/// The amounts of one parcel.
+/// The amounts of one parcel, or of one receipt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Bill {
     /// The prices.
@@ -61,8 +59,6 @@ pub struct Bill {
     pub refunded: Money,
     /// What is left of the totals of the disputed lots.
     pub disputed: Money,
-    /// The payments that make up `paid`, in the order in which they began.
-    pub charges: Vec<BillCharge>,
 }
 
 /// A lot in a [`ParcelSummary`].
@@ -95,6 +91,8 @@ pub struct ParcelSummary {
     pub currency: Currency,
     /// The amounts.
     pub bill: Bill,
+    /// The charges, if it is a receipt.
+    pub charges: Vec<BillCharge>,
     /// Empty until it has shipped.
     pub carrier: String,
     /// Empty if there is none.

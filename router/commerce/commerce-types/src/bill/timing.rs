@@ -10,29 +10,48 @@ const MIN_CARD_WAIT_MS: u64 = 3_000;
 /// After this time, a receipt is sent without the card's digits.
 const MAX_CARD_WAIT_MS: u64 = 5 * MINUTE_MS;
 
-/// The charges of an order that no receipt covers yet.
-#[derive(Clone, Copy, Debug)]
+/// The charges of one receipt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PendingCharges {
     /// The Unix time of the oldest.
     pub first_ms: u64,
     /// The Unix time of the newest.
     pub last_ms: u64,
-    /// Whether more lots can join their parcels.
+    /// Whether more charges can join them, apart from the time.
     pub can_grow: bool,
     /// Whether the processor has yet to name one of their cards.
     pub awaits_card: bool,
 }
 
 impl PendingCharges {
+    /// One charge at a Unix time.
+    #[must_use]
+    pub fn new(at_ms: u64, can_grow: bool) -> PendingCharges {
+        PendingCharges {
+            first_ms: at_ms,
+            last_ms: at_ms,
+            can_grow,
+            awaits_card: false,
+        }
+    }
+
+    fn complete_ms(&self) -> u64 {
+        (self.first_ms + MAX_WAIT_MS).min(self.last_ms + QUIET_MS)
+    }
+
+    /// Whether a charge at this time joins them.
+    #[must_use]
+    pub fn admits(&self, at_ms: u64) -> bool {
+        self.can_grow && at_ms < self.complete_ms()
+    }
+
     /// When to check again. `None` if the receipt is due.
     #[must_use]
     pub fn wait_until_ms(&self, now_ms: u64) -> Option<u64> {
-        let limit_ms = self.first_ms + MAX_WAIT_MS;
-        let complete_ms = limit_ms.min(self.last_ms + QUIET_MS);
-        if self.can_grow && now_ms < complete_ms {
-            return Some(complete_ms);
+        if self.admits(now_ms) {
+            return Some(self.complete_ms());
         }
-        let give_up_ms = limit_ms.min(self.last_ms) + MAX_CARD_WAIT_MS;
+        let give_up_ms = self.last_ms.min(self.first_ms + MAX_WAIT_MS) + MAX_CARD_WAIT_MS;
         let retry_ms = now_ms + now_ms.saturating_sub(self.last_ms).max(MIN_CARD_WAIT_MS);
         (self.awaits_card && now_ms < give_up_ms).then_some(retry_ms.min(give_up_ms))
     }

@@ -1,6 +1,7 @@
 //! A lot's shipping fees for every destination, found by longest prefix match.
 
 use super::{Destination, ShippingSettings, Zone};
+use crate::address::is_in_postal_area;
 use auction::{Currency, Money};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -86,9 +87,12 @@ impl RateTable {
     }
 
     fn matching(&self, code: &str) -> Option<(&String, &Option<Fees>)> {
-        (0..=code.len())
-            .rev()
-            .find_map(|length| self.0.get_key_value(code.get(..length)?))
+        let (country, postal_code) = code.split_at_checked(COUNTRY_CHARS).unwrap_or_default();
+        let covers = |area: &str| is_in_postal_area(country, postal_code, area.get(COUNTRY_CHARS..).unwrap_or(""));
+        let areas = (0..=code.len()).rev().filter_map(|length| code.get(..length));
+        areas
+            .filter_map(|area| self.0.get_key_value(area))
+            .find(|(area, _)| covers(area))
     }
 
     fn get(&self, code: &str) -> Option<Fees> {

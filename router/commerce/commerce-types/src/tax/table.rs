@@ -5,21 +5,16 @@ use super::{
     port::{QuoteItem, QuoteRequest, Tax, TaxError, TaxQuote, TaxResult},
     settings::TaxRate,
 };
-use crate::address::Address;
+use crate::address::{Address, folded, is_in_postal_area, known_region};
 
 /// Taxes each lot by the most specific row: the longest postal prefix, then a region, then a category.
 ///
-/// A country without rows is untaxed. In one with rows, an address that matches none is refused, so that a misspelt
-/// state does not avoid the tax.
+/// An address that matches no row is untaxed, unless rows name regions and its own may be misspelt. It is then refused.
 #[derive(Clone, Copy, Debug)]
 pub struct RateTable<'a>(pub &'a [TaxRate]);
 
-/// Without case, spaces and punctuation.
-fn folded(text: &str) -> String {
-    text.chars()
-        .filter(|c| c.is_alphanumeric())
-        .flat_map(char::to_uppercase)
-        .collect()
+fn region_code(country: &str, region: &str) -> String {
+    known_region(country, region).map_or_else(|| folded(region), String::from)
 }
 
 impl TaxScope {
@@ -27,7 +22,8 @@ impl TaxScope {
     #[must_use]
     pub fn is_same_at(self, one: &Address, other: &Address) -> bool {
         one.country == other.country
-            && (self < TaxScope::Region || folded(&one.region) == folded(&other.region))
+            && (self < TaxScope::Region
+                || region_code(&one.country, &one.region) == region_code(&one.country, &other.region))
             && (self < TaxScope::PostalCode || folded(&one.postal_code) == folded(&other.postal_code))
     }
 }
@@ -42,10 +38,14 @@ impl TaxRate {
     }
 
     fn covers(&self, address: &Address) -> bool {
-        let region = folded(&address.region);
+        let region = region_code(&self.country, &address.region);
         let mut names = self.region_names.iter().chain([&self.region]);
-        (self.region.is_empty() || names.any(|name| folded(name) == region))
-            && folded(&address.postal_code).starts_with(&folded(&self.postal_prefix))
+        (self.region.is_empty() || names.any(|name| region_code(&self.country, name) == region))
+            && is_in_postal_area(
+                &self.country,
+                &folded(&address.postal_code),
+                &folded(&self.postal_prefix),
+            )
     }
 
     fn scope(&self) -> TaxScope {
@@ -64,8 +64,11 @@ impl RateTable<'_> {
     pub fn calculate(self, address: &Address, items: &[QuoteItem]) -> TaxResult<Vec<LotTax>> {
         let mut rows: Vec<&TaxRate> = self.0.iter().filter(|row| row.country == address.country).collect();
         let scope = rows.iter().map(|row| row.scope()).max();
+        let names_regions = rows.iter().any(|row| !row.region.is_empty());
         rows.retain(|row| row.covers(address));
-        if scope.is_some() && rows.is_empty() {
+        // In the US, an address that was stored before release 0.6.0 can have any text.
+        let is_matched = rows.iter().any(|row| address.country != "US" || !row.region.is_empty());
+        if names_regions && !is_matched && known_region(&address.country, &address.region).is_none() {
             return Err(TaxError::Address);
         }
         rows.sort_by_key(|row| {
@@ -154,6 +157,8 @@ mod tests {
             (["US", "new york", "12207", "art"], "US-NY 400 20"),
             (["US", "NY", "12207", "fashion"], "US-NY 0 0"),
             (["US", "CA", "94103", ""], "US-CA 725 0"),
+            (["US", "California", "94103", ""], "US-CA 725 0"),
+            (["US", "MT", "59601", ""], "US 0 0"),
             (["JP", "", "100-0001", ""], "JP 0 0"),
         ] {
             assert_eq!(tax(sale, false).unwrap(), expected);

@@ -1,10 +1,8 @@
 //! A parcel's amounts. Every page, notice and e-mail takes them from [`Order::bill`], so they cannot disagree.
+//! They follow the parcel when it is split or joined. A receipt does not: see `receipt`.
 
-use crate::state::{Line, LineIndex, LineState, Money, Order, PaymentIndex, PaymentMethod, PaymentStatus};
-use commerce_types::{
-    bill::{Bill, BillCharge},
-    identity::IdentityTerms,
-};
+use crate::state::{Line, LineIndex, LineState, Order, PaymentStatus};
+use commerce_types::{bill::Bill, identity::IdentityTerms};
 use std::collections::BTreeMap;
 
 fn awaits_checkout(line: &Line) -> bool {
@@ -36,11 +34,10 @@ impl Order {
         }
     }
 
-    /// The identities under which the lots of a bill were sold. A seller can change theirs between two lots.
+    /// The identities under which these lots were sold. A seller can change theirs between two lots.
     #[must_use]
-    pub fn billed_identities(&self, line: LineIndex) -> Vec<IdentityTerms> {
-        let lines = self.billed_with(line).into_iter();
-        let identities = lines.filter_map(|at| self.lines[at].terms.identity);
+    pub fn identities_of(&self, lines: &[LineIndex]) -> Vec<IdentityTerms> {
+        let identities = lines.iter().filter_map(|at| self.lines[*at].terms.identity);
         let by_revision = BTreeMap::from_iter(identities.map(|terms| (terms.revision, terms)));
         by_revision.into_values().collect()
     }
@@ -63,7 +60,6 @@ impl Order {
     #[must_use]
     pub fn bill(&self, line: LineIndex) -> Bill {
         let mut bill = Bill::default();
-        let mut received: BTreeMap<PaymentIndex, Money> = BTreeMap::new();
         for own in self.billed_with(line).into_iter().map(|at| &self.lines[at]) {
             bill.subtotal += own.price.get();
             bill.added_tax += own.added_tax().get();
@@ -83,20 +79,9 @@ impl Order {
             }
             for funding in &own.funding {
                 if self.payments[funding.payment].status() == PaymentStatus::Received {
-                    *received.entry(funding.payment).or_default() += funding.amount;
+                    bill.paid += funding.amount.get();
                 }
             }
-        }
-        for (at, applied) in received {
-            let payment = &self.payments[at];
-            bill.paid += applied.get();
-            bill.charges.push(BillCharge {
-                at_ms: payment.received_ms,
-                amount: payment.amount.get(),
-                applied: applied.get(),
-                is_direct: payment.method == PaymentMethod::Direct,
-                card: payment.facts.card.clone(),
-            });
         }
         bill
     }

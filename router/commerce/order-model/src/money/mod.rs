@@ -10,8 +10,10 @@ pub mod ledger;
 mod ledger_v1;
 mod marked;
 pub mod outlook;
+mod receipt;
 mod schedule;
 mod tax;
 
 pub use debt_payment::DebtPaymentTotals;
 pub use flow::Flow;
+pub use receipt::Receipt;

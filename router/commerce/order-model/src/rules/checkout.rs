@@ -18,6 +18,9 @@ use commerce_types::{
 };
 use std::borrow::Cow;
 
+/// The changes of a taxed order's checkout, in addition to one for each lot.
+const MAX_REPEATED_CHECKOUTS: usize = 10;
+
 /// What a checkout would cost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quote {
@@ -194,6 +197,7 @@ pub(crate) fn check_out(
         return Ok(());
     }
     let order = &mut draft.order;
+    count_taxed_checkout(order, &lines)?;
     order.parcels[parcel].checkout_ms = Some(draft.now_ms);
     order.personal_data_ms = Some(draft.now_ms);
     order.is_erasure_pending = false;
@@ -208,6 +212,24 @@ pub(crate) fn check_out(
     };
     draft.record(event, &lines);
     reset_parcels_without_base_fee(draft);
+    Ok(())
+}
+
+/// A tax service bills the site for each calculation.
+fn count_taxed_checkout(order: &mut Order, lines: &[LineIndex]) -> Result<()> {
+    let is_repeat = |line: &Line| {
+        let tax = &line.tax;
+        line.is_payable() && (tax.was_quoted || tax.is_address_refused || tax.waiting_since_ms.is_some())
+    };
+    let Some(at) = lines.iter().find(|at| is_repeat(&order.lines[**at])) else {
+        return Ok(());
+    };
+    order.lines[*at].tax.repeated_checkouts += 1;
+    let repeats: u32 = order.lines.iter().map(|line| line.tax.repeated_checkouts).sum();
+    if repeats as usize > MAX_REPEATED_CHECKOUTS + order.lines.len() {
+        let why = "the checkout of this order was changed too often; pay it as it is, or contact the site's staff";
+        return Err(Error::Limit(why.into()));
+    }
     Ok(())
 }
 

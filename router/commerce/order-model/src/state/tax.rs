@@ -40,6 +40,9 @@ pub struct LineTax {
     /// One of its addresses was accepted.
     #[serde(skip_serializing_if = "is_default")]
     pub was_quoted: bool,
+    /// How often its checkout was changed while it had a tax to calculate, after the first.
+    #[serde(skip_serializing_if = "is_default")]
+    pub repeated_checkouts: u32,
 }
 
 impl LineTax {

@@ -9,7 +9,7 @@ use crate::{
         Endpoint, Error, KEYS_PER_REQUEST, Result,
         objects::{Payment, PaymentStatus},
     },
-    client::{Client, custom_data, form_path},
+    client::{Client, custom_data},
     settings::PageMethod,
 };
 use auction::Id;
@@ -19,6 +19,8 @@ use commerce_types::{
 };
 use serde_json::{Value, json};
 
+/// KG Inicis and Welcome take less only with an option, which has one name for desktops and one for phones.
+const SMALL_PAYMENT_WON: u64 = 1_000;
 const FORM_PREFIX: &str = "p-";
 /// A proxy in front of PortOne may refuse an oversized request in a way that looks like an outage.
 const MAX_TOKEN_BYTES: usize = 4_096;
@@ -75,7 +77,7 @@ pub(crate) fn describe(client: &Client, user: &Id, form: &str, charge: &Prepared
             "taxFreeAmount": tax_free::of_charge(&ticket),
             "currency": ticket.terms.currency.as_str(),
             "customData": custom_data(&ticket.token),
-            "redirectUrl": client.site_url(&form_path(form)),
+            "redirectUrl": client.form_url(form),
         },
         "methods": methods,
     });
@@ -84,6 +86,10 @@ pub(crate) fn describe(client: &Client, user: &Id, form: &str, charge: &Prepared
 
 fn method_parameters(method: &PageMethod<'_>, ticket: &Ticket) -> Value {
     let mut request = json!({ "channelKey": method.channel_key, "payMethod": "CARD" });
+    if ticket.terms.amount < SMALL_PAYMENT_WON {
+        let options = json!({ "acceptmethod": ["below1000"], "P_RESERVED": ["below1000=Y"] });
+        request["bypass"] = json!({ "inicis_v2": options, "welcome": options });
+    }
     if let Some(wallet) = method.wallet {
         request["payMethod"] = json!("EASY_PAY");
         // A gateway's channel needs the wallet's name to open it directly.
@@ -97,7 +103,7 @@ fn method_parameters(method: &PageMethod<'_>, ticket: &Ticket) -> Value {
             "name": ticket.order_name(),
             "count": 1,
         });
-        request["bypass"] = json!({ "naverpay": { "productItems": [item] } });
+        request["bypass"]["naverpay"] = json!({ "productItems": [item] });
     }
     json!({ "name": method.name, "request": request })
 }

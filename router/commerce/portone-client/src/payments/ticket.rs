@@ -197,8 +197,9 @@ impl Ticket {
         self.terms.shared.iter().any(|terms| terms.buyer == *user)
     }
 
+    /// NICE refuses a hyphen.
     pub(crate) fn order_name(&self) -> String {
-        format!("주문 {}", self.terms.order_number)
+        format!("주문 {}", self.terms.order_number.replace('-', " "))
     }
 
     pub(crate) fn lots(&self) -> Vec<ChargedLot> {

@@ -116,6 +116,7 @@ impl Store {
                 webhook_secrets: vec![fake_portone::WEBHOOK_SECRET.into()],
                 signing_secrets: vec!["s".repeat(32)],
             },
+            form_origin: None,
             store_id: fake_portone::STORE_ID.into(),
             mode: Mode::Test,
             channels: Channels {

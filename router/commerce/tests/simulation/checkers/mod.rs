@@ -9,6 +9,7 @@ mod fairness;
 mod inbox;
 mod ledger;
 mod policy;
+mod records;
 mod sales;
 mod shows;
 mod solvency;
@@ -42,7 +43,9 @@ pub(crate) enum Checker {
 
 type Check = fn(&State, &[Order], &mut Vec<String>);
 
-pub(crate) const CHECKERS: [(Checker, Check); 17] = [
+pub(crate) const CHECKERS: [(Checker, Check); 19] = [
+    (Checker::Sales, records::check_receipts),
+    (Checker::Closure, records::check_waiting),
     (Checker::Sales, sales::check),
     (Checker::Sales, inbox::check),
     (Checker::Actions, actions::check),

@@ -66,7 +66,8 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
             }
         }
     }
-    // Only the timers of the retention period, of open shows, of receipts, of invoices and of the sweep outlast a run.
+    // Only the timers of the retention period, of open shows, of receipts, of invoices, of the staff's lists and of
+    // the sweep outlast a run.
     let is_timer = |job: &Record| {
         let has_succeeded = due_and_body(&job.value).1.starts_with(br#"{"failures":0"#);
         (state.has_policy && has_succeeded && POLICY_TIMERS.iter().any(|name| job.name.contains(name)))
@@ -75,6 +76,7 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
             || ([
                 "show.step",
                 "dispute.sync",
+                "exposure.review",
                 "expire_strikes",
                 "processor.sweep",
                 "order.remind_buyer",

@@ -52,7 +52,7 @@ impl TaxLine {
         [
             Cell::text(currency),
             Cell::text(self.kind),
-            Cell::Text((f64::from(self.rate_ppm) / 10_000.0).to_string()),
+            Cell::Literal((f64::from(self.rate_ppm) / 10_000.0).to_string()),
             Cell::amount(self.net.into(), currency),
             Cell::amount(self.tax.into(), currency),
         ]
@@ -120,11 +120,12 @@ impl RowSource for TaxSheet {
         let mut rows = Vec::new();
         for (currency, sums) in self.currencies.iter().filter(|_| is_last) {
             for posting in &sums.rows {
-                let mut row = vec![Cell::text(period), Cell::text(&posting.jurisdiction)];
+                let mut row = vec![Cell::Literal(period.into()), Cell::text(&posting.jurisdiction)];
                 row.extend(TaxLine::of(posting).cells(currency));
                 rows.push(row);
             }
-            let mut total = Vec::from([period, "", currency.as_str(), "tax_owed", "", ""].map(Cell::text));
+            let mut total =
+                Vec::from([period, "", currency.as_str(), "tax_owed", "", ""].map(|own| Cell::Literal(own.into())));
             total.push(Cell::amount(sums.owed, currency));
             rows.push(total);
         }

@@ -123,7 +123,7 @@ impl SellerYear {
 
     fn row(&self, year: &str, one: &SellerQuarter) -> Vec<Cell> {
         let mut row = vec![Cell::text(year), Cell::text(&self.seller)];
-        row.extend([self.reportable, self.verified].map(|flag| Cell::Text(flag.to_string())));
+        row.extend([self.reportable, self.verified].map(|flag| Cell::Literal(flag.to_string())));
         row.extend(
             self.identity
                 .as_ref()

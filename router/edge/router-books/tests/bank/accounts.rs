@@ -120,3 +120,19 @@ async fn the_holder_must_match_the_identity_and_the_data_export_has_the_account(
         "{exported}"
     );
 }
+
+#[tokio::test]
+async fn an_account_is_not_paid_once_an_identity_shows_that_it_is_a_strangers() {
+    let site = super::site_with_earnings("최유리").await;
+    let rules = json!({"sellers": {"require": {"when": "never"}, "disclose": {"when": "never"}, "grace_days": 9,
+        "needs_verification": false, "trader_fields": [], "private_fields": [], "retention_days": 30}});
+    site.ok(Method::PUT, "admin/site/identity", &site.operator, rules).await;
+    for (name, block) in [("박서준", json!("no_account")), ("최유리", json!(null))] {
+        let identity = json!({"kind": "private", "details": {"legal_name": name, "country": "KR"}});
+        site.ok(Method::PUT, "me/seller-identity", &site.seller, identity).await;
+        assert_eq!(
+            site.ok(Method::GET, "balance", &site.seller, json!({})).await["block"],
+            block
+        );
+    }
+}

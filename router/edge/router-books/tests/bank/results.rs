@@ -39,7 +39,8 @@ async fn an_import_does_what_its_preview_shows_and_a_return_is_paid_once_more() 
     for (status, effect, stored) in [
         ("처리중", "pending", "exported"),
         ("정상", "paid", "paid"),
-        ("정상", "unchanged", "paid"),
+        // Decomposed Hangul.
+        ("\u{110c}\u{1165}\u{11bc}\u{1109}\u{1161}\u{11bc}", "unchanged", "paid"),
         ("반송(해지계좌)", "returned", "returned"),
         ("정상", "unchanged", "returned"),
         ("반송(해지계좌)", "unchanged", "returned"),
@@ -66,6 +67,14 @@ async fn an_import_does_what_its_preview_shows_and_a_return_is_paid_once_more() 
     );
 
     site.settle().await;
+    let sales = site.ok(Method::GET, "me/sales", &site.seller, json!({})).await;
+    assert_eq!(sales["items"][0]["payout"]["wait"], "returned");
+    let waiting = site.ok(Method::GET, "admin/exposures", &site.operator, json!({})).await;
+    let wait = &waiting["items"][0]["waits"][0];
+    assert_eq!(
+        json!([wait["step"], wait["amount"]]),
+        json!(["release_returned", 3_900])
+    );
     site.decide("release", None).await;
     let next = export(&site, "b").await.summary;
     assert_eq!(next.amount, 3_900);

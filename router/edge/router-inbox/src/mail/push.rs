@@ -11,9 +11,9 @@ pub fn push_payload(activity: &Activity) -> String {
     if let Some(payload) = short_payload(activity) {
         return payload.to_string();
     }
-    let heading = texts::heading(activity.kind);
+    let heading = texts::heading(activity.shown_kind());
     let mut payload = json!({
-        "kind": activity.kind,
+        "kind": activity.shown_kind(),
         "title": activity.title,
         "heading": {"en": heading.get(Language::En), "ko": heading.get(Language::Ko)},
         "path": links::path_of(activity),

@@ -109,7 +109,7 @@ fn lots(activity: &Activity, language: Language) -> String {
 }
 
 fn activity_card(activity: &Activity, locale: Locale, site_url: &str) -> Vec<Block> {
-    let (kind, language) = (activity.kind, locale.language);
+    let (kind, language) = (activity.shown_kind(), locale.language);
     let amount = activity
         .amount
         .map(|(amount, currency)| texts::AMOUNT.with(language, money(amount, currency)));
@@ -169,12 +169,12 @@ fn subject(activities: &[Activity], language: Language) -> String {
     let Some((first, rest)) = activities.split_first() else {
         return String::new();
     };
-    let mut subject = texts::heading(first.kind).get(language).to_owned();
+    let mut subject = texts::heading(first.shown_kind()).get(language).to_owned();
     if !first.title.is_empty() {
         subject += &format!(": {}", lots(first, language));
     }
     if !rest.is_empty() {
-        subject += &format!(" (+{})", rest.len());
+        subject += &texts::MORE_NOTICES.with(language, rest.len());
     }
     one_line(&subject)
 }

@@ -102,7 +102,10 @@ fn a_long_digest_is_cut_and_carries_the_brand_and_only_text_from_users() {
         },
     };
     let rendered = render(&mail, "https://shop.example");
-    assert_eq!(rendered.subject, "You have a new message: <b>  Pay now: x  (+299)");
+    assert_eq!(
+        rendered.subject,
+        "You have a new message: <b>  Pay now: x  (other updates: 299)"
+    );
     assert!(!rendered.text.contains("\nPay now") && !rendered.html.contains("<b>"));
     for part in [
         "background:#005533",

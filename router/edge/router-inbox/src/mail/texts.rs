@@ -23,6 +23,7 @@ impl Text {
 }
 
 pub(super) const AND_MORE: Text = Text(" and {} more", " 외 {}건");
+pub(super) const MORE_NOTICES: Text = Text(" (other updates: {})", " (다른 알림 {}건)");
 pub(super) const MORE_UPDATES: Text = Text("More updates: {}", "알림 {}건 더");
 pub(super) const VIEW_ALL: Text = Text("View all", "모두 보기");
 pub(super) const AMOUNT: Text = Text("Amount: {}", "금액: {}");
@@ -80,6 +81,7 @@ pub(super) fn heading(kind: ActivityKind) -> Text {
         ShowRescheduled => Text("A show you saved was rescheduled", "저장한 라이브의 일정이 변경되었습니다"),
         ShowCanceled => Text("A show you saved was canceled", "저장한 라이브가 취소되었습니다"),
         ShowStarted => Text("A show you saved has started", "저장한 라이브가 시작되었습니다"),
+        WorkQueued => Text("Work is waiting for the staff", "운영자가 처리할 일이 있습니다"),
         DisputeQueued => Text("A dispute needs a decision", "처리할 분쟁이 있습니다"),
         Won => Text("You won", "낙찰되었습니다"),
         PaymentDue => Text("You won. Payment is due", "낙찰 상품을 결제해 주세요"),
@@ -133,6 +135,7 @@ pub(super) fn advice(kind: ActivityKind) -> Text {
         ShowRescheduled => Text("If it is in your calendar, update it there.", "캘린더에 추가했다면 일정을 수정해 주세요."),
         ShowCanceled => Text("Follow the seller to hear of the next one.", "판매자를 팔로우하면 다음 라이브를 알려 드립니다."),
         ShowStarted => Text("Join now to bid.", "지금 입장해 입찰해 보세요."),
+        WorkQueued => Text("You get no further notice until this list is empty again.", "목록을 모두 처리할 때까지는 다시 알려 드리지 않습니다."),
         DisputeQueued => Text("Read both sides before you decide.", "양측의 의견을 확인한 뒤 결정해 주세요."),
         Won | PaymentConfirmed | Sold | PaidOut => Text("", ""),
         PaymentDue => Text("An order that is not paid in time can be canceled.", "기한 안에 결제하지 않으면 주문이 취소될 수 있습니다."),
@@ -197,6 +200,7 @@ pub(super) fn button(kind: ActivityKind) -> Text {
     use ActivityKind::*;
     match kind {
         ShowScheduled | ShowStarted | ShowRescheduled | ShowCanceled => Text("View show", "라이브 보기"),
+        WorkQueued => Text("View the list", "목록 보기"),
         DisputeQueued => Text("View disputes", "분쟁 보기"),
         PaymentDue => Text("Pay now", "결제하기"),
         Offered => Text("View offer", "제안 보기"),

@@ -3,10 +3,11 @@
 use super::{
     AuctionsState,
     commands::{submit_action, submit_and_read},
+    queries::auction_body,
 };
-use auction::{Action, ApprovalStatus, AuctionId, Id, Phase, Reason, Rights, money::MONEY_MAX};
+use auction::{Action, ApprovalStatus, AuctionId, AuctionView, Id, Phase, Reason, Rights, money::MONEY_MAX};
 use axum::extract::{Path, State};
-use commerce_types::ids::RoomId;
+use commerce_types::ids::{RoomId, system_actor};
 use futures_util::{StreamExt, stream};
 use router_auth::{AuthUser, User};
 use router_core::{
@@ -195,6 +196,7 @@ pub async fn set_status(
 
 /// Remove all bids of a barred user who leads. The highest remaining bid takes the lead, and the auction goes on.
 ///
+/// If that would take a new bidder over their limit, their bids are removed too.
 /// For the seller and operators. Rejected with `stale` if the user does not lead, and with `wrong_phase` if they are
 /// not barred.
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}/bidders/{who}/bids", tag = "bidders",
@@ -209,11 +211,40 @@ pub(crate) async fn remove_bids(
     let auction = Id::parse(&auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
     let bidder =
         Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))?;
-    match submit_and_read(state, user, auction, key, Action::RemoveBids { bidder }).await {
-        Err(problem) if problem.code == Reason::WrongPhase.code() => {
-            Err(problem.with_detail("the auction must be running, and the bidder must be barred first"))
+    let removal = submit_and_read(state.clone(), user, auction.clone(), key, Action::RemoveBids { bidder });
+    if let Err(problem) = removal.await {
+        let cause = "the auction must be running, and the bidder must be barred first";
+        let is_wrong_phase = problem.code == Reason::WrongPhase.code();
+        return Err(if is_wrong_phase {
+            problem.with_detail(cause)
+        } else {
+            problem
+        });
+    }
+    let view = Box::pin(remove_leads_over_limit(&state, &auction)).await?;
+    Ok(axum::Json(auction_body(&state.routes, &view)))
+}
+
+/// An outbid new bidder may have bid their limit elsewhere, so their restored lead must fit it again.
+async fn remove_leads_over_limit(state: &AuctionsState, auction: &AuctionId) -> Result<AuctionView, Problem> {
+    let mut removed = None;
+    loop {
+        let view = state.routes.read(auction, Freshness::Linearizable).await?;
+        let Some(bidder) = view.leader.clone().filter(|_| view.leader != removed) else {
+            return Ok(view);
+        };
+        if matches!(view.phase, Phase::Closed(_)) || state.submitter.reserve_lead(&view).await? {
+            return Ok(view);
         }
-        result => result,
+        removed = Some(bidder.clone());
+        let removal = auction::Command {
+            auction: auction.clone(),
+            actor: system_actor(),
+            id: None,
+            first_sent: None,
+            action: Action::RemoveBids { bidder },
+        };
+        state.submitter.submit(removal).await?;
     }
 }
 

@@ -41,6 +41,7 @@ pub struct AuctionsState {
     pub auction_lists: Arc<AuctionLists>,
     pub commerce: Arc<Context>,
     pub shipping_fees: Arc<dyn ports::ShippingFees>,
+    pub lot_terms: Arc<dyn ports::LotTerms>,
     pub media_jobs: Arc<dyn MediaJobs>,
     pub chats: Arc<dyn Chats>,
     /// Reports the replica's position for a local export.

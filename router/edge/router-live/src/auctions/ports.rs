@@ -1,26 +1,26 @@
 //! What live auctions need from orders. `router-orders` implements this trait, so that a change to orders does not
 //! recompile this crate and its dependents.
 
-use auction::{AuctionView, Money};
+use auction::AuctionView;
 use commerce_types::shipping::RateTable;
+use router_core::{http::problem::Problem, viewer_state::SaleTerms};
 
-/// A lot's shipping fees.
+/// The terms to which a bid or a pre-bid commits its bidder.
+#[erased::boxed]
+pub trait LotTerms: Send + Sync {
+    /// Reads the terms, as the room shows them.
+    async fn of_lot(&self, lot: &AuctionView) -> Result<SaleTerms, Problem>;
+}
+
+/// A lot's shipping fees by destination.
 pub struct LotShipping {
-    /// Who sells the lot, from the same terms.
-    pub identity: Option<commerce_types::identity::IdentityTerms>,
-    /// How many days after the delivery its buyer can withdraw.
-    pub withdrawal_days: Option<u64>,
-    /// The fee for a parcel's first lot.
-    pub base_fee: Money,
-    /// The fee for each further lot.
-    pub additional_fee: Money,
-    /// The fees by destination. `None` if the two above apply everywhere.
+    /// `None` if its fees are the same everywhere.
     pub rates: Option<RateTable>,
-    /// Whether all of them are final.
+    /// Whether they are final.
     pub is_frozen: bool,
 }
 
-/// The shipping fees to which a bid or a pre-bid commits its bidder.
+/// The shipping fees, which the bid path needs without the other terms.
 #[erased::boxed]
 pub trait ShippingFees: Send + Sync {
     /// Reads the fees without a cache.

@@ -104,3 +104,51 @@ async fn assert_refused(edge: &TestEdge, lot: &str, who: &TestUser, amount: u64,
         assert_eq!(frame["verdict"]["code"], code, "{frame}");
     }
 }
+
+#[tokio::test]
+async fn a_restored_lead_must_fit_its_bidders_limit() {
+    let shop = shop().await;
+    let [ann, bob, eve] = ["ann", "bob", "eve"].map(|name| shop.edge.member(name));
+    for id in ["jar", "cup"] {
+        start(&shop, lot(id, "account")).await;
+    }
+    for (id, who, amount) in [
+        ("jar", &bob, 20_000),
+        ("jar", &ann, 30_000),
+        ("jar", &eve, 40_000),
+        ("cup", &ann, 45_000),
+    ] {
+        assert_eq!(bid(&shop.edge, id, who, json!({"amount": amount})).await, "ok");
+    }
+    let path = format!("auctions/jar/bidders/{}", eve.id);
+    shop.ok(Method::PUT, &path, &shop.seller, json!({"status": "barred"}))
+        .await;
+    let jar = shop
+        .ok(Method::DELETE, &format!("{path}/bids"), &shop.seller, json!({}))
+        .await;
+    assert_eq!(jar["price"], 20_000, "{jar}");
+}
+
+#[tokio::test]
+async fn an_established_bidder_keeps_every_restored_lead() {
+    let shop = shop().await;
+    let ann = shop.edge.member("ann");
+    shop.sell("first", &ann).await;
+    shop.pay("first", &ann).await;
+    shop.skip(0).await;
+    let ann = Member::sign_in(&shop.edge, "ann").await.user;
+    for id in ["jar", "cup"] {
+        let eve = shop.edge.member(&format!("eve{id}"));
+        start(&shop, lot(id, "account")).await;
+        for (who, amount) in [(&ann, 30_000), (&eve, 40_000)] {
+            assert_eq!(bid(&shop.edge, id, who, json!({"amount": amount})).await, "ok");
+        }
+        let path = format!("auctions/{id}/bidders/{}", eve.id);
+        shop.ok(Method::PUT, &path, &shop.seller, json!({"status": "barred"}))
+            .await;
+        let restored = shop
+            .ok(Method::DELETE, &format!("{path}/bids"), &shop.seller, json!({}))
+            .await;
+        assert_eq!(restored["price"], 30_000);
+    }
+}

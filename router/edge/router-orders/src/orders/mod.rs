@@ -55,6 +55,8 @@ pub struct OrdersState {
     pub commerce: Arc<Context>,
     pub identities: IdentityCache,
     pub destinations: Arc<DestinationGate>,
+    /// By seller.
+    pub failed_transfers: SharedCache<auction::Id, bool, Problem>,
     pub sale_terms: SharedCache<TermsKey, CachedTerms, Problem>,
 }
 

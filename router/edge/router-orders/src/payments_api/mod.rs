@@ -29,7 +29,9 @@ use utoipa::ToSchema;
 
 /// State of the payment endpoints.
 pub struct PaymentsState {
+    pub options: Arc<router_core::options::Options>,
     pub limits: Arc<RateLimits>,
+    pub tokens: Arc<router_auth::Tokens>,
     pub audit: AuditLog,
     pub commerce: Arc<Context>,
 }

@@ -3,14 +3,14 @@
 use super::PaymentsState;
 use axum::{
     extract::{Path, Request, State, rejection::PathRejection},
-    http::StatusCode,
+    http::{HeaderMap, StatusCode},
 };
 use commerce::{
     Error,
     ports::{FormSubmission, ProviderEvents, WebhookRequest},
     processor::events,
 };
-use router_auth::AuthUser;
+use router_auth::{AuthUser, User, extract::bearer};
 use router_core::http::{
     extract::{Json, Peer, body},
     problem::{EdgeCode, Problem, Problems},
@@ -83,6 +83,25 @@ pub(crate) struct ProviderFormPage {
     parameters: serde_json::Value,
     /// The path on this site to go to afterwards.
     return_path: String,
+    /// Present if the script runs on a second origin, where it cannot read the caller's session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    isolation: Option<FormIsolation>,
+}
+
+/// How a form's page works on a second origin.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct FormIsolation {
+    /// The origin on which to open the form's path.
+    origin: String,
+    /// A bearer token that can only get and submit this form, for two hours. Absent if the request had such a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token: Option<String>,
+    /// The origin of `return_path`.
+    return_origin: String,
+}
+
+fn form_token_user(state: &PaymentsState, headers: &HeaderMap, form: &str) -> Option<User> {
+    state.tokens.form_user(bearer(headers).ok()??, form)
 }
 
 /// Get one of the caller's open forms at a provider that does not host its own pages.
@@ -92,9 +111,13 @@ pub(crate) struct ProviderFormPage {
 pub(crate) async fn get_form(
     State(state): State<Arc<PaymentsState>>,
     path: Result<Path<(String, String)>, PathRejection>,
-    AuthUser(user): AuthUser,
+    session: Result<AuthUser, Problem>,
+    headers: HeaderMap,
 ) -> Result<axum::Json<ProviderFormPage>, Problem> {
     let (provider, form) = path.map(|Path(names)| names).unwrap_or_default();
+    let has_session = session.is_ok();
+    let user = session.map(|AuthUser(user)| user);
+    let user = user.or_else(|problem| form_token_user(&state, &headers, &form).ok_or(problem))?;
     let reader = reader_of(&state, &provider)?;
     state.limits.check_command(&user)?;
     let page = events::read_form(&state.commerce, &provider, reader, &user.id, &form).await?;
@@ -102,6 +125,11 @@ pub(crate) async fn get_form(
         script_url: page.script_url,
         parameters: page.parameters,
         return_path: page.return_path,
+        isolation: reader.form_origins().page.map(|origin| FormIsolation {
+            origin,
+            token: state.tokens.mint_form_token(&user.id, &form).filter(|_| has_session),
+            return_origin: state.options.public_url.trim_end_matches('/').into(),
+        }),
     }))
 }
 
@@ -122,10 +150,15 @@ pub(crate) struct ProviderForm {
 pub(crate) async fn submit_form(
     State(state): State<Arc<PaymentsState>>,
     provider: ProviderPath,
-    AuthUser(user): AuthUser,
+    session: Result<AuthUser, Problem>,
+    headers: HeaderMap,
     Peer(peer): Peer,
-    Json(input): Json<ProviderForm>,
+    input: Result<Json<ProviderForm>, Problem>,
 ) -> Result<StatusCode, Problem> {
+    let form = input.as_ref().map_or("", |Json(input)| input.form.as_str());
+    let user = session.map(|AuthUser(user)| user);
+    let user = user.or_else(|problem| form_token_user(&state, &headers, form).ok_or(problem))?;
+    let Json(input) = input?;
     let provider = name_in(provider);
     let reader = reader_of(&state, &provider)?;
     state.limits.check_command(&user)?;

@@ -9,6 +9,7 @@ mod photos;
 mod privacy;
 mod ratings;
 mod returns;
+mod settlement;
 
 use reqwest::Method;
 use router::ports::Records as _;

@@ -6,7 +6,7 @@ use reqwest::Method;
 use router_testkit::{harness::TestUser, shop::Shop};
 use serde_json::{Value, json};
 
-async fn set_period(shop: &Shop, days: u64, traders_only: bool) -> u16 {
+pub(super) async fn set_period(shop: &Shop, days: u64, traders_only: bool) -> u16 {
     let rules = json!({"withdrawal_days": days, "traders_only": traders_only, "send_days": 5, "transit_days": 4,
         "refund_days": 3, "strikes_cancellations": false});
     let operator = shop.staff(Rights::OPERATOR);

@@ -13,8 +13,7 @@ use router_core::{
         problem::{Problem, Problems},
     },
     ports::Freshness,
-    seller_identity::SaleIdentity,
-    viewer_state::ShippingArea,
+    viewer_state::SaleTerms,
 };
 use router_live::auctions::queries::auction_body;
 use router_media::item_media::gallery;
@@ -28,22 +27,12 @@ pub(crate) struct LotDetails {
     auction: AuctionBody,
     /// The item's images and videos, in display order. A copy without its own has those of the lot's `media_of`.
     media: Vec<MediaBody>,
-    /// Who sells the lot, if the site collects identities and the seller has given one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    seller_identity: Option<SaleIdentity>,
-    /// How many days after the delivery its buyer can withdraw. Absent without that right.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    withdrawal_days: Option<u64>,
-    /// The fee for a parcel's first lot, in minor units. Neither fee can rise once the lot has taken a pre-bid.
-    shipping_fee: u64,
-    /// The fee for each further lot.
-    additional_shipping_fee: u64,
-    /// The fees by destination, which replace the two above. Absent if those apply everywhere.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    shipping_areas: Option<Vec<ShippingArea>>,
+    /// Neither shipping fee can rise once the lot has taken a pre-bid.
+    #[serde(flatten)]
+    terms: SaleTerms,
 }
 
-/// Get a lot of a show, with its description, media and shipping fees. It need not have started.
+/// Get a lot of a show, with its description, media and terms of sale. It need not have started.
 #[utoipa::path(get, path = "/api/v1/shows/{id}/lots/{lot}", tag = "shows",
     params(("id" = String, Path), ("lot" = String, Path)),
     responses((status = 200, body = LotDetails), Problems<404, 429>))]
@@ -64,7 +53,7 @@ pub(crate) async fn get(
     let lot = show.lot(&auction).ok_or_else(not_found)?;
     // A pre-bid names this version, so an older one would be rejected.
     let view = auctions.routes.read(&auction, Freshness::Linearizable).await?;
-    let shipping = auctions.shipping_fees.of_lot(&view).await?;
+    let terms = auctions.lot_terms.of_lot(&view).await?;
     let max_age = auctions.options.public_cache_ttl();
     let mut media = Box::pin(gallery::public(item_media, &auction, max_age)).await?;
     if media.is_empty()
@@ -72,18 +61,9 @@ pub(crate) async fn get(
     {
         media = Box::pin(gallery::public(item_media, &original, max_age)).await?;
     }
-    let mut seller_identity = None;
-    if let Some(terms) = shipping.identity {
-        let details = commerce_identity::on_lot(&auctions.commerce, &view.definition.seller, terms).await?;
-        seller_identity = Some(SaleIdentity::new(terms, details));
-    }
     Ok(axum::Json(LotDetails {
         auction: auction_body(&auctions.routes, &view),
         media,
-        seller_identity,
-        withdrawal_days: shipping.withdrawal_days,
-        shipping_fee: shipping.base_fee,
-        additional_shipping_fee: shipping.additional_fee,
-        shipping_areas: shipping.rates.as_ref().map(ShippingArea::list),
+        terms,
     }))
 }

@@ -3,7 +3,7 @@
 //! Kakao's address search gets a host name of its own, where the browser stores no session. A sandboxed frame cannot
 //! replace that: the search posts its result to the embedding document's origin, which must not be opaque.
 //!
-//! A payment form stays on the site's host name, to which payment gateways tie their contracts.
+//! A payment form moves to a second host name only if the operator sets one, because gateways tie their contracts to it.
 
 use super::SiteState;
 use axum::http::{HeaderMap, HeaderValue, Uri, header, uri::Authority};
@@ -43,7 +43,10 @@ impl ThirdPartyPage {
                     .payments
                     .events(form_provider(path)?)?
                     .form_origins();
-                (!origins.scripts.is_empty()).then_some(ThirdPartyPage::PaymentForm(origins))
+                let is_its_host =
+                    |page: &String| host_of(page).is_some() && host_of(page) == request_host(uri, headers);
+                let may_run = !origins.scripts.is_empty() && origins.page.as_ref().is_none_or(is_its_host);
+                may_run.then_some(ThirdPartyPage::PaymentForm(origins))
             }
         }
     }

@@ -220,7 +220,8 @@ async fn open_case(state: &Social, open: &Id, case: &Case, reporter: &Id) -> Res
             return Err(Problem::edge(EdgeCode::Unavailable).with_detail("the report queue is full"));
         }
         let slot = report_quota::take(records, open, reporter, &case.id).await?;
-        let writes = vec![put_at(&case.id, case, 0)?, slot];
+        let mut writes = vec![put_at(&case.id, case, 0)?, slot];
+        writes.extend(commerce_core::inbox::staff::arrival_writes::<Case>(&state.commerce, open).await?);
         if records.commit(open, writes).await? {
             return Ok(true);
         }

@@ -11,7 +11,9 @@ use std::sync::Arc;
 
 const FORM: &str = "/payments/portone/forms/pay.1";
 
-struct ScriptProvider;
+struct ScriptProvider {
+    form_origin: Option<String>,
+}
 
 #[erased::boxed]
 impl Payments for ScriptProvider {
@@ -39,6 +41,7 @@ impl ProviderEvents for ScriptProvider {
             scripts: vec!["https://cdn.pay.example".into()],
             connections: vec!["https://api.pay.example".into()],
             frames: vec!["https://window.pay.example".into()],
+            page: self.form_origin.clone(),
         }
     }
 }
@@ -53,7 +56,7 @@ async fn assert_strict(edge: &TestEdge, path: &str) {
 #[tokio::test]
 async fn only_the_payment_form_may_run_the_providers_script() {
     let wire = |ports| Ports {
-        payments: Arc::new(ScriptProvider),
+        payments: Arc::new(ScriptProvider { form_origin: None }),
         ..ports
     };
     let edge = TestEdge::with_ports(options(), wire).await;
@@ -89,4 +92,19 @@ async fn only_the_payment_form_may_run_the_providers_script() {
 #[tokio::test]
 async fn a_site_without_that_provider_allows_its_script_nowhere() {
     assert_strict(&TestEdge::new().await, FORM).await;
+}
+
+#[tokio::test]
+async fn with_a_second_origin_the_script_runs_only_there() {
+    let form_origin = Some("https://forms.shop.example".into());
+    let wire = |ports| Ports {
+        payments: Arc::new(ScriptProvider { form_origin }),
+        ..ports
+    };
+    let edge = TestEdge::with_ports(options(), wire).await;
+    assert_strict(&edge, FORM).await;
+    let request = edge.http.get(edge.url(FORM)).header("host", "forms.shop.example");
+    let response = request.send().await.unwrap();
+    let policy = response.headers()["content-security-policy"].to_str().unwrap();
+    assert!(policy.contains("https://cdn.pay.example"), "{policy}");
 }

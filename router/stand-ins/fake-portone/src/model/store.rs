@@ -104,6 +104,14 @@ impl Store {
     /// Validates and stores an attempt, and gives it its id and times.
     pub(crate) fn begin_attempt(&mut self, mut attempt: Attempt) -> ApiResult<usize> {
         validate(&attempt)?;
+        if attempt
+            .order_name
+            .contains(['%', '&', '|', '$', '-', '+', '=', '[', ']'])
+        {
+            return Err(ApiError::invalid(
+                "NICE refuses these characters in orderName: % & | $ - + = [ ]",
+            ));
+        }
         self.check_unpaid(&attempt.payment_id)?;
         let expected = self.pre_registered.get(&attempt.payment_id);
         if expected.is_some_and(|expected| !expected.matches(&attempt)) {

@@ -108,6 +108,7 @@ class StandIn(unittest.TestCase):
 
     def request_key(self, method: str = "card") -> str:
         request = {**CHANNEL, "billingKeyMethod": "CARD", "customer": {"customerId": self.customer}}
+        request["offerPeriod"] = {"interval": "1y"}
         result = control("billing-keys", request=request, method=method)
         self.assertEqual(result["billingKey"], "NEEDS_CONFIRMATION")
         return result["billingIssueToken"]
@@ -156,7 +157,7 @@ class StandIn(unittest.TestCase):
 
     def test_pre_registration_fixes_the_amount(self) -> None:
         strict(api.pre_register_payment(payment_id=self.payment_id, total_amount=11_000, currency="KRW"))
-        cheaper = {"request": self.browser_request(totalAmount=100), "method": "card"}
+        cheaper = {"request": self.browser_request(totalAmount=1_000), "method": "card"}
         self.assertIn("pre-registered", http.post("payments", json=cheaper).json()["message"])
         self.pay()
         self.refused(errors.AlreadyPaidError, api.pre_register_payment, payment_id=self.payment_id)

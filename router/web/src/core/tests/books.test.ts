@@ -85,7 +85,10 @@ it('lets staff release a returned payout or pay it by hand, without the reserve'
 });
 
 it('offers the approval of a credit only to a second operator', () => {
-  const offered = ['olga', 'oscar', 'sue'].map((operator) => creditDecisions({ by: 'olga' }, 'sue', operator));
+  const offered = ['olga', 'oscar', 'sue'].map((operator) =>
+    creditDecisions({ by: 'olga', due_ms: Infinity }, 'sue', operator),
+  );
+  expect(creditDecisions({ by: 'olga', due_ms: 0 }, 'sue', 'olga')).toContain('approve_credit');
   expect(offered).toEqual([['cancel_credit'], ['approve_credit', 'cancel_credit'], []]);
 });
 

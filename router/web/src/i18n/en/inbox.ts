@@ -25,6 +25,7 @@ export const inbox = {
   'inbox.kind.show_rescheduled': 'A show you saved was rescheduled',
   'inbox.kind.show_canceled': 'A show you saved was canceled',
   'inbox.kind.show_started': 'A show you saved has started',
+  'inbox.kind.work_queued': 'Work is waiting for the staff',
   'inbox.kind.dispute_queued': 'A dispute needs a decision',
   'inbox.kind.other': 'New activity',
   'inbox.kind.won': 'You won',

@@ -110,7 +110,6 @@ export const orders = {
   'bill.charges': 'Payments',
   'bill.direct': 'Transfer to the seller',
   'bill.online': 'Online payment',
-  'bill.applied': '{amount} of it is for this parcel',
   'bill.withdrawal': 'Withdrawal until {days} days after delivery',
   'bill.none': 'No receipt yet',
   'bill.noneText': 'It appears here once a payment is confirmed.',

@@ -38,7 +38,7 @@ export const pages = {
   'wallet.step.address': 'Step 1 of 2: shipping address',
   'wallet.step.card': 'Step 2 of 2: card',
   'wallet.addressText': 'Save it once, and everything you win ships here.',
-  'wallet.consent': 'When you win, your card is charged automatically for your winning bid plus shipping.',
+  'wallet.consent': 'When you win, your card is charged automatically for your winning bid, shipping and any tax.',
   'wallet.secure':
     'You enter your card on our payment processor’s page. We never see its full number, and saving it costs nothing.',
   'wallet.continue': 'Continue',

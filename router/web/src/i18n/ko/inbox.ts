@@ -27,6 +27,7 @@ export const inbox: Record<keyof typeof english, string> = {
   'inbox.kind.show_rescheduled': '저장한 라이브의 일정이 바뀌었어요',
   'inbox.kind.show_canceled': '저장한 라이브가 취소됐어요',
   'inbox.kind.show_started': '저장한 라이브가 시작됐어요',
+  'inbox.kind.work_queued': '운영자가 처리할 일이 있어요',
   'inbox.kind.dispute_queued': '처리할 분쟁이 있어요',
   'inbox.kind.other': '새 소식이 있어요',
   'inbox.kind.won': '낙찰됐어요',

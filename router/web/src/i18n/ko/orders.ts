@@ -110,7 +110,6 @@ export const orders: Record<keyof typeof english, string> = {
   'bill.charges': '결제 내역',
   'bill.direct': '판매자 계좌로 입금',
   'bill.online': '온라인 결제',
-  'bill.applied': '이 중 {amount}{이/가} 이 배송 건의 금액이에요',
   'bill.withdrawal': '배송 완료 후 {days}일 이내 청약철회 가능',
   'bill.none': '아직 영수증이 없어요',
   'bill.noneText': '결제가 확인되면 여기에서 볼 수 있어요.',

@@ -41,7 +41,7 @@ export const pages: Record<keyof typeof english, string> = {
   'wallet.step.address': '1/2단계: 배송지',
   'wallet.step.card': '2/2단계: 결제 카드',
   'wallet.addressText': '한 번만 저장하면 낙찰받은 상품을 모두 이 주소로 보내 드려요.',
-  'wallet.consent': '낙찰되면 낙찰가와 배송비가 등록한 카드로 자동 결제돼요.',
+  'wallet.consent': '낙찰되면 낙찰가, 배송비와 세금(있는 경우)이 등록한 카드로 자동 결제돼요.',
   'wallet.secure':
     '카드 정보는 결제 대행사 페이지에서 입력해요. 전체 카드번호는 저장하지 않고, 등록할 때는 결제되지 않아요.',
   'wallet.continue': '다음',

@@ -77,6 +77,13 @@ function BalanceDetails({ balance, isOwn }: { balance: SellerBalance; isOwn: boo
       {currencies.length === 0 && <p class="muted">{t('balance.empty')}</p>}
       {currencies.map((sums) => (
         <Fragment key={sums.currency}>
+          {sums.net ? (
+            <strong data-testid="net" data-minor={sums.net}>
+              {t(sums.net > 0 ? 'balance.net.credit' : 'balance.net.debt', {
+                amount: money(Math.abs(sums.net), sums.currency),
+              })}
+            </strong>
+          ) : null}
           <Tiles sums={sums} />
           {isOwn && schedule && sums.owed > 0 && <DebtPayment sums={sums} />}
           <Upcoming sums={sums} />

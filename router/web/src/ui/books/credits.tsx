@@ -1,4 +1,4 @@
-/** The staff's credits that wait for a delay or a second operator. */
+/** The staff's credits that wait for an approval. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type CreditDecision, creditDecisions, type PendingCredit } from '../../core/books';

@@ -16,6 +16,7 @@ const STYLES: Record<ActivityKind, ActivityStyle> = {
   show_canceled: { Icon: Close },
   show_started: { Icon: Camera, tone: 'good' },
   dispute_queued: { Icon: Flag, tone: 'warn' },
+  work_queued: { Icon: Flag, tone: 'warn' },
   won: { Icon: Trophy, tone: 'good' },
   payment_due: { Icon: Trophy, tone: 'warn' },
   offered: { Icon: Tag, tone: 'warn' },

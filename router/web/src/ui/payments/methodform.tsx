@@ -65,6 +65,7 @@ export function MethodForm({ form: { parameters, script_url: scriptUrl }, onOutc
 const failureOf = (caught: unknown): SdkOutcome => ({
   status: 'failed',
   message: caught instanceof Error ? caught.message : '',
+  isError: true,
 });
 
 function CardholderFields(): VNode {

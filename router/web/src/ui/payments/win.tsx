@@ -6,13 +6,21 @@ import type { Lot } from '../../core/show';
 import { money, t, when } from '../../i18n';
 import { usePaymentSetup } from '../../state/payments';
 import { openSheet } from '../../state/sheets';
-import { winOrders } from '../../state/wins';
+import { ordersByAge, winOrders } from '../../state/wins';
 import { Check, Warning } from '../icons';
 
 /** `undefined` while the order loads. If it cannot be read, the checkout page will lead to the right place. */
 export function progressOf(lot: Lot): PaymentProgress | undefined {
   const order = winOrders.value[lot.auction];
   return order === null ? 'checkout' : order && paymentProgress(order);
+}
+
+/** An amount that is due covers a whole parcel, so a list shows it only on the parcel's newest unpaid lot. */
+export function speaksForParcel({ auction }: Lot): boolean {
+  const own = winOrders.value[auction];
+  if (own?.state !== 'awaiting_payment') return true;
+  const unpaid = ordersByAge().filter((order) => order?.state === own.state);
+  return unpaid.findLast((order) => order?.parcel?.number === own.parcel?.number)?.auction === auction;
 }
 
 export function WinStatus({ lot, isShowRunning = false }: { lot: Lot; isShowRunning?: boolean }): VNode {

@@ -11,7 +11,7 @@ import { Cover } from '../cover';
 import { Forward } from '../icons';
 import { LotSearch, NoMatch, SEARCHABLE_LOTS } from '../kit/lotsearch';
 import { personName } from '../log';
-import { WinLink, WinStatus } from '../payments/win';
+import { speaksForParcel, WinLink, WinStatus } from '../payments/win';
 
 export function LotList({ show, me }: { show: Show; me: string | undefined }): VNode {
   const isRunning = show.phase !== 'ended';
@@ -42,9 +42,9 @@ export function LotList({ show, me }: { show: Show; me: string | undefined }): V
                   {t('show.ownPreBid', { amount: money(preBids.get(lot.auction) ?? 0, lot.currency) })}
                 </span>
               )}
-              {me !== undefined && lot.winner === me && <WinStatus lot={lot} />}
+              {me !== undefined && lot.winner === me && speaksForParcel(lot) && <WinStatus lot={lot} />}
             </div>
-            {me !== undefined && lot.winner === me && (
+            {me !== undefined && lot.winner === me && speaksForParcel(lot) && (
               <WinLink lot={lot} isShowRunning={isRunning} class="button small" />
             )}
             {lot.status === 'queued' && isRunning && <Forward />}

@@ -38,24 +38,7 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
       </div>
     );
   }
-  const {
-    auction,
-    media,
-    shipping_fee,
-    additional_shipping_fee,
-    shipping_areas = null,
-    seller_identity = null,
-  } = details;
-  const terms = {
-    currency,
-    shipping_fee,
-    additional_shipping_fee,
-    shipping_areas,
-    seller_identity,
-    withdrawal_days: details.withdrawal_days ?? null,
-    commission_bps: 0,
-    frozen: false,
-  };
+  const { auction, media, ...terms } = details;
   const refreshMedia = async () => {
     const latest = await getLotDetails(show.id, id);
     setDetails(latest);
@@ -84,7 +67,7 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
         {auction.description !== '' && <p class="room-prose">{auction.description}</p>}
       </section>
       <SaleTermsSection terms={terms} isInShow isSeller={false} />
-      {seller_identity && <SellerDetails identity={seller_identity} class="room-section" />}
+      {terms.seller_identity && <SellerDetails identity={terms.seller_identity} class="room-section" />}
       <section class="room-section">
         <h2>{t('room.rules')}</h2>
         <Rules auction={auction} />

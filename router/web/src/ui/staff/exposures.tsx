@@ -1,4 +1,4 @@
-/** What sellers and buyers could cost the operator: everybody's exposures, worst first, and those of one user. */
+/** The money that waits for a person, and what sellers and buyers could cost the operator: for all users, or for one. */
 import type { VNode } from 'preact';
 import { money, t, when } from '../../i18n';
 import { listNames } from '../../net/api';
@@ -8,7 +8,7 @@ import { usePaged } from '../../state/paged';
 import { usePaymentSetup } from '../../state/payments';
 import { usePolling } from '../../state/polling';
 import { Shield } from '../icons';
-import { EmptyState, PageEnd, SkeletonRows } from '../kit/states';
+import { EmptyState, PageEnd } from '../kit/states';
 import { LimitButton } from './limit';
 import { UserLink } from './userlink';
 
@@ -18,12 +18,7 @@ const OPTIONAL_FIGURES = ['held_charges', 'held_payouts', 'settled_volume'] as c
 const keyOf = ({ user, role, currency }: Exposure): string => `${user} ${role} ${currency}`;
 
 export function Exposures(): VNode {
-  const setup = usePaymentSetup();
-  if (!setup) return <SkeletonRows />;
-  return setup.takes_cards ? <ExposureList /> : <EmptyState icon={<Shield />} title={t('exposure.noCards')} />;
-}
-
-function ExposureList(): VNode {
+  const hasLimits = usePaymentSetup()?.takes_cards;
   const list = usePaged(async (cursor, signal) => {
     const page = await listExposures(cursor, signal);
     void findNames(
@@ -44,7 +39,10 @@ function ExposureList(): VNode {
           <h3 class="case-title">
             <UserLink id={exposure.user} />
           </h3>
-          <Figures exposure={exposure} onChange={(next) => list.update((items) => [...items, next])} />
+          <Waits exposure={exposure} />
+          {(hasLimits || exposure.needs_review) && (
+            <Figures exposure={exposure} onChange={(next) => list.update((items) => [...items, next])} />
+          )}
         </article>
       ))}
       <PageEnd list={list} />
@@ -72,6 +70,22 @@ export function UserExposures({ id }: { id: string }): VNode | null {
         <Figures key={keyOf(exposure)} exposure={exposure} onChange={reload} />
       ))}
     </div>
+  );
+}
+
+function Waits({ exposure: { user, role, currency, waits = [] } }: { exposure: Exposure }): VNode {
+  return (
+    <>
+      {waits.map(({ step, amount, since_ms: sinceMs }) => (
+        <p key={step} data-wait={step}>
+          <strong class="money">{money(amount, currency)}</strong>{' '}
+          <a class="link" href={`/staff?tab=${role === 'seller' ? 'books' : 'orders'}&${role}=${user}`}>
+            {t(`waiting.${step}`)}
+          </a>{' '}
+          <span class="hint">{t('waiting.since', { when: when(sinceMs) })}</span>
+        </p>
+      ))}
+    </>
   );
 }
 

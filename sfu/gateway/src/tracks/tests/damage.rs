@@ -42,6 +42,7 @@ fn damage() -> impl Strategy<Value = Damage> {
         1 => offset_ms.prop_map(|offset_ms| Damage::CompositionOffset { offset_ms }),
         1 => (0..2_usize, prop_oneof![0..3_u8, any::<u8>()]).prop_map(|(index, value)| Damage::HeaderByte { index, value }),
         1 => prop::collection::vec(any::<u8>(), 0..8).prop_map(|body| Damage::Stray { body }),
+        1 => Just(Damage::Stray { body: hex("170000000001020304").to_vec() }),
         1 => Just(Damage::Lost),
     ]
 }
@@ -62,8 +63,16 @@ fn stream(burst_ms: i64) -> Vec<Delivery> {
             tags: vec![(at_ms, frame(FIRST_DTS_MS + at_ms))],
         }
     });
+    // A silent frame is as short as a configuration.
+    let payload = |at_ms: i64| {
+        if at_ms % 40 == 0 {
+            "21".repeat(100)
+        } else {
+            "01182007".into()
+        }
+    };
     let audio = (0..DURATION_MS).step_by(burst_ms as usize).map(|first_ms| {
-        let frame = |at_ms| (at_ms, aac(FIRST_DTS_MS + at_ms, &"21".repeat(100), "01"));
+        let frame = |at_ms| (at_ms, aac(FIRST_DTS_MS + at_ms, &payload(at_ms), "01"));
         Delivery {
             arrived_ms: first_ms + burst_ms,
             tags: (first_ms..first_ms + burst_ms).step_by(20).map(frame).collect(),
@@ -123,13 +132,13 @@ proptest! {
         let mut strays = StrayFilter::default();
         let mut timeline = Timeline::default();
         for tag in [config(SMALL_SPS), aac(0, "1190", "00")] {
-            stream.push(strays.push(tag).into_iter().flatten());
+            stream.push(strays.push(tag));
         }
         let mut origin_ms = None;
         for Delivery { arrived_ms, tags } in deliveries {
             let now = gateway.start + Duration::from_millis(arrived_ms.unsigned_abs());
             for (captured_ms, sent) in tags {
-                for mut tag in strays.push(sent).into_iter().flatten() {
+                for mut tag in strays.push(sent) {
                     if tag.role() == TagRole::Frame {
                         tag = timeline.place(&tag, now);
                     }
@@ -151,5 +160,27 @@ proptest! {
         let launched = gateway.ffmpeg.launched.lock();
         let mut decoders = launched.iter().filter(|(job, _)| job.target == Target::Audio);
         prop_assert!(decoders.all(|(job, _)| job.config == Some(aac(0, "1190", "00"))));
+    }
+}
+
+#[test]
+fn a_wrong_first_timestamp_leaves_the_tracks_in_sync() {
+    for kind in [TrackKind::Video, TrackKind::Audio] {
+        for error_ms in [-40_000, -3_000, -500, 150, 500, 3_000, 1 << 31] {
+            let mut deliveries = stream(20);
+            let first = deliveries.iter_mut().find(|delivery| delivery.tags[0].1.kind == kind);
+            apply(Damage::Timestamp { error_ms }, &mut first.unwrap().tags);
+            let start = std::time::Instant::now();
+            let mut strays = StrayFilter::default();
+            let mut timeline = Timeline::default();
+            let mut offsets_ms = [0; 2];
+            for Delivery { arrived_ms, mut tags } in deliveries {
+                let now = start + Duration::from_millis(arrived_ms.unsigned_abs());
+                for tag in strays.push(tags.remove(0).1) {
+                    offsets_ms[usize::from(tag.kind == kind)] = timeline.place(&tag, now).dts_ms - tag.dts_ms;
+                }
+            }
+            assert_eq!(offsets_ms[0], offsets_ms[1], "{kind:?} by {error_ms}");
+        }
     }
 }

@@ -2,7 +2,10 @@
 
 use super::jobs::ReviewExposure;
 use crate::{
-    balances::{PayoutStanding, SellerBook, sums},
+    balances::{
+        PayoutStanding, SellerBook, sums,
+        waits::{self, NextStep},
+    },
     records::sortable,
 };
 use auction::{Currency, Id, money::MONEY_MAX};
@@ -20,6 +23,7 @@ use order_model::{
     ledger::{Account, Balances},
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The changes of this long share one update of the staff's list.
 const REVIEW_PERIOD_MS: u64 = 300_000;
@@ -66,6 +70,9 @@ pub struct ExposureBook {
     pub listing: Listing,
     /// For a seller: the epoch of the latest restore whose lost batches the ledger has adopted.
     pub adopted_epoch: u64,
+    /// When each of the user's waits for a person began.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub waiting_since_ms: BTreeMap<NextStep, u64>,
 }
 
 impl RecordKind for ExposureBook {
@@ -260,6 +267,7 @@ impl ExposureKey {
     /// Schedules the review of a changed exposure: at once if its listing changes, and otherwise with the other changes
     /// of the same period.
     pub(crate) async fn note_change(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        waits::note_for(tx, self).await?;
         if tx.context().balance_policy().is_none() {
             return Ok(());
         }

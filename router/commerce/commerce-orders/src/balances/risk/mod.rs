@@ -77,9 +77,6 @@ pub async fn note_change(tx: &mut Transaction<'_>, currency: Currency) -> Result
 
 /// [`note_change`] in each of the seller's currencies, after staff have stopped or released their payouts.
 pub async fn note_decision(tx: &mut Transaction<'_>) -> Result<()> {
-    if tx.context().balance_policy().is_none() {
-        return Ok(());
-    }
     for ledger in tx.list::<Balances>(Page::first(MAX_CURRENCIES)).await? {
         if let Some(currency) = Currency::parse(&ledger.name) {
             note_change(tx, currency).await?;

@@ -136,10 +136,17 @@ async fn rate_and_charge_back(world: &Arc<World>) {
     sleep_ms(PAUSE_MS).await;
 }
 
-async fn pay_debt_and_reserve_bid(world: &World) {
+async fn pay_debt_and_reserve_bid(world: &Arc<World>) {
     change_balance(world, SELLER, BalanceChange::Adjust(KRW, -10_000))
         .await
         .unwrap();
+    let lot = id("repaying");
+    world.open_lot(&lot, &id(SELLER), &[id(BUYER)], 2_000);
+    world.close_lots().await;
+    await_payment(world, &lot).await.unwrap();
+    act(world, &lot, Role::Seller, ship(1, None)).await;
+    act(world, &lot, Role::Buyer, Action::ConfirmDelivery).await;
+    sleep_ms(PAUSE_MS).await;
     let open = |cx: Arc<Commerce>| async move { open_debt_page(&cx, &id(SELLER), KRW, "/").await };
     let page = world.spawn_on(0, None, open).await.unwrap().unwrap();
     let intent = page.url.rsplit('/').next().unwrap();

@@ -22,7 +22,6 @@ const WITHDRAWAL: Text = Text(
     "You can withdraw until {} days after delivery.",
     "배송 완료 후 {}일까지 청약철회할 수 있습니다.",
 );
-const APPLIED: Text = Text("Of which for this parcel: {}", "이 배송 건의 금액: {}");
 
 fn row_html(cells: &str, amount: &str, style: &str) -> String {
     format!(
@@ -117,8 +116,7 @@ fn charge(parcel: &ParcelSummary, charge: &BillCharge, locale: Locale) -> Vec<Bl
         is_total: false,
     };
     let time = charge.at_ms.and_then(|at_ms| timestamp(at_ms, locale));
-    let part = (charge.applied < charge.amount).then(|| APPLIED.with(language, money(charge.applied, parcel.currency)));
-    let notes = time.into_iter().chain(part).map(|note| Block(Style::Footnote, note));
+    let notes = time.map(|note| Block(Style::Footnote, note));
     std::iter::once(Block(style, method)).chain(notes).collect()
 }
 
@@ -152,7 +150,7 @@ pub(super) fn receipt(parcel: &ParcelSummary, locale: Locale, site_url: &str) ->
         Style::Section,
         Text("Payments", "결제 내역").get(language).into(),
     ));
-    blocks.extend(parcel.bill.charges.iter().flat_map(|one| charge(parcel, one, locale)));
+    blocks.extend(parcel.charges.iter().flat_map(|one| charge(parcel, one, locale)));
     for (kind, details) in &parcel.identities {
         let capacity = match kind {
             SellerKind::Private => Text("Private seller", "개인 판매자"),
@@ -207,15 +205,14 @@ mod tests {
                 subtotal: 1_000,
                 added_tax: 190,
                 total: 1_190,
-                charges: vec![BillCharge {
-                    at_ms: None,
-                    amount: 1_190,
-                    applied: 1_190,
-                    is_direct: false,
-                    card: Some(card),
-                }],
                 ..Bill::default()
             },
+            charges: vec![BillCharge {
+                at_ms: None,
+                amount: 1_190,
+                is_direct: false,
+                card: Some(card),
+            }],
             carrier: String::new(),
             tracking_number: String::new(),
         };

@@ -6,7 +6,7 @@
 use super::CommandSubmitter;
 use admission::KeyedValues;
 use auction::{
-    Action, Actor, AuctionId, AuctionView, Command, Currency, Id, Money, Phase, Rights, Terms,
+    Action, Actor, ApprovalStatus, AuctionId, AuctionView, Command, Currency, Id, Money, Phase, Rights, Terms,
     standing::{AT_LIMIT, ESTABLISHED},
 };
 use commerce_core::bidders::reservations::{CorrectReservations, Correction, Reservation, ReserveBid, Reserved};
@@ -179,10 +179,42 @@ impl CommandSubmitter {
         if amount > lot.limit || (!is_pre_bid && self.final_verdict(command).is_some()) {
             return Ok(false);
         }
+        self.reserve_amount(&command.actor.id, &command.auction, lot, amount)
+            .await
+    }
+
+    /// Whether the leader of a lot stays within their limit. A lead that a removal has restored may have lost its
+    /// reservation.
+    pub(in crate::auctions) async fn reserve_lead(&self, view: &AuctionView) -> Result<bool, Problem> {
+        let lot = LimitedLot::of(&view.definition.terms).filter(|lot| view.price <= lot.limit);
+        let (Some(lot), Some(leader)) = (lot, &view.leader) else {
+            return Ok(true);
+        };
+        let is_approved =
+            |(who, status): &(Id, ApprovalStatus)| who == leader && matches!(status, ApprovalStatus::Approved { .. });
+        if view.bidders.iter().any(is_approved) || is_rehearsal(&view.id) {
+            return Ok(true);
+        }
+        let history = router_users::vetting::standing::history(&self.commerce, leader).await?;
+        if self.options.bidders.new_bidder_limits.is_empty()
+            || history.is_established(leader, self.options.bidders.paid_orders)
+        {
+            return Ok(true);
+        }
+        self.reserve_amount(leader, &view.id, lot, view.price).await
+    }
+
+    async fn reserve_amount(
+        &self,
+        bidder: &Id,
+        auction: &AuctionId,
+        lot: LimitedLot,
+        amount: Money,
+    ) -> Result<bool, Problem> {
         let request = ReserveBid {
-            bidder: command.actor.id.clone(),
+            bidder: bidder.clone(),
             bid: Reservation {
-                auction: command.auction.clone(),
+                auction: auction.clone(),
                 currency: lot.currency,
                 amount,
                 in_flight_until_ms: self.commerce.now_ms() + IN_FLIGHT_DEADLINES * self.options.deadline_ms,

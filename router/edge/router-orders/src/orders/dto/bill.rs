@@ -1,7 +1,7 @@
 //! A parcel's amounts, as the lists, an order's page and the receipt return them.
 
 use commerce::{
-    bill::CardLabel,
+    bill::{Bill, CardLabel},
     orders::{
         model::{LineIndex, Order},
         order_number,
@@ -40,9 +40,11 @@ pub(crate) struct ParcelBill {
 
 impl ParcelBill {
     pub(crate) fn of(order: &Order, at: LineIndex) -> ParcelBill {
-        let lines = order.billed_with(at);
+        ParcelBill::new(order, &order.billed_with(at), &order.bill(at))
+    }
+
+    pub(crate) fn new(order: &Order, lines: &[LineIndex], bill: &Bill) -> ParcelBill {
         let first = &order.lines[lines[0]];
-        let bill = order.bill(at);
         ParcelBill {
             number: order_number(&first.auction, first.offer),
             lot_count: lines.len() as u64,

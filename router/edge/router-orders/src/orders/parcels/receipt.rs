@@ -1,4 +1,4 @@
-//! A parcel's receipt. It is derived from the order, and has no address, so that reading it needs no audit entry.
+//! A lot's receipt. It is derived from the order's charges, and has no address, so that reading it needs no audit entry.
 
 use crate::orders::{
     OrdersState, caller,
@@ -26,7 +26,7 @@ pub(crate) struct ReceiptCharge {
     at_ms: Option<u64>,
     /// All of it, as on the buyer's statement.
     amount: u64,
-    /// The part for this parcel. It is less if the lots that it paid for were shipped separately.
+    /// The same as `amount`, because a charge is on one receipt.
     applied: u64,
     /// Whether it went to the seller, as a bank transfer does.
     is_direct: bool,
@@ -34,7 +34,7 @@ pub(crate) struct ReceiptCharge {
     card: Option<ChargedCard>,
 }
 
-/// What a parcel has cost, and how it was paid. Amounts are in minor units.
+/// What some charges have paid for, in minor units. Once it is issued, only its refunds and its lots' states change.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct ParcelReceipt {
     seller: OrderParty,
@@ -49,7 +49,7 @@ pub(crate) struct ParcelReceipt {
     charges: Vec<ReceiptCharge>,
 }
 
-/// Get the receipt of an order's parcel. For its buyer, its seller and operators.
+/// Get the receipt that has an order's charge. For its buyer, its seller and operators.
 #[utoipa::path(get, path = "/api/v1/orders/{id}/receipt", tag = "orders", params(("id" = String, Path), OfferQuery),
     responses((status = 200, body = ParcelReceipt), Problems<400, 401, 404, 409, 503>))]
 pub(crate) async fn get(
@@ -65,15 +65,19 @@ pub(crate) async fn get(
         state.party(&order.seller, ""),
         state.party(&order.lines[view.line].buyer, &order.guest_name)
     );
+    let (lines, bill, charges) = match order.receipt_of(view.line) {
+        Some(receipt) => (receipt.lines, receipt.bill, receipt.charges),
+        None => (order.billed_with(view.line), order.bill(view.line), Vec::new()),
+    };
     let mut seller_identities = Vec::new();
-    for terms in order.billed_identities(view.line) {
+    for terms in order.identities_of(&lines) {
         let details = commerce::identity::at_sale(&state.commerce, &order.seller, terms).await?;
         seller_identities.push(SaleIdentity::new(terms, details));
     }
-    let charges = order.bill(view.line).charges.into_iter().map(|charge| ReceiptCharge {
+    let charges = charges.into_iter().map(|charge| ReceiptCharge {
         at_ms: charge.at_ms,
         amount: charge.amount,
-        applied: charge.applied,
+        applied: charge.amount,
         is_direct: charge.is_direct,
         card: charge.card.filter(|_| view.actor.role == Role::Buyer).map(Into::into),
     });
@@ -82,8 +86,8 @@ pub(crate) async fn get(
         seller_identities,
         buyer,
         currency: order.currency.as_str().into(),
-        parcel: ParcelBill::of(order, view.line),
-        lots: billed_lots(order, view.line),
+        parcel: ParcelBill::new(order, &lines, &bill),
+        lots: billed_lots(order, &lines),
         charges: charges.collect(),
     }))
 }

@@ -42,14 +42,14 @@ pub(super) fn lot(line: &Line) -> OrderLot {
     }
 }
 
-pub(super) fn billed_lots(order: &Order, at: LineIndex) -> Vec<BilledLot> {
+pub(super) fn billed_lots(order: &Order, lines: &[LineIndex]) -> Vec<BilledLot> {
     let billed = |other: LineIndex| BilledLot {
         lot: lot(&order.lines[other]),
         offer: order.lines[other].offer,
         state: order.lines[other].state().into(),
         withdrawal_days: order.lines[other].withdrawal_days(),
     };
-    order.billed_with(at).into_iter().map(billed).collect()
+    lines.iter().copied().map(billed).collect()
 }
 
 /// A line's own payment, or else the buyer's last failed attempt, whose note the seller may still be looking for.
@@ -154,12 +154,14 @@ impl OrdersState {
         }
     }
 
-    /// A row of a list. The seller's standing is read only to explain a payout that is overdue or awaits a batch.
+    /// A row of a list. The seller's standing is read only to explain a payout that is overdue, awaits a batch,
+    /// or may have come back from the bank.
     pub(super) async fn details(&self, order: &Order, at: LineIndex, role: OrderRole) -> OrderDetails {
         let mut standing = SellerState::default();
         let payout = money::payout(order, at, standing, self.commerce.now_ms());
         let is_overdue = payout.is_some_and(|payout| payout.status == PayoutStatus::NeedsAccount);
-        if role != OrderRole::Buyer && (is_overdue || order.lines[at].awaits_batch()) {
+        let may_wait = is_overdue || order.lines[at].awaits_batch();
+        if role != OrderRole::Buyer && (may_wait || self.may_be_returned(order, at).await) {
             let target = OrderRef {
                 auction: order.lines[at].auction.clone(),
                 offer: Some(order.lines[at].offer),
@@ -172,6 +174,16 @@ impl OrdersState {
             standing = view.as_ref().map(SellerState::from).unwrap_or_default();
         }
         self.details_under(order, at, role, standing).await
+    }
+
+    /// The rows of a page share one read.
+    async fn may_be_returned(&self, order: &Order, at: LineIndex) -> bool {
+        if !self.commerce.pays_by_bank_file() || order.lines[at].earning.is_none() {
+            return false;
+        }
+        let load = async { Ok(commerce::orders::bank::has_failed_transfer(&self.commerce, &order.seller).await?) };
+        let shared = self.failed_transfers.get(&order.seller, |_, age| age.is_zero(), load);
+        Box::pin(shared).await.unwrap_or(true)
     }
 
     async fn details_under(
@@ -256,7 +268,7 @@ impl OrdersState {
             seller_identity,
             seller_active: view.is_seller_active,
             lots: [at].into_iter().chain(others).map(|at| lot(&order.lines[at])).collect(),
-            parcel_lots: Some(billed_lots(order, at)),
+            parcel_lots: Some(billed_lots(order, &order.billed_with(at))),
             amount_due: combined.unwrap_or_else(|| order.amount_due(at)).get(),
             actions,
             available_actions,

@@ -45,6 +45,7 @@ impl SheetWriter for CsvWriter {
     fn write_row(&mut self, cells: &[Cell]) -> io::Result<()> {
         let field = |cell: &Cell| match cell {
             Cell::Text(value) => text(value),
+            Cell::Literal(value) => format!("\"{value}\""),
             Cell::Time { unix_ms } => rfc3339(*unix_ms),
             Cell::Amount(amount) => amount.to_string(),
         };

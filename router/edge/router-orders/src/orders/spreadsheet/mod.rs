@@ -29,7 +29,11 @@ pub fn currency_exponent(currency: &str) -> u32 {
 /// A typed value in a table.
 pub enum Cell {
     Text(String),
-    Time { unix_ms: u64 },
+    /// A value that the site has written, such as a month or `true`. CSV has it as it is.
+    Literal(String),
+    Time {
+        unix_ms: u64,
+    },
     Amount(Amount),
 }
 

@@ -168,7 +168,7 @@ impl SheetWriter for XlsxWriter {
 
     fn write_row(&mut self, cells: &[Cell]) -> io::Result<()> {
         self.write_cells(cells.iter().map(|cell| match cell {
-            Cell::Text(text) => text_cell(text, TEXT_STYLE),
+            Cell::Text(text) | Cell::Literal(text) => text_cell(text, TEXT_STYLE),
             Cell::Time { unix_ms } => {
                 let days = UNIX_EPOCH_DAYS + (unix_ms / 1_000) as f64 / 86_400.0;
                 format!(r#"s="{TIME_STYLE}"><v>{days}</v>"#)

@@ -152,7 +152,7 @@ async fn ratings_count_once_per_card_and_only_from_the_minimum_price() {
 }
 
 #[tokio::test]
-async fn credits_beyond_the_allowance_wait_for_the_delay_or_a_second_operator() {
+async fn credits_beyond_the_allowance_wait_for_an_approval() {
     let mut policy = immediate_policy();
     policy.limits_mut(KRW).staff_credit = 1_000;
     let site = site_with(policy).await;
@@ -183,6 +183,14 @@ async fn credits_beyond_the_allowance_wait_for_the_delay_or_a_second_operator() 
     }
     assert_eq!(site.balance("owed").await, 8_900);
     site.skip(DAY_MS + 1_000).await;
+    assert_eq!(site.balance("owed").await, 8_900, "no credit posts by itself");
+    let listed = site.get("admin/exposures", &olga).await["items"][0]["waits"][0].take();
+    assert_eq!(
+        json!([listed["step"], listed["amount"]]),
+        json!(["approve_credit", 700])
+    );
+    let own = json!({"action": "approve_credit", "credit": balance["pending_credits"][1]["id"]});
+    assert_eq!(change_balance(&site, &otto, own).await.0, 200);
     assert_eq!(site.balance("owed").await, 8_200);
     change_balance(&site, &otto, money("adjust", 1_000)).await;
     assert_eq!(site.balance("owed").await, 7_200);

@@ -10,6 +10,7 @@ use router_testkit::{
     shop::jeju_address,
 };
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 struct Market {
     site: CardSite,
@@ -75,7 +76,7 @@ impl Market {
     async fn sell(&self, price: u64, shipping_fee: u64) -> Value {
         let site = &self.site;
         let rate = json!({"currency": self.currency, "fee": shipping_fee, "additional_fee": 0});
-        let settings = json!({"shipping": [rate], "payment_instructions": "", "return_address": "1 Kiln Road"});
+        let settings = json!({"shipping": [rate], "payment_instructions": ""});
         site.ok(Method::PUT, "me/seller-settings", &site.seller, settings).await;
         let mut lot = item("jar");
         lot["currency"] = json!(self.currency);
@@ -113,7 +114,9 @@ impl Market {
         assert_eq!(site.balance("pending").await, earned);
         assert_eq!(site.amounts(), [[total, 0, 0]]);
 
-        site.act("jar", &self.buyer, json!({"action": "withdraw"})).await;
+        let order = site.act("jar", &self.buyer, json!({"action": "withdraw"})).await;
+        let is_trader = order["seller_identity"]["kind"] == "trader";
+        assert_eq!(order["return_address"].to_string().contains("1 Kiln Road"), is_trader);
         let shipment = json!({"action": "ship_return", "carrier": "Post", "tracking_number": "R1"});
         site.act("jar", &self.buyer, shipment).await;
         site.act("jar", &site.seller, json!({"action": "accept_return"})).await;
@@ -169,4 +172,38 @@ async fn an_eu_return_refunds_shipping_and_the_vat_on_the_commission() {
             "ship_days": 14, "withdrawal_days": 14})
     );
     market.return_after(14, 5_355).await;
+}
+
+/// A site whose Stripe account is in this country.
+async fn site_in(country: &str) -> CardSite {
+    let mut options = options();
+    options.orders.balance_policy = Some(commerce::balance_policy::BalancePolicy::default());
+    let mut client = None;
+    let keep = |stripe: stripe_client::Stripe| {
+        let shared = client.insert(Arc::new(stripe));
+        shared.clone() as Arc<dyn router::payments::Payments>
+    };
+    let site = CardSite::with_provider(Fake::new(), options, keep).await;
+    site.stripe.change_account(|account| account.country = country.into());
+    client.unwrap().read_account().await.unwrap();
+    site
+}
+
+#[tokio::test]
+async fn a_reserve_ends_within_stripes_holding_period() {
+    for (country, expected) in [("US", 90..=90), ("DE", 37..=37), ("TH", 0..=0)] {
+        let site = site_in(country).await;
+        let reserve_ms = site.get("balance", &site.seller).await["payout_schedule"]["reserve_ms"].as_u64();
+        assert!(
+            expected.contains(&(reserve_ms.unwrap() / DAY_MS)),
+            "{country}: {reserve_ms:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_site_in_brazil_takes_no_money_that_it_could_not_pay_out() {
+    let site = site_in("BR").await;
+    let (status, problem) = site.send(Method::POST, "auctions", &site.seller, item("jar")).await;
+    assert!(status == 409 && problem.to_string().contains("Brazil"), "{problem}");
 }

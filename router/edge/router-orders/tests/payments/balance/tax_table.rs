@@ -52,7 +52,9 @@ async fn a_saved_card_is_charged_with_tax_and_a_refund_returns_its_share() {
 #[tokio::test]
 async fn a_direct_payment_needs_an_address_whose_tax_is_known() {
     let shop = Shop::new().await;
-    assert_eq!(save(&shop, settings("06")).await.0, 200);
+    let mut request = settings("06");
+    request["rates"][0]["region"] = json!("SEOUL");
+    assert_eq!(save(&shop, request).await.0, 200);
     shop.skip(60_000).await;
     let ann = shop.edge.member("ann");
     shop.sell("jar", &ann).await;
@@ -64,7 +66,12 @@ async fn a_direct_payment_needs_an_address_whose_tax_is_known() {
         .await;
     assert_eq!(status, 422, "{problem}");
     assert_eq!(shop.get("orders/jar", &ann).await["tax"]["status"], "address_refused");
-    assert_eq!(shop.check_out("jar", &ann).await["amount_due"], 4_400);
+    let mut listed = address();
+    listed["region"] = json!("Seoul");
+    let order = shop
+        .ok(Method::PUT, "orders/jar/checkout", &ann, json!({"address": listed}))
+        .await;
+    assert_eq!(order["amount_due"], 4_400);
     let order = shop.act("jar", &shop.seller, "confirm_payment", "paid").await;
     assert_eq!(order["total"], 4_400);
 }
@@ -165,4 +172,52 @@ async fn an_untaxed_base_fee_stays_untaxed_on_a_partly_refunded_lot() {
     assert_eq!([net_sales(&site, 100_000), net_sales(&site, 0)], [900, 2_950]);
     return_lot(&site, "cup", &ann).await;
     assert_eq!([net_sales(&site, 100_000), net_sales(&site, 0)], [0, 0]);
+}
+
+#[tokio::test]
+async fn a_buyer_cannot_have_the_tax_calculated_without_end() {
+    let shop = Shop::new().await;
+    save(&shop, settings("")).await;
+    shop.skip(60_000).await;
+    let ann = shop.edge.member("ann");
+    shop.sell("jar", &ann).await;
+    let mut accepted = 0;
+    for number in 0..15 {
+        let mut moved = address();
+        moved["line1"] = json!(format!("{number} Main Street"));
+        let checkout = shop.send(Method::PUT, "orders/jar/checkout", &ann, json!({"address": moved}));
+        accepted += usize::from(checkout.await.0 == 200);
+    }
+    assert_eq!(accepted, 12);
+    let payment = json!({"action": "confirm_payment", "amount": 4_400});
+    shop.ok(Method::POST, "orders/jar/actions", &shop.seller, payment).await;
+}
+
+#[tokio::test]
+async fn a_pre_bidder_sees_the_tax_and_a_state_without_a_row_can_pay() {
+    let shop = Shop::new().await;
+    let mut request = settings("");
+    request["rates"][0]["country"] = json!("US");
+    request["rates"][0]["region"] = json!("CA");
+    save(&shop, request).await;
+    shop.skip(60_000).await;
+    let ann = shop.edge.member("ann");
+    let show = shop.post("shows", &shop.seller, json!({"title": "Pottery"})).await;
+    let lots = format!("shows/{}/lots", show["id"].as_str().unwrap());
+    shop.post("auctions", &shop.seller, router_testkit::harness::item("cup"))
+        .await;
+    shop.post(&lots, &shop.seller, json!({"auction": "cup"})).await;
+    assert_eq!(shop.get(&format!("{lots}/cup"), &ann).await["tax"]["inclusive"], false);
+
+    shop.sell("jar", &ann).await;
+    for (region, due) in [
+        ("Montana", json!(4_000)),
+        ("Calif.", json!(null)),
+        ("california", json!(4_400)),
+    ] {
+        let address = json!({"name": "Ann", "phone": "415-555-0100", "country": "US", "postal_code": "94103",
+            "line1": "1 Main St", "city": "Springfield", "region": region});
+        let checkout = shop.send(Method::PUT, "orders/jar/checkout", &ann, json!({"address": address}));
+        assert_eq!(checkout.await.1["amount_due"], due, "{region}");
+    }
 }

@@ -102,6 +102,13 @@ impl Payments for FormProcessor {
 
 #[erased::boxed]
 impl ProviderEvents for FormProcessor {
+    fn form_origins(&self) -> commerce::ports::FormOrigins {
+        commerce::ports::FormOrigins {
+            page: Some("https://pay.shop.example".into()),
+            ..Default::default()
+        }
+    }
+
     async fn read_webhook(&self, request: &WebhookRequest<'_>) -> Result<ProcessorEvent, EventError> {
         Ok(self.paid_event(&serde_json::from_slice::<String>(request.body).unwrap()))
     }

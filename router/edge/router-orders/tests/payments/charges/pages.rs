@@ -319,3 +319,28 @@ async fn the_ids_of_an_earlier_processor_are_never_sent_to_the_new_one() {
         "{requests:?}"
     );
 }
+
+#[tokio::test]
+async fn a_form_token_opens_its_form_and_nothing_else() {
+    let sale = PageSale::new().await;
+    let form = sale.open_form("jar").await;
+    let mut page = sale.get(&format!("payments/gateway/forms/{form}")).await;
+    let script = TestUser {
+        token: page["isolation"]["token"].take().as_str().unwrap().into(),
+        id: sale.buyer.id.clone(),
+    };
+    page["isolation"].as_object_mut().unwrap().remove("token");
+    assert_eq!(
+        sale.site.get(&format!("payments/gateway/forms/{form}"), &script).await,
+        page
+    );
+    for path in ["me", "me/wallet", "orders/jar", "payments/gateway/forms/other"] {
+        assert_eq!(
+            sale.site.send(Method::GET, path, &script, json!({})).await.0,
+            401,
+            "{path}"
+        );
+    }
+    assert_eq!(sale.submit("other", &script).await, 401);
+    assert_eq!(sale.submit(&form, &script).await, 204);
+}

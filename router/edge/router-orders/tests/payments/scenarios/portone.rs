@@ -53,6 +53,7 @@ impl Processor for PortOneProcessor {
                 webhook_secrets: vec![WEBHOOK_SECRET.into()],
                 signing_secrets: vec!["the-signing-secret-of-the-money-scenarios".into()],
             },
+            form_origin: None,
             store_id: STORE_ID.into(),
             mode: Mode::Test,
             channels: Channels {

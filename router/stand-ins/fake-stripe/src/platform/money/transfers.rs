@@ -54,6 +54,10 @@ impl Platform {
         let (destination, metadata) = (params.required("destination")?, params.metadata("metadata")?);
         self.check_destination(destination)?;
         let (source, requested) = (params.owned("source_transaction"), params.owned("transfer_group"));
+        if source.is_none() && self.settings.country == "BR" {
+            let message = "For Transfers involving Brazil, the source_transaction parameter is mandatory.";
+            return Err(ApiError::invalid(message).code("transfers_not_allowed"));
+        }
         let transfer_group = match &source {
             Some(charge) => Some(self.draw_on_charge(charge, &currency, amount, requested)?),
             None => self.check_available(&currency, amount).map(|()| requested)?,
