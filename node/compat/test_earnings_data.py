@@ -151,7 +151,7 @@ class ReleasedEarnings(SiteCase):
         site.await_order("held-unconfirmed", PAID_OUT)
         site.await_order("trader-return-requested", {"withdrawal": {"stage": "lapsed"}})
         site.await_order("trader-return-received", {"state": "refunded", "withdrawal": {"stage": "accepted"}})
-        wait_for("the credit", lambda: sum(each["amount"] for each in batches(site, "waiting")) > LARGE_CREDIT)
+        self.assert_large_credit_awaits_approval(site)
         (chargeback,) = site.user("seller").get(f"orders/{lot('contested')}/chargebacks")["items"]
         self.assertEqual(chargeback["statement"], "The buyer signed for the parcel.")
         self.assertEqual(site.user("rated").get("me/seller-identity")["standing"], "suspended")
@@ -159,6 +159,14 @@ class ReleasedEarnings(SiteCase):
         wait_for("the next invoice", lambda: len(site.user("trader").get("invoices")["items"]) > 1)
         numbers = {each["number"] for each in site.user("trader").get("invoices")["items"]}
         self.assertLessEqual({first["number"], first["number"].replace("-0001", "-0002")}, numbers)
+
+    def assert_large_credit_awaits_approval(self, site):
+        operator, seller = site.user("operator"), site.id_of("waiting")
+        (credit,) = operator.get(f"balance?seller={seller}")["pending_credits"]
+        self.assertEqual(credit["amount"], LARGE_CREDIT)
+        approval = {"action": "approve_credit", "credit": credit["id"], "reason": "Checked"}
+        operator.post(f"admin/users/{seller}/balance/actions", **approval)
+        wait_for("the credit", lambda: sum(each["amount"] for each in batches(site, "waiting")) > LARGE_CREDIT)
 
     def assert_batches_match_stripe(self, site):
         """No batch is sent twice, although the release had already requested one."""

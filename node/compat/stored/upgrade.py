@@ -17,11 +17,21 @@ def expected(fixture: Fixture) -> list[Exchange]:
 def _upgraded(fixture: Fixture, exchange: Exchange) -> Exchange:
     if not isinstance(exchange.value, dict):
         return exchange
-    changes: dict[str, Any] = {}
+    changes = _waiting_money_first(fixture, exchange)
     for version, changes_at in ((6, _at_version_6), (7, _at_version_7), (8, _at_version_8)):
         if not fixture.manifest.has_version(version):
             changes |= changes_at(fixture, exchange)
     return dataclasses.replace(exchange, value=exchange.value | changes)
+
+
+def _waiting_money_first(fixture: Fixture, exchange: Exchange) -> dict[str, Any]:
+    """After the limits that need a review, the list has the sellers whose money waits for a person."""
+    if exchange.path != "/api/v1/admin/exposures":
+        return {}
+    roles = ("seller", "trader", "held", "waiting", "reversed")
+    waiting = {fixture.manifest.ids[f"{PREFIX}-{role}"] for role in roles}
+    items = sorted(exchange.value["items"], key=lambda each: (not each["needs_review"], each["user"] not in waiting))
+    return {"items": items}
 
 
 def _at_version_6(fixture: Fixture, exchange: Exchange) -> dict[str, Any]:

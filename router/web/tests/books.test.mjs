@@ -19,6 +19,8 @@ const stage = stageWithProvider(
     RUSHROOM_PAYMENTS_NEW_SELLER_DELAY_DAYS: '7',
     // The refund waits for its deadline, unless an operator advances it.
     RUSHROOM_PAYMENTS_REFUND_ADVANCES: 'USD=1',
+    // Its default follows the key above.
+    RUSHROOM_PAYMENTS_STAFF_CREDITS: 'USD=50000',
   }),
   'stripe',
 );

@@ -12,6 +12,7 @@ const stage = stageWithProvider('tax', env, 'direct', startEmptyNode);
 const { url, member, post, look, lookTwice } = shopOf(stage, 'tax');
 const TAX_TAB = '[data-list=tax]';
 const LOT = { title: 'Moon jar', currency: 'KRW', start_price: 10_000, buy_now: 20_000, duration_ms: 600_000 };
+const MISSPELT_REGION = { ...ADDRESS, line1: '1 George Street', city: 'Sydney', region: 'NWS', postal_code: '2000' };
 /** A real node issues one only after the month's end. The tests of `router-books` move their clock there. */
 const INVOICE = {
   number: '3FA9C2D41B7E0A55-0001',
@@ -41,6 +42,10 @@ async function turnOn({ page }) {
     .selectOption('KR');
   await page.fill('[name="0.rate"]', '10');
   await page.fill('[name="0.postal_prefix"]', '06');
+  await page.click(b.at('add-tax-rate'));
+  await page.locator(b.at('tax-rate')).last().locator('select').first().selectOption('AU');
+  await page.fill('[name="1.rate"]', '10');
+  await page.fill('[name="1.region"]', 'NSW');
   const [response] = await Promise.all([
     page.waitForResponse((sent) => sent.request().method() === 'PUT'),
     page.click(`${b.at('site-tax')} button[type=submit]`),
@@ -50,18 +55,20 @@ async function turnOn({ page }) {
   await lookTwice(page, 'settings');
 }
 
+async function submitAddress(page, country, address) {
+  await page.selectOption('#address-country', country);
+  for (const [field, value] of Object.entries(address)) await page.fill(`#address-${field}`, value);
+  await page.click(`${b.at('checkout')} button[type=submit]`);
+}
+
 async function checkOut(buyer, id) {
   const { page } = buyer;
   await page.goto(url(`/checkout/${id}`));
   await page.waitForSelector(b.at('tax-later'));
-  await page.selectOption('#address-country', 'KR');
-  for (const [field, value] of Object.entries({ ...ADDRESS, postal_code: '63122' }))
-    await page.fill(`#address-${field}`, value);
-  await page.click(`${b.at('checkout')} button[type=submit]`);
+  await submitAddress(page, 'AU', MISSPELT_REGION);
   await page.waitForSelector(b.at('address-refused'));
   await lookTwice(page, 'refused');
-  await page.fill('#address-postal_code', '06236');
-  await page.click(`${b.at('checkout')} button[type=submit]`);
+  await submitAddress(page, 'KR', { ...ADDRESS, postal_code: '06236' });
   await page.waitForSelector(`${b.at('total')}[data-minor="22000"]`);
   await lookTwice(page, 'order');
 

@@ -84,12 +84,18 @@ impl UserExposure {
         }
     }
 
-    /// Those that wait come first. Amounts in different currencies are compared as shares of their limits.
+    /// Limits that need a review come first, then other money that waits. Amounts in different currencies are compared
+    /// as shares of their limits.
     fn entry_name(&self) -> String {
         let used_bps = self.exposure.amount.get().saturating_mul(10_000) / self.exposure.limit.get().max(1);
         let rank = sortable(MONEY_MAX.saturating_sub(used_bps));
-        let is_idle = !self.is_waiting() && self.waits.is_empty();
-        format!("{}.{rank}.{}", u8::from(is_idle), name_of(&self.key))
+        // Release 0.5.0 stored the groups `0` and `1`.
+        let group = match self.exposure.listing(self.key.party) {
+            Listing::Waiting => "0",
+            _ if self.waits.is_empty() => "1",
+            _ => "0w",
+        };
+        format!("{group}.{rank}.{}", name_of(&self.key))
     }
 }
 
