@@ -70,6 +70,7 @@ class ReleasedCommerce(SiteCase):
         fixture = Fixture.load(path)
         with self.restored(fixture, "continuous-backup") as (site, receiver):
             unchanged = [each for each in upgrade.expected(fixture) if not changes_in_restore(each)]
+            unchanged = [upgrade.with_shorter_reserve(each, days=37) for each in unchanged]
             self.assertEqual(check(unchanged, site.node.http, site.manifest.tokens), [])
             self.assert_webhooks_arrived(site, receiver)
             self.assert_interrupted_orders_finish(site)

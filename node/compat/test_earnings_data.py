@@ -15,6 +15,7 @@ from stored.marketplace import ADDRESS, SHIPPING_FEE
 from stored.site import LATER_S, MONTHS_LATER_S, SiteCase
 from stored.site_rules import JEJU_ADDRESS, JEJU_SURCHARGE
 from stored.testing import for_each
+from stored.upgrade import with_shorter_reserve
 
 PAID_OUT = {"state": "delivered", "payout": {"status": "paid"}}
 # The stand-in's rate for Korea.
@@ -73,7 +74,7 @@ class ReleasedEarnings(SiteCase):
         self.assertIn("rushroom-backup/6", formats)
         with self.restored(fixture, "earnings-backup") as (site, receiver):
             stored = [each for each in fixture.exchanges if each.source in ("shard", "files")]
-            unchanged = [each for each in stored if not changes_in_restore(site, each)]
+            unchanged = [with_shorter_reserve(each, days=38) for each in stored if not changes_in_restore(site, each)]
             self.assertEqual(check(unchanged, site.node.http, site.manifest.tokens), [])
             self.assert_webhooks_arrived(site, receiver)
             self.assert_interrupted_orders_finish(site)

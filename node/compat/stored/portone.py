@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 from dataclasses import dataclass
 from typing import Any
 
@@ -10,7 +11,27 @@ from cluster import request
 from stored.client import Client
 from stored.stand_in import Provider, require_status
 
-PROVIDER = Provider("fake-portone", port=18920, proxy_port=18921, changing_reads=("/platform/bank-accounts/",))
+
+def _follow_gateway_rules(body: str) -> str:
+    """Release 0.5.0 sent no `offerPeriod`, and order names with characters that NICE refuses."""
+
+    def adapt(fields: dict[str, Any]) -> dict[str, Any]:
+        if "billingKeyMethod" in fields:
+            fields.setdefault("offerPeriod", {"interval": "1y"})
+        if "orderName" in fields:
+            fields["orderName"] = re.sub(r"[%&|$\-+=\[\]]", " ", fields["orderName"])
+        return fields
+
+    return json.dumps(json.loads(body, object_hook=adapt)) if body else body
+
+
+PROVIDER = Provider(
+    "fake-portone",
+    port=18920,
+    proxy_port=18921,
+    changing_reads=("/platform/bank-accounts/",),
+    adapt_body=_follow_gateway_rules,
+)
 SETTINGS = {
     "auth.url": "http://127.0.0.1:18010",
     "payments.provider": "portone",

@@ -30,6 +30,8 @@ class Provider:
     arguments: tuple[str, ...] = ()
     # The prefixes of the paths for which even a GET uses up an id.
     changing_reads: tuple[str, ...] = ()
+    # Adapts a recorded body to the rules that the stand-in has gained since the recording.
+    adapt_body: Callable[[str], str] = str
 
     @property
     def url(self) -> str:
@@ -111,7 +113,8 @@ class StandIn:
 
     def _replay(self, call: Call) -> None:
         self.set_clock(call.at_s - int(time.time()))
-        response = request(self.provider.url + call.path, call.method, call.body.encode(), call.headers)
+        body = self.provider.adapt_body(call.body)
+        response = request(self.provider.url + call.path, call.method, body.encode(), call.headers)
         if (response.status, _object_id(response)) != (call.status, call.id):
             name = self.provider.program_name
             raise RuntimeError(f"{name} no longer reproduces {call}: {response.status} {response.body!r}")

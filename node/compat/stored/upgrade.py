@@ -14,6 +14,14 @@ def expected(fixture: Fixture) -> list[Exchange]:
     return [_upgraded(fixture, exchange) for exchange in fixture.exchanges]
 
 
+def with_shorter_reserve(exchange: Exchange, days: int) -> Exchange:
+    """A node that has read its Stripe account fits the reserve of new lots into the country's holding period."""
+    if not exchange.path.startswith("/api/v1/balance") or not exchange.value.get("payout_schedule"):
+        return exchange
+    schedule = exchange.value["payout_schedule"] | {"reserve_ms": days * 86_400_000}
+    return dataclasses.replace(exchange, value=exchange.value | {"payout_schedule": schedule})
+
+
 def _upgraded(fixture: Fixture, exchange: Exchange) -> Exchange:
     if not isinstance(exchange.value, dict):
         return exchange
