@@ -50,7 +50,8 @@ fn plain_client() -> reqwest::Client {
 
 /// Waits until the edge at `site` accepts the key, and reports its stream as `is_live`.
 async fn wait_for_stream(http: &reqwest::Client, site: &str, key: &str, is_live: bool) {
-    let body = json!({"action": "publish", "path": format!("live/{key}"), "query": ""});
+    let (room, key) = key.strip_prefix("rr1.").unwrap().split_once('.').unwrap();
+    let body = json!({"action": "publish", "path": format!("live/{room}"), "query": format!("key={key}")});
     wait_until("the stream's state", async || {
         // The gateway shares the key's rate limit.
         tokio::time::sleep(std::time::Duration::from_millis(500)).await;
