@@ -68,7 +68,8 @@ pub async fn tell_operators(cx: &Context, activity: &Activity) -> Result<()> {
     result
 }
 
-/// An unavailable shard must not keep work out of a queue. The notice reveals nothing, so a doubtful operator gets it.
+/// An unavailable shard must not keep work out of a queue. The notice reveals nothing, so it is also sent to an
+/// operator whose role cannot be checked.
 #[erased::boxed]
 async fn likely_operators(cx: &Context) -> Vec<Id> {
     let configured = |_| cx.options.operators.iter().cloned().collect();

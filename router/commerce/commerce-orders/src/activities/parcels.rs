@@ -67,7 +67,7 @@ fn wins(order: &Order) -> Option<Activity> {
     })
 }
 
-/// Updates the entry of the wins, without making it news again.
+/// Updates the inbox entry for the wins, without notifying the buyer again.
 async fn amend(tx: &mut Transaction<'_>, mut entry: InboxEntry, activity: Activity) -> Result<()> {
     let at_ms = entry.activity.at_ms;
     entry.activity = Activity { at_ms, ..activity };

@@ -39,7 +39,7 @@ impl RunJob for QuoteTax {
     }
 }
 
-/// The bases that this node's requests are having quoted, each with its seller and its order.
+/// The tax quotes in flight on this node, by seller, order and hash of the tax basis.
 #[derive(Default)]
 struct QuotesInFlight(Mutex<BTreeSet<QuoteKey>>);
 
