@@ -310,8 +310,6 @@ def links_table(results: Results) -> str:
     rows = []
     for case, label in LINKS.items():
         ours = with_prefix(result.figures, f"{case}_")
-        if not ours:
-            continue
         is_trunk = case.startswith("trunk_")
         theirs = with_prefix(result.figures, f"livekit_{case}_")
         targets = {
