@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { awaitBalance, decide, stripeAt } from './lib/books.mjs';
 import * as b from './lib/browser.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
-import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
+import { ADDRESS, awaitStatus, openLotDetails, step } from './lib/orders.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 
 const stage = stageWithProvider(
@@ -114,6 +114,7 @@ async function settleComplaint(people, lot) {
   await seller.page.waitForSelector('[data-state=disputed] [data-action=refund]');
   await lookTwice(seller.page, 'complaint');
   await step(buyer.page, 'decline_refund', 'disputed');
+  await openLotDetails(seller.page);
   await seller.page.waitForSelector('[data-event=refund_offer_declined]:has-text("declined")');
 
   await offerRefund(people, 5);
@@ -122,6 +123,7 @@ async function settleComplaint(people, lot) {
   assert.equal(await buyer.page.locator('dialog').count(), 0, 'a changed offer closes its confirmation');
   await lookTwice(buyer.page, 'offer');
   await step(buyer.page, 'accept_refund', 'shipped');
+  await openLotDetails(buyer.page);
   await buyer.page.waitForSelector('[data-transfer=refund][data-status=done]:has-text("$20")');
 }
 

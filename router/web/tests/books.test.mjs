@@ -7,7 +7,7 @@ import { strFromU8, unzipSync } from 'fflate';
 import { awaitBalance, decide, stripeAt } from './lib/books.mjs';
 import * as b from './lib/browser.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
-import { ADDRESS, awaitStatus, checkOut, step } from './lib/orders.mjs';
+import { ADDRESS, awaitStatus, checkOut, openLotDetails, step } from './lib/orders.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
 
 const stage = stageWithProvider(
@@ -79,6 +79,7 @@ async function payOnceOnboarded({ seller, buyer }, lot) {
 async function deliverAndRelease({ seller, buyer, operator }, lot) {
   await openOrder(seller, lot, 'paid');
   await seller.page.waitForSelector('[data-deadline=ship]');
+  await openLotDetails(seller.page);
   assert.match(await seller.page.textContent(b.at('processing-fee')), /\$3\.20/);
   await step(seller.page, 'ship');
   await openOrder(buyer, lot, 'shipped');
@@ -162,7 +163,7 @@ async function repay(people) {
 }
 
 async function downloadWorkbook(page) {
-  const [file] = await Promise.all([page.waitForEvent('download'), page.click(b.at('statement-xlsx'))]);
+  const [file] = await Promise.all([page.waitForEvent('download'), page.click(b.at('export-xlsx'))]);
   return Object.values(unzipSync(await readFile(await file.path())))
     .map((part) => strFromU8(part))
     .join('');
@@ -176,12 +177,13 @@ async function readStatements({ seller, operator }, stripe) {
   const { balance_transfers: batches, balance } = await stripe.books();
   const transferId = batches[0].id;
   await seller.page.goto(url('/sales?tab=statement'));
+  await seller.page.waitForSelector('[data-list=earnings][aria-pressed=true]');
   assert.equal(await figure(seller.page, 'month-summary', 'closing'), -20);
   await seller.page.waitForSelector(`[data-event=credit_payout]:has-text("${transferId}")`);
   assert.ok((await downloadWorkbook(seller.page)).includes(transferId));
   await lookTwice(seller.page, 'statement');
   await seller.page.selectOption('[name=month]', { index: 2 });
-  await seller.page.waitForSelector(`${b.at('statement')} .empty-state`);
+  await seller.page.waitForSelector(b.at('no-entries'));
 
   const { page } = operator;
   await page.click('[data-list=books]');

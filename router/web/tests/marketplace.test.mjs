@@ -130,6 +130,7 @@ async function applyToSell(seller) {
 
 async function approve({ page }, seller) {
   const application = `[data-applicant="${seller.id}"]`;
+  await page.click('[data-list=users]');
   await page.click('[data-list=sellers]');
   await capture(page, 'sellers', application);
   assert.match(await page.textContent(application), /Hand-thrown pottery from Icheon/);

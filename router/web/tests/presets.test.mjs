@@ -104,8 +104,11 @@ async function applyPreset({ url, look }, market, { page }) {
   await look(page, 'checklist');
 }
 
-async function followChecklist({ post, look }, market, operator) {
+async function followChecklist({ url, post, look }, market, operator) {
   const { page } = operator;
+  const tabs = () => page.locator('.tabs > :not([data-list=tax])').allTextContents();
+  const tabsOfNewSite = await tabs();
+  await awaitStep(page, 'commission', 'missing');
   await page.click('[data-step=business] a');
   await page.check('input[name=operator]');
   await page.selectOption('#identity-country', market.country);
@@ -121,8 +124,9 @@ async function followChecklist({ post, look }, market, operator) {
   await page.click('[data-list=setup]');
   await awaitStep(page, 'business', 'done');
   await page.uncheck('[name=landing]');
-  await page.reload();
+  await page.goto(url('/staff'));
   await page.waitForSelector('[data-list=reports][aria-pressed=true]');
+  assert.deepEqual(await tabs(), tabsOfNewSite);
 }
 
 async function verifyTrader({ post }, { country }, { operator, seller }) {
@@ -217,6 +221,9 @@ async function returnLot({ look, openOrder }, { shown }, { seller, buyer }, id) 
   await openOrder(buyer, id, 'refunded');
   await page.waitForSelector('[data-milestone=returned].done');
   await look(page, 'refunded');
+  await page.click(b.at('bell'));
+  await page.waitForSelector('[data-kind=return_accepted]');
+  assert.equal(await page.locator('[data-kind=canceled]').count(), 0);
 }
 
 for (const market of MARKETS) {

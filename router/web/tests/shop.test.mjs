@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import * as b from './lib/browser.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { accountOf, signInAs, stageWithProvider } from './lib/oidc.mjs';
-import { ADDRESS, awaitStatus, checkOut, step } from './lib/orders.mjs';
+import { ADDRESS, awaitStatus, checkOut, openLotDetails, step } from './lib/orders.mjs';
 import { leave, shopOf, write } from './lib/shop.mjs';
 import * as studio from './lib/studio.mjs';
 import { translate } from './lib/translator.mjs';
@@ -280,6 +280,7 @@ test('a changed amount is confirmed again, a parcel is split, and a dispute ends
 
   await openOrder(seller, rice, 'awaiting_payment');
   assert.match(await page.textContent(b.at('deadline')), /Payment is due/);
+  await openLotDetails(page);
   assert.match(await page.textContent(b.at('commission')), /₩1,000/);
   await page.click('[data-action=confirm_payment]');
   await post(buyer, `/orders/${rice}/checkout`, { address, lots: show.lots }, 'PUT');
@@ -294,6 +295,9 @@ test('a changed amount is confirmed again, a parcel is split, and a dispute ends
   await awaitStatus(page, 'paid');
 
   await openOrder(buyer, soup, 'paid');
+  await openLotDetails(buyer.page);
+  await buyer.page.waitForSelector(b.at('order-history'));
+  assert.equal(await buyer.page.locator('[data-event=checked_out]').count(), 1);
   assert.equal(await buyer.page.locator(b.at('commission')).count(), 0);
   await buyer.page.click('[data-action=correct_address]');
   await buyer.page.fill('#address-line2', '4층');
@@ -325,8 +329,9 @@ test('a changed amount is confirmed again, a parcel is split, and a dispute ends
 
   // The rice bowl with its shipping, less 5% of its price.
   await page.goto(url('/sales?tab=earnings'));
-  assert.equal(await page.textContent(b.at('net-sales')), '₩22,000');
-  assert.match(await page.textContent('[data-event=refunded]'), /Received by you−₩20,500/);
+  assert.match(await page.textContent(b.at('net-sales')), /₩22,000$/);
+  await page.click(b.at('statement-entries'));
+  assert.match(await page.textContent('[data-event=refunded]'), /Soup bowl.*₩20,500/);
   await look(page, 'earnings');
   await rateAndModerate({ seller, buyer, operator }, rice, show);
   await leave(seller, buyer, operator);

@@ -118,9 +118,10 @@ async function findAddress(shop, lot) {
   assert.equal(await page.inputValue('#address-name'), ADDRESS.name);
 }
 
+/** The site knows the name and the phone from the shipping address. It sends no e-mail, so it has no address for that. */
 async function enterCardholder(page) {
-  await page.fill(`${FORM} [name=name]`, ADDRESS.name);
-  await page.fill(`${FORM} [name=phone]`, ADDRESS.phone);
+  assert.equal(await page.inputValue(`${FORM} [name=name]`), ADDRESS.name);
+  assert.equal(await page.inputValue(`${FORM} [name=phone]`), ADDRESS.phone);
   await page.fill(`${FORM} [name=email]`, 'minji@example.com');
 }
 
@@ -132,6 +133,7 @@ async function answerWindow(page, action) {
 async function payOnce({ url, look, lookTwice, buyer: { page } }, lot) {
   await page.click(`${b.at('checkout')} [type=submit]`);
   await page.waitForSelector(`${FORM} ${b.at('total')}[data-minor="${TOTAL}"]`);
+  assert.match(await page.textContent(FORM), /주문번호 \w{4}-\w{4}-\w{2}/);
   await page.click(b.at('form-back'));
   await page.click('[data-action=pay_page]');
   await enterCardholder(page);
@@ -283,6 +285,22 @@ describe('without saved cards', () => {
     await resumeAfterRestore(shop);
     await leave(seller, buyer, operator);
   });
+
+  for (const lang of ['en', 'ko']) {
+    test(`all staff tabs and their badges fit one row at 1366 px, ${lang}`, { timeout: 120_000 }, async () => {
+      const operator = await helpers.member('olga', { lang, width: 1366 });
+      const { page } = operator;
+      const queues = { reports: 100, disputes: 100, applications: 100, identities: 0, exposures: 0 };
+      await page.route('**/admin/queues', (route) => route.fulfill({ json: queues }));
+      // This site has no tax settings, so only a link shows that tab.
+      await page.goto(helpers.url('/staff?tab=tax'));
+      await page.waitForSelector('.tabs:has([data-list=payouts]):has([data-list=tax]) [data-list=users][data-badge]');
+      const tops = await page.locator('.tabs > *').evaluateAll((tabs) => tabs.map((tab) => tab.offsetTop));
+      assert.equal(new Set(tops).size, 1, `the tabs are at ${tops.join()}`);
+      await helpers.look(page, `staff-tabs-${lang}`);
+      await leave(operator);
+    });
+  }
 });
 
 /** A second host name for the site, whose port must be known before the site starts. */
@@ -311,10 +329,12 @@ describe('with saved cards, and forms on a second origin', () => {
     const setup = await post(buyer, '/me/wallet/card-setup', { return_path: '/me' });
     await page.route('**/browser-sdk.js', (route) => route.abort(), { times: 1 });
     forwardFormHost(url(''));
+    await page.route('**/me/email', (route) => route.fulfill({ json: { address: 'saved@example.com' } }));
     await page.goto(url(setup.url), { waitUntil: 'commit' });
     await page.click(`${b.at('script-failed')} button`);
+    assert.equal(await page.inputValue(`${FORM} [name=email]`), 'saved@example.com');
     await enterCardholder(page);
-    assert.equal(await page.evaluate(() => location.origin), FORM_ORIGIN);
+    assert.equal(page.url(), FORM_ORIGIN + setup.url);
     assert.equal(await page.evaluate(() => localStorage.getItem('rushroom.account')), null);
     await answerWindow(page, 'cancel');
     await page.waitForSelector(b.at('form-error'));

@@ -7,6 +7,7 @@ export type SellerBalance = Schemas['SellerBalance'];
 export type CurrencyBalance = Schemas['CurrencyBalance'];
 export type BalancePayout = Schemas['BalancePayout'];
 export type BalancePayoutPage = Schemas['BalancePayoutPage'];
+export type LedgerBalance = Schemas['LedgerPage']['balances'][number];
 export type PendingCredit = Schemas['PendingCredit'];
 export type ReconciliationPage = Schemas['ReconciliationPage'];
 type PayoutWait = Schemas['PayoutWait'];
@@ -23,6 +24,23 @@ export interface MonthQuery {
   month: string;
   utc_offset_minutes: number;
 }
+
+/** The ledger's other accounts say where the money is. */
+const INCOME_ACCOUNTS = new Set([
+  'sales',
+  'shipping',
+  'tax_collected',
+  'refunds',
+  'chargebacks',
+  'commission',
+  'fees',
+  'tax_withheld',
+  'adjustments',
+]);
+
+/** The ledger's credits are negative, but a seller's income is positive. */
+export const netSales = (accounts: LedgerBalance['accounts']): number =>
+  accounts.filter(({ account }) => INCOME_ACCOUNTS.has(account)).reduce((sum, { amount }) => sum - amount, 0);
 
 /** The browser's offset without daylight saving time. With a changing offset, two months would overlap by an hour. */
 export const standardOffset = (year: number): number =>

@@ -38,6 +38,9 @@ export function parseFormPath(path: string): FormRef | undefined {
   return provider && form ? { provider, form } : undefined;
 }
 
+/** The gateway gets a Korean name for the order, with spaces in its number. */
+export const orderNumberOf = (orderName: string): string => orderName.replace(/^주문 /, '').replaceAll(' ', '-');
+
 export const methodsOf = (parameters: FormParameters): PaymentMethod[] =>
   parameters.kind === 'payment' ? parameters.methods : [{ name: 'card', request: {} }];
 

@@ -31,101 +31,9 @@ const TABLES: Loaders<MainKey> = {
   en: async () => (await import('./en')).en,
   ko: async () => (await import('./ko')).ko,
 };
-/** Strings that only the screens of one area download. */
-export const AREA_TABLES: { [A in Area]: Loaders<AreaKeys[A]> } = {
-  aftersale: {
-    en: async () => (await import('./en/aftersale')).aftersale,
-    ko: async () => (await import('./ko/aftersale')).aftersale,
-  },
-  books: {
-    en: async () => (await import('./en/books')).books,
-    ko: async () => (await import('./ko/books')).books,
-  },
-  cluster: {
-    en: async () => (await import('./en/cluster')).cluster,
-    ko: async () => (await import('./ko/cluster')).cluster,
-  },
-  dashboard: {
-    en: async () => (await import('./en/dashboard')).dashboard,
-    ko: async () => (await import('./ko/dashboard')).dashboard,
-  },
-  orders: {
-    en: async () => (await import('./en/orders')).orders,
-    ko: async () => (await import('./ko/orders')).orders,
-  },
-  pages: {
-    en: async () => (await import('./en/pages')).pages,
-    ko: async () => (await import('./ko/pages')).pages,
-  },
-  parcels: {
-    en: async () => (await import('./en/parcels')).parcels,
-    ko: async () => (await import('./ko/parcels')).parcels,
-  },
-  discovery: {
-    en: async () => (await import('./en/discovery')).discovery,
-    ko: async () => (await import('./ko/discovery')).discovery,
-  },
-  identity: {
-    en: async () => (await import('./en/identity')).identity,
-    ko: async () => (await import('./ko/identity')).identity,
-  },
-  importer: {
-    en: async () => (await import('./en/importer')).importer,
-    ko: async () => (await import('./ko/importer')).importer,
-  },
-  inbox: {
-    en: async () => (await import('./en/inbox')).inbox,
-    ko: async () => (await import('./ko/inbox')).inbox,
-  },
-  moderation: {
-    en: async () => (await import('./en/moderation')).moderation,
-    ko: async () => (await import('./ko/moderation')).moderation,
-  },
-  returns: {
-    en: async () => (await import('./en/returns')).returns,
-    ko: async () => (await import('./ko/returns')).returns,
-  },
-  prepare: {
-    en: async () => (await import('./en/prepare')).prepare,
-    ko: async () => (await import('./ko/prepare')).prepare,
-  },
-  prebid: {
-    en: async () => (await import('./en/prebid')).prebid,
-    ko: async () => (await import('./ko/prebid')).prebid,
-  },
-  onboarding: {
-    en: async () => (await import('./en/onboarding')).onboarding,
-    ko: async () => (await import('./ko/onboarding')).onboarding,
-  },
-  settlement: {
-    en: async () => (await import('./en/settlement')).settlement,
-    ko: async () => (await import('./ko/settlement')).settlement,
-  },
-  setup: {
-    en: async () => (await import('./en/setup')).setup,
-    ko: async () => (await import('./ko/setup')).setup,
-  },
-  siteadmin: {
-    en: async () => (await import('./en/siteadmin')).siteadmin,
-    ko: async () => (await import('./ko/siteadmin')).siteadmin,
-  },
-  staff: {
-    en: async () => (await import('./en/staff')).staff,
-    ko: async () => (await import('./ko/staff')).staff,
-  },
-  studio: {
-    en: async () => (await import('./en/studio')).studio,
-    ko: async () => (await import('./ko/studio')).studio,
-  },
-  tax: {
-    en: async () => (await import('./en/tax')).tax,
-    ko: async () => (await import('./ko/tax')).tax,
-  },
-  zones: {
-    en: async () => (await import('./en/zones')).zones,
-    ko: async () => (await import('./ko/zones')).zones,
-  },
-};
+/** Strings that only the screens of one area download. Each file exports a table with its own name. */
+export const AREA_TABLES = import.meta.glob<Record<string, Record<string, string>>>(['./{en,ko}/*.ts', '!./*/{index,bidders,ordercard,payments,room,shared,site}.ts']);
+const loadArea = async (area: Area, language: Lang) => (await AREA_TABLES[`./${language}/${area}.ts`]?.())?.[area];
 const areasInUse = new Set<Area>();
 const table = signal<Partial<Record<string, string>>>({});
 let requested: Lang | undefined;
@@ -133,7 +41,7 @@ let requested: Lang | undefined;
 /** Downloads a language's strings and switches to it. The latest call wins. */
 export async function loadLang(next: Lang): Promise<void> {
   requested = next;
-  const tables = await Promise.all([TABLES[next](), ...[...areasInUse].map((area) => AREA_TABLES[area][next]())]);
+  const tables = await Promise.all([TABLES[next](), ...[...areasInUse].map((area) => loadArea(area, next))]);
   if (requested !== next) return;
   batch(() => {
     table.value = Object.assign({}, table.peek(), ...tables);
@@ -167,6 +75,12 @@ export const isKey = (key: string): key is Key => key in table.value;
 
 export function t(key: Key, values: Record<string, string | number> = {}): string {
   return fill(table.value[key] ?? key, values);
+}
+
+/** The name of a value such as a status, or the value itself if it is newer than this page. */
+export function nameOf(prefix: string, value: string): string {
+  const key = `${prefix}.${value}`;
+  return isKey(key) ? t(key) : value;
 }
 
 /** An amount in the reader's locale: `₩14,000` or `14,000원`. */

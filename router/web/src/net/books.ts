@@ -2,6 +2,7 @@
 import type {
   BalanceAction,
   BalancePayoutPage,
+  LedgerBalance,
   MonthQuery,
   ReconciliationPage,
   SellerBalance,
@@ -26,6 +27,9 @@ export const getBalance = (seller: string | undefined, signal: AbortSignal): Pro
     once: true,
     ms: PAGE_TIMEOUT_MS,
   });
+
+export const getLedgerBalances = async (signal: AbortSignal): Promise<LedgerBalance[]> =>
+  (await ask('get', '/api/v1/ledger', { query: { limit: 1 }, hat: 'seller', signal })).balances;
 
 /** Requests with the same `key` change the balance once. */
 export const changeBalance = (id: string, body: BalanceAction, key: string): Promise<SellerBalance> =>

@@ -1,10 +1,19 @@
 /** API calls for checkout, orders and the seller's shipping and payment settings. */
 import { signal as createSignal } from '@preact/signals';
 import type { components } from '../core/openapi';
-import type { NextOffer, OrderActionRequest, OrderPage, OrderRef, Quote, SellerSettings } from '../core/order';
+import type {
+  NextOffer,
+  OrderActionRequest,
+  OrderPage,
+  OrderRef,
+  Quote,
+  SellerSettings,
+  ShippingAddress,
+} from '../core/order';
 import type { OrderSearchParams } from '../core/salesreport';
 import { localStore } from '../storage';
 import { ask, call, problemOf } from './api';
+import { getWallet } from './payments';
 import { guestSession, hasAccount, type Hat, ready, type Session, signedIn, users } from './session';
 
 type Schemas = components['schemas'];
@@ -99,14 +108,20 @@ export const listOrders = (side: 'purchases' | 'sales', cursor?: string, signal?
   afterClaim(() =>
     ask('get', `/api/v1/me/${side}`, { query: pageAt(cursor), hat: side === 'sales' ? 'seller' : 'bidder', signal }),
   );
+/** The buyer's saved address, or else that of their latest order. A failed request counts as none. */
+export async function findKnownAddress(): Promise<ShippingAddress | undefined> {
+  const wallet = hasAccount.peek() ? await getWallet().catch(() => undefined) : undefined;
+  if (wallet?.address) return wallet.address;
+  const purchases = await listOrders('purchases').catch(() => undefined);
+  return purchases?.items.find((order) => order.address)?.address ?? undefined;
+}
+
 export const listAllOrders = (
   cursor?: string,
   search: OrderSearchParams = {},
   signal?: AbortSignal,
 ): Promise<OrderList> =>
   ask('get', '/api/v1/admin/orders', { query: { ...search, ...pageAt(cursor) }, hat: 'bidder', signal });
-export const getLedger = (cursor: string | undefined, signal: AbortSignal): Promise<Schemas['LedgerPage']> =>
-  ask('get', '/api/v1/ledger', { query: pageAt(cursor), hat: 'seller', signal });
 export const exportSales = async (format: 'xlsx' | 'csv'): Promise<Blob> =>
   (
     await call(`/api/v1/me/sales.${format}`, { hat: 'seller', headers: { Accept: '*/*' }, ms: EXPORT_TIMEOUT_MS })

@@ -18,7 +18,7 @@ export default function Activity(): VNode {
   return (
     <div class="narrow-page stack">
       <h1 tabIndex={-1}>{t('inbox.title')}</h1>
-      <Tabs tabs={TABS} label={t('inbox.title')} name={(tab) => t(`inbox.tab.${tab}`)} />
+      <Tabs tabs={TABS} current={currentTab(TABS)} label={t('inbox.title')} name={(tab) => t(`inbox.tab.${tab}`)} />
       {!arriving.value && <TabContent key={`${users.bidder.value?.id} ${users.seller.value?.id}`} />}
     </div>
   );

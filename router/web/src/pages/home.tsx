@@ -16,7 +16,7 @@ import { CardSection, showCards, SkeletonCards } from '../ui/cards';
 import { FeaturedShow } from '../ui/home/featured';
 import { OWN_SCHEDULE_PATH, OwnSchedule, Schedule, SCHEDULE_PATH } from '../ui/home/schedule';
 import { Camera } from '../ui/icons';
-import { EmptyState } from '../ui/kit/states';
+import { EmptyState, WarningBanner } from '../ui/kit/states';
 import { isEmpty, ListingSections } from '../ui/listing';
 
 const POLL_MS = 2_000;
@@ -102,11 +102,7 @@ function Wall(): VNode {
   const listing = home.value;
   return (
     <>
-      {failed && (
-        <p class="banner warn" role="status">
-          {t('home.error')}
-        </p>
-      )}
+      {failed && <WarningBanner text={t('home.error')} />}
       {!listing && !failed && <SkeletonCards />}
       {listing && <Sections listing={listing} linked />}
       {listing && isEmpty(listing) && (
@@ -130,11 +126,7 @@ function CategoryWall({ category }: { category: string }): VNode {
   const listing = found && { shows: found.shows, open: [], ended: [], isPartial: false, isArchiveDown: false };
   return (
     <>
-      {failed && (
-        <p class="banner warn" role="status">
-          {t('home.error')}
-        </p>
-      )}
+      {failed && <WarningBanner text={t('home.error')} />}
       {!listing && !failed && <SkeletonCards />}
       {listing && <Sections listing={listing} />}
       {listing && isEmpty(listing) && (

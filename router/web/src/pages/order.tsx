@@ -19,9 +19,10 @@ import { query } from '../state/navigation';
 import { Back, Check, Close, Truck } from '../ui/icons';
 import { SellerDetails } from '../ui/identity/lazy';
 import { Avatar } from '../ui/kit/avatar';
+import { Disclosure } from '../ui/kit/disclosure';
 import { lazy } from '../ui/kit/lazy';
 import { userName, withGuestLabel } from '../ui/kit/names';
-import { SkeletonRows } from '../ui/kit/states';
+import { SkeletonRows, WarningBanner } from '../ui/kit/states';
 import { CopyButton, OrderActions } from '../ui/orders/actions';
 import { addressText, AddressView } from '../ui/orders/address';
 import { AfterSalePanels } from '../ui/orders/aftersale/panels';
@@ -101,11 +102,7 @@ export default function OrderDetailsPage({ id = '' }: { id?: string }): VNode {
           </p>
         )}
       </div>
-      {failed && (
-        <p class="banner warn" role="status">
-          {t('order.loadFailed')}
-        </p>
-      )}
+      {failed && <WarningBanner text={t('order.loadFailed')} />}
       {!me && !arriving.value ? (
         <SignInFirst hat="bidder" text={t('order.signIn')} />
       ) : (
@@ -176,38 +173,57 @@ function OrderBody({
       <div class="stack">
         <section class="panel stack">
           <ParcelItems order={order} />
-          {order.role !== 'buyer' && order.commission > 0 && order.status !== 'canceled' && (
-            <p class="hint" data-testid="commission">
-              {t('order.commission', { title: order.title, amount: money(order.commission, order.currency) })}
-            </p>
-          )}
-          <TaxNotes order={order} />
-          {order.processing_fee != null && (
-            <p class="hint" data-testid="processing-fee">
-              {t('payout.processingFee', { amount: money(order.processing_fee, order.currency) })}
-            </p>
-          )}
           {order.unpaid_shipping != null && (
             <p class="banner warn">
               {t('payout.unpaidShipping', { amount: money(order.unpaid_shipping, order.currency) })}
             </p>
           )}
-          {order.role === 'operator' && (
-            <p>
-              <a class="link" href={`/staff?tab=books&seller=${order.seller.id}`}>
-                {t('payout.viewBalance')}
-              </a>
-            </p>
-          )}
+          <Disclosure
+            title={t('order.lotDetails', { title: order.title })}
+            testId="lot-details"
+            startsOpen={order.role === 'operator'}
+          >
+            <LotDetails order={order} hat={hat} />
+          </Disclosure>
         </section>
-        <Transfers order={order} />
         <AddressPanel order={order} hat={hat} onChange={change} />
         {order.role !== 'seller' && <Party role="seller" user={order.seller} />}
-        {order.seller_identity && <SellerDetails identity={order.seller_identity} class="panel stack" />}
         {order.role !== 'buyer' && <Party role="buyer" user={order.buyer} />}
-        <OrderHistory order={order} hat={hat} />
+        {order.seller_identity && (
+          <Disclosure title={t('sales.tab.identity')} testId="seller-details" isPanel>
+            <SellerDetails identity={order.seller_identity} class="stack order-seller" />
+          </Disclosure>
+        )}
       </div>
     </div>
+  );
+}
+
+/** The rest of the page is about the parcel. Fees, tax, transfers and history are kept for each lot. */
+function LotDetails({ order, hat }: { order: OrderPage; hat: Hat }): VNode {
+  return (
+    <>
+      {order.role !== 'buyer' && order.commission > 0 && order.status !== 'canceled' && (
+        <p class="hint" data-testid="commission">
+          {t('order.commission', { amount: money(order.commission, order.currency) })}
+        </p>
+      )}
+      <TaxNotes order={order} />
+      {order.processing_fee != null && (
+        <p class="hint" data-testid="processing-fee">
+          {t('payout.processingFee', { amount: money(order.processing_fee, order.currency) })}
+        </p>
+      )}
+      {order.role === 'operator' && (
+        <p>
+          <a class="link" href={`/staff?tab=books&seller=${order.seller.id}`}>
+            {t('payout.viewBalance')}
+          </a>
+        </p>
+      )}
+      <Transfers order={order} />
+      <OrderHistory order={order} hat={hat} />
+    </>
   );
 }
 

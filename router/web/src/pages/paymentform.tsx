@@ -4,7 +4,7 @@
  */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { type FormRef, parseFormPath, readOutcome, type SdkOutcome } from '../core/paymentform';
+import { type FormRef, orderNumberOf, parseFormPath, readOutcome, type SdkOutcome } from '../core/paymentform';
 import { lang, money, t } from '../i18n';
 import { ignoreNotFound, problemOf } from '../net/api';
 import { getForm, type PaymentForm, siteOrigin, submitForm } from '../net/paymentform';
@@ -45,7 +45,7 @@ export default function PaymentFormPage(): VNode {
       {list.items?.length === 0 && <p data-testid="form-closed">{t('payForm.closed')}</p>}
       {isSignedOut ? <p>{t('payForm.signedOut')}</p> : <PageEnd list={list} />}
       <a class="button soft" data-testid="form-back" href={form?.return_path ?? `${siteOrigin()}/purchases`}>
-        {t(form ? 'payForm.back' : 'nav.purchases')}
+        {t(form ? 'order.back' : 'nav.purchases')}
       </a>
     </main>
   );
@@ -83,7 +83,7 @@ function OpenForm({ at, form }: { at: FormRef; form: PaymentForm }): VNode {
     <div class="panel stack" data-step={progress.step}>
       {parameters.kind === 'payment' ? (
         <div>
-          <p class="muted">{parameters.request.orderName}</p>
+          <p class="muted">{t('order.number', { number: orderNumberOf(parameters.request.orderName) })}</p>
           <h2 class="money" data-testid="total" data-minor={parameters.request.totalAmount}>
             {money(parameters.request.totalAmount, parameters.request.currency)}
           </h2>

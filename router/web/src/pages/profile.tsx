@@ -20,7 +20,7 @@ import { Flag, Tag } from '../ui/icons';
 import { Avatar, SellerImage } from '../ui/kit/avatar';
 import { userName } from '../ui/kit/names';
 import { ShareButton } from '../ui/kit/share';
-import { EmptyState } from '../ui/kit/states';
+import { EmptyState, WarningBanner } from '../ui/kit/states';
 import { isEmpty, ListingSections } from '../ui/listing';
 import { SellerRatings } from '../ui/orders/aftersale/rating';
 import { SellerReputation } from '../ui/orders/aftersale/reputation';
@@ -71,13 +71,7 @@ export default function Profile({ id = '' }: { id?: string }): VNode {
           <ProfileHeader seller={seller} isMine={seller.id === me} isLive={live !== undefined} onFollow={reload} />
         )}
       </section>
-      {failed || listingFailed ? (
-        <p class="banner warn" role="status">
-          {t('ui.loadFailed')}
-        </p>
-      ) : (
-        !listing && <SkeletonCards />
-      )}
+      {failed || listingFailed ? <WarningBanner text={t('ui.loadFailed')} /> : !listing && <SkeletonCards />}
       {live && <FeaturedShow show={live} />}
       {listing && <ListingSections listing={{ ...listing, shows: listing.shows.filter((show) => show !== live) }} />}
       {listing && isEmpty(listing) && <EmptyState icon={<Tag />} title={t('profile.empty')} />}

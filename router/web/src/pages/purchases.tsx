@@ -23,7 +23,9 @@ export default function Purchases(): VNode {
       <GuestWarning />
       <UnreadSummary area="purchases" />
       {me && <UnreadOrders key={`unread ${me}`} side="buyer" />}
-      {hasAccount.value && <Tabs tabs={TABS} label={t('nav.purchases')} name={(one) => t(`purchases.tab.${one}`)} />}
+      {hasAccount.value && (
+        <Tabs tabs={TABS} current={tab} label={t('nav.purchases')} name={(one) => t(`purchases.tab.${one}`)} />
+      )}
       {me && !hasAccount.value && <PreBidList key={`pre-bids ${me}`} />}
       {me &&
         (tab === 'orders' ? (

@@ -12,7 +12,8 @@ import { auctionCards, CardSection, queuedLotCards, showCards, SkeletonCards } f
 import { Search as SearchIcon, Sliders } from '../ui/icons';
 import { Dialog } from '../ui/kit/dialog';
 import { submitted } from '../ui/kit/forms';
-import { EmptyState, PageEnd } from '../ui/kit/states';
+import { plainOptions } from '../ui/kit/options';
+import { EmptyState, ErrorLine, PageEnd, WarningBanner } from '../ui/kit/states';
 
 const STATES = ['', 'live', 'scheduled', 'closed'] as const;
 const PERIOD_DAYS = [7, 30, 365] as const;
@@ -117,20 +118,12 @@ function FilterDialog({ params, onClose }: { params: URLSearchParams; onClose: (
             </label>
           ))}
         </div>
-        {error && (
-          <p class="field-error" role="alert">
-            {t(`search.price.${error.why}`)}
-          </p>
-        )}
+        {error && <ErrorLine text={t(`search.price.${error.why}`)} />}
         <div class="field-pair">
           <label class="field">
             {t('search.currency')}
             <select name="currency" value={currency} onChange={(e) => setCurrency(e.currentTarget.value)}>
-              {currencies.map((code) => (
-                <option key={code} value={code}>
-                  {code}
-                </option>
-              ))}
+              {plainOptions(currencies)}
             </select>
           </label>
           <label class="field">
@@ -167,21 +160,9 @@ function Results({ search, request }: { search: string; request: SearchQuery }):
   const described = shows.auctions.filter(({ id }) => !auctions.some(({ auction }) => auction.id === id));
   return (
     <div class="results" data-testid="found" data-count={list.items?.length}>
-      {isPartial && (
-        <p class="banner warn" role="status">
-          {t('home.partial')}
-        </p>
-      )}
-      {!list.items && (
-        <p class="banner warn" role="status">
-          {t('search.unavailable')}
-        </p>
-      )}
-      {list.items && shows.partial && (
-        <p class="banner warn" role="status">
-          {t('found.partial')}
-        </p>
-      )}
+      {isPartial && <WarningBanner text={t('home.partial')} />}
+      {!list.items && <WarningBanner text={t('search.unavailable')} />}
+      {list.items && shows.partial && <WarningBanner text={t('found.partial')} />}
       {isFuzzy && auctions.length + others > 0 && (
         <p class="muted" role="status">
           {t('found.approximate')}

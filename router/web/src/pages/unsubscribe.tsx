@@ -5,6 +5,7 @@ import { isKey, t } from '../i18n';
 import { unsubscribe } from '../net/inbox';
 import { useSingleAction } from '../state/action';
 import { useTitle } from '../state/chrome';
+import { ErrorLine } from '../ui/kit/states';
 
 export default function Unsubscribe(): VNode {
   useTitle(t('unsubscribe.title'));
@@ -25,11 +26,7 @@ export default function Unsubscribe(): VNode {
     <section class="sorry" data-testid="unsubscribe" data-done={String(isDone)}>
       <h1 tabIndex={-1}>{t('unsubscribe.title')}</h1>
       <p role="status">{text}</p>
-      {error && (
-        <p class="field-error" role="alert">
-          {problem?.status === 404 ? t('unsubscribe.unknown') : error}
-        </p>
-      )}
+      {error && <ErrorLine text={problem?.status === 404 ? t('unsubscribe.unknown') : error} />}
       {!isDone && (
         <button type="button" class="button" aria-disabled={isBusy} onClick={confirm}>
           {t(topic ? 'unsubscribe.topic.confirm' : 'unsubscribe.confirm')}

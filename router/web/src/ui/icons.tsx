@@ -54,7 +54,6 @@ export const Bolt = () => <svg {...box}><path d="M14 2 5 14h6l-1 8 9-12h-6z" /><
 export const Trophy = () => <svg {...box}><path d="M7 4h10v6a5 5 0 0 1-10 0zM7 6H3c0 4 2 5 4 5M17 6h4c0 4-2 5-4 5M12 15v5M8 20h8" /></svg>;
 export const Play = () => <svg {...box}><path d="M7 4v16l13-8z" /></svg>;
 export const Pause = () => <svg {...box}><path d="M8 5v14M16 5v14" /></svg>;
-export const Skip = () => <svg {...box}><path d="M5 5v14l10-7zM19 5v14" /></svg>;
 export const Flip = () => <svg {...box}><path d="M4 11a8 8 0 0 1 14-4l2 2M20 4v5h-5M20 13a8 8 0 0 1-14 4l-2-2M4 20v-5h5" /></svg>;
 export const Photo = () => <svg {...box}><rect x="3" y="4" width="18" height="16" rx="3" /><circle cx="9" cy="10" r="1.5" /><path d="m5 20 10-8 6 5" /></svg>;
 export const Trash = () => <svg {...box}><path d="M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13" /></svg>;

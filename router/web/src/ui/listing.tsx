@@ -5,6 +5,7 @@ import { t } from '../i18n';
 import type { Listing } from '../state/home';
 import { auctionCards, CardSection, showCards } from './cards';
 import { daySections } from './home/schedule';
+import { WarningBanner } from './kit/states';
 
 export const isEmpty = ({ shows, open, ended }: Listing): boolean => shows.length + open.length + ended.length === 0;
 
@@ -18,11 +19,7 @@ export function ListingSections({ listing, linked = false }: { listing: Listing;
   const all = (state: string, testId: string) => linked && { href: `/search?state=${state}`, testId };
   return (
     <div class="sections">
-      {listing.isPartial && (
-        <p class="banner warn" role="status">
-          {t('home.partial')}
-        </p>
-      )}
+      {listing.isPartial && <WarningBanner text={t('home.partial')} />}
       <CardSection title={t('home.liveShows')} layout="wall">
         {showCards(listing.shows.filter(isOnAir))}
       </CardSection>
@@ -39,11 +36,7 @@ export function ListingSections({ listing, linked = false }: { listing: Listing;
       <CardSection title={t('wall.offAir')} layout="minor">
         {showCards(offAir.filter((show) => !show.current))}
       </CardSection>
-      {listing.isArchiveDown && (
-        <p class="banner warn" role="status">
-          {t('home.archiveDown')}
-        </p>
-      )}
+      {listing.isArchiveDown && <WarningBanner text={t('home.archiveDown')} />}
       <CardSection title={t('home.ended')} all={all('closed', 'all-ended')} layout="minor">
         {[...shows('ended'), ...auctionCards(listing.ended)]}
       </CardSection>

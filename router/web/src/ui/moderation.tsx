@@ -12,6 +12,7 @@ import { ban, setModerator, setWord } from './carryover';
 import { Close } from './icons';
 import { Dialog } from './kit/dialog';
 import { GuardedButton } from './kit/guarded';
+import { ErrorLine } from './kit/states';
 import { personName } from './log';
 import { Moderators } from './prepare/moderators';
 
@@ -30,14 +31,7 @@ function useRequest(): [(request: Promise<unknown>) => void, VNode | null] {
       setError(problem.code === 'limit' ? t('lists.full') : reason(problem.code, problem));
     });
   };
-  return [
-    run,
-    error ? (
-      <p class="field-error" role="alert">
-        {error}
-      </p>
-    ) : null,
-  ];
+  return [run, <ErrorLine text={error} />];
 }
 
 interface TextActionProps {

@@ -6,6 +6,7 @@ import { problemOf } from '../net/api';
 import { users } from '../net/session';
 import { REPORT_REASONS, type ReportReason, type ReportTarget, sendReport } from '../net/social';
 import { Dialog } from './kit/dialog';
+import { ErrorLine } from './kit/states';
 import { toast } from './kit/toast';
 import { SignIn } from './signin';
 
@@ -58,11 +59,7 @@ export function ReportDialog({
             {t('report.details')}
             <textarea rows={2} maxLength={500} value={details} onInput={(e) => setDetails(e.currentTarget.value)} />
           </label>
-          {error && (
-            <p class="field-error" role="alert">
-              {error}
-            </p>
-          )}
+          <ErrorLine text={error} />
           <button type="submit" class="button big" disabled={!chosen}>
             {t('report.send')}
           </button>

@@ -11,6 +11,9 @@ export const ADDRESS = {
 
 export const awaitStatus = (page, status) => page.waitForSelector(`${at('order-page')}[data-state=${status}]`);
 
+/** Expands the fees, the transfers and the history of the page's own lot. */
+export const openLotDetails = (page) => page.click(`details:not([open]) > ${at('lot-details')}`);
+
 /** Fills in the checkout page with a Korean address and places the order. */
 export async function checkOut(page, address = ADDRESS) {
   await page.selectOption('#address-country', 'KR');

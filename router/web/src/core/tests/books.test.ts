@@ -4,11 +4,11 @@ import {
   creditDecisions,
   decisionRequest,
   monthBefore,
+  netSales,
   offsetName,
   type SellerBalance,
   waitGroups,
 } from '../books';
-import { debtAsBalance, figures, netSales } from '../ledger';
 
 const usd = { currency: 'USD', pending: 0, held: 0, available: 0, owed: 2_000, commission_owed: 0 };
 const balance: SellerBalance = { seller: 'sue', currencies: [usd], new_seller_delay_ms: 0, stuck_orders: [] };
@@ -52,10 +52,6 @@ it("deducts fees and chargebacks from net sales, and leaves out the operator's a
   };
   const postings = Object.entries(accounts).map(([account, amount]) => ({ account, amount }));
   expect(netSales(postings)).toBe(-10);
-  expect(figures(postings, 'funds')).toEqual([
-    { account: 'seller_cash', amount: 100 },
-    { account: 'debt', amount: 110 },
-  ]);
 });
 
 const waiting: SellerBalance['currencies'][number] = {
@@ -90,10 +86,4 @@ it('offers the approval of a credit only to a second operator', () => {
   );
   expect(creditDecisions({ by: 'olga', due_ms: 0 }, 'sue', 'olga')).toContain('approve_credit');
   expect(offered).toEqual([['cancel_credit'], ['approve_credit', 'cancel_credit'], []]);
-});
-
-it('calls neither unsent earnings nor their payout a debt', () => {
-  expect(debtAsBalance({ account: 'debt', amount: -7 }, false)).toEqual({ account: 'balance', amount: 7 });
-  expect(debtAsBalance({ account: 'debt', amount: 7 }, true)).toEqual({ account: 'balance', amount: -7 });
-  expect(debtAsBalance({ account: 'debt', amount: 7 }, false)).toEqual({ account: 'debt', amount: 7 });
 });

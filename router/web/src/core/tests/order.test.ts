@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { blankForm, checkForm } from '../draft';
-import { figures, netSales } from '../ledger';
 import { followUps, hasLost, isSecondChance, mergeNewest, milestones, offerInQuery, orderHref } from '../order';
 import { availableSteps, stepRequest } from '../ordersteps';
 import type { Order } from '../types';
@@ -62,14 +61,6 @@ it.each([['buyer', ['withdraw_dispute']], ['operator', ['refund_dispute', 'dismi
 
 it.each(['pay', 'report_payment', 'confirm_payment'] as const)('%s names the amount on screen', (step) => {
   expect(stepRequest(step, 13_000)).toMatchObject({ action: step, amount: 13_000 });
-});
-
-it('shows income as positive, and debts as amounts due', () => {
-  const postings = Object.entries({ seller_cash: 43_500, sales: -40_000, shipping: -3_500, commission: 1_000, commission_owed: -1_000, refunds: 20_500, refunds_owed: -20_500 })
-    .map(([account, amount]) => ({ account, amount }));
-  expect(figures(postings, 'income').map(({ amount }) => amount)).toEqual([40_000, 3_500, -20_500, -1_000]);
-  expect(netSales(postings)).toBe(22_000);
-  expect(figures(postings, 'funds')).toEqual([{ account: 'seller_cash', amount: 43_500 }, { account: 'refunds_owed', amount: 20_500 }, { account: 'commission_owed', amount: 1_000 }]);
 });
 
 it('does not allow guest bidders in a new listing', () => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseFormPath, readOutcome, sdkRequest } from '../paymentform';
+import { orderNumberOf, parseFormPath, readOutcome, sdkRequest } from '../paymentform';
 import { parseRoute } from '../routes';
 
 it('keeps the form out of the router, so that a link to it loads its own policy', () => {
@@ -17,6 +17,10 @@ it.each(['010-1234-5678', '+82 10 1234 5678', '+82 (0)10-1234-5678'])('adds a ho
     channelKey: 'k',
     customer: { ...holder, customerId: 'c', phoneNumber: '01012345678' },
   });
+});
+
+it('takes the order number out of the Korean name that the gateway gets', () => {
+  expect(orderNumberOf('주문 5PMH 3ZKM 8K')).toBe('5PMH-3ZKM-8K');
 });
 
 it('reads a result with a code as a failure, although it names the payment', () => {

@@ -2,7 +2,6 @@
 export const dashboard = {
   'dashboard.title': 'Sales',
   'dashboard.period': 'Period',
-  'dashboard.currency': 'Currency',
   'dashboard.days.1': 'Today',
   'dashboard.days.7': '7 days',
   'dashboard.days.30': '30 days',
@@ -37,13 +36,9 @@ export const dashboard = {
   'dashboard.only.buyer': 'Buyer: {name}',
   'dashboard.remove': 'Remove filter',
   'dashboard.clear': 'Clear filters',
-  'dashboard.noOrders': 'No orders yet',
   'dashboard.noMatches': 'No orders match',
   'dashboard.noRecentMatches': 'No recent orders match. Show more to search older ones.',
-  'dashboard.exportXlsx': 'Export to Excel',
-  'dashboard.exportCsv': 'Export as CSV',
   'dashboard.sales': 'Sales as a seller',
-  'dashboard.purchases': 'Purchases',
 
   'dashboard.endShow': 'End show',
   'dashboard.endShowAsk': 'End this show?',

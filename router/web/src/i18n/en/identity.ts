@@ -31,15 +31,13 @@ export const identity = {
   'identity.group.hidden': 'Buyers never see these details',
   'identity.certify':
     'By submitting, you confirm that these details are correct, and that you will offer only goods that comply with the law.',
-  'identity.retention.one':
-    'Any seller details that you submit are kept for {n} day after you delete your account, for legal reasons, and are then deleted.',
-  'identity.retention.other':
-    'Any seller details that you submit are kept for {n} days after you delete your account, for legal reasons, and are then deleted.',
+  'identity.retention':
+    'Any seller details that you submit are kept for {period} after you delete your account, for legal reasons, and are then deleted.',
   'identity.submit': 'Submit details',
   'identity.standing.optional': 'You can sell without these details for now.',
   'identity.standing.complete': 'Your seller details are complete.',
   'identity.standing.due': 'You need accepted seller details to keep selling.',
-  'identity.standing.suspended': 'You can list and start lots once your details are accepted.',
+  'identity.standing.suspended': 'You can prepare and rehearse now, and sell once your details are accepted.',
   'identity.dueBy': 'To keep selling, your details must be accepted by {when}.',
   'identity.own.pending': 'Staff are checking what you submitted.',
   'identity.own.verified': 'Staff have verified what you submitted.',
@@ -54,11 +52,7 @@ export const identity = {
   'identity.queue.missing': 'This user has given no seller details.',
   'identity.queue.inForce': 'Verified details that still apply',
   'identity.queue.retained': 'The account was deleted. These details are kept until {when}.',
-  'identity.queue.note': 'Note to the seller',
   'identity.queue.verify': 'Verify',
-  'identity.queue.reject': 'Reject',
-  'identity.queue.revoke': 'Revoke',
-  'identity.queue.lookup': 'Look up a seller’s details',
   'identity.settings': 'Identity settings',
   'identity.settings.operator': 'Show your business details',
   'identity.settings.operator.hint':

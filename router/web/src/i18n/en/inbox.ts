@@ -56,6 +56,7 @@ export const inbox = {
   'inbox.kind.return_shipped': 'A return is on its way',
   'inbox.kind.return_arrived': 'Check a returned item',
   'inbox.kind.return_closed': 'A return was closed',
+  'inbox.kind.return_accepted': 'A return was accepted',
   'inbox.kind.chargeback': 'A buyer disputed a charge with their bank',
   'inbox.kind.canceled': 'An order was canceled',
   'inbox.kind.message': 'You have a new message',

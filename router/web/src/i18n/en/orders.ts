@@ -19,8 +19,6 @@ export const orders = {
 
   'sales.tab.orders': 'Orders',
   'sales.tab.earnings': 'Earnings',
-  'sales.tab.tax': 'Tax documents',
-  'sales.tab.statement': 'Statements',
   'sales.tab.identity': 'Seller details',
   'sales.tab.settings': 'Shipping and payment',
   'sales.signIn': 'Manage your orders, shipping fees and payment instructions.',
@@ -57,7 +55,7 @@ export const orders = {
   'order.tax.pending': 'The order can be paid once its tax is known. Nothing has been charged.',
   'order.tax.slow':
     'This is taking longer than usual. We keep trying, so you can come back later. Nothing has been charged, and the delay won’t count against you.',
-  'order.tax.detail': 'Tax on {title}: {amount} ({place}, {percent}%).',
+  'order.tax.detail': 'This item’s share of the tax: {amount} ({place}, {percent}%).',
   'order.tax.refunded': 'The refund includes {amount} of tax.',
   'order.tax.owedBy.site': 'The site pays it to the tax authority.',
   'order.tax.owedBy.seller': 'The seller pays it to the tax authority.',
@@ -127,7 +125,7 @@ export const orders = {
   'paymentHold.title': 'Payment is on hold',
   'order.secondChance': 'Second-chance offer',
   'order.offerEnds': 'Buying is optional. The offer ends {when}.',
-  'order.commission': 'Commission on “{title}”: {amount}, paid by the seller.',
+  'order.commission': 'Commission: {amount}, paid by the seller.',
   'order.amountChanged': 'The amount changed from {before} to {amount}. Nothing has been recorded yet.',
   'order.doNotPay.title': 'Do not pay for this order',
   'order.doNotPay': 'This seller can no longer sell here. If you’ve already sent money, contact support.',
@@ -151,7 +149,7 @@ export const orders = {
   'order.step.refunded': 'Refunded',
   'order.step.pending': '(not yet)',
   'order.history': 'History',
-  'order.historyOf': 'For “{title}”. Each item has its own history.',
+  'order.lotDetails': 'Details and history of “{title}”',
   'order.event.created': 'Order created',
   'order.event.checked_out': 'Checked out',
   'order.event.tax_requested': 'Address entered',
@@ -358,7 +356,6 @@ export const orders = {
   'payForm.name': 'Cardholder’s name',
   'payForm.email': 'Email address',
   'payForm.privacy': 'PortOne and its payment gateway receive these details. We never see your full card number.',
-  'payForm.back': 'Go back',
   'payForm.closed':
     'This page has been completed, has expired or belongs to another account. Your purchases show what is left to pay.',
   'payForm.signedOut': 'You aren’t signed in on this browser. Sign in and check your purchases before you pay again.',

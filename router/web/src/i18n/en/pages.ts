@@ -108,6 +108,7 @@ export const pages = {
   'golive.done': 'Done',
   'golive.identity': 'Seller details',
   'golive.identity.text': 'To sell here, submit your legal details and have them accepted.',
+  'golive.identity.waiting': 'Waiting for our staff. We’ll notify you. Meanwhile, you can import lots and rehearse.',
   'golive.identity.short': 'Your seller details must be accepted',
   'golive.payouts': 'Payouts',
   'golive.payouts.text': 'Connect a bank account. Winners aren’t charged until you do.',

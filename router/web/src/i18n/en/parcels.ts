@@ -74,7 +74,6 @@ export const parcels = {
   'tracking.error.conflict': 'Another row gives this parcel different tracking.',
   'tracking.error.shared': 'Another buyer’s parcel has the same tracking number.',
 
-  'recap.back': 'Seller studio',
   'recap.ended': 'Show ended {when}',
   'recap.sold.one': '{n} lot sold',
   'recap.sold.other': '{n} lots sold',

@@ -3,7 +3,6 @@ export const prebid = {
   'lot.ahead.one': '{n} lot ahead',
   'lot.ahead.other': '{n} lots ahead',
   'lot.loadFailed': 'Couldn’t load this lot.',
-  'prebid.title': 'Pre-bid',
   'prebid.how':
     'When the lot opens, we bid for you, only as much as needed. Your max stays private, ' +
     'and you can change or withdraw it until then. Shipping can’t go up after you pre-bid.',
@@ -12,7 +11,6 @@ export const prebid = {
   'prebid.placeAmount': 'Pre-bid up to {amount}',
   'prebid.change': 'Change pre-bid',
   'prebid.changeAmount': 'Change to {amount}',
-  'prebid.own': 'Your pre-bid: {amount}',
   'prebid.withdraw': 'Withdraw',
   'prebid.loadFailed': 'Couldn’t check whether you have a pre-bid on this lot.',
   'prebid.belowBuyNow': 'A pre-bid must be below the buy-now price of {amount}.',

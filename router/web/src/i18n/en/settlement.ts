@@ -171,7 +171,6 @@ export const settlement = {
   'combine.others.other': 'You won {n} more lots in this show.',
   'combine.action': 'Pay for all at once',
   'photos.add': 'Add photos',
-  'photos.numbered': 'Photo {n}',
   'photos.remove': 'Remove photo {n}',
   'photos.private': 'Only the buyer, the seller and the site’s staff can see them.',
   'photos.tooMany': 'A message can have up to {n} photos.',

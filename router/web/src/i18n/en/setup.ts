@@ -13,6 +13,7 @@ export const setup = {
   'setup.field.register_url': 'Link to the business register',
   'setup.preset': 'Preset for your market',
   'setup.preset.missing': 'Start by choosing a preset on this page. The list then shows what it still needs.',
+  'setup.preset.unavailable': 'Your card processor can’t charge this currency.',
   'setup.preset.text':
     'Sets seller identity, returns, shipping and tax together. Your business details and tax table are kept, and you can change each setting later.',
   'setup.business': 'Your business details',
@@ -22,6 +23,8 @@ export const setup = {
     'No real money moves yet. Set payments.provider and its live keys in the server’s configuration.',
   'setup.payments.review':
     'Buyers pay sellers directly. The site has no escrow, and can’t withhold tax or force a refund. To take cards, set payments.provider in the server’s configuration.',
+  'setup.commission': 'Your commission',
+  'setup.commission.missing': 'The site takes no share of sales yet. Enter a rate, or 0 if you want none.',
   'setup.email': 'Email',
   'setup.email.missing':
     'Receipts and withdrawal confirmations are not emailed. Fill in the mail section of the server’s configuration.',
@@ -61,6 +64,7 @@ export const setup = {
   'setup.is.configured': 'The server’s default',
   'setup.is.sales': '{n} sales',
   'setup.is.threshold': 'From {list} a year',
+  'setup.is.retention': 'Kept for {period} after an account is deleted',
   'setup.is.dispatch': 'Days to ship after payment: {days}',
   'setup.is.withdrawal': 'Days to withdraw after delivery: {days}',
   'setup.is.strikes': 'Canceling a paid win earns a strike',

@@ -91,7 +91,6 @@ export const site = {
   'provider.kakao': 'Kakao',
   'provider.naver': 'Naver',
 
-  'me.name': 'Display name',
 
   'notice.outbid': 'You’ve been outbid on “{title}”: {amount}',
   'notice.soon': '“{title}” starts in a few minutes',

@@ -4,7 +4,6 @@ import type { dashboard as english } from '../en/dashboard';
 export const dashboard: Record<keyof typeof english, string> = {
   'dashboard.title': '매출',
   'dashboard.period': '기간',
-  'dashboard.currency': '통화',
   'dashboard.days.1': '오늘',
   'dashboard.days.7': '7일',
   'dashboard.days.30': '30일',
@@ -39,13 +38,9 @@ export const dashboard: Record<keyof typeof english, string> = {
   'dashboard.only.buyer': '구매자: {name}',
   'dashboard.remove': '필터 해제',
   'dashboard.clear': '필터 초기화',
-  'dashboard.noOrders': '아직 주문이 없어요',
   'dashboard.noMatches': '조건에 맞는 주문이 없어요',
   'dashboard.noRecentMatches': '최근 주문 중에는 없어요. 더 보기를 누르면 이전 주문에서 찾아요.',
-  'dashboard.exportXlsx': '엑셀 다운로드',
-  'dashboard.exportCsv': 'CSV 다운로드',
   'dashboard.sales': '판매 내역',
-  'dashboard.purchases': '구매 내역',
 
   'dashboard.endShow': '라이브 종료',
   'dashboard.endShowAsk': '이 라이브를 종료할까요?',

@@ -58,6 +58,7 @@ export const inbox: Record<keyof typeof english, string> = {
   'inbox.kind.return_shipped': '반품 상품이 발송됐어요',
   'inbox.kind.return_arrived': '반품 상품을 확인해 주세요',
   'inbox.kind.return_closed': '반품이 종료됐어요',
+  'inbox.kind.return_accepted': '반품이 승인됐어요',
   'inbox.kind.chargeback': '구매자가 카드사에 이의를 제기했어요',
   'inbox.kind.canceled': '주문이 취소됐어요',
   'inbox.kind.message': '새 메시지가 왔어요',

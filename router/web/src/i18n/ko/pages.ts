@@ -110,6 +110,7 @@ export const pages: Record<keyof typeof english, string> = {
   'golive.done': '완료',
   'golive.identity': '판매자 정보',
   'golive.identity.text': '판매하려면 판매자 정보를 제출하고 승인을 받아야 해요.',
+  'golive.identity.waiting': '운영팀이 확인 중이에요. 끝나면 알려 드릴게요. 그동안 상품 등록과 리허설을 할 수 있어요.',
   'golive.identity.short': '판매자 정보 승인이 필요해요',
   'golive.payouts': '정산 계좌',
   'golive.payouts.text': '판매 대금을 받을 계좌를 등록해 주세요. 등록해야 낙찰자의 결제가 진행돼요.',

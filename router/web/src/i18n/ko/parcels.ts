@@ -73,7 +73,6 @@ export const parcels: Record<keyof typeof en, string> = {
   'tracking.error.conflict': '다른 행에 이 택배의 운송장이 다르게 적혀 있어요.',
   'tracking.error.shared': '다른 구매자의 택배와 운송장 번호가 같아요.',
 
-  'recap.back': '판매자 스튜디오',
   'recap.ended': '{when} 라이브 종료',
   'recap.sold.one': '{n}개 낙찰',
   'recap.sold.other': '{n}개 낙찰',

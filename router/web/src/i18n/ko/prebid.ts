@@ -5,7 +5,6 @@ export const prebid: Record<keyof typeof english, string> = {
   'lot.ahead.one': '앞에 {n}개 대기 중',
   'lot.ahead.other': '앞에 {n}개 대기 중',
   'lot.loadFailed': '상품을 불러오지 못했어요.',
-  'prebid.title': '사전 입찰',
   'prebid.how':
     '경매가 시작되면 필요한 만큼만 대신 입찰해요. 한도는 나만 볼 수 있고, 시작 전에는 바꾸거나 취소할 수 있어요. ' +
     '사전 입찰 후에는 배송비가 오르지 않아요.',
@@ -14,7 +13,6 @@ export const prebid: Record<keyof typeof english, string> = {
   'prebid.placeAmount': '{amount}까지 사전 입찰',
   'prebid.change': '사전 입찰 변경',
   'prebid.changeAmount': '{amount}{으로/로} 변경',
-  'prebid.own': '내 사전 입찰 {amount}',
   'prebid.withdraw': '입찰 취소',
   'prebid.loadFailed': '사전 입찰 내역을 확인하지 못했어요.',
   'prebid.belowBuyNow': '즉시 구매가 {amount}보다 낮은 금액을 입력해 주세요.',

@@ -164,7 +164,6 @@ export const settlement: Record<keyof typeof english, string> = {
   'combine.others.other': '이 라이브에서 낙찰받은 상품이 {n}개 더 있어요.',
   'combine.action': '한 번에 입금하기',
   'photos.add': '사진 추가',
-  'photos.numbered': '사진 {n}',
   'photos.remove': '사진 {n} 삭제',
   'photos.private': '구매자, 판매자, 운영진만 볼 수 있어요.',
   'photos.tooMany': '사진은 한 번에 {n}장까지 보낼 수 있어요.',

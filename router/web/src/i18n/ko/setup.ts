@@ -14,6 +14,7 @@ export const setup: Record<keyof typeof english, string> = {
   'setup.field.register_url': '사업자 정보 공개 페이지 주소',
   'setup.preset': '지역별 기본 설정',
   'setup.preset.missing': '먼저 이 페이지에서 운영 지역을 선택해 주세요. 그 지역에 필요한 항목이 목록에 추가돼요.',
+  'setup.preset.unavailable': '연동된 결제 대행사가 이 통화를 지원하지 않아요.',
   'setup.preset.text':
     '판매자 정보, 반품, 배송, 세금을 한 번에 설정해요. 입력해 둔 사업자 정보와 세율표는 유지되고, 각 설정은 나중에 바꿀 수 있어요.',
   'setup.business': '사업자 정보',
@@ -23,6 +24,8 @@ export const setup: Record<keyof typeof english, string> = {
     '아직 실제 결제가 이루어지지 않아요. 서버 설정에서 payments.provider와 운영용 키를 지정해 주세요.',
   'setup.payments.review':
     '구매자가 판매자에게 직접 송금해요. 에스크로가 없고, 사이트가 세금을 공제하거나 환불을 강제할 수 없어요. 카드 결제는 서버 설정의 payments.provider로 켤 수 있어요.',
+  'setup.commission': '판매 수수료',
+  'setup.commission.missing': '아직 판매 수수료를 받지 않아요. 수수료율을 입력해 주세요. 받지 않으려면 0을 입력하세요.',
   'setup.email': '이메일',
   'setup.email.missing': '영수증과 청약철회 확인 메일이 발송되지 않아요. 서버 설정의 mail 항목을 입력해 주세요.',
   'setup.terms': '이용약관',
@@ -60,6 +63,7 @@ export const setup: Record<keyof typeof english, string> = {
   'setup.is.configured': '서버 기본값',
   'setup.is.sales': '{n}건',
   'setup.is.threshold': '연간 {list} 이상',
+  'setup.is.retention': '계정 삭제 후 {period} 동안 보관',
   'setup.is.dispatch': '결제 후 {days}일 이내 발송',
   'setup.is.withdrawal': '배송 완료 후 {days}일 이내 청약철회',
   'setup.is.strikes': '결제한 낙찰을 취소하면 경고 부여',

@@ -93,7 +93,6 @@ export const site: Record<keyof typeof english, string> = {
   'provider.kakao': '카카오',
   'provider.naver': '네이버',
 
-  'me.name': '닉네임',
 
   'notice.outbid': '‘{title}’에 {amount} 상위 입찰이 들어왔어요',
   'notice.soon': '‘{title}’ 경매가 곧 시작돼요',

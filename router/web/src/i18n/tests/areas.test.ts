@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { AREA_TABLES } from '..';
 import { en } from '../en';
+import { areaTables } from './areas';
 
 // Otherwise a text would depend on which pages were opened before.
 it('defines each key in one area only', async () => {
-  const areas = await Promise.all(Object.values(AREA_TABLES).map((loaders) => loaders.en()));
+  const areas = await areaTables('en');
   const keys = [en, ...areas].flatMap((table) => Object.keys(table)).toSorted();
   expect(keys.filter((key, index) => key === keys[index - 1])).toEqual([]);
 });

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { AREA_TABLES, chooseLang, fill, type Key, type Lang } from '..';
+import { chooseLang, fill, type Key } from '..';
 import { en as enMain } from '../en';
 import { ko as koMain } from '../ko';
+import { areaTables } from './areas';
 
-const areaTables = (lang: Lang) => Promise.all(Object.values(AREA_TABLES).map((loaders) => loaders[lang]()));
 const en: Record<Key, string> = Object.assign({}, enMain, ...(await areaTables('en')));
 const ko: Record<Key, string> = Object.assign({}, koMain, ...(await areaTables('ko')));
 const blanks = (text: string) => [...text.matchAll(/\{(\w+)\}/g)].map((m) => m[1]).sort();

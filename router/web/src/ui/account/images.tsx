@@ -95,11 +95,7 @@ export function ProfileImages({ id, name }: { id: string; name: string }): VNode
           )}
         </div>
       ))}
-      {isUnreadable && (
-        <p class="field-error" role="alert">
-          {t('images.unreadable')}
-        </p>
-      )}
+      {isUnreadable && <ErrorLine text={t('images.unreadable')} />}
       <ErrorLine problem={problem} />
     </section>
   );

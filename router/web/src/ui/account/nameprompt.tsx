@@ -8,6 +8,7 @@ import { useSingleAction } from '../../state/action';
 import { confirmName } from '../../state/newaccount';
 import { Dialog } from '../kit/dialog';
 import { submitted } from '../kit/forms';
+import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
 import '../../styles/nameprompt.css';
 
@@ -44,14 +45,10 @@ function NameDialog({ name, onClose }: { name: string; onClose: () => void }): V
     <Dialog title={t('namePrompt.title')} onClose={onClose} testId="name-dialog">
       <form class="stack" onSubmit={submit}>
         <label class="field">
-          {t('me.name')}
+          {t('signin.name')}
           <input name="name" autocomplete="nickname" required maxLength={40} defaultValue={name} />
         </label>
-        {error && (
-          <p class="field-error" role="alert">
-            {error}
-          </p>
-        )}
+        <ErrorLine text={error} />
         <button type="submit" class="button" aria-disabled={isBusy}>
           {t('ui.save')}
         </button>

@@ -49,7 +49,7 @@ export function ProfileForm({
     <form class="panel stack" data-testid="profile-form" onSubmit={submit}>
       <h2>{t('me.profile')}</h2>
       <div class="field">
-        <label for="me-name">{t('me.name')}</label>
+        <label for="me-name">{t('signin.name')}</label>
         <input
           id="me-name"
           name="name"

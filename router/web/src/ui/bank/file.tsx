@@ -8,10 +8,10 @@ import { cancelBankFile, getBankFile, recordBankResults } from '../../net/bank';
 import { isOperator } from '../../net/session';
 import { usePolling } from '../../state/polling';
 import { Back } from '../icons';
-import { SkeletonRows } from '../kit/states';
+import { SkeletonRows, WarningBanner } from '../kit/states';
 import { DownloadPanel } from './download';
 import { ResultImport } from './import';
-import { DecisionDialog, FILES_PATH, ReasonField, StaleNotice, StatusBadge } from './parts';
+import { DecisionDialog, FILES_PATH, ReasonField, StatusBadge } from './parts';
 import { TransferList } from './transfers';
 
 const POLL_MS = 15_000;
@@ -32,7 +32,7 @@ export function FileView({ id }: { id: string }): VNode {
           {t('staff.tab.payouts')}
         </a>
       </div>
-      {hasFailed ? <StaleNotice /> : file === undefined && <SkeletonRows />}
+      {hasFailed ? <WarningBanner text={t('ui.loadFailed')} /> : file === undefined && <SkeletonRows />}
       {file === null && <p class="muted">{t('bankFile.notFound')}</p>}
       {file && <FilePanels file={file} onChange={setFile} />}
     </>

@@ -9,9 +9,9 @@ import { isOperator } from '../../net/session';
 import { navigate, query } from '../../state/navigation';
 import { usePaged } from '../../state/paged';
 import { usePolling } from '../../state/polling';
-import { PageEnd, SkeletonRows } from '../kit/states';
+import { PageEnd, SkeletonRows, WarningBanner } from '../kit/states';
 import { FileView } from './file';
-import { DecisionDialog, filePath, StaleNotice, StatusBadge } from './parts';
+import { DecisionDialog, filePath, StatusBadge } from './parts';
 import { RestorePanel } from './restore';
 import '../../styles/orders.css';
 
@@ -24,11 +24,11 @@ export function BankFilesTab(): VNode {
 
 function Overview(): VNode {
   const { data: page, hasFailed, reload } = usePolling(POLL_MS, (signal) => listBankFiles(undefined, signal), []);
-  if (!page) return hasFailed ? <StaleNotice /> : <SkeletonRows />;
+  if (!page) return hasFailed ? <WarningBanner text={t('ui.loadFailed')} /> : <SkeletonRows />;
   const canExport = isOperator.value && page.enabled && !page.restore;
   return (
     <>
-      {hasFailed && <StaleNotice />}
+      {hasFailed && <WarningBanner text={t('ui.loadFailed')} />}
       {page.restore && <RestorePanel key={page.restore.restored_ms} restore={page.restore} onChange={reload} />}
       <section class="panel stack">
         <h2>{t('bankFile.waiting')}</h2>

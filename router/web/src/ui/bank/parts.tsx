@@ -2,7 +2,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { MAX_UPLOAD_BYTES, toBase64 } from '../../core/bank';
 import type { Problem } from '../../core/types';
-import { isKey, t } from '../../i18n';
+import { nameOf, t } from '../../i18n';
 import { Refused } from '../../net/api';
 import { useSingleAction } from '../../state/action';
 import { Dialog } from '../kit/dialog';
@@ -24,15 +24,8 @@ export const filePath = (id: string): string => `${FILES_PATH}&file=${id}`;
 
 /** Of a file, a transfer or an imported row. A later release may add states. */
 export function StatusBadge({ status }: { status: string }): VNode {
-  const key = `bankFile.status.${status}`;
-  return <span class={`badge ${TONES[status] ?? ''}`}>{isKey(key) ? t(key) : status}</span>;
+  return <span class={`badge ${TONES[status] ?? ''}`}>{nameOf('bankFile.status', status)}</span>;
 }
-
-export const StaleNotice = (): VNode => (
-  <p class="banner warn" role="status">
-    {t('ui.loadFailed')}
-  </p>
-);
 
 /** Adds the server's own explanation, which names the file or the transfer. */
 export function BankError({ problem }: { problem: Problem | undefined }): VNode {

@@ -5,7 +5,7 @@ import { money, t, tn, when } from '../../i18n';
 import { getBalance } from '../../net/books';
 import { usePolling } from '../../state/polling';
 import { usePaymentSetup } from '../../state/payments';
-import { SkeletonRows } from '../kit/states';
+import { SkeletonRows, WarningBanner } from '../kit/states';
 import { PayoutBatches } from './batches';
 import { DebtPayment, returnedCurrency } from './debt';
 import { OrderLink } from './parts';
@@ -35,11 +35,7 @@ export function BalancePanel({ seller, renderActions }: BalancePanelProps): VNod
     <>
       <section class="panel stack books" data-testid="balance" data-block={balance && (balance.block ?? 'none')}>
         <h2>{t('balance.title')}</h2>
-        {failed && (
-          <p class="banner warn" role="status">
-            {t('balance.unavailable')}
-          </p>
-        )}
+        {failed && <WarningBanner text={t('balance.unavailable')} />}
         {balance ? <BalanceDetails balance={balance} isOwn={!seller} /> : !failed && <SkeletonRows count={1} />}
         {balance && renderActions?.(balance, setBalance)}
       </section>

@@ -1,12 +1,13 @@
 /** The batches in which a seller's balance has been paid out, newest first. */
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect } from 'preact/hooks';
 import type { BalancePayout } from '../../core/books';
-import { isKey, money, t, when } from '../../i18n';
+import { money, nameOf, t, when } from '../../i18n';
 import { listPayouts } from '../../net/books';
 import { usePaged } from '../../state/paged';
 import { usePolling } from '../../state/polling';
-import { PageEnd } from '../kit/states';
+import { Disclosure } from '../kit/disclosure';
+import { PageEnd, WarningBanner } from '../kit/states';
 
 const POLL_MS = 15_000;
 const RECENT_COUNT = 5;
@@ -21,22 +22,16 @@ export function PayoutBatches({ seller, revision }: { seller: string | undefined
     reload,
   } = usePolling(POLL_MS, (signal) => listPayouts(seller, RECENT_COUNT, undefined, signal), [seller]);
   useEffect(reload, [revision]);
-  const [isExpanded, setExpanded] = useState(false);
   return (
     <section class="panel stack books" data-testid="batches">
       <h2>{t('batch.title')}</h2>
-      {hasFailed && (
-        <p class="banner warn" role="status">
-          {t('ui.loadFailed')}
-        </p>
-      )}
+      {hasFailed && <WarningBanner text={t('ui.loadFailed')} />}
       {recent?.items.length === 0 && <p class="muted">{t('batch.empty')}</p>}
       <BatchList batches={recent?.items} />
       {recent?.next && (
-        <details class="disclosure" open={isExpanded} onToggle={(event) => setExpanded(event.currentTarget.open)}>
-          <summary>{t('batch.earlier')}</summary>
-          {isExpanded && <EarlierBatches key={recent.next} seller={seller} start={recent.next} />}
-        </details>
+        <Disclosure title={t('batch.earlier')} testId="earlier-batches">
+          <EarlierBatches key={recent.next} seller={seller} start={recent.next} />
+        </Disclosure>
       )}
     </section>
   );
@@ -52,12 +47,6 @@ function EarlierBatches({ seller, start }: { seller: string | undefined; start: 
   );
 }
 
-/** A later release may add states. */
-function statusName(status: string): string {
-  const key = `batch.status.${status}`;
-  return isKey(key) ? t(key) : status;
-}
-
 function BatchList({ batches }: { batches: BalancePayout[] | undefined }): VNode | null {
   if (!batches?.length) return null;
   return (
@@ -66,7 +55,7 @@ function BatchList({ batches }: { batches: BalancePayout[] | undefined }): VNode
         <li key={id} data-batch={status} data-minor={amount} data-reversed={reversed}>
           <p class="event-head">
             <strong>
-              {when(createdMs)} <span class={`badge ${TONES[status] ?? ''}`}>{statusName(status)}</span>
+              {when(createdMs)} <span class={`badge ${TONES[status] ?? ''}`}>{nameOf('batch.status', status)}</span>
             </strong>
             <span class="money">{money(amount, currency)}</span>
           </p>

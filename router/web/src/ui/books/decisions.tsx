@@ -20,6 +20,7 @@ import { useCurrencies } from '../../state/catalog';
 import { AmountInput } from '../amount';
 import { Confirm, Dialog } from '../kit/dialog';
 import { submitted } from '../kit/forms';
+import { plainOptions } from '../kit/options';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
 import { MoneyError } from '../payments/refusal';
@@ -129,11 +130,7 @@ function DecisionForm({ decision, balance, onSubmit }: DecisionFormProps): VNode
           <label class="field">
             {t('search.currency')}
             <select name="currency" value={currency} onChange={(event) => setCurrency(event.currentTarget.value)}>
-              {currencies.map((code) => (
-                <option key={code} value={code}>
-                  {code}
-                </option>
-              ))}
+              {plainOptions(currencies)}
             </select>
           </label>
           <label class="field">

@@ -15,10 +15,7 @@ import { orderHref } from '../../core/order';
 import { locale, money, t } from '../../i18n';
 import type { SheetFormat } from '../../net/books';
 import { isOperator } from '../../net/session';
-import { useSingleAction } from '../../state/action';
-import { Download } from '../icons';
-import { saveFile } from '../kit/forms';
-import { ErrorLine } from '../kit/states';
+import { SheetDownloads } from '../kit/downloads';
 import '../../styles/orders.css';
 import '../../styles/books.css';
 
@@ -88,44 +85,6 @@ export function OrderLink({ order, isOwn }: { order: OrderLabel; isOwn: boolean 
     <a class="books-order link truncate" href={orderHref(order, isOwn)}>
       {text}
     </a>
-  );
-}
-
-interface SheetDownloadsProps {
-  fileName: string;
-  exportSheet: (format: SheetFormat) => Promise<Blob>;
-}
-
-/** The download buttons that end a row of `books-controls`. */
-export function SheetDownloads({ fileName, exportSheet }: SheetDownloadsProps): VNode {
-  const { isBusy, problem, run } = useSingleAction();
-  const download = (format: SheetFormat) =>
-    run(async () => saveFile(`${fileName}.${format}`, await exportSheet(format)));
-  return (
-    <>
-      <div class="row">
-        <button
-          type="button"
-          class="button soft small"
-          data-testid="statement-xlsx"
-          aria-disabled={isBusy}
-          onClick={() => download('xlsx')}
-        >
-          <Download />
-          {t('statement.download')}
-        </button>
-        <button
-          type="button"
-          class="button ghost small"
-          aria-label={t('statement.downloadCsv')}
-          aria-disabled={isBusy}
-          onClick={() => download('csv')}
-        >
-          CSV
-        </button>
-      </div>
-      <ErrorLine problem={problem} />
-    </>
   );
 }
 

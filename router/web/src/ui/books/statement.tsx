@@ -5,30 +5,48 @@ import type { MonthQuery, StatementEntry, StatementSummary } from '../../core/bo
 import { t, when } from '../../i18n';
 import { exportStatement, getStatement } from '../../net/books';
 import { usePaged } from '../../state/paged';
-import { Box } from '../icons';
-import { EmptyState, PageEnd } from '../kit/states';
+import { Disclosure } from '../kit/disclosure';
+import { PageEnd } from '../kit/states';
 import { eventName } from '../orders/history';
 import { AmountRow, MonthSummary, OrderLink, StatementFrame, TotalRows } from './parts';
 
-/** Staff name a `seller`. A new `revision` reads the month again. */
-export function SellerStatement({ seller, revision = 0 }: { seller?: string; revision?: number }): VNode {
+interface StatementProps {
+  /** For staff. The default is the signed-in seller. */
+  seller?: string | undefined;
+  /** A new one reads the month again. */
+  revision?: number;
+  /** Whether the entries start expanded. */
+  listsEntries: boolean;
+}
+
+export function SellerStatement({ seller, revision = 0, listsEntries }: StatementProps): VNode {
   return (
     <StatementFrame
       title={t('statement.title')}
       fileName={seller ? `statement-${seller}` : 'statement'}
       exportSheet={(month, format) => exportStatement(seller, month, format)}
-      render={(month) => <SellerMonth key={revision} seller={seller} month={month} />}
+      render={(month) => <SellerMonth key={revision} seller={seller} month={month} listsEntries={listsEntries} />}
     />
   );
 }
 
-function SellerMonth({ seller, month }: { seller: string | undefined; month: MonthQuery }): VNode {
+function SellerMonth({ seller, month, listsEntries }: StatementProps & { month: MonthQuery }): VNode {
   const [summaries, setSummaries] = useState<StatementSummary[]>([]);
   const list = usePaged(async (cursor, signal) => {
     const page = await getStatement(seller, month, cursor, signal);
     if (page.summary) setSummaries(page.summary);
     return page;
   });
+  const end = (
+    <PageEnd
+      list={list}
+      empty={
+        <p class="panel muted" data-testid="no-entries">
+          {t('statement.empty')}
+        </p>
+      }
+    />
+  );
   return (
     <>
       {summaries.map((summary) => (
@@ -37,13 +55,18 @@ function SellerMonth({ seller, month }: { seller: string | undefined; month: Mon
           <MonthSummary summary={summary} />
         </div>
       ))}
-      {list.items?.length === 0 && !list.next && <EmptyState icon={<Box />} title={t('statement.empty')} />}
-      <ol class="ledger-entries">
-        {list.items?.map((entry, index) => (
-          <Entry key={index} entry={entry} isOwn={!seller} />
-        ))}
-      </ol>
-      <PageEnd list={list} />
+      {list.items?.length ? (
+        <Disclosure title={t('statement.entries')} testId="statement-entries" startsOpen={listsEntries} isPanel>
+          <ol class="ledger-entries">
+            {list.items.map((entry, index) => (
+              <Entry key={index} entry={entry} isOwn={!seller} />
+            ))}
+          </ol>
+          {end}
+        </Disclosure>
+      ) : (
+        end
+      )}
     </>
   );
 }

@@ -8,7 +8,7 @@ import { users } from '../../net/session';
 import { usePolling } from '../../state/polling';
 import { CardSection, showCards, SkeletonCards } from '../cards';
 import { Bell, Calendar } from '../icons';
-import { EmptyState } from '../kit/states';
+import { EmptyState, WarningBanner } from '../kit/states';
 
 const POLL_MS = 15_000;
 const DAY_CHIPS = 7;
@@ -32,11 +32,7 @@ export const daySections = (shows: ShowCard[]): VNode[] =>
 
 function LoadStatus({ data, hasFailed }: { data: { partial: boolean } | undefined; hasFailed: boolean }): VNode | null {
   if (!hasFailed && !data?.partial) return data ? null : <SkeletonCards />;
-  return (
-    <p class="banner warn" role="status">
-      {t(hasFailed ? 'home.error' : 'found.partial')}
-    </p>
-  );
+  return <WarningBanner text={t(hasFailed ? 'home.error' : 'found.partial')} />;
 }
 
 /** The shows from `fromMs` on. Zero includes the overdue ones. */

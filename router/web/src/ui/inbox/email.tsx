@@ -144,11 +144,7 @@ function StepForm({ step, unverified, onSubmit, onBack }: StepProps): VNode {
           aria-invalid={Boolean(error)}
           {...INPUTS[step]}
         />
-        {error && (
-          <p class="field-error" role="alert">
-            {isKey(ownError) ? t(ownError) : error}
-          </p>
-        )}
+        {error && <ErrorLine text={isKey(ownError) ? t(ownError) : error} />}
       </div>
       <div class="row">
         <button type="submit" class="button small" aria-disabled={isBusy}>

@@ -2,7 +2,22 @@
 import type { VNode } from 'preact';
 import type { Key } from '../../i18n';
 import type { InboxItem } from '../../net/inbox';
-import { Bell, Box, Camera, Check, Close, CreditCard, Flag, Send, Tag, Trophy, Truck, Warning } from '../icons';
+import {
+  Bell,
+  Bolt,
+  Box,
+  Camera,
+  Check,
+  Close,
+  CreditCard,
+  Flag,
+  Send,
+  Tag,
+  Trophy,
+  Truck,
+  Up,
+  Warning,
+} from '../icons';
 
 type ActivityKind = InboxItem['kind'];
 interface ActivityStyle {
@@ -49,6 +64,7 @@ const STYLES: Record<ActivityKind, ActivityStyle> = {
   return_shipped: { Icon: Truck },
   return_arrived: { Icon: Box, tone: 'warn' },
   return_closed: { Icon: Close },
+  return_accepted: { Icon: Check, tone: 'good' },
   dispute_resolved: { Icon: Flag },
   identity_required: { Icon: Warning, tone: 'warn' },
   identity_overdue: { Icon: Warning, tone: 'bad' },
@@ -58,10 +74,18 @@ const STYLES: Record<ActivityKind, ActivityStyle> = {
   application_rejected: { Icon: Close },
 };
 
+/** These matter only for minutes, so they are banners that the inbox does not keep. */
+const TRANSIENT_STYLES = new Map<string, ActivityStyle>([
+  ['outbid', { Icon: Up, tone: 'bad' }],
+  ['restored', { Icon: Up, tone: 'good' }],
+  ['begun', { Icon: Bolt, tone: 'good' }],
+  ['live', STYLES.show_started],
+]);
+
 const isKnown = (kind: string): kind is ActivityKind => Object.hasOwn(STYLES, kind);
 
 /** Takes any string, because a page that stays open through an upgrade receives the newer server's kinds. */
 export function appearanceOf(kind: string): ActivityStyle & { heading: Key } {
-  if (!isKnown(kind)) return { heading: 'inbox.kind.other', Icon: Bell };
+  if (!isKnown(kind)) return { heading: 'inbox.kind.other', Icon: Bell, ...TRANSIENT_STYLES.get(kind) };
   return { heading: `inbox.kind.${kind}`, ...STYLES[kind] };
 }

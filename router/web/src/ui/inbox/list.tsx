@@ -8,7 +8,7 @@ import { useSingleAction } from '../../state/action';
 import { badges, badgeText } from '../../state/badges';
 import { inboxHats, markRead, refetchWithInbox, staffQueues } from '../../state/inbox';
 import { Bell, Check, Shield } from '../icons';
-import { EmptyState, ErrorLine, SkeletonRows } from '../kit/states';
+import { EmptyState, ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import { appearanceOf } from './kinds';
 
 type Row = InboxItem & { hat: Hat };
@@ -69,11 +69,7 @@ export function ActivityList(): VNode {
   const { total, staff } = badges.value;
   return (
     <div class="stack" data-testid="activity">
-      {hasFailed && (
-        <p class="banner warn" role="status">
-          {t('ui.loadFailed')}
-        </p>
-      )}
+      {hasFailed && <WarningBanner text={t('ui.loadFailed')} />}
       {listing && total > staff && (
         <button
           type="button"

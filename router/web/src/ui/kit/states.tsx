@@ -35,17 +35,32 @@ export function SkeletonRows({ count = 3 }: { count?: number }): VNode {
   );
 }
 
-export const ErrorLine = ({ problem }: { problem: Problem | undefined }): VNode | null =>
-  problem ? (
+/** Shows `text`, or else the problem's reason, or nothing. */
+export function ErrorLine({
+  problem,
+  text,
+}: {
+  problem?: Problem | undefined;
+  text?: string | undefined;
+}): VNode | null {
+  const shown = text ?? (problem && reason(problem.code, problem));
+  return shown ? (
     <p class="field-error" role="alert">
-      {reason(problem.code, problem)}
+      {shown}
     </p>
   ) : null;
+}
 
-/** What follows a paginated list: its loading state, its error, or the button for the next page. */
-export function PageEnd<T>({ list }: { list: Paged<T> }): VNode | null {
+export const WarningBanner = ({ text }: { text: string }): VNode => (
+  <p class="banner warn" role="status">
+    {text}
+  </p>
+);
+
+/** What follows a paginated list: its loading state, its error, the button for the next page, or `empty`. */
+export function PageEnd<T>({ list, empty }: { list: Paged<T>; empty?: VNode }): VNode | null {
   if (list.isLoading && !list.items) return <SkeletonRows />;
-  if (!list.problem && list.next === undefined) return null;
+  if (!list.problem && list.next === undefined) return list.items?.length === 0 ? (empty ?? null) : null;
   return (
     <div class="page-end">
       <ErrorLine problem={list.problem} />

@@ -2,23 +2,20 @@
 import type { VNode } from 'preact';
 import { navigate, path, query } from '../../state/navigation';
 
-export function currentTab<T extends string>(tabs: readonly [T, ...T[]]): T {
-  const named = new URLSearchParams(query.value).get('tab');
-  return tabs.find((tab) => tab === named) ?? tabs[0];
-}
+export const namedTab = (): string | null => new URLSearchParams(query.value).get('tab');
 
-export function Tabs<T extends string>({
-  tabs,
-  label,
-  name,
-  badge,
-}: {
-  tabs: readonly [T, ...T[]];
+export const currentTab = <T extends string>(tabs: readonly [T, ...T[]]): T =>
+  tabs.find((tab) => tab === namedTab()) ?? tabs[0];
+
+interface TabsProps<T> {
+  tabs: readonly T[];
+  current: T;
   label: string;
   name: (tab: T) => string;
   badge?: (tab: T) => string | undefined;
-}): VNode {
-  const current = currentTab(tabs);
+}
+
+export function Tabs<T extends string>({ tabs, current, label, name, badge }: TabsProps<T>): VNode {
   return (
     <div class="tabs" role="group" aria-label={label}>
       {tabs.map((tab) => (
@@ -28,7 +25,7 @@ export function Tabs<T extends string>({
           aria-pressed={tab === current}
           data-list={tab}
           data-badge={badge?.(tab)}
-          onClick={() => navigate(tab === tabs[0] ? path.value : `${path.value}?tab=${tab}`, { replace: true })}
+          onClick={() => navigate(`${path.value}?tab=${tab}`, { replace: true })}
         >
           {name(tab)}
         </button>

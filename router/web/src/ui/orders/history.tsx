@@ -43,7 +43,9 @@ export function OrderHistory({ order, hat }: { order: OrderPage; hat: Hat }): VN
   const { data: events, reload } = usePolling(POLL_MS, (signal) => getOrderHistory(order, hat, signal), []);
   useEffect(reload, [JSON.stringify(order)]);
   if (!events?.length) return null;
-  const rows = events.map(({ event, by, amount, at_ms: atMs }, index) => (
+  // Each further win checks the whole parcel out again, and only the last total was ever due.
+  const shown = events.filter(({ event }, index) => event !== 'checked_out' || events[index + 1]?.event !== event);
+  const rows = shown.map(({ event, by, amount, at_ms: atMs }, index) => (
     <li key={index} data-event={event}>
       <p class="event-head">
         <strong>{event === 'canceled' && wasReturned(order) ? t('order.return.accepted') : eventName(event)}</strong>
@@ -54,9 +56,8 @@ export function OrderHistory({ order, hat }: { order: OrderPage; hat: Hat }): VN
   ));
   rows.reverse();
   return (
-    <section class="panel stack" data-testid="order-history">
-      <h2>{t('order.history')}</h2>
-      {(order.parcel?.lot_count ?? 1) > 1 && <p class="hint">{t('order.historyOf', { title: order.title })}</p>}
+    <section class="stack" data-testid="order-history">
+      <h3>{t('order.history')}</h3>
       <ol class="order-events">{rows}</ol>
     </section>
   );

@@ -10,6 +10,7 @@ import { listOrders } from '../../net/orders';
 import { type Paged, usePaged } from '../../state/paged';
 import { Cover } from '../cover';
 import { Bag, Box, Forward } from '../icons';
+import { FilterChips } from '../kit/chips';
 import { partyName } from '../kit/names';
 import { EmptyState, PageEnd } from '../kit/states';
 import { isOpenOffer, LotNumber, OrderBadge } from './parts';
@@ -73,23 +74,14 @@ export function OrderList({ side }: { side: Side }): VNode {
   return (
     <div class="stack" data-testid="orders">
       {list.items && (
-        <div class="chips" role="group" aria-label={t('order.filter')}>
-          {FILTERS.map((one) => (
-            <button
-              key={one}
-              type="button"
-              class="chip"
-              aria-pressed={one === filter}
-              data-filter={one}
-              onClick={() => setFilter(one)}
-            >
-              {t(`order.filter.${one}`)}
-              {list.next === undefined && matching(one).length > 0 && (
-                <span class="digits">{matching(one).length}</span>
-              )}
-            </button>
-          ))}
-        </div>
+        <FilterChips
+          filters={FILTERS}
+          current={filter}
+          label={t('order.filter')}
+          name={(one) => t(`order.filter.${one}`)}
+          count={(one) => (list.next === undefined ? matching(one).length : 0)}
+          onChange={setFilter}
+        />
       )}
       <ul class="rows">
         {matching(filter).map((row) => (

@@ -8,18 +8,14 @@ import { listOwnPreBids, type OwnPreBid } from '../../net/prebids';
 import { usePolling } from '../../state/polling';
 import { Cover } from '../cover';
 import { Forward } from '../icons';
+import { WarningBanner } from '../kit/states';
 
 const POLL_MS = 30_000;
 
 /** `empty` takes the list's place once it is known to be empty. */
 export function PreBidList({ empty = null }: { empty?: VNode | null }): VNode | null {
   const { data: items, hasFailed } = usePolling(POLL_MS, listOwnPreBids, []);
-  if (!items)
-    return hasFailed ? (
-      <p class="banner warn" role="status">
-        {t('ui.loadFailed')}
-      </p>
-    ) : null;
+  if (!items) return hasFailed ? <WarningBanner text={t('ui.loadFailed')} /> : null;
   if (items.length === 0) return empty;
   return (
     <ul class="rows" data-testid="pre-bids">

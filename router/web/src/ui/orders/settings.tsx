@@ -13,6 +13,7 @@ import { defaultCurrency } from '../../state/currency';
 import { usePaymentSetup } from '../../state/payments';
 import { Plus, Trash } from '../icons';
 import { lazy } from '../kit/lazy';
+import { plainOptions } from '../kit/options';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
 import '../../styles/orders.css';
@@ -119,11 +120,7 @@ export function SellerSettingsForm({
             onChange={(next) => setRates(rates.flatMap((old) => (old === rate ? (next ?? []) : old)))}
           />
         ))}
-        {wasSubmitted && !isValid && (
-          <p class="field-error" role="alert">
-            {t('settings.feeInvalid')}
-          </p>
-        )}
+        {wasSubmitted && !isValid && <ErrorLine text={t('settings.feeInvalid')} />}
         {unused[0] && (
           <p>
             <button
@@ -202,11 +199,7 @@ function RateRow({
           value={rate.currency}
           onChange={(e) => onChange({ ...rate, currency: e.currentTarget.value })}
         >
-          {currencies.map((code) => (
-            <option key={code} value={code}>
-              {code}
-            </option>
-          ))}
+          {plainOptions(currencies)}
         </select>
       </label>
       {FEES.map((name) => (

@@ -26,7 +26,7 @@ export function TaxWait({ isBuyer }: { isBuyer: boolean }): VNode {
 }
 
 export function TaxNotes({ order }: { order: OrderPage }): VNode {
-  const { tax, commission_tax: commissionTax, currency, title } = order;
+  const { tax, commission_tax: commissionTax, currency } = order;
   return (
     <>
       {commissionTax != null && order.status !== 'canceled' && (
@@ -37,7 +37,6 @@ export function TaxNotes({ order }: { order: OrderPage }): VNode {
       {tax && tax.amount > 0 && order.state !== 'canceled' && (
         <p class="hint" data-testid="order-tax">
           {t('order.tax.detail', {
-            title,
             amount: money(tax.amount, currency),
             place: jurisdictionName(tax.jurisdiction ?? '', locale.value),
             percent: toPercent(tax.rate_ppm ?? 0),

@@ -80,13 +80,7 @@ export function CardPayment({
           {t(failure === 'declined' ? 'charge.retry' : 'charge.savedCard', { card: cardLabel(card) })}
         </GuardedButton>
       )}
-      {problem?.code === 'stale' ? (
-        <p class="field-error" role="alert">
-          {t('checkout.stale')}
-        </p>
-      ) : (
-        <ErrorLine problem={problem} />
-      )}
+      {problem?.code === 'stale' ? <ErrorLine text={t('checkout.stale')} /> : <ErrorLine problem={problem} />}
     </div>
   );
 }

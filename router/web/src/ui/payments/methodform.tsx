@@ -1,7 +1,7 @@
 /** The choice of a payment method, which opens PortOne's window. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { methodsOf, readOutcome, type SdkOutcome, sdkRequest } from '../../core/paymentform';
+import { type Cardholder, methodsOf, readOutcome, type SdkOutcome, sdkRequest } from '../../core/paymentform';
 import { t } from '../../i18n';
 import { loadSdk, type PaymentForm, type PortOneSdk } from '../../net/paymentform';
 import { useSingleAction } from '../../state/action';
@@ -13,7 +13,10 @@ interface MethodFormProps {
   onOutcome: (outcome: SdkOutcome) => Promise<void>;
 }
 
-export function MethodForm({ form: { parameters, script_url: scriptUrl }, onOutcome }: MethodFormProps): VNode {
+export function MethodForm({
+  form: { parameters, script_url: scriptUrl, holder: known },
+  onOutcome,
+}: MethodFormProps): VNode {
   const methods = methodsOf(parameters);
   const [method, setMethod] = useState(methods[0]);
   const [sdk, setSdk] = useState<PortOneSdk | null | undefined>(undefined);
@@ -53,7 +56,7 @@ export function MethodForm({ form: { parameters, script_url: scriptUrl }, onOutc
           ))}
         </fieldset>
       )}
-      {isCard && <CardholderFields />}
+      {isCard && <CardholderFields known={known} />}
       <button type="submit" class="button big" aria-disabled={isBusy || !sdk}>
         {t(isPayment ? 'charge.continue' : 'wallet.addCard')}
       </button>
@@ -68,20 +71,20 @@ const failureOf = (caught: unknown): SdkOutcome => ({
   isError: true,
 });
 
-function CardholderFields(): VNode {
+function CardholderFields({ known }: { known: Cardholder }): VNode {
   return (
     <>
       <label class="field">
         {t('payForm.name')}
-        <input name="name" required maxLength={30} autocomplete="name" />
+        <input name="name" required maxLength={30} autocomplete="name" defaultValue={known.fullName} />
       </label>
       <label class="field">
         {t('address.phone')}
-        <input name="phone" type="tel" required autocomplete="tel" />
+        <input name="phone" type="tel" required autocomplete="tel" defaultValue={known.phoneNumber} />
       </label>
       <label class="field">
         {t('payForm.email')}
-        <input name="email" type="email" required maxLength={254} autocomplete="email" />
+        <input name="email" type="email" required maxLength={254} autocomplete="email" defaultValue={known.email} />
       </label>
     </>
   );

@@ -17,7 +17,7 @@ import { announce } from '../announce';
 import { CreditCard, Shield, Truck } from '../icons';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
-import { ErrorLine, SkeletonRows } from '../kit/states';
+import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import { AddressEditor } from '../orders/address';
 import { SimulatedNotice, Waiting } from './parts';
 
@@ -51,14 +51,7 @@ export function WalletSheet({ needs, onDone, onClose }: WalletSheetProps): VNode
   const step = missing && isEditing ? 'address' : missing;
   return (
     <Dialog title={t('wallet.title')} testId="wallet-sheet" onClose={onClose}>
-      {!step &&
-        (hasFailed ? (
-          <p class="banner warn" role="status">
-            {t('wallet.loadFailed')}
-          </p>
-        ) : (
-          <SkeletonRows count={2} />
-        ))}
+      {!step && (hasFailed ? <WarningBanner text={t('wallet.loadFailed')} /> : <SkeletonRows count={2} />)}
       {step && needs === 'card' && (
         <h3 class="wallet-step" aria-live="polite">
           {t(`wallet.step.${step}`)}

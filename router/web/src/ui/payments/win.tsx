@@ -75,7 +75,7 @@ export function WinLink({
   if (!progress) return null;
   const [page, label] =
     progress === 'checkout'
-      ? (['checkout', 'room.checkout'] as const)
+      ? (['checkout', 'order.action.checkout'] as const)
       : (['order', progress === 'failed' || progress === 'unpaid' ? 'order.next.pay' : 'order.view'] as const);
   const shared = { class: style, 'data-testid': page === 'checkout' ? 'checkout' : 'win-order' };
   const isPaidDirectly = progress === 'unpaid' && winOrders.value[lot.auction]?.payment_mode === 'direct';

@@ -23,6 +23,7 @@ import type { ShowRoom } from '../../state/show';
 import { Photo } from '../icons';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
+import { plainOptions } from '../kit/options';
 import { toast } from '../kit/toast';
 import { AmountField, DurationField, ErrorBanner, Field, LOT_DURATION_MS } from '../studio/fields';
 import { useOfferedLevels } from '../studio/level';
@@ -278,11 +279,7 @@ function Defaults({ form, currencies, needsStart, onChange }: DefaultsProps): VN
               value={currency}
               onChange={(event) => onChange(defaultAmounts(event.currentTarget.value))}
             >
-              {[...new Set([...currencies, currency])].map((code) => (
-                <option key={code} value={code}>
-                  {code}
-                </option>
-              ))}
+              {plainOptions([...new Set([...currencies, currency])])}
             </select>
           )}
         </Field>

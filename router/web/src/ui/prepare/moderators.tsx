@@ -9,6 +9,7 @@ import type { Channel } from '../../state/channel';
 import { findNames, hearNames } from '../../state/names';
 import { setModerator } from '../carryover';
 import { Close, Plus } from '../icons';
+import { ErrorLine } from '../kit/states';
 import { personName } from '../log';
 
 /** Resolves `@name`, a profile's link or a user id. */
@@ -89,11 +90,7 @@ export function Moderators({ room, previous }: { room: Channel; previous?: strin
       <p class="hint" id="moderator-hint">
         {t('moderators.hint')} {t('lists.scope')}
       </p>
-      {error && (
-        <p class="field-error" role="alert">
-          {error}
-        </p>
-      )}
+      <ErrorLine text={error} />
       {current.length > 0 && <div class="lever-row">{current.map((id) => chip(id, false))}</div>}
       {suggested.length > 0 && (
         <div class="lever-row">

@@ -9,7 +9,7 @@ import { useSingleAction } from '../../state/action';
 import { findNames } from '../../state/names';
 import { usePolling } from '../../state/polling';
 import { Back, Close, Plus } from '../icons';
-import { SkeletonRows } from '../kit/states';
+import { ErrorLine, SkeletonRows } from '../kit/states';
 import { personName } from '../log';
 import { findUser } from './moderators';
 
@@ -77,11 +77,7 @@ function ListPanel({ list, values, suggested, onChange }: ListPanelProps): VNode
             {t('moderators.add')}
           </button>
         </div>
-        {error && (
-          <p class="field-error" role="alert">
-            {error}
-          </p>
-        )}
+        <ErrorLine text={error} />
       </form>
       {values.length > 0 && <div class="lever-row">{values.map((value) => chip(value, false))}</div>}
       {suggested.length > 0 && <p class="hint">{t('lists.found')}</p>}
@@ -125,11 +121,7 @@ export function SellerListsPage({ seller }: { seller: string }): VNode {
       <p class="hint" role="status">
         {search.error ?? (found && LISTS.every((list) => suggested(list).length === 0) && t('lists.noneFound'))}
       </p>
-      {hasFailed && (
-        <p class="field-error" role="alert">
-          {t('lists.failed')}
-        </p>
-      )}
+      {hasFailed && <ErrorLine text={t('lists.failed')} />}
       {!lists && !hasFailed && <SkeletonRows />}
       {lists &&
         LISTS.map((list) => (

@@ -18,7 +18,7 @@ import { Back, Camera, Download, Edit, List, Photo, Plus } from '../icons';
 import { saveFile } from '../kit/forms';
 import { lazy } from '../kit/lazy';
 import { ShareButton } from '../kit/share';
-import { SkeletonRows } from '../kit/states';
+import { SkeletonRows, WarningBanner } from '../kit/states';
 import { tableErrorText } from '../kit/tableerror';
 import { SetupChecklist } from '../payments/checklist';
 import { AddLotDialog } from '../studio/addlot';
@@ -50,12 +50,7 @@ export function PrepareShow({ id }: { id: string }): VNode {
     if (isOver) navigate(href({ page: 'studioShow', id }), { replace: true });
   }, [id, isOver]);
   if (!show || isOver) return room.missing.value ? <Missing /> : <SkeletonRows />;
-  if (room.me.value?.id !== show.seller)
-    return (
-      <p class="banner warn" role="status">
-        {t('studio.notYours')}
-      </p>
-    );
+  if (room.me.value?.id !== show.seller) return <WarningBanner text={t('studio.notYours')} />;
   return <Preparation room={room} show={show} />;
 }
 
@@ -92,7 +87,7 @@ function Heading({ room, show }: ShowProps): VNode {
   const [isEditing, setIsEditing] = useState(false);
   const category = useCategories().find(({ id }) => id === show.category);
   const startAtMs = show.start_at_ms;
-  const start = startAtMs == null ? t('prepare.unscheduled') : t('studio.startsAt', { when: when(startAtMs) });
+  const start = startAtMs == null ? t('prepare.unscheduled') : t('room.startsAt', { when: when(startAtMs) });
   return (
     <div class="prepare-head">
       <div>
@@ -144,7 +139,7 @@ function Lots({ room, show }: ShowProps): VNode {
     <section class="panel stack prepare-lots" aria-labelledby="lots-title">
       <div class="panel-head">
         <h2 id="lots-title">
-          {t('studio.lots')} <span class="faint digits">{show.lots.length}</span>
+          {t('show.lots')} <span class="faint digits">{show.lots.length}</span>
         </h2>
         <button type="button" class="link" onClick={saveTemplate}>
           <Download />

@@ -245,7 +245,7 @@ function Header({
           </a>
         ) : (
           <button type="button" class="button small ink" onClick={() => openSignIn()}>
-            {t('room.signIn')}
+            {t('signin.title')}
           </button>
         ))}
     </div>

@@ -16,6 +16,7 @@ import { useSaleTerms } from '../../state/saleterms';
 import { Check } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
+import { ErrorLine } from '../kit/states';
 import { SignInButton } from './dock';
 import { Readiness } from './readiness';
 import { BidStepper } from './stepper';
@@ -38,7 +39,7 @@ export function PreBidSection(props: PreBidProps): VNode | null {
   const me = users.bidder.value?.id;
   if (me === props.auction.seller) return null;
   return (
-    <section class="pre-bid" aria-label={t('prebid.title')} data-testid="pre-bid">
+    <section class="pre-bid" aria-label={t('room.preBid')} data-testid="pre-bid">
       {me === undefined ? <SignInButton guests={props.auction.guests} /> : <PreBidForm key={me} {...props} />}
       <p class="hint">{t('prebid.how')}</p>
     </section>
@@ -160,9 +161,7 @@ function PreBidForm({ auction, onRefused, refreshMedia }: PreBidProps): VNode {
         </form>
       </Readiness>
       {(problem || hasNewMedia) && (
-        <p class="field-error" role="alert">
-          {problem ? refusalText(problem, auction, sentAmount) : t('prebid.refused.stale')}
-        </p>
+        <ErrorLine text={problem ? refusalText(problem, auction, sentAmount) : t('prebid.refused.stale')} />
       )}
       {unconfirmed && (
         <ConfirmLarge
@@ -186,7 +185,7 @@ function OwnPreBid({ amount, isBusy, onWithdraw }: OwnPreBidProps): VNode {
   return (
     <p class="pre-bid-own money">
       <Check />
-      <strong>{t('prebid.own', { amount })}</strong>
+      <strong>{t('show.ownPreBid', { amount })}</strong>
       <GuardedButton class="link" data-testid="withdraw-pre-bid" aria-disabled={isBusy} onClick={onWithdraw}>
         {t('prebid.withdraw')}
       </GuardedButton>

@@ -5,7 +5,7 @@ import { money, t, tn } from '../../i18n';
 import { getLotDetails } from '../../net/prebids';
 import { users } from '../../net/session';
 import { usePolling } from '../../state/polling';
-import { SkeletonRows } from '../kit/states';
+import { ErrorLine, SkeletonRows } from '../kit/states';
 import { RemindButton } from '../remind';
 import { SellerDetails } from '../identity/lazy';
 import { Rules } from './details';
@@ -29,9 +29,7 @@ export function QueuedLot({ show, lot }: { show: Show; lot: Lot }): VNode {
   if (!details) {
     return (
       <div class="page-end">
-        <p class="field-error" role="alert">
-          {t('lot.loadFailed')}
-        </p>
+        <ErrorLine text={t('lot.loadFailed')} />
         <button type="button" class="button soft" onClick={reload}>
           {t('ui.retry')}
         </button>

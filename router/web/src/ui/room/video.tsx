@@ -45,7 +45,7 @@ export function Video(props: VideoProps): VNode {
           {t('video.failed')}
         </p>
         <button type="button" class="button glass" data-testid="video-retry" onClick={retry}>
-          {t('video.retry')}
+          {t('ui.retry')}
         </button>
       </div>
     </div>

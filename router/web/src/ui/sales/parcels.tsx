@@ -23,11 +23,12 @@ import { useSingleAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
 import { navigate, query } from '../../state/navigation';
 import { Box, Download, List, Truck } from '../icons';
+import { FilterChips } from '../kit/chips';
 import { Dialog } from '../kit/dialog';
 import { saveFile } from '../kit/forms';
 import { lazy } from '../kit/lazy';
 import { partyName } from '../kit/names';
-import { EmptyState, ErrorLine, SkeletonRows } from '../kit/states';
+import { EmptyState, ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import { AddressView } from '../orders/address';
 import { SalesFigures } from './figures';
 import { BuyerSection } from './rows';
@@ -101,11 +102,7 @@ export function Parcels(): VNode {
           onInput={(event) => setSearch(event.currentTarget.value)}
         />
       </div>
-      {failed && (
-        <p class="banner warn" role="status">
-          {t('ui.loadFailed')}
-        </p>
-      )}
+      {failed && <WarningBanner text={t('ui.loadFailed')} />}
       {!loaded && !failed && <SkeletonRows />}
       {loaded && 'code' in loaded && <ErrorLine problem={loaded} />}
       {list?.hasMore && (
@@ -121,7 +118,14 @@ export function Parcels(): VNode {
         <>
           <SalesFigures totals={totalsByCurrency(found)} buyers={buyers.size} parcelsToShip={toShip.length} />
           <Tools show={show} toShip={toShip.length} onShipped={reload} />
-          <FilterChips parcels={found} filter={filter} onChange={setFilter} />
+          <FilterChips
+            filters={FILTERS}
+            current={filter}
+            label={t('order.filter')}
+            name={(one) => t(`order.filter.${one}`)}
+            count={(one) => found.filter((parcel) => matchesFilter(parcel, one)).length}
+            onChange={setFilter}
+          />
           <ParcelList parcels={found.filter((parcel) => matchesFilter(parcel, filter))} show={show} reload={reload} />
         </>
       )}
@@ -194,33 +198,6 @@ function Tools({ show, toShip, onShipped }: { show: string; toShip: number; onSh
       </button>
       <ErrorLine problem={problem} />
       {isImporting && <TrackingImport onShipped={onShipped} onClose={() => setImporting(false)} />}
-    </div>
-  );
-}
-
-interface FilterProps {
-  parcels: ParcelDetails[];
-  filter: ParcelFilter;
-  onChange: (filter: ParcelFilter) => void;
-}
-
-function FilterChips({ parcels, filter, onChange }: FilterProps): VNode {
-  const counts = FILTERS.map((one) => [one, parcels.filter((parcel) => matchesFilter(parcel, one)).length] as const);
-  return (
-    <div class="chips" role="group" aria-label={t('order.filter')}>
-      {counts.map(([one, count]) => (
-        <button
-          key={one}
-          type="button"
-          class="chip"
-          aria-pressed={one === filter}
-          data-filter={one}
-          onClick={() => onChange(one)}
-        >
-          {t(`order.filter.${one}`)}
-          {count > 0 && <span class="digits">{count}</span>}
-        </button>
-      ))}
     </div>
   );
 }

@@ -39,7 +39,7 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
       <div>
         <a class="back" href="/studio">
           <Back />
-          {t('recap.back')}
+          {t('studio.title')}
         </a>
         <h1 ref={heading} tabIndex={-1}>
           {show.title}

@@ -11,6 +11,7 @@ import { shipParcel } from '../../net/parcels';
 import { useSingleAction } from '../../state/action';
 import { localStore } from '../../storage';
 import { submitted } from '../kit/forms';
+import { ErrorLine } from '../kit/states';
 
 const CARRIER_STORE = 'rushroom.carrier';
 
@@ -106,11 +107,7 @@ export function ParcelShipForm({ parcel, onShipped }: ShipFormProps): VNode {
       <button type="submit" class="button" data-action="ship" aria-disabled={isBusy}>
         {t(isReadyToShip(parcel) ? 'order.action.ship' : 'ui.save')}
       </button>
-      {problem && (
-        <p class="field-error" role="alert">
-          {shipErrorText(problem)}
-        </p>
-      )}
+      {problem && <ErrorLine text={shipErrorText(problem)} />}
     </form>
   );
 }

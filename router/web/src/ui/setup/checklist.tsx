@@ -17,6 +17,7 @@ const TONES = { done: 'good', review: 'accent', missing: 'warn' };
 /** Payments and e-mail have no section, because they are in the nodes' configuration. */
 const SECTIONS: Partial<Record<SetupStep['topic'], SiteSection>> = {
   business: 'identity',
+  commission: 'general',
   terms: 'documents',
   privacy: 'documents',
   sellers: 'identity',

@@ -2,6 +2,7 @@
 import type { IdentityRules, IdentityTrigger } from '../../core/identity';
 import { zoneAreas } from '../../core/zones';
 import { isKey, locale, money, t } from '../../i18n';
+import { retentionPeriod } from '../../i18n/retention';
 import type { PresetSettings } from '../../net/setup';
 import { areaNames } from '../shipping/names';
 
@@ -47,7 +48,7 @@ const identity = (rules: IdentityRules): string[] => [
   `${t('identity.settings.trader')}: ${fields(rules.trader_fields)}`,
   rules.needs_verification ? t('identity.settings.needs_verification') : '',
   `${t('identity.settings.grace_days')}: ${rules.grace_days}`,
-  `${t('identity.settings.retention_days')}: ${rules.retention_days}`,
+  t('setup.is.retention', { period: retentionPeriod(rules.retention_days) }),
 ];
 
 const withdrawal = ({ returns }: PresetSettings): string[] => [

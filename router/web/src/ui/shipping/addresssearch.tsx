@@ -4,6 +4,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type FoundAddress, isolatedOrigin, parseSearchMessage } from '../../core/addresssearch';
 import { t } from '../../i18n';
 import { site } from '../../state/branding';
+import { ErrorLine } from '../kit/states';
 
 const LOAD_TIMEOUT_MS = 15_000;
 
@@ -48,11 +49,7 @@ export function AddressSearch({ onFound }: { onFound: (address: FoundAddress) =>
       <p class="hint" id="address-search-hint">
         {t('address.search.privacy')}
       </p>
-      {state === 'failed' && (
-        <p class="field-error" role="alert">
-          {t('address.search.failed')}
-        </p>
-      )}
+      {state === 'failed' && <ErrorLine text={t('address.search.failed')} />}
       {isOpen && (
         <iframe
           ref={frame}

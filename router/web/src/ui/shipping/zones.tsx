@@ -7,6 +7,8 @@ import { locale, money, t } from '../../i18n';
 import { useCurrencies } from '../../state/catalog';
 import { defaultCurrency } from '../../state/currency';
 import { Close, Plus, Trash } from '../icons';
+import { plainOptions } from '../kit/options';
+import { ErrorLine } from '../kit/states';
 import { areaNames } from './names';
 import '../../styles/zones.css';
 
@@ -118,11 +120,7 @@ function ZoneFees({ zone, onChange }: ZoneProps): VNode {
           value={zone.currency}
           onChange={(e) => onChange({ ...zone, currency: e.currentTarget.value })}
         >
-          {[...currencies].map((code) => (
-            <option key={code} value={code}>
-              {code}
-            </option>
-          ))}
+          {plainOptions([...currencies])}
         </select>
       </label>
       {!zone.excluded &&
@@ -174,11 +172,7 @@ export function ZoneEditor({ zones, currency, areSurcharges = false, showErrors,
           <ZoneFees zone={zone} onChange={replace(zone)} />
         </fieldset>
       ))}
-      {showErrors && typeof parsed === 'string' && (
-        <p class="field-error" role="alert">
-          {t(`zones.error.${parsed}`)}
-        </p>
-      )}
+      {showErrors && typeof parsed === 'string' && <ErrorLine text={t(`zones.error.${parsed}`)} />}
       {zones.length < MAX_ZONES && (
         <p>
           <button

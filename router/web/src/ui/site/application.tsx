@@ -6,7 +6,7 @@ import { applyToSell, getApproval, type SellerApplication, type SellerApproval }
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
 import { usePolling } from '../../state/polling';
-import { ErrorLine, SkeletonRows } from '../kit/states';
+import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import '../../styles/site.css';
 
 const POLL_MS = 10_000;
@@ -24,14 +24,7 @@ export function SellerGate({ children }: { children: ComponentChildren }): VNode
   const view = isApproved || approval?.may_sell ? 'studio' : approval && (approval.application?.status ?? 'new');
   useEffect(() => document.querySelector<HTMLElement>('main h1')?.focus({ preventScroll: true }), [view]);
   if (view === 'studio') return <>{children}</>;
-  if (!approval)
-    return hasFailed ? (
-      <p class="banner warn" role="status">
-        {t('ui.loadFailed')}
-      </p>
-    ) : (
-      <SkeletonRows />
-    );
+  if (!approval) return hasFailed ? <WarningBanner text={t('ui.loadFailed')} /> : <SkeletonRows />;
   const application = approval.application ?? undefined;
   return (
     <div class="narrow-page" data-testid="seller-application" data-status={view}>

@@ -10,6 +10,7 @@ import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
 import { type Summary, summary } from '../../state/mine';
 import { usePolling } from '../../state/polling';
+import { ErrorLine } from '../kit/states';
 import { SignOutButton } from '../signin';
 import '../../styles/site.css';
 
@@ -109,11 +110,7 @@ function ConsentDialog({ pending, onAccept }: { pending: DocumentRef[]; onAccept
               </a>
             </div>
           ))}
-          {error && (
-            <p class="field-error" role="alert">
-              {error}
-            </p>
-          )}
+          <ErrorLine text={error} />
           <button type="submit" class="button big" aria-disabled={isBusy}>
             {t('consent.accept')}
           </button>

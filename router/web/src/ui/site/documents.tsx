@@ -81,11 +81,7 @@ function DocumentForm({ name, loaded }: { name: DocumentName; loaded: SiteDocume
             value={text[language]}
             onInput={(event) => setText({ ...text, [language]: event.currentTarget.value })}
           />
-          {isTooLong(language) && (
-            <p class="field-error" role="alert">
-              {t('siteadmin.document.tooLong')}
-            </p>
-          )}
+          {isTooLong(language) && <ErrorLine text={t('siteadmin.document.tooLong')} />}
         </div>
       ))}
       <p class="hint" id={`${name}-hint`}>

@@ -11,6 +11,7 @@ import {
 import { t } from '../../i18n';
 import { useCurrencies } from '../../state/catalog';
 import { Plus, Trash } from '../icons';
+import { plainOptions } from '../kit/options';
 
 interface FeeEditorProps {
   draft: FeesDraft;
@@ -87,11 +88,7 @@ function CurrencyRow({ row, currencies, showErrors, onChange }: CurrencyRowProps
       <label class="field">
         {t('search.currency')}
         <select value={row.currency} onChange={(event) => onChange({ ...row, currency: event.currentTarget.value })}>
-          {currencies.map((code) => (
-            <option key={code} value={code}>
-              {code}
-            </option>
-          ))}
+          {plainOptions(currencies)}
         </select>
       </label>
       {FEE_AMOUNTS.map((name) => (

@@ -77,11 +77,7 @@ export function LogoPanel(): VNode {
         )}
       </div>
       <p class="hint">{t('siteadmin.logo.hint')}</p>
-      {isUnreadable && (
-        <p class="field-error" role="alert">
-          {t('siteadmin.logo.unreadable')}
-        </p>
-      )}
+      {isUnreadable && <ErrorLine text={t('siteadmin.logo.unreadable')} />}
       <ErrorLine problem={problem} />
     </section>
   );

@@ -200,11 +200,7 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
           {problem.detail}
         </p>
       )}
-      {wasSubmitted && !toSettings(draft) && (
-        <p class="field-error" role="alert">
-          {t('reason.invalid')}
-        </p>
-      )}
+      {wasSubmitted && !toSettings(draft) && <ErrorLine text={t('reason.invalid')} />}
       <p>
         <button type="submit" class="button" aria-disabled={isBusy}>
           {t('siteadmin.save')}

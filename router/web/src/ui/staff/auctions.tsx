@@ -15,7 +15,7 @@ import { Confirm } from '../kit/dialog';
 import { submitted } from '../kit/forms';
 import { GuardedButton } from '../kit/guarded';
 import { userName } from '../kit/names';
-import { ErrorLine, SkeletonRows } from '../kit/states';
+import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 
 const POLL_MS = 2_000;
 
@@ -73,13 +73,7 @@ export function Auctions(): VNode {
           {t('staff.auctionHint')}
         </p>
       </form>
-      {failed ? (
-        <p class="banner warn" role="status">
-          {t('ui.loadFailed')}
-        </p>
-      ) : (
-        !auctions && <SkeletonRows />
-      )}
+      {failed ? <WarningBanner text={t('ui.loadFailed')} /> : !auctions && <SkeletonRows />}
       {auctions?.length === 0 && <p class="empty">{t('staff.noAuctions')}</p>}
       <ul>
         {auctions?.map((auction) => (

@@ -8,7 +8,7 @@ import { useSingleAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
 import { submitted } from '../kit/forms';
 import { GuardedButton } from '../kit/guarded';
-import { ErrorLine, SkeletonRows } from '../kit/states';
+import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import { RemoveMessages } from './messages';
 
 const POLL_MS = 60_000;
@@ -20,14 +20,7 @@ export function BidderPanel({ id }: { id: string }): VNode {
     hasFailed,
   } = usePolling(POLL_MS, (signal) => getBidderRecord(id, signal), [id]);
   const { problem, run } = useSingleAction();
-  if (!record)
-    return hasFailed ? (
-      <p class="banner warn" role="status">
-        {t('reason.unavailable')}
-      </p>
-    ) : (
-      <SkeletonRows count={1} />
-    );
+  if (!record) return hasFailed ? <WarningBanner text={t('reason.unavailable')} /> : <SkeletonRows count={1} />;
   const change = (request: () => Promise<BidderRecord>) => run(async () => setRecord(await request()));
   const ban = (event: Event) => {
     const reason = submitted(event)('reason');
@@ -37,22 +30,14 @@ export function BidderPanel({ id }: { id: string }): VNode {
   return (
     <div class="stack" data-testid="bidder-record" data-strikes={strikes.length} data-banned={banned}>
       <p>{t('bidder.summary', { paid: record.paid_orders, strikes: strikes.length })}</p>
-      {untilMs != null && (
-        <p class="banner warn" role="status">
-          {t('bidder.suspended', { when: when(untilMs) })}
-        </p>
-      )}
+      {untilMs != null && <WarningBanner text={t('bidder.suspended', { when: when(untilMs) })} />}
       {record.failed_charges?.map((lot) => (
         <a key={lot} class="link" href={href({ page: 'order', id: lot })}>
           {t('bidder.failedCharge', { lot })}
         </a>
       ))}
       {card && <p>{t('bidder.sharedCard', { accounts: card.accounts?.join(', ') ?? '', strikes: card.strikes })}</p>}
-      {card?.blocked && (
-        <p class="banner warn" role="status">
-          {t('bidder.blockedCard')}
-        </p>
-      )}
+      {card?.blocked && <WarningBanner text={t('bidder.blockedCard')} />}
       {strikes.map(({ auction, chargeback, at_ms: atMs, expires_ms: expiresMs }) => (
         <a key={auction} class="link" href={href({ page: 'room', id: auction })}>
           {t(chargeback ? 'bidder.chargeback' : 'bidder.strike', { when: when(atMs), expires: when(expiresMs) })}

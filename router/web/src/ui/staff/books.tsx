@@ -59,7 +59,7 @@ function SellerBooks({ seller }: { seller: string }): VNode {
         }}
       />
       {paysByFile && <StaffBankAccount seller={seller} />}
-      <SellerStatement seller={seller} revision={revision} />
+      <SellerStatement seller={seller} revision={revision} listsEntries />
     </>
   );
 }

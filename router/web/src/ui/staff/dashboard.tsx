@@ -172,7 +172,7 @@ export function SalesDashboard({ onSeller }: { onSeller: (id: string) => void })
         <div class="report-controls">
           {currencies.length > 1 && (
             <select
-              aria-label={t('dashboard.currency')}
+              aria-label={t('search.currency')}
               value={sales?.currency}
               onChange={(event) => choose(event.currentTarget.value)}
             >

@@ -24,9 +24,6 @@ export function Disputes(): VNode {
   return (
     <section class="stack" data-testid="disputes">
       <h2 class="quiet">{t('staff.tab.disputes')}</h2>
-      {list.items?.length === 0 && list.next === undefined && (
-        <EmptyState icon={<Shield />} title={t('dispute.none')} />
-      )}
       {list.items?.map((dispute) => (
         <article key={orderKey(dispute.lot)} class="panel panel-head" data-dispute={dispute.lot.auction}>
           <div>
@@ -43,7 +40,7 @@ export function Disputes(): VNode {
           )}
         </article>
       ))}
-      <PageEnd list={list} />
+      <PageEnd list={list} empty={<EmptyState icon={<Shield />} title={t('dispute.none')} />} />
     </section>
   );
 }

@@ -31,9 +31,7 @@ export function Exposures(): VNode {
   const rows = new Map(list.items?.map((exposure) => [keyOf(exposure), exposure]));
   return (
     <section class="stack" data-testid="exposures">
-      <h2 class="quiet">{t('staff.tab.exposures')}</h2>
       <p class="muted small">{t('exposure.intro')}</p>
-      {list.items?.length === 0 && !list.next && <EmptyState icon={<Shield />} title={t('exposure.none')} />}
       {[...rows].map(([key, exposure]) => (
         <article key={key} class="panel stack">
           <h3 class="case-title">
@@ -45,7 +43,7 @@ export function Exposures(): VNode {
           )}
         </article>
       ))}
-      <PageEnd list={list} />
+      <PageEnd list={list} empty={<EmptyState icon={<Shield />} title={t('exposure.none')} />} />
     </section>
   );
 }
@@ -114,7 +112,7 @@ function Figures({ exposure, onChange }: { exposure: Exposure; onChange: (exposu
       {settlementMs != null && <p class="hint">{t('exposure.settles', { when: when(settlementMs) })}</p>}
       <div class="panel-head">
         <a class="link" href={`/staff?tab=orders&${role}=${user}`}>
-          {t(role === 'seller' ? 'dashboard.sales' : 'dashboard.purchases')}
+          {t(role === 'seller' ? 'dashboard.sales' : 'nav.purchases')}
         </a>
         <LimitButton user={user} current={exposure} onChange={onChange} />
       </div>

@@ -11,6 +11,7 @@ import { AmountInput } from '../amount';
 import { Dialog } from '../kit/dialog';
 import { submitted } from '../kit/forms';
 import { partyName } from '../kit/names';
+import { plainOptions } from '../kit/options';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
 
@@ -142,11 +143,7 @@ function ScopeFields({ roles, currencies, currency, onCurrency }: ScopeProps): V
       <label class="field">
         {t('search.currency')}
         <select name="currency" value={currency} onChange={(event) => onCurrency(event.currentTarget.value)}>
-          {currencies.map((code) => (
-            <option key={code} value={code}>
-              {code}
-            </option>
-          ))}
+          {plainOptions(currencies)}
         </select>
       </label>
     </div>

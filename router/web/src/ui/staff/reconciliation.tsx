@@ -27,7 +27,7 @@ export function Reconciliation(): VNode | null {
       <h2>{t('reconcile.title')}</h2>
       <p class="muted small">{t('reconcile.text')}</p>
       <form class="books-controls" onSubmit={start}>
-        <select name="days" aria-label={t('reconcile.period')}>
+        <select name="days" aria-label={t('dashboard.period')}>
           {PERIOD_DAYS.map((n) => (
             <option key={n} value={n}>
               {t('reconcile.days', { n })}

@@ -8,6 +8,7 @@ import { listDeeds, listNames } from '../../net/api';
 import { findNames } from '../../state/names';
 import { usePaged } from '../../state/paged';
 import { List } from '../icons';
+import { FilterChips } from '../kit/chips';
 import { userName } from '../kit/names';
 import { EmptyState, PageEnd } from '../kit/states';
 import { UserLink } from './userlink';
@@ -105,20 +106,13 @@ export function AuditLog(): VNode {
   return (
     <section class="stack" data-testid="deeds">
       <h2 class="quiet">{t('staff.tab.audit')}</h2>
-      <div class="chips">
-        {AUDIT_FILTERS.map((one) => (
-          <button
-            key={one}
-            type="button"
-            class="chip"
-            data-filter={one}
-            aria-pressed={one === filter}
-            onClick={() => setFilter(one)}
-          >
-            {t(`staff.audit.filter.${one}`)}
-          </button>
-        ))}
-      </div>
+      <FilterChips
+        filters={AUDIT_FILTERS}
+        current={filter}
+        label={t('staff.tab.audit')}
+        name={(one) => t(`staff.audit.filter.${one}`)}
+        onChange={setFilter}
+      />
       <AuditEntries key={filter} filter={filter} />
     </section>
   );

@@ -9,6 +9,7 @@ import { endReportedShow, listReports, type ReportCase, resolveReport } from '..
 import { useSingleAction } from '../../state/action';
 import { usePaged } from '../../state/paged';
 import { Flag } from '../icons';
+import { FilterChips } from '../kit/chips';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { userName } from '../kit/names';
@@ -23,20 +24,13 @@ export function Reports(): VNode {
   return (
     <section class="stack" data-testid="reports">
       <h2 class="quiet">{t('staff.tab.reports')}</h2>
-      <div class="chips">
-        {(['open', 'closed'] as const).map((one) => (
-          <button
-            key={one}
-            type="button"
-            class="chip"
-            data-filter={one}
-            aria-pressed={one === status}
-            onClick={() => setStatus(one)}
-          >
-            {t(`staff.reports.${one}`)}
-          </button>
-        ))}
-      </div>
+      <FilterChips
+        filters={['open', 'closed']}
+        current={status}
+        label={t('staff.tab.reports')}
+        name={(one) => t(`staff.reports.${one}`)}
+        onChange={setStatus}
+      />
       <Queue key={status} status={status} />
     </section>
   );
@@ -46,9 +40,6 @@ function Queue({ status }: { status: 'open' | 'closed' }): VNode {
   const list = usePaged((cursor) => listReports(status, cursor));
   return (
     <>
-      {list.items?.length === 0 && list.next === undefined && (
-        <EmptyState icon={<Flag />} title={t(`staff.reports.none.${status}`)} />
-      )}
       {list.items?.map((item, index) => (
         <Case
           key={`${item.id} ${item.resolution ? index : ''}`}
@@ -57,7 +48,7 @@ function Queue({ status }: { status: 'open' | 'closed' }): VNode {
           onResolved={() => list.update((items) => items.filter((one) => one !== item))}
         />
       ))}
-      <PageEnd list={list} />
+      <PageEnd list={list} empty={<EmptyState icon={<Flag />} title={t(`staff.reports.none.${status}`)} />} />
     </>
   );
 }

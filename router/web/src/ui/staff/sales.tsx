@@ -17,13 +17,13 @@ import { listNames } from '../../net/api';
 import { listAllOrders } from '../../net/orders';
 import { exportOrders } from '../../net/salesreport';
 import { isOperator } from '../../net/session';
-import { useSingleAction } from '../../state/action';
 import { findNames } from '../../state/names';
 import { usePaged } from '../../state/paged';
-import { Box, Close, Download } from '../icons';
-import { saveFile, submitted } from '../kit/forms';
+import { Box, Close } from '../icons';
+import { SheetDownloads } from '../kit/downloads';
+import { submitted } from '../kit/forms';
 import { partyName } from '../kit/names';
-import { EmptyState, ErrorLine, PageEnd } from '../kit/states';
+import { EmptyState, PageEnd } from '../kit/states';
 import { ReturnBadge, StatusBadge } from '../orders/parts';
 import { SalesDashboard } from './dashboard';
 import { UserLink } from './userlink';
@@ -188,7 +188,7 @@ function OrderTable({ filter, index, onNoTitle }: OrderTableProps): VNode {
     <div>
       <div role="status">
         {list.items?.length === 0 && !hasNoTitle && (
-          <EmptyState icon={<Box />} title={t(filterQuery(filter) ? none : 'dashboard.noOrders')} />
+          <EmptyState icon={<Box />} title={t(filterQuery(filter) ? none : 'purchases.empty')} />
         )}
       </div>
       {Boolean(list.items?.length) && (
@@ -219,7 +219,6 @@ function OrderTable({ filter, index, onNoTitle }: OrderTableProps): VNode {
 export function SalesTab(): VNode {
   const [filter, setFilter] = useState(() => filterOfUrl(location.search));
   const heading = useRef<HTMLHeadingElement>(null);
-  const { isBusy, problem, run } = useSingleAction();
   const change = (fields: Partial<OrderFilter>): void => {
     const next = { ...filter, ...fields };
     setFilter(next);
@@ -230,8 +229,6 @@ export function SalesTab(): VNode {
     change({ ...NO_FILTER, seller });
     heading.current?.focus();
   };
-  const download = (format: 'xlsx' | 'csv'): void =>
-    run(async () => saveFile(`orders.${format}`, await exportOrders(format, searchParams(filter))));
   return (
     <>
       <SalesDashboard onSeller={showSeller} />
@@ -240,30 +237,8 @@ export function SalesTab(): VNode {
           <h2 ref={heading} tabIndex={-1}>
             {t('dashboard.orders')}
           </h2>
-          <div class="row">
-            <button
-              type="button"
-              class="button soft small"
-              data-testid="export-xlsx"
-              aria-disabled={isBusy}
-              onClick={() => download('xlsx')}
-            >
-              <Download />
-              {t('dashboard.exportXlsx')}
-            </button>
-            <button
-              type="button"
-              class="button ghost small"
-              data-testid="export-csv"
-              aria-disabled={isBusy}
-              aria-label={t('dashboard.exportCsv')}
-              onClick={() => download('csv')}
-            >
-              CSV
-            </button>
-          </div>
+          <SheetDownloads fileName="orders" exportSheet={(format) => exportOrders(format, searchParams(filter))} />
         </div>
-        <ErrorLine problem={problem} />
         <SearchForm filter={filter} onChange={change} />
         <ActiveFilters filter={filter} onChange={change} />
         <Results key={filterQuery(filter)} filter={filter} />

@@ -1,26 +1,38 @@
-/** Finds accounts by name, e-mail address, handle or id, and manages their roles and bans. */
+/** The staff's Users tab: the lists of people who wait for a decision, a search, and one account's panel. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { isGuest, isMember } from '../../core/names';
 import { href } from '../../core/routes';
 import type { Account } from '../../core/types';
-import { t, when } from '../../i18n';
+import { t, when, withStrings } from '../../i18n';
 import { findHandle, judge, lookUp, problemOf } from '../../net/api';
 import { isModerator, isOperator, oversees } from '../../net/session';
+import { decideApplication } from '../../net/site';
 import { searchUsers, searchUsersByPrefix, type UserMatch } from '../../net/social';
 import { useSingleAction } from '../../state/action';
-import { query } from '../../state/navigation';
+import { badgeText } from '../../state/badges';
+import { query, setQuery } from '../../state/navigation';
+import { site, useSite } from '../../state/site';
 import { Avatar } from '../kit/avatar';
+import { Disclosure } from '../kit/disclosure';
 import { submitted } from '../kit/forms';
 import { GuardedButton } from '../kit/guarded';
+import { lazy } from '../kit/lazy';
 import { partyName } from '../kit/names';
 import { ErrorLine } from '../kit/states';
+import { namedTab } from '../kit/tabs';
 import { toast } from '../kit/toast';
 import { useIssuerName } from '../signin';
+import { Applications } from './applications';
 import { BidderPanel } from './bidder';
-import { UserExposures } from './exposures';
+import { Exposures, UserExposures } from './exposures';
 import { RemoveMessages } from './messages';
 import { StaffPayoutAccount } from './payoutaccount';
+import { queueLength, useArrivals, USER_LISTS, type UserList } from './queues';
+
+const loadIdentities = () => withStrings(import('../identity/queue'), 'identity');
+const IdentityQueue = lazy(async () => (await loadIdentities()).IdentityQueue);
+const UserIdentity = lazy(async () => (await loadIdentities()).UserIdentity);
 
 const ROLES = ['bidder', 'seller', 'moderator', 'auditor', 'operator'] as const;
 
@@ -38,10 +50,21 @@ async function find(text: string): Promise<UserMatch[]> {
   }
 }
 
+function ListView({ list }: { list: UserList }): VNode {
+  if (list === 'identities') return <IdentityQueue />;
+  if (list === 'exposures') return <Exposures />;
+  return <Applications status={list === 'sellers' ? 'pending' : list} />;
+}
+
 export function Users(): VNode {
+  const canVerify = useSite().identity?.sellers && isOperator.value;
+  const lists = USER_LISTS.filter((one) => one !== 'identities' || canVerify);
+  const list = lists.find((one) => one === namedTab());
+  const arrivals = useArrivals(list);
   const [matches, setMatches] = useState<UserMatch[] | undefined>(undefined);
   const [account, setAccount] = useState<Account | undefined>(undefined);
-  const [guest, setGuest] = useState<string | undefined>(undefined);
+  // The id of a guest or of an erased account, neither of which is in the directory.
+  const [unlisted, setUnlisted] = useState<string | undefined>(undefined);
   // Text that was only looked up. The scan for partial matches reads every account, so it runs only on request.
   const [exactText, setExactText] = useState('');
   const { problem, run } = useSingleAction();
@@ -49,8 +72,9 @@ export function Users(): VNode {
     run(async () => {
       setExactText('');
       setAccount(undefined);
+      if (list) setQuery('tab=users');
       const isGuestId = isGuest(text) && isModerator.value;
-      setGuest(isGuestId ? text : undefined);
+      setUnlisted(isGuestId ? text : undefined);
       if (isGuestId) {
         setMatches(undefined);
         return;
@@ -64,9 +88,10 @@ export function Users(): VNode {
       const only = found.length === 1 && found[0] ? await lookUp(found[0].id) : undefined;
       setMatches(found);
       setAccount(only);
+      if (isMember(text) && !only) setUnlisted(text);
     });
   const linked = new URLSearchParams(query.value).get('q') ?? '';
-  useEffect(() => (linked ? search(linked) : undefined), []);
+  useEffect(() => (linked ? search(linked) : undefined), [linked]);
   return (
     <section class="stack">
       <h2 class="quiet">{t('staff.tab.users')}</h2>
@@ -89,47 +114,76 @@ export function Users(): VNode {
           {t('search.label')}
         </button>
       </form>
-      <ErrorLine problem={problem} />
-      {matches?.length === 0 && (
-        <p class="empty" role="status" data-testid="no-users">
-          {t('staff.nobody')}
-        </p>
-      )}
-      {exactText && (
-        <button type="button" class="link" onClick={() => search(exactText, true)}>
-          {t('staff.partialMatches')}
-        </button>
-      )}
-      <div class="staff-split">
-        <ul class="plain-list">
-          {matches?.map(({ id, name, email, handle }) => (
-            <li key={id}>
-              <button
-                type="button"
-                class="user-match"
-                data-match={id}
-                aria-pressed={id === account?.id}
-                onClick={() => run(async () => setAccount(await lookUp(id)))}
-              >
-                <Avatar id={id} name={name} />
-                <span>
-                  <strong class="truncate">{name}</strong>
-                  <span class="hint truncate">{[handle && `@${handle}`, email].filter(Boolean).join(' · ')}</span>
-                </span>
-              </button>
-            </li>
-          ))}
-        </ul>
-        {account && <AccountPanel key={account.id} account={account} onChange={setAccount} />}
-        {guest && (
-          <div class="panel stack">
-            <h3 class="case-title">{partyName(guest)}</h3>
-            <BidderPanel id={guest} />
-            <UserExposures key={guest} id={guest} />
+      <nav class="chips user-lists" aria-label={t('staff.tab.users')}>
+        {lists.map((one) => (
+          <a
+            key={one}
+            class="chip"
+            href={`/staff?tab=${one}`}
+            data-list={one}
+            data-badge={badgeText(queueLength(one))}
+            aria-current={one === list ? 'page' : undefined}
+          >
+            {t(`staff.list.${one}`)}
+          </a>
+        ))}
+      </nav>
+      {list && <ListView key={`${list} ${arrivals}`} list={list} />}
+      {!list && (
+        <>
+          <ErrorLine problem={problem} />
+          {matches?.length === 0 && (
+            <p class="empty" role="status" data-testid="no-users">
+              {t('staff.nobody')}
+            </p>
+          )}
+          {exactText && (
+            <button type="button" class="link" onClick={() => search(exactText, true)}>
+              {t('staff.partialMatches')}
+            </button>
+          )}
+          <div class="staff-split">
+            <ul class="plain-list">
+              {matches?.map(({ id, name, email, handle }) => (
+                <li key={id}>
+                  <button
+                    type="button"
+                    class="user-match"
+                    data-match={id}
+                    aria-pressed={id === account?.id}
+                    onClick={() => run(async () => setAccount(await lookUp(id)))}
+                  >
+                    <Avatar id={id} name={name} />
+                    <span>
+                      <strong class="truncate">{name}</strong>
+                      <span class="hint truncate">{[handle && `@${handle}`, email].filter(Boolean).join(' · ')}</span>
+                    </span>
+                  </button>
+                </li>
+              ))}
+            </ul>
+            {account && <AccountPanel key={account.id} account={account} onChange={setAccount} />}
+            {unlisted && isGuest(unlisted) && (
+              <div key={unlisted} class="panel stack">
+                <h3 class="case-title">{partyName(unlisted)}</h3>
+                <BidderPanel id={unlisted} />
+                <UserExposures id={unlisted} />
+              </div>
+            )}
           </div>
-        )}
-      </div>
+          {unlisted && <IdentityDisclosure key={unlisted} id={unlisted} />}
+        </>
+      )}
     </section>
+  );
+}
+
+function IdentityDisclosure({ id }: { id: string }): VNode | null {
+  if (!isOperator.value || !site.value.identity?.sellers) return null;
+  return (
+    <Disclosure title={t('sales.tab.identity')} testId="user-identity">
+      <UserIdentity id={id} />
+    </Disclosure>
   );
 }
 
@@ -145,6 +199,11 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
     const isChecked = submitted(event);
     change({ roles: ROLES.filter((role) => isChecked(role)) });
   };
+  const approveSeller = () =>
+    run(async () => {
+      await decideApplication(account.id, true, '');
+      toast(t('sellers.didApprove', { name: account.name }));
+    });
   const isBanned = account.blocked != null;
   return (
     <div
@@ -165,7 +224,7 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
           {t('dashboard.sales')}
         </a>
         <a class="link" href={`/staff?tab=orders&buyer=${account.id}`}>
-          {t('dashboard.purchases')}
+          {t('nav.purchases')}
         </a>
         <a class="link" href={`/staff?tab=books&seller=${account.id}`}>
           {t('staff.balance')}
@@ -192,10 +251,13 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
           ))}
         </fieldset>
         {isOperator.value && (
-          <p>
+          <p class="lever-row">
             <button type="submit" class="button soft">
               {t('staff.saveRoles')}
             </button>
+            <GuardedButton meaning={account.id} class="button soft" data-verb="approve-seller" onClick={approveSeller}>
+              {t('sellers.direct')}
+            </GuardedButton>
           </p>
         )}
       </form>
@@ -232,6 +294,7 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
         ))}
       <ErrorLine problem={problem} />
       {isBanned && isModerator.value && <RemoveMessages id={account.id} />}
+      <IdentityDisclosure id={account.id} />
       {oversees.value && <StaffPayoutAccount id={account.id} />}
       {oversees.value && <UserExposures id={account.id} />}
       {isModerator.value && <BidderPanel id={account.id} />}

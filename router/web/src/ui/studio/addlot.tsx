@@ -20,7 +20,7 @@ import { Cover } from '../cover';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { LotSearch, NoMatch, SEARCHABLE_LOTS } from '../kit/lotsearch';
-import { SkeletonRows } from '../kit/states';
+import { SkeletonRows, WarningBanner } from '../kit/states';
 import { termsLine } from './desk';
 import { AmountField, DurationField, ErrorBanner, Field, LOT_DURATION_MS } from './fields';
 import { LevelField, useOfferedLevels } from './level';
@@ -235,14 +235,7 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const { data: drafts, hasFailed } = usePolling(DRAFTS_POLL_MS, (signal) => listFreeDrafts(show.seller, signal), [
     show.id,
   ]);
-  if (!drafts)
-    return hasFailed ? (
-      <p class="banner warn" role="status">
-        {t('reason.unavailable')}
-      </p>
-    ) : (
-      <SkeletonRows />
-    );
+  if (!drafts) return hasFailed ? <WarningBanner text={t('reason.unavailable')} /> : <SkeletonRows />;
   const available = drafts.filter(({ id }) => !show.lots.some(({ auction }) => auction === id));
   const found = searchLots(available, query);
   const addable = found.filter((listing) => isAtLeast(levelOf(listing), show.bidder_level));

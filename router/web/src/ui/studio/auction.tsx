@@ -92,7 +92,7 @@ export function AuctionStudio({ id }: { id: string }): VNode {
           audience={audience}
         />
       }
-      panel={{ title: t('studio.details'), count: requests, content: <Details room={room} auction={auction} /> }}
+      panel={{ title: t('room.details'), count: requests, content: <Details room={room} auction={auction} /> }}
     >
       {hasUploadError && <ErrorBanner text={t('goods.failed')} />}
       {isOver ? (
@@ -123,7 +123,7 @@ function Details({ room, auction }: { room: Room; auction: Auction }): VNode {
       <Bidders auction={auction} seller={auction.seller} />
       <RemoveBid auction={auction} />
       <section class="field">
-        <h2>{t('goods.title')}</h2>
+        <h2>{t('gallery.title')}</h2>
         <MediaEditor owner={auction.id} canAdd={auction.phase !== 'closed'} />
       </section>
       <BidLog auction={auction} events={events} me={auction.seller} />
@@ -157,7 +157,7 @@ function BeforeStart({
       <div class="desk-next">
         <UpcomingLot
           lot={auction}
-          label={startAtMs == null ? t('studio.status.draft') : t('studio.startsAt', { when: when(startAtMs) })}
+          label={startAtMs == null ? t('studio.status.draft') : t('room.startsAt', { when: when(startAtMs) })}
           cover={<Cover id={id} known={coverOf(media) ?? null} />}
         />
         <StartButton

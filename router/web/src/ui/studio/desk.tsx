@@ -12,6 +12,7 @@ import { Cover } from '../cover';
 import { Gavel, Pause, Play } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
+import { WarningBanner } from '../kit/states';
 import { personName } from '../log';
 import { sellerFees } from '../room/terms';
 import { durationLabel, ErrorBanner } from './fields';
@@ -48,11 +49,11 @@ export function RunningLot({
               {money(bids > 0 ? auction.price : auction.start_price, auction.currency)}
             </p>
             <p class="desk-leader truncate" data-testid="leader">
-              {leader ? `${personName(leader, undefined)} · ${tn('studio.bidCount', bids)}` : t('studio.noBids')}
+              {leader ? `${personName(leader, undefined)} · ${tn('studio.bidCount', bids)}` : t('room.leader.none')}
             </p>
             {auction.reserve_met != null && (
               <span class={`badge ${auction.reserve_met ? 'good' : 'warn'}`}>
-                {t(auction.reserve_met ? 'studio.reserveMet' : 'studio.reserveNotMet')}
+                {t(auction.reserve_met ? 'room.reserve.met' : 'room.reserve.not')}
               </span>
             )}
           </div>
@@ -60,11 +61,7 @@ export function RunningLot({
         <CountdownView room={room} />
       </div>
       <div class="levers">
-        {auction.frozen && (
-          <p class="banner warn" role="status">
-            {t('reason.frozen')}
-          </p>
-        )}
+        {auction.frozen && <WarningBanner text={t('reason.frozen')} />}
         <ErrorBanner text={action.error} />
         <div class="lever-row">
           {phase !== 'paused' && (
@@ -203,7 +200,7 @@ export function LotResult({ outcome, winner, winnerName, price, currency, detail
       <div>
         <h2 class="truncate">
           {isSold && winner
-            ? t('studio.soldTo', { name: winnerName ?? personName(winner, undefined) })
+            ? t('room.soldTo', { name: winnerName ?? personName(winner, undefined) })
             : t(`outcome.${outcome}`)}
         </h2>
         {detail}

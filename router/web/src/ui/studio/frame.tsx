@@ -14,6 +14,7 @@ import { Chat } from '../chat';
 import { Back, Eye, List } from '../icons';
 import { Confirm, Sheet } from '../kit/dialog';
 import { ShareButton } from '../kit/share';
+import { WarningBanner } from '../kit/states';
 import { LinkState } from '../link';
 import { useMediaQuery, useVisualViewport } from '../room/viewport';
 
@@ -103,7 +104,7 @@ export function StudioFrame({
         </h1>
         <p class="console-viewers money" data-testid="viewers" data-count={viewers}>
           <Eye />
-          <span class="quiet">{t('studio.viewers')}</span>
+          <span class="quiet">{t('card.viewers')}</span>
           {compact(viewers)}
         </p>
         {publicPath && isWide && (
@@ -133,7 +134,7 @@ export function StudioFrame({
         </button>
       )}
       <div class="console-chat">
-        {isWide && <h2 aria-hidden="true">{t('studio.chat')}</h2>}
+        {isWide && <h2 aria-hidden="true">{t('room.chat')}</h2>}
         <Chat room={room} overlay={!isWide} />
       </div>
       {!isWide && isPanelOpen && (
@@ -173,8 +174,4 @@ export const Loading = (): VNode => (
     {t('ui.loading')}
   </p>
 );
-export const NotYours = (): VNode => (
-  <p class="banner warn" role="status">
-    {t('studio.notYours')}
-  </p>
-);
+export const NotYours = (): VNode => <WarningBanner text={t('studio.notYours')} />;

@@ -17,9 +17,10 @@ import { usePolling } from '../../state/polling';
 import { go } from '../../state/navigation';
 import { Cover } from '../cover';
 import { Camera, Plus, Tag } from '../icons';
+import { FilterChips } from '../kit/chips';
 import { lazy } from '../kit/lazy';
 import { LotSearch, NoMatch, SEARCHABLE_LOTS } from '../kit/lotsearch';
-import { EmptyState, SkeletonRows } from '../kit/states';
+import { EmptyState, SkeletonRows, WarningBanner } from '../kit/states';
 import { SetupChecklist } from '../payments/checklist';
 
 const ShowEditor = lazy(async () => (await withStrings(import('./editors'), 'prepare')).ShowEditor);
@@ -125,11 +126,7 @@ export function StudioHome({ seller }: { seller: string }): VNode {
           </button>
         </div>
       </div>
-      {(showsFailed || listingsFailed) && (
-        <p class="banner warn" role="status">
-          {t('studio.loadFailed')}
-        </p>
-      )}
+      {(showsFailed || listingsFailed) && <WarningBanner text={t('studio.loadFailed')} />}
       {toHandle > 0 && (
         <p class="banner studio-todo">
           {tn('studio.toHandle', toHandle)}
@@ -224,21 +221,14 @@ function Listings({ listings }: { listings: Listing[] }): VNode {
   return (
     <>
       {(listings.length >= SEARCHABLE_LOTS || query !== '') && <LotSearch query={query} onInput={setQuery} />}
-      <div class="chips">
-        {FILTERS.map((name) => (
-          <button
-            key={name}
-            type="button"
-            class="chip"
-            aria-pressed={filter === name}
-            data-filter={name}
-            onClick={() => setFilter(name)}
-          >
-            {t(`studio.filter.${name}`)}
-            {matching(name).length > 0 && <span class="digits">{matching(name).length}</span>}
-          </button>
-        ))}
-      </div>
+      <FilterChips
+        filters={FILTERS}
+        current={filter}
+        label={t('show.lots')}
+        name={(one) => t(`studio.filter.${one}`)}
+        count={(one) => matching(one).length}
+        onChange={setFilter}
+      />
       {found.length === 0 && <NoMatch />}
       <ul class="studio-listings" data-testid="listings">
         {matching(filter).map((listing) => (

@@ -18,6 +18,7 @@ import type { Auction } from '../../core/types';
 import { type Key, t } from '../../i18n';
 import { useAction } from '../../state/action';
 import { useCurrencies } from '../../state/catalog';
+import { plainOptions } from '../kit/options';
 import { AmountField, DurationField, ErrorBanner, Field } from './fields';
 import { LevelField, useOfferedLevels } from './level';
 import { Ladder } from './tiers';
@@ -74,7 +75,7 @@ export function ListingForm({
     <form class="form listing-form" onSubmit={submit} noValidate>
       <div class="listing-column">
         <fieldset class="form-section">
-          <legend>{t('goods.title')}</legend>
+          <legend>{t('gallery.title')}</legend>
           {media}
         </fieldset>
         <Details {...section} />
@@ -149,11 +150,7 @@ function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHid
       <Field name="currency" label="studio.field.currency">
         {(control) => (
           <select {...control} value={currency} onChange={(event) => changeCurrency(event.currentTarget.value)}>
-            {[...new Set([...currencies, currency])].map((code) => (
-              <option key={code} value={code}>
-                {code}
-              </option>
-            ))}
+            {plainOptions([...new Set([...currencies, currency])])}
           </select>
         )}
       </Field>

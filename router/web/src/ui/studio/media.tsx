@@ -10,6 +10,7 @@ import { usePolling } from '../../state/polling';
 import { removeUpload, startUploads, uploads } from '../../state/uploads';
 import { Back, Close, Forward, Photo, Play, Warning } from '../icons';
 import { GuardedButton } from '../kit/guarded';
+import { ErrorLine } from '../kit/states';
 import { Picture } from '../picture';
 
 const POLL_MS = 1_000;
@@ -190,9 +191,7 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
         )}
       </ul>
       {errors.map((error) => (
-        <p key={error} class="field-error" role="alert">
-          {error}
-        </p>
+        <ErrorLine key={error} text={error} />
       ))}
       {(canAdd || items.length === 0) && <p class="hint">{t(canAdd ? 'goods.hint' : 'goods.none')}</p>}
     </div>

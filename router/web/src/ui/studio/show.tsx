@@ -103,7 +103,7 @@ export function ShowStudio({ id }: { id: string }): VNode {
         />
       }
       panel={{
-        title: t('studio.lots'),
+        title: t('show.lots'),
         count: upcoming(show).length,
         content: <Panel room={room} show={show} onAdd={add} />,
       }}
@@ -171,7 +171,7 @@ function BetweenLots({
         {next ? (
           <UpcomingLot
             lot={next}
-            label={`${t('studio.upNext')} · ${t('show.lot', { n: lotNumber(show, next.auction) ?? '' })}`}
+            label={`${t('show.upNext')} · ${t('show.lot', { n: lotNumber(show, next.auction) ?? '' })}`}
             cover={<Cover id={next.auction} known={next.cover ?? null} />}
             action={<AdjustButton key={next.auction} room={room} lot={next} />}
           />
@@ -277,7 +277,7 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
           {lot && auction ? (
             <BidLog key={lot.id} auction={auction} events={lot.feed.value.events} me={show.seller} />
           ) : (
-            <p class="empty">{t('studio.noBids')}</p>
+            <p class="empty">{t('room.leader.none')}</p>
           )}
         </>
       )}

@@ -1,4 +1,4 @@
-/** The seller's tab of tax documents. */
+/** A seller's tax documents. */
 import type { VNode } from 'preact';
 import { Invoices } from './invoices';
 import { YearlyReport } from './yearly';

@@ -1,7 +1,7 @@
 /** The pieces that invoices and tax reports share. */
 import type { VNode } from 'preact';
 import { type TaxLine, toPercent } from '../../core/tax';
-import { isKey, locale, t } from '../../i18n';
+import { locale, nameOf, t } from '../../i18n';
 import { signedMoney } from '../books/parts';
 import '../../styles/tax.css';
 
@@ -60,8 +60,7 @@ export function FigureTable({ label, columns, rows }: { label: string; columns: 
 }
 
 function lineName({ kind, jurisdiction, net }: TaxLine): string {
-  const key = `tax.kind.${kind}`;
-  return [jurisdiction, isKey(key) ? t(key) : kind, net < 0 && t('tax.credit')].filter(Boolean).join(' · ');
+  return [jurisdiction, nameOf('tax.kind', kind), net < 0 && t('tax.credit')].filter(Boolean).join(' · ');
 }
 
 export const TaxLines = ({ lines, currency }: { lines: TaxLine[]; currency: string }): VNode => (

@@ -6,8 +6,9 @@ import type { SellerYear } from '../../core/tax';
 import { t } from '../../i18n';
 import { exportOwnYear, exportSellerYears, getOwnYear, listSellerYears } from '../../net/tax';
 import { usePaged } from '../../state/paged';
-import { SheetDownloads, signedMoney } from '../books/parts';
+import { signedMoney } from '../books/parts';
 import { IdentityFacts } from '../identity/details';
+import { SheetDownloads } from '../kit/downloads';
 import { PageEnd } from '../kit/states';
 import { currentYear, FigureTable, YearSelect } from './parts';
 
@@ -37,11 +38,10 @@ function Sellers({ year, isOwn }: { year: number; isOwn: boolean }): VNode {
   });
   return (
     <>
-      {list.items?.length === 0 && !list.next && <p class="panel muted">{t('tax.empty')}</p>}
       {list.items?.map((report) => (
         <SellerCard key={report.seller} report={report} isOwn={isOwn} />
       ))}
-      <PageEnd list={list} />
+      <PageEnd list={list} empty={<p class="panel muted">{t('tax.empty')}</p>} />
     </>
   );
 }

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { OrderPage } from '../../../core/order';
-import { isKey, t, when } from '../../../i18n';
+import { nameOf, t, when } from '../../../i18n';
 import { type ChargebackDetails, listChargebacks, saveChargebackStatement } from '../../../net/aftersale';
 import type { Hat as SessionRole } from '../../../net/session';
 import { useSingleAction } from '../../../state/action';
@@ -36,11 +36,6 @@ interface ChargebackProps {
   save: (text: string) => Promise<unknown>;
 }
 
-function label(group: 'reason' | 'status', value: string): string {
-  const key = `bankCase.${group}.${value}`;
-  return isKey(key) ? t(key) : value;
-}
-
 function Chargeback({ details, isSeller, save }: ChargebackProps): VNode {
   const { status, statement, evidence_due_ms: deadlineMs, statement_due_ms: submissionMs } = details;
   const [draft, setDraft] = useState<string | undefined>(undefined);
@@ -54,11 +49,11 @@ function Chargeback({ details, isSeller, save }: ChargebackProps): VNode {
     <section class="panel stack" data-testid="bank-case" data-status={status}>
       <div class="panel-head">
         <h2>{t('bankCase.title')}</h2>
-        <span class={status === 'open' ? 'badge warn' : 'badge'}>{label('status', status)}</span>
+        <span class={status === 'open' ? 'badge warn' : 'badge'}>{nameOf('bankCase.status', status)}</span>
       </div>
       <dl class="facts">
         <dt>{t('bankCase.reason')}</dt>
-        <dd>{label('reason', details.reason || 'general')}</dd>
+        <dd>{nameOf('bankCase.reason', details.reason || 'general')}</dd>
         {status === 'open' && deadlineMs != null && (
           <>
             <dt>{t('bankCase.deadline')}</dt>
@@ -91,13 +86,7 @@ function Chargeback({ details, isSeller, save }: ChargebackProps): VNode {
           <p data-testid="bank-statement">{statement}</p>
         </div>
       )}
-      {problem?.code === 'wrong_phase' ? (
-        <p class="field-error" role="alert">
-          {t('bankCase.tooLate')}
-        </p>
-      ) : (
-        <ErrorLine problem={problem} />
-      )}
+      {problem?.code === 'wrong_phase' ? <ErrorLine text={t('bankCase.tooLate')} /> : <ErrorLine problem={problem} />}
     </section>
   );
 }

@@ -8,6 +8,7 @@ import type { Hat } from '../../../net/session';
 import { Close, Photo } from '../../icons';
 import { Dialog } from '../../kit/dialog';
 import { FileButton } from '../../kit/filebutton';
+import { ErrorLine } from '../../kit/states';
 
 const MAX_PHOTOS = 4;
 const MAX_SIDE_PX = 1_600;
@@ -88,11 +89,7 @@ export function PhotoPicker({ photos, isReading, error, add, remove }: Attachmen
         {t('photos.add')}
       </FileButton>
       {photos.length > 0 && <p class="hint">{t('photos.private')}</p>}
-      {error && (
-        <p class="field-error" role="alert">
-          {error}
-        </p>
-      )}
+      <ErrorLine text={error} />
     </div>
   );
 }
@@ -108,7 +105,7 @@ export function SentPhoto({ order, hat, number }: { order: OrderRef; hat: Hat; n
     );
   useEffect(load, []);
   useEffect(() => () => void (url && URL.revokeObjectURL(url)), [url]);
-  const name = t('photos.numbered', { n: number });
+  const name = t('gallery.photo', { n: number });
   return (
     <>
       <button type="button" class="thumb" data-testid="sent-photo" onClick={url === null ? load : () => setOpen(true)}>

@@ -9,6 +9,7 @@ import { reason, t, tn } from '../../../i18n';
 import { editAuction, getAuction, problemOf } from '../../../net/api';
 import { withinRateLimit } from '../../../state/addlots';
 import { Dialog } from '../../kit/dialog';
+import { WarningBanner } from '../../kit/states';
 import { AmountField, durationLabel, DURATIONS_MS, Field } from '../fields';
 
 type Fields = Record<'start' | 'step' | 'duration' | 'preset', string>;
@@ -98,7 +99,7 @@ export function BulkEditDialog({ lots, preBids, onDone, onClose }: BulkEditProps
           />
         </div>
         {preBids > 0 && fields.start !== '' && (
-          <p class="banner warn" role="status">{`${tn('studio.preBids', preBids)}. ${t('studio.preBids.some')}`}</p>
+          <WarningBanner text={`${tn('studio.preBids', preBids)}. ${t('studio.preBids.some')}`} />
         )}
         {failures.length > 0 && (
           <div class="banner bad" role="alert">
