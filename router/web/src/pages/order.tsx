@@ -16,9 +16,10 @@ import { useTitle } from '../state/chrome';
 import { useOrderActivity } from '../state/inbox';
 import { usePolling } from '../state/polling';
 import { query } from '../state/navigation';
-import { Back, Check, Close, Truck } from '../ui/icons';
+import { Check, Close, Truck } from '../ui/icons';
 import { SellerDetails } from '../ui/identity/lazy';
 import { Avatar } from '../ui/kit/avatar';
+import { BackLink } from '../ui/kit/backlink';
 import { Disclosure } from '../ui/kit/disclosure';
 import { lazy } from '../ui/kit/lazy';
 import { userName, withGuestLabel } from '../ui/kit/names';
@@ -86,12 +87,7 @@ export default function OrderDetailsPage({ id = '' }: { id?: string }): VNode {
   return (
     <div class="order-page">
       <div>
-        {loaded && (
-          <a class="back" href={listUrl}>
-            <Back />
-            {t(listName)}
-          </a>
-        )}
+        {loaded && <BackLink href={listUrl} label={t(listName)} />}
         <h1 tabIndex={-1}>{t('order.title')}</h1>
         {loaded && (
           <p class="faint small">

@@ -12,8 +12,9 @@ import { useOrderActivity } from '../state/inbox';
 import { query } from '../state/navigation';
 import { usePolling } from '../state/polling';
 import { useSite } from '../state/site';
-import { Back, Bag } from '../ui/icons';
+import { Bag } from '../ui/icons';
 import { SellerDetails } from '../ui/identity/lazy';
+import { BackLink } from '../ui/kit/backlink';
 import { partyName } from '../ui/kit/names';
 import { EmptyState, SkeletonRows } from '../ui/kit/states';
 import { BilledLots, BillTotals, fullDate } from '../ui/orders/bill';
@@ -39,10 +40,7 @@ export default function ReceiptPage({ id = '' }: { id?: string }): VNode {
   return (
     <div class="order-page receipt-page">
       <div class="panel-head receipt-controls">
-        <a class="back" href={`${href({ page: 'order', id })}?${params.toString()}`}>
-          <Back />
-          {t('order.title')}
-        </a>
+        <BackLink href={`${href({ page: 'order', id })}?${params.toString()}`} label={t('order.title')} />
         {isPaid && (
           <button type="button" class="button soft small" onClick={() => window.print()}>
             {t('bill.print')}

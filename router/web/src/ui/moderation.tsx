@@ -2,10 +2,11 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChatLine, House } from '../core/types';
-import { reason, t, when } from '../i18n';
-import { type ChatOrder, chatRules, listNames, orderChat, problemOf } from '../net/api';
+import { t, when } from '../i18n';
+import { type ChatOrder, chatRules, listNames, orderChat } from '../net/api';
 import { type MessageRef, moderateMessage, removeMessages, wipeMessage } from '../net/removals';
 import { isModerator as isStaff } from '../net/session';
+import { useAction } from '../state/action';
 import type { Channel } from '../state/channel';
 import { findNames } from '../state/names';
 import { ban, setModerator, setWord } from './carryover';
@@ -23,15 +24,9 @@ const SLOW_MODE_S = [0, 5, 30, 120];
 
 /** A function that runs a request, and the error message of the last one. */
 function useRequest(): [(request: Promise<unknown>) => void, VNode | null] {
-  const [error, setError] = useState('');
-  const run = (request: Promise<unknown>) => {
-    setError('');
-    request.catch((caught: unknown) => {
-      const problem = problemOf(caught);
-      setError(problem.code === 'limit' ? t('lists.full') : reason(problem.code, problem));
-    });
-  };
-  return [run, <ErrorLine text={error} />];
+  const { problem, run } = useAction();
+  const text = problem?.code === 'limit' ? t('lists.full') : undefined;
+  return [(request) => run(() => request), <ErrorLine problem={problem} text={text} />];
 }
 
 interface TextActionProps {

@@ -7,7 +7,7 @@ import { ignoreNotFound } from '../../net/api';
 import { cancelBankFile, getBankFile, recordBankResults } from '../../net/bank';
 import { isOperator } from '../../net/session';
 import { usePolling } from '../../state/polling';
-import { Back } from '../icons';
+import { BackLink } from '../kit/backlink';
 import { SkeletonRows, WarningBanner } from '../kit/states';
 import { DownloadPanel } from './download';
 import { ResultImport } from './import';
@@ -27,10 +27,7 @@ export function FileView({ id }: { id: string }): VNode {
   return (
     <>
       <div>
-        <a class="back" href={FILES_PATH}>
-          <Back />
-          {t('staff.tab.payouts')}
-        </a>
+        <BackLink href={FILES_PATH} label={t('staff.tab.payouts')} />
       </div>
       {hasFailed ? <WarningBanner text={t('ui.loadFailed')} /> : file === undefined && <SkeletonRows />}
       {file === null && <p class="muted">{t('bankFile.notFound')}</p>}

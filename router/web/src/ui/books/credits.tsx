@@ -1,13 +1,13 @@
 /** The staff's credits that wait for an approval. */
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
-import { type CreditDecision, creditDecisions, type PendingCredit } from '../../core/books';
+import { useEffect } from 'preact/hooks';
+import { creditDecisions, type PendingCredit } from '../../core/books';
 import { money, t, when } from '../../i18n';
 import { listNames } from '../../net/api';
 import { isOperator, users } from '../../net/session';
 import { findNames } from '../../state/names';
 import { userName } from '../kit/names';
-import { DecisionDialog, type DecisionsProps } from './decisions';
+import { DecisionButtons, type DecisionsProps } from './decisions';
 
 export function PendingCredits({ balance, onChange }: DecisionsProps): VNode | null {
   if (!balance.pending_credits?.length) return null;
@@ -24,7 +24,6 @@ export function PendingCredits({ balance, onChange }: DecisionsProps): VNode | n
 }
 
 function Credit({ credit, balance, onChange }: DecisionsProps & { credit: PendingCredit }): VNode {
-  const [open, setOpen] = useState<CreditDecision | undefined>(undefined);
   useEffect(() => void findNames([credit.by], listNames), []);
   const amount = money(credit.amount, credit.currency);
   const decisions = isOperator.value ? creditDecisions(credit, balance.seller, users.bidder.value?.id) : [];
@@ -36,29 +35,7 @@ function Credit({ credit, balance, onChange }: DecisionsProps & { credit: Pendin
       </p>
       <p>{`${userName(credit.by)}: ${credit.reason}`}</p>
       <p class="muted small">{t('credit.due', { when: when(credit.due_ms) })}</p>
-      <div class="order-buttons">
-        {decisions.map((decision) => (
-          <button
-            key={decision}
-            type="button"
-            class="button soft small"
-            data-decision={decision}
-            aria-label={`${t(`balance.action.${decision}`)}: ${amount}`}
-            onClick={() => setOpen(decision)}
-          >
-            {t(`balance.action.${decision}`)}
-          </button>
-        ))}
-      </div>
-      {open && (
-        <DecisionDialog
-          decision={open}
-          credit={credit}
-          balance={balance}
-          onChange={onChange}
-          onClose={() => setOpen(undefined)}
-        />
-      )}
+      <DecisionButtons decisions={decisions} credit={credit} balance={balance} onChange={onChange} />
     </li>
   );
 }

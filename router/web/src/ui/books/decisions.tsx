@@ -31,38 +31,44 @@ export interface DecisionsProps {
 }
 
 export function BalanceDecisions({ balance, onChange }: DecisionsProps): VNode | null {
-  const [open, setOpen] = useState<Decision | undefined>(undefined);
   if (!isOperator.value) return null;
   if (balance.seller === users.bidder.value?.id) return <p class="hint">{t('balance.own')}</p>;
+  return <DecisionButtons decisions={availableDecisions(balance)} balance={balance} onChange={onChange} />;
+}
+
+/** With a `credit`, the decision is about that waiting credit. */
+type CreditProps = DecisionsProps & { credit?: PendingCredit };
+
+function titleOf(decision: Decision, credit: PendingCredit | undefined): string {
+  const name = t(`balance.action.${decision}`);
+  return credit ? `${name}: ${money(credit.amount, credit.currency)}` : name;
+}
+
+export function DecisionButtons({ decisions, ...props }: CreditProps & { decisions: Decision[] }): VNode {
+  const [open, setOpen] = useState<Decision | undefined>(undefined);
   return (
     <>
       <div class="order-buttons">
-        {availableDecisions(balance).map((decision) => (
+        {decisions.map((decision) => (
           <button
             key={decision}
             type="button"
             class="button soft small"
             data-decision={decision}
+            aria-label={titleOf(decision, props.credit)}
             onClick={() => setOpen(decision)}
           >
             {t(`balance.action.${decision}`)}
           </button>
         ))}
       </div>
-      {open && (
-        <DecisionDialog decision={open} balance={balance} onChange={onChange} onClose={() => setOpen(undefined)} />
-      )}
+      {open && <DecisionDialog {...props} decision={open} onClose={() => setOpen(undefined)} />}
     </>
   );
 }
 
-export function DecisionDialog({
-  decision,
-  credit,
-  balance,
-  onChange,
-  onClose,
-}: DecisionsProps & { decision: Decision; credit?: PendingCredit; onClose: () => void }): VNode {
+function DecisionDialog(props: CreditProps & { decision: Decision; onClose: () => void }): VNode {
+  const { decision, credit, balance, onChange, onClose } = props;
   // Sending again after a timeout repeats the key, so it cannot change the balance twice.
   const [key] = useState(() => freshId());
   const [reviewed, review] = useState<BalanceAction | undefined>(undefined);
@@ -93,11 +99,7 @@ export function DecisionDialog({
     );
   }
   return (
-    <Dialog
-      title={credit ? `${title}: ${money(credit.amount, credit.currency)}` : title}
-      testId="decision"
-      onClose={onClose}
-    >
+    <Dialog title={titleOf(decision, credit)} testId="decision" onClose={onClose}>
       <DecisionForm decision={decision} balance={balance} onSubmit={hasAmount(decision) ? review : send} />
       <ErrorLine problem={problem} />
     </Dialog>

@@ -17,19 +17,23 @@ const TaxDocuments = lazy(async () => (await withStrings(import('../tax/own'), '
 
 const POLL_MS = 60_000;
 
-/** `?tab=statement` and `?tab=tax` open their part. The latter works without tax settings, which invoices outlast. */
+/** `?tab=statement` and `?tab=tax` put their part first, expanded. Invoices outlast the tax settings. */
 export function Earnings(): VNode {
   const linked = namedTab();
+  const statement = <SellerStatement listsEntries={linked === 'statement'} />;
+  const taxDocuments = (
+    <Disclosure title={t('sales.taxDocuments')} testId="tax-documents" startsOpen={linked === 'tax'} isPanel>
+      <TaxDocuments />
+    </Disclosure>
+  );
   return (
     <>
+      {linked === 'statement' && statement}
+      {linked === 'tax' && taxDocuments}
       <BalancePanel renderActions={() => <NetSales />} />
       <PayoutAccountPanel />
-      <SellerStatement listsEntries={linked === 'statement'} />
-      {(site.value.has_tax || linked === 'tax') && (
-        <Disclosure title={t('sales.taxDocuments')} testId="tax-documents" startsOpen={linked === 'tax'} isPanel>
-          <TaxDocuments />
-        </Disclosure>
-      )}
+      {linked !== 'statement' && statement}
+      {linked !== 'tax' && site.value.has_tax && taxDocuments}
     </>
   );
 }

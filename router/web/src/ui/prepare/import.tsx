@@ -24,8 +24,9 @@ import { Photo } from '../icons';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { plainOptions } from '../kit/options';
+import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
-import { AmountField, DurationField, ErrorBanner, Field, LOT_DURATION_MS } from '../studio/fields';
+import { AmountField, DurationField, Field, LOT_DURATION_MS } from '../studio/fields';
 import { useOfferedLevels } from '../studio/level';
 import { FileButton, PHOTO_ACCEPT } from '../kit/filebutton';
 import { FirstLots } from './firstlots';
@@ -229,8 +230,8 @@ function Preview({
       </fieldset>
       {rows && (
         <div class="form-footer">
-          {count > space && <ErrorBanner text={t('import.tooMany', { count, space })} />}
-          <ErrorBanner text={failureText(action)} />
+          {count > space && <ErrorLine text={t('import.tooMany', { count, space })} />}
+          <ErrorLine text={failureText(action)} />
           <p class="hint" role="status" data-testid="import-status">
             {count > 0 && <b class="import-range">{t('import.range', { range: priceRanges(items) })}</b>}
             {hasStarted ? t('import.progress', { added, count }) : invalid > 0 && tn('import.skipped', invalid)}

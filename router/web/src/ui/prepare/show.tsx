@@ -14,16 +14,16 @@ import { usePolling } from '../../state/polling';
 import { navigate } from '../../state/navigation';
 import { ShowRoom } from '../../state/show';
 import { uploads } from '../../state/uploads';
-import { Back, Camera, Download, Edit, List, Photo, Plus } from '../icons';
+import { Camera, Download, Edit, List, Photo, Plus } from '../icons';
+import { BackLink } from '../kit/backlink';
 import { saveFile } from '../kit/forms';
 import { lazy } from '../kit/lazy';
 import { ShareButton } from '../kit/share';
-import { SkeletonRows, WarningBanner } from '../kit/states';
+import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import { tableErrorText } from '../kit/tableerror';
 import { SetupChecklist } from '../payments/checklist';
 import { AddLotDialog } from '../studio/addlot';
 import { ShowEditor } from '../studio/editors';
-import { ErrorBanner } from '../studio/fields';
 import { MediaEditor } from '../studio/media';
 import { LotQueue } from '../studio/queue';
 import { RehearsalNote, RehearseButton } from '../studio/rehearsal';
@@ -91,10 +91,7 @@ function Heading({ room, show }: ShowProps): VNode {
   return (
     <div class="prepare-head">
       <div>
-        <a class="back" href="/studio">
-          <Back />
-          {t('studio.title')}
-        </a>
+        <BackLink href="/studio" label={t('studio.title')} />
         <h1 tabIndex={-1}>{show.title}</h1>
         <p class="muted">{[category && categoryName(category), start].filter(Boolean).join(' · ')}</p>
         <RehearsalNote show={show} />
@@ -160,7 +157,7 @@ function Lots({ room, show }: ShowProps): VNode {
           {t('prepare.fromPhotos')}
         </FileButton>
       </div>
-      <ErrorBanner text={error} />
+      <ErrorLine text={error} />
       {typeof open !== 'object' && <UndoImport room={room} show={show} />}
       {uploading > 0 && <p class="banner">{tn('prepare.uploading', uploading)}</p>}
       <LotQueue room={room} show={show} />

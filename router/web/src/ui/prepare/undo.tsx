@@ -6,8 +6,8 @@ import { useSingleAction } from '../../state/action';
 import { rememberImport, undoableLots, undoImport } from '../../state/lastimport';
 import type { ShowRoom } from '../../state/show';
 import { GuardedButton } from '../kit/guarded';
+import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
-import { ErrorBanner } from '../studio/fields';
 
 export function UndoImport({ room, show }: { room: ShowRoom; show: Show }): VNode | null {
   const { run, isBusy, error } = useSingleAction();
@@ -29,7 +29,7 @@ export function UndoImport({ room, show }: { room: ShowRoom; show: Show }): VNod
           {t('ui.close')}
         </button>
       </div>
-      <ErrorBanner text={error} />
+      <ErrorLine text={error} />
     </>
   );
 }

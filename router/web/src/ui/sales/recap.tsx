@@ -10,7 +10,8 @@ import { money, t, tn, when } from '../../i18n';
 import { useTitle } from '../../state/chrome';
 import { useShowSales } from '../../state/recap';
 import { Cover } from '../cover';
-import { Back, Box, List } from '../icons';
+import { Box, List } from '../icons';
+import { BackLink } from '../kit/backlink';
 import { partyName } from '../kit/names';
 import { OrderBadge } from '../orders/parts';
 import { RehearsalNote } from '../studio/rehearsal';
@@ -37,10 +38,7 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
   return (
     <div class="recap" data-testid="show-summary">
       <div>
-        <a class="back" href="/studio">
-          <Back />
-          {t('studio.title')}
-        </a>
+        <BackLink href="/studio" label={t('studio.title')} />
         <h1 ref={heading} tabIndex={-1}>
           {show.title}
         </h1>

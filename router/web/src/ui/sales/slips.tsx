@@ -8,7 +8,7 @@ import { users } from '../../net/session';
 import { listOwnShows } from '../../net/studio';
 import { site } from '../../state/branding';
 import { usePolling } from '../../state/polling';
-import { Back } from '../icons';
+import { BackLink } from '../kit/backlink';
 import { partyName } from '../kit/names';
 import { AddressView } from '../orders/address';
 import { Totals } from '../orders/parts';
@@ -43,10 +43,7 @@ export function PackingSlips({ parcels: initial, backHref, onShipped }: SlipsPro
     <div class="slips" data-testid="slips">
       <div class="panel-head slip-controls">
         <div>
-          <a class="back" href={backHref}>
-            <Back />
-            {t('parcels.tab')}
-          </a>
+          <BackLink href={backHref} label={t('parcels.tab')} />
           <h2 ref={heading} tabIndex={-1}>
             {tn('slip.count', parcels.length)}
           </h2>

@@ -1,11 +1,12 @@
 /** Uploads the site's logo. The browser fits any image into the square PNG that the server accepts. */
 import type { VNode } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { t } from '../../i18n';
 import { removeLogo, saveLogo } from '../../net/site';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
 import { Brand } from '../icons';
+import { FileButton } from '../kit/filebutton';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine } from '../kit/states';
 import { applySite } from './apply';
@@ -41,12 +42,9 @@ async function toSquarePng(file: File): Promise<string> {
 }
 
 export function LogoPanel(): VNode {
-  const picker = useRef<HTMLInputElement>(null);
-  const { isBusy, problem, run } = useSingleAction();
+  const { problem, run } = useSingleAction();
   const [isUnreadable, setUnreadable] = useState(false);
-  const upload = (input: HTMLInputElement): void => {
-    const file = input.files?.[0];
-    input.value = '';
+  const upload = ([file]: File[]): void => {
     if (!file) return;
     run(async () => {
       const png = await toSquarePng(file).catch(() => undefined);
@@ -59,19 +57,11 @@ export function LogoPanel(): VNode {
       <h2 id="site-logo">{t('siteadmin.logo')}</h2>
       <div class="lever-row site-logo">
         <Brand />
-        <input
-          ref={picker}
-          type="file"
-          accept="image/*"
-          hidden
-          data-testid="logo-file"
-          onChange={(event) => upload(event.currentTarget)}
-        />
-        <button type="button" class="button small soft" aria-disabled={isBusy} onClick={() => picker.current?.click()}>
+        <FileButton accept="image/*" testId="logo-file" onFiles={upload}>
           {t('siteadmin.logo.upload')}
-        </button>
+        </FileButton>
         {site.value.logo_url && (
-          <GuardedButton class="button small ghost-danger" onClick={() => run(() => removeLogo().then(applySite))}>
+          <GuardedButton class="button ghost-danger" onClick={() => run(() => removeLogo().then(applySite))}>
             {t('siteadmin.logo.remove')}
           </GuardedButton>
         )}

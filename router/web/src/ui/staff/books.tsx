@@ -13,7 +13,7 @@ import { PendingCredits } from '../books/credits';
 import { BalanceDecisions } from '../books/decisions';
 import { SiteBooks } from '../books/site';
 import { SellerStatement } from '../books/statement';
-import { Back } from '../icons';
+import { BackLink } from '../kit/backlink';
 import { Reconciliation } from './reconciliation';
 import { UserLink } from './userlink';
 
@@ -35,10 +35,7 @@ function SellerBooks({ seller }: { seller: string }): VNode {
   return (
     <>
       <div>
-        <a class="back" href="/staff?tab=books">
-          <Back />
-          {t('statement.site')}
-        </a>
+        <BackLink href="/staff?tab=books" label={t('statement.site')} />
         <h2 class="case-title">
           <UserLink id={seller} />
         </h2>

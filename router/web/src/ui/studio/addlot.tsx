@@ -20,9 +20,9 @@ import { Cover } from '../cover';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { LotSearch, NoMatch, SEARCHABLE_LOTS } from '../kit/lotsearch';
-import { SkeletonRows, WarningBanner } from '../kit/states';
+import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import { termsLine } from './desk';
-import { AmountField, DurationField, ErrorBanner, Field, LOT_DURATION_MS } from './fields';
+import { AmountField, DurationField, Field, LOT_DURATION_MS } from './fields';
 import { LevelField, useOfferedLevels } from './level';
 import { ListingForm } from './listingform';
 import { MediaPicker } from './media';
@@ -201,7 +201,7 @@ function QuickForm({ show, draft: { form, setForm }, media, extra, onSubmit, onH
         })}
       </p>
       {media}
-      <ErrorBanner text={action.error} />
+      <ErrorLine problem={action.problem} />
       <button type="submit" class="button big" disabled={action.isBusy}>
         {t('studio.add.submit')}
       </button>
@@ -241,7 +241,7 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const addable = found.filter((listing) => isAtLeast(levelOf(listing), show.bidder_level));
   return (
     <div class="queue">
-      <ErrorBanner text={action.error} />
+      <ErrorLine problem={action.problem} />
       {(available.length >= SEARCHABLE_LOTS || query !== '') && <LotSearch query={query} onInput={setQuery} />}
       {addable.length > 1 && (
         <GuardedButton

@@ -18,13 +18,14 @@ import { Again } from '../again';
 import { Cover, coverOf } from '../cover';
 import { Calendar, Edit } from '../icons';
 import { Confirm, Dialog } from '../kit/dialog';
+import { ErrorLine } from '../kit/states';
 import { BidLog } from '../log';
 import { OrderCard } from '../order';
 import { SetupReminder } from '../payments/checklist';
 import { CameraStage, isPublishing, useBroadcaster } from './camera';
 import { CancelButton, Commission, LotResult, RunningLot, UpcomingLot } from './desk';
 import { ListingEditor } from './editors';
-import { ErrorBanner, localDateTime } from './fields';
+import { localDateTime } from './fields';
 import { Loading, NotYours, Stats, StudioFrame, totalViewers } from './frame';
 import { MediaEditor } from './media';
 import { RemoveBid } from './removebid';
@@ -94,7 +95,7 @@ export function AuctionStudio({ id }: { id: string }): VNode {
       }
       panel={{ title: t('room.details'), count: requests, content: <Details room={room} auction={auction} /> }}
     >
-      {hasUploadError && <ErrorBanner text={t('goods.failed')} />}
+      {hasUploadError && <ErrorLine text={t('goods.failed')} />}
       {isOver ? (
         <Closed auction={auction} />
       ) : phase === 'live' || phase === 'paused' ? (
@@ -170,7 +171,7 @@ function BeforeStart({
           onStart={() => action.run(() => command(id, 'start'))}
         />
       </div>
-      <ErrorBanner text={action.error} />
+      <ErrorLine problem={action.problem} />
       <div class="lever-row">
         <button type="button" class="button soft" data-testid="edit" onClick={() => setDialog('edit')}>
           <Edit />
@@ -232,7 +233,7 @@ function ScheduleDialog({ auction, onClose }: { auction: Auction; onClose: () =>
             {t(isPast ? 'studio.err.past' : 'studio.scheduleHint')}
           </p>
         </div>
-        <ErrorBanner text={action.error} />
+        <ErrorLine problem={action.problem} />
         <button type="submit" class="button big" disabled={action.isBusy || value === '' || isPast}>
           {t('studio.scheduleGo')}
         </button>

@@ -12,10 +12,10 @@ import { Cover } from '../cover';
 import { Gavel, Pause, Play } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
-import { WarningBanner } from '../kit/states';
+import { ErrorLine, WarningBanner } from '../kit/states';
 import { personName } from '../log';
 import { sellerFees } from '../room/terms';
-import { durationLabel, ErrorBanner } from './fields';
+import { durationLabel } from './fields';
 
 /** Lots up to this long are extended in smaller steps. */
 const SHORT_LOT_MS = 60_000;
@@ -62,7 +62,7 @@ export function RunningLot({
       </div>
       <div class="levers">
         {auction.frozen && <WarningBanner text={t('reason.frozen')} />}
-        <ErrorBanner text={action.error} />
+        <ErrorLine problem={action.problem} />
         <div class="lever-row">
           {phase !== 'paused' && (
             <GuardedButton

@@ -19,7 +19,8 @@ import { type Key, t } from '../../i18n';
 import { useAction } from '../../state/action';
 import { useCurrencies } from '../../state/catalog';
 import { plainOptions } from '../kit/options';
-import { AmountField, DurationField, ErrorBanner, Field } from './fields';
+import { ErrorLine } from '../kit/states';
+import { AmountField, DurationField, Field } from './fields';
 import { LevelField, useOfferedLevels } from './level';
 import { Ladder } from './tiers';
 
@@ -89,7 +90,7 @@ export function ListingForm({
         </Options>
       </div>
       <div class="form-footer">
-        <ErrorBanner text={action.error} />
+        <ErrorLine problem={action.problem} />
         <button type="submit" class="button" disabled={action.isBusy}>
           {t(submitLabel)}
         </button>

@@ -11,8 +11,8 @@ import { useAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
 import type { ShowRoom } from '../../state/show';
 import { LotSearch, NoMatch } from '../kit/lotsearch';
+import { ErrorLine } from '../kit/states';
 import { AddLotDialog } from './addlot';
-import { ErrorBanner } from './fields';
 import { BulkActions } from './lots/bulk';
 import { LotEditor } from './lots/editor';
 import { useReordering } from './lots/reorder';
@@ -81,7 +81,7 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
           )}
         </div>
       )}
-      <ErrorBanner text={action.error} />
+      <ErrorLine problem={action.problem} />
       {shown.length + started.length === 0 && (isSearching ? <NoMatch /> : <p class="empty">{t('studio.lot.none')}</p>)}
       <ol ref={order.list} data-testid="waiting">
         {shown.map((lot, index) => {

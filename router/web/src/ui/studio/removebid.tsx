@@ -7,8 +7,8 @@ import { letIn as setBidderStatus, problemOf, removeBids } from '../../net/api';
 import { useAction } from '../../state/action';
 import { changeInAllRooms } from '../carryover';
 import { Confirm } from '../kit/dialog';
+import { ErrorLine } from '../kit/states';
 import { personName } from '../log';
-import { ErrorBanner } from './fields';
 
 /** Tries the removal first, because a seller cannot ban a user whom staff have already banned. */
 async function banAndRemove({ id, seller }: Auction, bidder: string): Promise<void> {
@@ -39,7 +39,7 @@ export function RemoveBid({ auction }: { auction: Auction }): VNode | null {
       >
         {t('studio.removeBid')}
       </button>
-      <ErrorBanner text={action.error} />
+      <ErrorLine problem={action.problem} />
       {target?.lot === id && (
         <Confirm
           danger

@@ -17,13 +17,13 @@ import { Edit, Plus } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { lazy } from '../kit/lazy';
+import { ErrorLine } from '../kit/states';
 import { BidLog } from '../log';
 import { SetupReminder } from '../payments/checklist';
 import { AddLotDialog } from './addlot';
 import { CameraStage, isPublishing, useBroadcaster } from './camera';
 import { Commission, LotResult, RunningLot, UpcomingLot } from './desk';
 import { ShowEditor } from './editors';
-import { ErrorBanner } from './fields';
 import { Loading, NotYours, Stats, StudioFrame, totalViewers } from './frame';
 import { AdjustButton } from './lots/runnow';
 import { SoldLots } from './lots/sold';
@@ -165,7 +165,7 @@ function BetweenLots({
           )}
         </LotResult>
       )}
-      <ErrorBanner text={action.error} />
+      <ErrorLine problem={action.problem} />
       {next && !show.rehearsal && <SetupReminder currency={next.currency} />}
       <div class="desk-next">
         {next ? (
@@ -216,7 +216,7 @@ function EndShow({ room, show }: ShowProps): VNode {
           onYes={() => action.run(() => endShow(show.id).then((ended) => room.changed(ended)))}
           onNo={() => setIsAsking(false)}
         >
-          <ErrorBanner text={action.error} />
+          <ErrorLine problem={action.problem} />
         </Confirm>
       )}
     </>

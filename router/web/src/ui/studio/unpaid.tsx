@@ -8,7 +8,7 @@ import { useSingleAction } from '../../state/action';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { partyName } from '../kit/names';
-import { ErrorBanner } from './fields';
+import { ErrorLine } from '../kit/states';
 
 export const isAwaitingBuyer = ({ state }: OrderDetails): boolean =>
   state === 'awaiting_checkout' || state === 'awaiting_payment';
@@ -58,7 +58,7 @@ export function UnpaidLot({
           onYes={cancel}
           onNo={close}
         >
-          <ErrorBanner text={dialog === 'paying' ? t('unpaid.paying') : error} />
+          <ErrorLine text={dialog === 'paying' ? t('unpaid.paying') : error} />
         </Confirm>
       )}
     </div>

@@ -8,7 +8,7 @@ import { exportInvoices, exportTaxReport, getTaxReport } from '../../net/tax';
 import { query } from '../../state/navigation';
 import { usePaged } from '../../state/paged';
 import { AmountRow } from '../books/parts';
-import { Back } from '../icons';
+import { BackLink } from '../kit/backlink';
 import { SheetDownloads } from '../kit/downloads';
 import { PageEnd } from '../kit/states';
 import { sectionPath } from '../site/sections';
@@ -26,10 +26,7 @@ export function TaxTab(): VNode {
   return (
     <>
       <div>
-        <a class="back" href={TAB_PATH}>
-          <Back />
-          {t('tax.report')}
-        </a>
+        <BackLink href={TAB_PATH} label={t('tax.report')} />
       </div>
       {seller ? <Invoices key={seller} seller={seller} /> : <YearlyReport isOwn={false} />}
     </>

@@ -8,7 +8,7 @@ import { useAction } from '../../../state/action';
 import { withinRateLimit } from '../../../state/addlots';
 import type { ShowRoom } from '../../../state/show';
 import { Confirm } from '../../kit/dialog';
-import { ErrorBanner } from '../fields';
+import { ErrorLine } from '../../kit/states';
 import { BulkEditDialog } from './bulkedit';
 
 export function BulkActions({ room, lots, onDone }: { room: ShowRoom; lots: Lot[]; onDone: () => void }): VNode {
@@ -49,7 +49,7 @@ export function BulkActions({ room, lots, onDone }: { room: ShowRoom; lots: Lot[
           </button>
         ))}
       </div>
-      {!open && <ErrorBanner text={action.error} />}
+      {!open && <ErrorLine problem={action.problem} />}
       {open?.dialog === 'edit' && <BulkEditDialog lots={lots} preBids={open.preBids} onDone={onDone} onClose={close} />}
       {open?.dialog === 'remove' && (
         <Confirm
@@ -63,7 +63,7 @@ export function BulkActions({ room, lots, onDone }: { room: ShowRoom; lots: Lot[
           {open.preBids > 0 && (
             <p class="banner warn">{`${tn('studio.preBids', open.preBids)}. ${t('studio.preBids.remove')}`}</p>
           )}
-          <ErrorBanner text={action.error} />
+          <ErrorLine problem={action.problem} />
         </Confirm>
       )}
     </div>

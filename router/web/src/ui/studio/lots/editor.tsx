@@ -10,8 +10,8 @@ import { changeLot, countPreBids, removeLot } from '../../../net/studio';
 import { useSingleAction } from '../../../state/action';
 import type { ShowRoom } from '../../../state/show';
 import { Confirm } from '../../kit/dialog';
+import { ErrorLine } from '../../kit/states';
 import { ListingEditor } from '../editors';
-import { ErrorBanner } from '../fields';
 import { useLabelField } from './label';
 
 interface Warning {
@@ -75,7 +75,7 @@ export function LotEditor({ room, lot, auction, preBids, onDuplicate, onClose }:
             {t('studio.lot.remove')}
           </button>
         </div>
-        <ErrorBanner text={action.error} />
+        <ErrorLine problem={action.problem} />
         {preBids > 0 && <p class="banner warn">{`${tn('studio.preBids', preBids)}. ${t('prepare.preBidsNote')}`}</p>}
         {label.field}
       </ListingEditor>

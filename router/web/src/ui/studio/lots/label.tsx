@@ -7,7 +7,8 @@ import { problemOf } from '../../../net/api';
 import { labelLot } from '../../../net/studio';
 import { useSingleAction } from '../../../state/action';
 import type { ShowRoom } from '../../../state/show';
-import { ErrorBanner, Field } from '../fields';
+import { ErrorLine } from '../../kit/states';
+import { Field } from '../fields';
 
 const LABEL_MAX = 12;
 
@@ -60,7 +61,7 @@ export function useLabelField(room: ShowRoom, lot: Lot): { field: VNode; save: (
           </div>
         )}
       </Field>
-      <ErrorBanner text={action.error} />
+      <ErrorLine problem={action.problem} />
     </form>
   );
   return { field, save };

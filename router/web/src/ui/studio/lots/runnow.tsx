@@ -9,8 +9,9 @@ import { useSingleAction } from '../../../state/action';
 import { closeSheet, sheetValue } from '../../../state/sheets';
 import type { ShowRoom } from '../../../state/show';
 import { Confirm } from '../../kit/dialog';
+import { ErrorLine } from '../../kit/states';
 import { termsLine } from '../desk';
-import { AmountField, DurationField, ErrorBanner } from '../fields';
+import { AmountField, DurationField } from '../fields';
 import { LotSummary } from './summary';
 
 async function priceError(show: string, lot: Lot, price: number): Promise<Key | undefined> {
@@ -57,7 +58,7 @@ export function RunNowDialog({ room, lot, onClose }: { room: ShowRoom; lot: Lot;
           {t('studio.noVideo.text', { title: lot.title })}
         </p>
       )}
-      <ErrorBanner text={error ? t(error) : action.error} />
+      <ErrorLine text={error ? t(error) : action.error} />
     </Confirm>
   );
 }

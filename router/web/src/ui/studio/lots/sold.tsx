@@ -11,9 +11,9 @@ import { usePolling } from '../../../state/polling';
 import type { ShowRoom } from '../../../state/show';
 import { GuardedButton } from '../../kit/guarded';
 import { LotSearch, NoMatch } from '../../kit/lotsearch';
+import { ErrorLine } from '../../kit/states';
 import { personName } from '../../log';
 import { termsLine } from '../desk';
-import { ErrorBanner } from '../fields';
 import { isAwaitingBuyer, UnpaidLot } from '../unpaid';
 import { LotSummary } from './summary';
 
@@ -36,7 +36,7 @@ export function SoldLots({ room, show }: { room: ShowRoom; show: Show }): VNode 
       <div class="queue-tools">
         <LotSearch query={query} onInput={setQuery} />
       </div>
-      <ErrorBanner text={action.error} />
+      <ErrorLine problem={action.problem} />
       {shown.length === 0 && <NoMatch />}
       <ol data-testid="started">
         {shown.map((lot, index) => {
