@@ -75,7 +75,9 @@ function follow(me: string): () => void {
   const message = (told: ServerMessage) => {
     if (told.t === 'summary' && told.user === me) {
       const { offers, unread, started_show: saved } = told.summary;
-      if (offers.length > 0 && unread.purchases > 0 && unread.latest !== summary.peek()?.unread.latest) offered.run();
+      const before = summary.peek();
+      const hasChanged = unread.latest !== before?.unread.latest || offers.join() !== before.offers.join();
+      if (offers.length > 0 && unread.purchases > 0 && hasChanged) offered.run();
       summary.value = told.summary;
       setAuctions(told.summary.auctions);
       announceShows(told.summary.live, told.summary.reminders);

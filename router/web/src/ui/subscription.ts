@@ -36,7 +36,7 @@ export function useSubscription(options: SubscriptionOptions): { isOn: boolean; 
   const requests = useRef<Promise<unknown>>(Promise.resolve());
   const isOn = chosen ?? isStored;
   const undo = (caught: unknown): void => {
-    choose(isOn);
+    choose(isOn === isStored ? undefined : isOn);
     toast(reason(problemOf(caught).code, problemOf(caught)));
   };
   const toggle = (): void => {

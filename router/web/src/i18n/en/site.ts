@@ -91,7 +91,6 @@ export const site = {
   'provider.kakao': 'Kakao',
   'provider.naver': 'Naver',
 
-
   'notice.outbid': 'You’ve been outbid on “{title}”: {amount}',
   'notice.soon': '“{title}” starts in a few minutes',
   'notice.restored': 'You lead “{title}” again at {amount}. Any max bid has ended',

@@ -93,7 +93,6 @@ export const site: Record<keyof typeof english, string> = {
   'provider.kakao': '카카오',
   'provider.naver': '네이버',
 
-
   'notice.outbid': '‘{title}’에 {amount} 상위 입찰이 들어왔어요',
   'notice.soon': '‘{title}’ 경매가 곧 시작돼요',
   'notice.restored': '‘{title}’ 다시 최고 입찰자예요({amount}). 자동 입찰은 종료됐어요',
