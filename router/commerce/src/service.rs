@@ -117,13 +117,16 @@ impl Commerce {
     }
 
     async fn dispatch(&self, request: &[u8]) -> Result<Box<RawValue>> {
-        let ForwardedOperation { name, input } = serde_json::from_slice(request).map_err(|_| unreadable("?"))?;
+        let operation: ForwardedOperation = serde_json::from_slice(request).map_err(|_| unreadable("?"))?;
         let handler = *self
             .registry
             .operations
-            .get(name.as_str())
-            .ok_or_else(|| unreadable(&name))?;
-        handler(&self.cx, input.get()).await
+            .get(operation.name.as_str())
+            .ok_or_else(|| unreadable(&operation.name))?;
+        match handler(&self.cx, operation.input.get()).await {
+            Err(error) if !operation.accepts_causes => Err(error.unexplained()),
+            result => result,
+        }
     }
 }
 

@@ -1,14 +1,15 @@
-// The pages recognize some refusals by their English detail, so rewording one must not go unnoticed.
+// A problem's `detail` is English prose that the server may reword. Pages branch on `code`, `field` and `cause`.
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { REFUSAL_PHRASES } from '../src/core/refusals';
 
-const COMMERCE = new URL('../../commerce/', import.meta.url);
+const SOURCE = new URL('../src/', import.meta.url);
+const TEXT = String.raw`(?:\bdetail|\brefusal(?:\.why)?|(?:problem|caught|denial|error)\)?\??\.(?:message|title))\b`;
+const SEARCHED = String.raw`${TEXT}(?: \?\? ''\))?\??\.(?:includes|startsWith|endsWith|match|indexOf|split)\(`;
+const MATCHED = new RegExp(String.raw`${SEARCHED}|\.(?:exec|test)\([^)]*${TEXT}|${TEXT} [=!]== ['"]`);
 
-it('recognizes refusals only by phrases that the server sends', () => {
-  const server = readdirSync(COMMERCE, { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.rs') && !path.includes('tests'))
-    .map((path) => readFileSync(new URL(path, COMMERCE), 'utf8').replace(/\\\n\s*/g, ''))
-    .join('');
-  expect(Object.values(REFUSAL_PHRASES).filter((phrase) => !server.includes(phrase))).toEqual([]);
+it('never tells refusals apart by their text', () => {
+  const offenders = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' })
+    .filter((path) => /\.tsx?$/.test(path) && !path.includes('tests/'))
+    .filter((path) => MATCHED.test(readFileSync(new URL(path, SOURCE), 'utf8')));
+  expect(offenders).toEqual([]);
 });

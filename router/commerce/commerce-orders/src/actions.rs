@@ -23,7 +23,7 @@ use commerce_core::{
 };
 use commerce_types::{
     cards::ChargeSource,
-    error::{Error, Result},
+    error::{Cause, Error, Result},
 };
 use futures_util::future::try_join_all;
 use order_model as model;
@@ -138,7 +138,7 @@ pub async fn act(
         tax::quote_for_buyer(cx, &mut view.order).await;
         if view.order.lines[view.line].tax.is_address_refused {
             let why = "its tax cannot be determined; check the region and the postal code";
-            return Err(Error::invalid("address", why));
+            return Err(Error::invalid("address", why).because(Cause::TaxUnknown));
         }
     }
     let authorization = view.order.lines[view.line].payment().filter(|_| is_payment);

@@ -70,6 +70,70 @@ pub enum Error {
     /// A shard or a service cannot be used at the moment.
     #[error("{0}")]
     Unavailable(String),
+    /// A refusal with the specifics that a client needs to explain it.
+    #[error("{error}")]
+    Explained {
+        /// The refusal, which determines the code and the status.
+        error: Box<Error>,
+        /// Which rule refused.
+        cause: Cause,
+        /// The largest value that the rule allows.
+        limit: Option<u64>,
+    },
+}
+
+/// Tells apart refusals that share a problem code and a field. The serialized names are part of the HTTP API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// The site cannot advance this refund within the seller's limit.
+    RefundLimit,
+    /// The seller owes nothing.
+    NoDebt,
+    /// The debt cannot be paid by card.
+    DebtByStaff,
+    /// A payout may be in flight.
+    PayoutInFlight,
+    /// The amount exceeds the payable balance.
+    PayoutTooLarge,
+    /// An erasure waits for a debt.
+    EraseDebt,
+    /// An erasure waits for a payout.
+    EraseBalance,
+    /// An erasure waits for the card payment of a debt.
+    ErasePayment,
+    /// An erasure waits for payments to settle.
+    EraseUnsettled,
+    /// The tax at the address cannot be determined.
+    TaxUnknown,
+    /// The address has another tax than the one that was charged.
+    TaxDiffers,
+    /// The party has sent as many photos about the order as it may.
+    TooManyPhotos,
+    /// The remaining WebRTC capacity is reserved for bidders.
+    ReservedForBidders,
+    /// The bearer token has expired.
+    TokenExpired,
+}
+
+impl Cause {
+    /// Every cause, for the API's description.
+    pub const ALL: [Cause; 14] = [
+        Cause::RefundLimit,
+        Cause::NoDebt,
+        Cause::DebtByStaff,
+        Cause::PayoutInFlight,
+        Cause::PayoutTooLarge,
+        Cause::EraseDebt,
+        Cause::EraseBalance,
+        Cause::ErasePayment,
+        Cause::EraseUnsettled,
+        Cause::TaxUnknown,
+        Cause::TaxDiffers,
+        Cause::TooManyPhotos,
+        Cause::ReservedForBidders,
+        Cause::TokenExpired,
+    ];
 }
 
 /// The refusals that only shows have.
@@ -136,6 +200,35 @@ impl Error {
         Error::Invalid {
             field: field.into(),
             why: why.into(),
+        }
+    }
+
+    /// Names the rule that refused.
+    #[must_use]
+    pub fn because(self, cause: Cause) -> Error {
+        Error::Explained {
+            error: Box::new(self),
+            cause,
+            limit: None,
+        }
+    }
+
+    /// Names the rule that refused, and the largest value that it allows.
+    #[must_use]
+    pub fn exceeding(self, cause: Cause, limit: u64) -> Error {
+        Error::Explained {
+            error: Box::new(self),
+            cause,
+            limit: Some(limit),
+        }
+    }
+
+    /// The refusal without its cause and limit.
+    #[must_use]
+    pub fn unexplained(self) -> Error {
+        match self {
+            Error::Explained { error, .. } => *error,
+            error => error,
         }
     }
 

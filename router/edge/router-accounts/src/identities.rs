@@ -59,7 +59,7 @@ pub(crate) async fn add(
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
     let account = state.accounts.own_command(&user, AccountOp::Read).await?;
     let stale =
-        || Problem::reason(auction::Reason::Invalid).with_detail("proof: invalid, expired or for another account");
+        || Problem::reason(auction::Reason::Invalid).with_field("proof", "invalid, expired or for another account");
     let verified = link::verify_proof(&state.signer, &body.proof, &user.id, wall_ms()).ok_or_else(stale)?;
     let identity = verified.id().ok_or_else(stale)?;
     if identity == user.id || is_home_of(&user.id, &identity) {

@@ -128,14 +128,14 @@ pub(crate) async fn begin(
         return Ok(see_other(&to));
     }
     let redirect = format!("{base}/auth/{id}/callback");
-    let invalid = |what: &str| Problem::reason(auction::Reason::Invalid).with_detail(what);
+    let invalid = |field: &str, why: &str| Problem::reason(auction::Reason::Invalid).with_field(field, why);
     let now = wall_ms();
     let ticket = params.link.as_deref();
     let is_detailed = params.errors.as_deref() == Some("detailed");
     let account = ticket.and_then(|ticket| link::verify_ticket(&state.signer, ticket, now));
     let bad_ticket = ticket.filter(|_| account.is_none());
     if bad_ticket.is_some_and(|ticket| !is_detailed || !link::is_ticket(&state.signer, ticket)) {
-        return Err(invalid("link: invalid or expired ticket"));
+        return Err(invalid("link", "invalid or expired ticket"));
     }
     let mut begun = LoginFlow::begin(
         &state.signer,
@@ -149,7 +149,7 @@ pub(crate) async fn begin(
     if is_detailed {
         begun = begun.and_then(|(flow, cookie)| flow.with_detailed_errors(&state.signer, &cookie));
     }
-    let (mut flow, cookie) = begun.ok_or_else(|| invalid("back: must be a path on this server"))?;
+    let (mut flow, cookie) = begun.ok_or_else(|| invalid("back", "must be a path on this server"))?;
     if bad_ticket.is_some() {
         return Ok(flow_failed(&flow, &LoginError::Expired("the link ticket")));
     }

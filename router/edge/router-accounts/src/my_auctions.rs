@@ -89,7 +89,7 @@ pub(crate) async fn list(
     AuthUser(user): AuthUser,
     params: Result<Query<MyAuctionsQuery>, QueryRejection>,
 ) -> Result<axum::Json<MyAuctionPage>, Problem> {
-    let invalid = |what: &str| Problem::reason(auction::Reason::Invalid).with_detail(what);
+    let invalid = |field: &str, why: &str| Problem::reason(auction::Reason::Invalid).with_field(field, why);
     let params = query(params)?;
     let bought = params.what.as_deref() == Some("bought");
     let relations = match params.what.as_deref() {
@@ -97,7 +97,7 @@ pub(crate) async fn list(
         Some("watching") => Relations::WATCHES,
         Some("bids" | "bought") => Relations::BIDS,
         Some("sales") => Relations::SELLS,
-        Some(_) => return Err(invalid("what: watching, bids, sales or bought")),
+        Some(_) => return Err(invalid("what", "watching, bids, sales or bought")),
     };
     let account = state.accounts.own_command(&user, AccountOp::Read).await?;
     let mut entries: Vec<(&Id, &AuctionRef)> = account

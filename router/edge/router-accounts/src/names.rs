@@ -31,7 +31,7 @@ impl NamePolicy {
     /// Normalizes and checks a name that the user typed.
     pub fn chosen(&self, name: &str) -> Result<CleanText, Problem> {
         let name = CleanText::new(name).checked(NAME_MAX);
-        let name = name.map_err(|cause| Problem::reason(Reason::Invalid).with_detail(format!("name: {cause}")))?;
+        let name = name.map_err(|cause| Problem::reason(Reason::Invalid).with_field("name", cause))?;
         if self.0.refuses_name(&BTreeSet::new(), &name) {
             return Err(Problem::edge(EdgeCode::BannedName));
         }

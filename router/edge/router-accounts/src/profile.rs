@@ -211,7 +211,7 @@ pub(crate) async fn names(
     query: Result<Query<NamesQuery>, QueryRejection>,
 ) -> Result<axum::Json<Names>, Problem> {
     state.limits.check_names(peer)?;
-    let invalid = || Problem::reason(Reason::Invalid).with_detail("id: must be 1 to 50 comma-separated ids");
+    let invalid = || Problem::reason(Reason::Invalid).with_field("id", "must be 1 to 50 comma-separated ids");
     let Query(query) = query.map_err(|_| invalid())?;
     let ids: Option<Vec<Id>> = query.id.split(',').map(Id::parse).collect();
     let ids = ids.filter(|ids| ids.len() <= NAMES_MAX).ok_or_else(invalid)?;
@@ -272,8 +272,8 @@ pub(crate) async fn administer(
     let mut account = state.accounts.command(&target_id, AccountOp::Read).await?;
     let mut commands = Vec::new();
     if let Some(roles) = &request.roles {
-        let known = "roles: bidder, seller, moderator, auditor, operator";
-        let unknown = || Problem::reason(Reason::Invalid).with_detail(known);
+        let why = "bidder, seller, moderator, auditor, operator";
+        let unknown = || Problem::reason(Reason::Invalid).with_field("roles", why);
         let rights = router_auth::rights(roles).ok_or_else(unknown)?;
         let names = router_auth::roles(rights).join(", ");
         let names = if names.is_empty() { "none" } else { &names };

@@ -122,16 +122,16 @@ impl ApiTokens {
 
 /// Validates a request.
 fn new_record(who: &str, request: &NewApiToken, token: &str) -> Result<TokenRecord, Problem> {
-    let invalid = |detail: String| Problem::reason(Reason::Invalid).with_detail(detail);
+    let invalid = |field: &str, why: &str| Problem::reason(Reason::Invalid).with_field(field, why);
     if api_token::actor_id(&request.name).is_none() {
-        return Err(invalid("name: 1 to 48 of A-Z a-z 0-9 _ -".into()));
+        return Err(invalid("name", "1 to 48 of A-Z a-z 0-9 _ -"));
     }
     let known: Vec<&str> = api_scopes().map(|(scope, _)| scope).collect();
     if request.scopes.is_empty() || request.scopes.iter().any(|scope| !known.contains(&scope.as_str())) {
-        return Err(invalid(format!("scopes: one or more of {}", known.join(", "))));
+        return Err(invalid("scopes", &format!("one or more of {}", known.join(", "))));
     }
     if request.expires_in_s.is_some_and(|s| !(1..=LIFETIME_MAX_S).contains(&s)) {
-        return Err(invalid("expires_in_s: between one second and ten years".into()));
+        return Err(invalid("expires_in_s", "between one second and ten years"));
     }
     let scopes = known.into_iter().map(String::from);
     let now_ms = wall_ms();

@@ -20,7 +20,7 @@ use commerce_core::records::{Erasure, Export, Page, RecordKind, RecordStore, Ret
 use quick_cache::sync::Cache;
 use ring::digest::{SHA256, digest};
 use router_core::{
-    http::problem::Problem,
+    http::problem::{Cause, Problem},
     util::{ids::is_account_id, time::wall_ms},
 };
 use serde::{Deserialize, Serialize};
@@ -184,7 +184,7 @@ impl ApiTokenVerifier {
         let stored = stored.filter(|stored| stored.value.hash == token.hash);
         let record = stored.ok_or_else(unknown_token)?.value;
         if record.expires_ms.is_some_and(|expires_ms| expires_ms <= wall_ms()) {
-            return Err(Problem::unauthenticated("the API token has expired"));
+            return Err(Problem::unauthenticated("the API token has expired").with_cause(Cause::TokenExpired));
         }
         Ok(record)
     }

@@ -42,7 +42,7 @@ pub use extract::{AuthUser, Bidder, Caller, ConfirmedCaller, TokenUser};
 use jsonwebtoken::Algorithm;
 use quick_cache::sync::Cache;
 use router_core::{
-    http::problem::Problem,
+    http::problem::{Cause, Problem},
     options::{Options, Secret},
     util::{cache_capacity::CacheCapacity, time::wall_ms},
 };
@@ -162,7 +162,10 @@ pub enum TokenError {
 
 pub fn invalid_token(why: TokenError) -> Problem {
     tracing::debug!(%why, "rejected a token");
-    Problem::unauthenticated(&why.to_string())
+    Problem {
+        cause: matches!(why, TokenError::Expired).then_some(Cause::TokenExpired),
+        ..Problem::unauthenticated(&why.to_string())
+    }
 }
 
 #[derive(Serialize, Deserialize)]

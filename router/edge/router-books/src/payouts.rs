@@ -83,7 +83,8 @@ pub(crate) async fn list(
 ) -> Result<axum::Json<BalancePayoutPage>, Problem> {
     let request = query(params)?;
     let seller = state.admit_reader(&user, request.seller.as_deref()).await?;
-    let bad_cursor = |_| Problem::edge(EdgeCode::BadRequest).with_detail("cursor: must be the next of a previous page");
+    let bad_cursor =
+        |_| Problem::edge(EdgeCode::BadRequest).with_field("cursor", "must be the next of a previous page");
     let cursor = request.cursor.as_deref().filter(|text| !text.is_empty());
     let before = cursor.map(str::parse::<u64>).transpose().map_err(bad_cursor)?;
     let limit = request

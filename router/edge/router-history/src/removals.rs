@@ -30,7 +30,7 @@ pub(crate) struct ChatRemovalRequest {
 
 impl ChatRemovalRequest {
     fn sender(&self) -> Result<Id, Problem> {
-        Id::parse(&self.who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
+        Id::parse(&self.who).ok_or_else(|| Problem::reason(Reason::Invalid).with_field("who", "must be a user id"))
     }
 }
 
@@ -125,7 +125,7 @@ pub(crate) async fn wipe(
         cseq,
         at_ms,
     } = request;
-    let room = Id::parse(&room).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("room: must be an id"))?;
+    let room = Id::parse(&room).ok_or_else(|| Problem::reason(Reason::Invalid).with_field("room", "must be an id"))?;
     let mut chat = ModeratedChat::open(&state.redactions, &room, &user).await?;
     let what = sentence!("Wiped message {}/{} in the chat of {}", chat_epoch, cseq, room);
     let entry = state.audit.begin(&user, what, None).await?;

@@ -328,6 +328,9 @@ async fn spectators_without_hls_leave_half_of_the_reserve_to_bidders() {
     kit.fake.sfu.use_half_of_reserve();
     assert_eq!(status("tea?region=eu&spectator=true").await, 503);
     assert_eq!(status("cup?region=eu&fallback=hls").await, 503);
+    let offer = kit.http.post(kit.url("/whep/tea?region=eu&fallback=hls")).body("v=0");
+    let (_, problem) = router_testkit::harness::send_json(offer.header("content-type", "application/sdp")).await;
+    assert_eq!(problem["cause"], "reserved_for_bidders");
     assert_eq!(status("tea?region=us&spectator=true").await, 201);
     assert_eq!(status("tea?region=eu").await, 201);
 }

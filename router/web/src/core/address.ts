@@ -46,8 +46,6 @@ export function addressLines({ country, line1, line2, city, region, postal_code 
   return lines.filter((line): line is string => Boolean(line));
 }
 
-/** The field that a refusal's `detail` names, if any. */
-export const refusedField = (
-  { country }: ShippingAddress,
-  detail: string | null | undefined,
-): AddressField | undefined => addressFields(country).find((name) => detail?.startsWith(`address.${name}:`));
+/** The form's field at the path that a refusal names, if any. */
+export const refusedField = ({ country }: ShippingAddress, path: string | null | undefined): AddressField | undefined =>
+  addressFields(country).find((name) => path === `address.${name}`);

@@ -17,7 +17,7 @@ const ACCOUNT_FIELDS = ['bank_code', 'number', 'holder'] as const;
 export type AccountField = (typeof ACCOUNT_FIELDS)[number];
 
 export const refusedAccountField = (problem: Problem | undefined): AccountField | undefined =>
-  ACCOUNT_FIELDS.find((field) => problem?.detail?.startsWith(`${field}:`));
+  ACCOUNT_FIELDS.find((field) => field === problem?.field);
 
 /** Any result shows that the file has reached the bank. */
 export const mayBeUnsent = (file: Pick<BankFileSummary, 'status' | 'open' | 'transfers'>): boolean =>

@@ -66,10 +66,6 @@ export function toIdentity(kind: SellerKind, values: IdentityValues, rules: Iden
   return { kind, details: toDetails(shown), ...pick(shown, PRIVATE_FIELDS) };
 }
 
-/** The field that a problem's detail names. */
-export const refusedField = (detail: string | null | undefined): IdentityField | undefined =>
-  ALL_FIELDS.find((field) => detail?.startsWith(`${field}:`));
-
 export const formatRevenue = (revenue: readonly Revenue[]): string =>
   revenue.map(({ currency, amount }) => `${currency} ${plainMoney(amount, currency)}`).join('; ');
 

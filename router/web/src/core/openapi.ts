@@ -358,6 +358,57 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/admin/demo": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the result of the latest rush or kill. Only in `rushroom demo`. */
+        get: operations["getAdminDemo"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/demo/kill/{id}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Kill a node while bots bid in an auction that it leads, and measure the failover. Only in `rushroom demo`. */
+        post: operations["postAdminDemoKill"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/admin/demo/rush": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Send a rush of bids to a new auction, and check them against its history. Only in `rushroom demo`. */
+        post: operations["postAdminDemoRush"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/admin/disputes": {
         parameters: {
             query?: never;
@@ -423,8 +474,9 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * List the exposures of sellers and buyers: first those whose money waits for a person, and then by the share of
-         *     their limit. Buyers within a tenth of their limit are left out. For operators and auditors.
+         * List the exposures of sellers and buyers.
+         * @description Limits that need a review come first, then other money that waits for a person, and then the rest. Each group is
+         *     sorted by the share of the limit. Buyers within a tenth of their limit are left out. For operators and auditors.
          */
         get: operations["getAdminExposures"];
         put?: never;
@@ -7335,6 +7387,53 @@ export interface components {
          * @description Use `AuditPage`.
          */
         DeedPage: components["schemas"]["AuditPage"];
+        /** @description A rush of bids on one auction, with or without a node kill. It is running until it has a result or an error. */
+        DemoExperiment: {
+            /** @description Why nothing could be measured. */
+            error?: string | null;
+            /**
+             * Format: int64
+             * @description The node to kill.
+             */
+            node?: number | null;
+            result?: components["schemas"]["DemoResult"] | null;
+        };
+        /** @description What the bots of an experiment measured. */
+        DemoResult: {
+            /**
+             * Format: int64
+             * @description Bids that were acknowledged as accepted.
+             */
+            accepted: number;
+            /** @description The auction in which they bid. */
+            auction: string;
+            /**
+             * Format: int64
+             * @description Bids sent.
+             */
+            bids: number;
+            /**
+             * Format: int64
+             * @description After a kill, the auction shards that the node led and another node now leads.
+             */
+            leaders_moved?: number | null;
+            /**
+             * Format: int64
+             * @description Accepted bids that the auction's history does not hold exactly as they were acknowledged.
+             */
+            missing: number;
+            /**
+             * Format: int64
+             * @description The time from a kill until the first bid sent after it was accepted.
+             */
+            pause_ms?: number | null;
+        };
+        /** @description The state of a demo. */
+        DemoStatus: {
+            experiment?: components["schemas"]["DemoExperiment"] | null;
+            /** @description The values of `login_hint` with which `/auth/oidc` signs in to one of the demo's own accounts. */
+            login_hints: string[];
+        };
         /** @description A page of open disputes. */
         DisputeQueue: {
             /** @description Oldest first. A page may be short, or empty, and still have a `next`. */
@@ -8119,7 +8218,7 @@ export interface components {
              * @description What happened. Later releases may add kinds, so a client must accept an unknown one.
              * @enum {string}
              */
-            kind: "show_scheduled" | "show_started" | "show_rescheduled" | "show_canceled" | "dispute_queued" | "work_queued" | "won" | "payment_due" | "offered" | "payment_declined" | "payment_rejected" | "payment_confirmed" | "receipt" | "shipped" | "delivered" | "refunded" | "pre_bid_discarded" | "sold" | "payout_account_needed" | "payment_reported" | "payment_received" | "address_changed" | "paid_out" | "payout_returned" | "bank_account_changed" | "chargeback" | "payment_held" | "canceled" | "message" | "dispute_opened" | "dispute_resolved" | "refund_offered" | "refund_offer_declined" | "withdrawal_receipt" | "buyer_canceled" | "return_requested" | "return_shipped" | "return_arrived" | "return_closed" | "identity_required" | "identity_overdue" | "identity_verified" | "identity_rejected" | "application_approved" | "application_rejected";
+            kind: "show_scheduled" | "show_started" | "show_rescheduled" | "show_canceled" | "dispute_queued" | "work_queued" | "won" | "payment_due" | "offered" | "payment_declined" | "payment_rejected" | "payment_confirmed" | "receipt" | "shipped" | "delivered" | "refunded" | "pre_bid_discarded" | "sold" | "payout_account_needed" | "payment_reported" | "payment_received" | "address_changed" | "paid_out" | "payout_returned" | "bank_account_changed" | "chargeback" | "payment_held" | "canceled" | "message" | "dispute_opened" | "dispute_resolved" | "refund_offered" | "refund_offer_declined" | "withdrawal_receipt" | "buyer_canceled" | "return_requested" | "return_shipped" | "return_arrived" | "return_closed" | "return_accepted" | "identity_required" | "identity_overdue" | "identity_verified" | "identity_rejected" | "application_approved" | "application_rejected";
             /**
              * Format: int64
              * @description The number of further lots that it is about.
@@ -10594,12 +10693,24 @@ export interface components {
         };
         /** @description An RFC 9457 problem. */
         Problem: {
+            /**
+             * @description Which rule refused, where several share a `code` and a `field`. Later releases add values.
+             * @enum {string}
+             */
+            cause?: "refund_limit" | "no_debt" | "debt_by_staff" | "payout_in_flight" | "payout_too_large" | "erase_debt" | "erase_balance" | "erase_payment" | "erase_unsettled" | "tax_unknown" | "tax_differs" | "too_many_photos" | "reserved_for_bidders" | "token_expired";
             /** @description The stable error code. */
             code: string;
             /** @description Details for developers. */
             detail?: string | null;
+            /** @description The request's field or query parameter that was refused, as a path such as `address.city` or `rates[2].country`. */
+            field?: string | null;
             /** @description A one-line summary in Korean. */
             ko: string;
+            /**
+             * Format: int64
+             * @description The largest amount, count or length that would have been accepted.
+             */
+            limit?: number | null;
             /**
              * Format: int32
              * @description For `busy`: milliseconds to wait before retrying with the same id.
@@ -12216,7 +12327,7 @@ export interface components {
          * @description What a step checks. Those from `sellers` on appear once a preset has been applied.
          * @enum {string}
          */
-        SetupTopic: "preset" | "business" | "payments" | "email" | "terms" | "privacy" | "sellers" | "returns" | "dispatch" | "shipping" | "tax" | "commission_tax";
+        SetupTopic: "preset" | "business" | "payments" | "commission" | "email" | "terms" | "privacy" | "sellers" | "returns" | "dispatch" | "shipping" | "tax" | "commission_tax";
         /** @description One shard's traffic. */
         ShardActivity: {
             /**
@@ -12683,7 +12794,7 @@ export interface components {
         };
         /** @description A preset that an operator can apply. */
         SitePreset: {
-            /** @description Where its operator can be established. */
+            /** @description Where its operator can be established. It omits the countries whose currency the card processor cannot charge. */
             countries: string[];
             id: string;
             name: string;
@@ -15030,6 +15141,127 @@ export interface operations {
             };
             /** @description Service Unavailable */
             503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getAdminDemo: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DemoStatus"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAdminDemoKill: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: number;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Accepted */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAdminDemoRush: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Accepted */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Not Found */
+            404: {
                 headers: {
                     [name: string]: unknown;
                 };

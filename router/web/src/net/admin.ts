@@ -66,7 +66,7 @@ async function send(path: string, { method = 'GET', body, base, timeoutMs }: Req
   throw new AdminError(
     response.status,
     reply.refused ?? {
-      code: reply.code ?? 'unavailable',
+      code: reply.cause ?? reply.code ?? 'unavailable',
       why: reply.detail ?? reply.title ?? '',
       may_be_forced: false,
     },

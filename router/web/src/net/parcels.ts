@@ -51,7 +51,7 @@ export async function shipParcel(parcel: ParcelDetails, shipment: Shipment): Pro
     ...(packed.length > 0 && { lots: packed.map(({ auction }) => auction) }),
   }).catch((caught: unknown) => {
     // The server names `lots` if one of the others has been canceled, disputed or shipped.
-    throw problemOf(caught).detail?.startsWith('lots:') ? new Refused(STALE) : caught;
+    throw problemOf(caught).field === 'lots' ? new Refused(STALE) : caught;
   });
 }
 

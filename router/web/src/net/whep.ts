@@ -397,9 +397,9 @@ export class Watcher {
 /** The node rejects an offer that lacks the stream's codec, such as H.264 in a Firefox without OpenH264. */
 const isCodecRefusal = (error: unknown): boolean => finalRefusal(error)?.code === 'bad_request';
 
-/** Only the detail tells the edge's refusal of a spectator from an SFU's `busy`, which may be a momentarily full queue. */
+/** The cause tells the edge's refusal of a spectator from an SFU's `busy`, which may be a momentarily full queue. */
 export const isReserveRefusal = (error: unknown): boolean =>
-  error instanceof Refused && error.problem.code === 'busy' && (error.problem.detail ?? '').includes('reserved for bidders');
+  error instanceof Refused && error.problem.cause === 'reserved_for_bidders';
 
 function countersOf(report: RTCStatsReport): Counters {
   const rows = [...report.values() as Iterable<RTCInboundRtpStreamStats>].filter((row) => row.type === 'inbound-rtp');

@@ -85,6 +85,9 @@ pub struct ForwardedOperation {
     pub name: String,
     /// The operation as JSON.
     pub input: Box<RawValue>,
+    /// Whether the sender can decode `Error::Explained`, which a node of release 0.5.0 cannot.
+    #[serde(default)]
+    pub accepts_causes: bool,
 }
 
 /// Erases what the host stores about a user outside that user's partition. It must be safe to repeat.
@@ -275,8 +278,11 @@ impl Context {
 /// The JSON of a [`ForwardedOperation`]. It is empty if the input cannot be encoded, which the leader refuses.
 fn encode_request(name: &str, input: serde_json::Result<Box<RawValue>>) -> bytes::Bytes {
     let request = input.and_then(|input| {
-        let name = name.into();
-        serde_json::to_vec(&ForwardedOperation { name, input })
+        serde_json::to_vec(&ForwardedOperation {
+            name: name.into(),
+            input,
+            accepts_causes: true,
+        })
     });
     request.unwrap_or_default().into()
 }

@@ -16,7 +16,7 @@ use commerce_core::{
     webhooks::{self, WebhookEvent},
 };
 use commerce_types::{
-    error::{Error, Result},
+    error::{Cause, Error, Result},
     ids::short_hash,
     payouts::PayoutReport,
 };
@@ -191,14 +191,14 @@ pub async fn pay_by_hand(
     let state = &funds.book.batches;
     if funds.book.has_request() || tx.now_ms() < state.in_doubt_until_ms.max(state.bank.quoted_until_ms) {
         let why = "a payout may be in flight; hold the seller's payouts, and try again in a few minutes";
-        return Err(Error::WrongState(why.into()));
+        return Err(Error::WrongState(why.into()).because(Cause::PayoutInFlight));
     }
     if amount.is_zero() || amount > funds.allowed {
         let why = format!(
             "must be above 0 and at most {}, which a batch could send now",
             funds.allowed
         );
-        return Err(Error::invalid("amount", why));
+        return Err(Error::invalid("amount", why).exceeding(Cause::PayoutTooLarge, funds.allowed.get()));
     }
     let new = funds.new_batch(tx.partition(), amount);
     let mut book = funds.book;

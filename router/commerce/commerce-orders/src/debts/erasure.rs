@@ -10,7 +10,7 @@ use commerce_core::{
     context::{Context, Operation, Transaction},
     records::Page,
 };
-use commerce_types::error::{Error, Result};
+use commerce_types::error::{Cause, Error, Result};
 use order_model::Order;
 use serde::{Deserialize, Serialize};
 
@@ -27,32 +27,36 @@ pub async fn check_settled(tx: &mut Transaction<'_>) -> Result<()> {
         return Err(Error::WrongState(why.into()));
     }
     for (code, balance) in balances::summarize(tx).await?.currencies {
-        if let Some(currency) = Currency::parse(&code)
-            && let Some(why) = obstacle(tx, currency, balance).await?
-        {
-            return Err(Error::WrongState(why));
+        if let Some(currency) = Currency::parse(&code) {
+            check_balance(tx, currency, balance).await?;
         }
     }
     Ok(())
 }
 
-async fn obstacle(tx: &mut Transaction<'_>, currency: Currency, balance: CurrencyBalance) -> Result<Option<String>> {
+async fn check_balance(tx: &mut Transaction<'_>, currency: Currency, balance: CurrencyBalance) -> Result<()> {
     let code = currency.as_str();
     let totals = SellerBook::read(tx, currency).await?.totals;
     // A batch is sent even if commission of the same amount is due.
     let awaits_batch = tx.context().pays_balances() && !(balance.available + balance.held).is_zero();
-    let why = if balance.net() < 0 {
-        format!("the account has a debt in {code}; pay it first")
+    let (cause, why) = if balance.net() < 0 {
+        let why = format!("the account has a debt in {code}; pay it first");
+        (Cause::EraseDebt, why)
     } else if balance.net() > 0 || awaits_batch {
-        format!("the account has a balance in {code}; wait until it has been paid out")
+        let why = format!("the account has a balance in {code}; wait until it has been paid out");
+        (Cause::EraseBalance, why)
     } else if !totals.card_payments.held.is_zero() || tx.get::<OpenDebtPage>(code).await?.is_some() {
-        format!("a card payment of the account's debt in {code} has not finished; try again in an hour")
+        let why = format!("a card payment of the account's debt in {code} has not finished; try again in an hour");
+        (Cause::ErasePayment, why)
     } else if !totals.card_payments.paid.is_zero() && risk::exposure(tx, currency).await?.next_settlement_ms.is_some() {
-        format!("the account's recent payments in {code} can still be charged back; try again once they have settled")
+        let why = format!(
+            "the account's recent payments in {code} can still be charged back; try again once they have settled"
+        );
+        (Cause::EraseUnsettled, why)
     } else {
-        return Ok(None);
+        return Ok(());
     };
-    Ok(Some(why))
+    Err(Error::WrongState(why).because(cause))
 }
 
 /// Fails while a buyer can withdraw from a delivered sale, for which they need the seller's name and address.

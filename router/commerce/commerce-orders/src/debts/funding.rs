@@ -8,7 +8,7 @@ use crate::{
     records::{LineRef, sortable},
 };
 use commerce_core::{balance_policy::BalancePolicy, context::Transaction, guest_owner::same_person};
-use commerce_types::error::{Error, Result};
+use commerce_types::error::{Cause, Error, Result};
 use order_model::{LineIndex, Money, Order, Role, Transition};
 
 /// The lines whose refunds wait no longer: the balance or the site's advance covers them, or their deadline has come.
@@ -67,11 +67,9 @@ pub(crate) async fn check_grant(tx: &mut Transaction<'_>, transition: &mut Trans
         }
         // The deadline of an unfinished refund would advance this one too.
         if after.lines[line].terms.earnings.is_some() || after.refund_by_ms(line).is_some() {
-            return Err(Error::WrongState(
-                "this sale is settled, and the site cannot advance its refund within the seller's limit; refund a \
-                 smaller amount, or ask the staff to make the refund"
-                    .into(),
-            ));
+            let why = "this sale is settled, and the site cannot advance its refund within the seller's limit; refund a \
+                 smaller amount, or ask the staff to make the refund";
+            return Err(Error::WrongState(why.into()).because(Cause::RefundLimit));
         }
         for part in &mut after.lines[line].funding {
             part.is_beyond_limit = true;

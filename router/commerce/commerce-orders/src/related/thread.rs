@@ -7,7 +7,7 @@ use commerce_core::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use commerce_types::error::{Error, Result};
+use commerce_types::error::{Cause, Error, Result};
 use order_model::Role;
 use serde::{Deserialize, Serialize};
 
@@ -213,9 +213,8 @@ impl Thread {
     /// Counts a new photo, and returns its number.
     pub fn add_photo(&mut self, by: Role) -> Result<usize> {
         if self.photos.iter().filter(|sender| **sender == by).count() >= MAX_PHOTOS_PER_ROLE {
-            return Err(Error::Limit(format!(
-                "each party can send at most {MAX_PHOTOS_PER_ROLE} photos about an order"
-            )));
+            let why = format!("each party can send at most {MAX_PHOTOS_PER_ROLE} photos about an order");
+            return Err(Error::Limit(why).exceeding(Cause::TooManyPhotos, MAX_PHOTOS_PER_ROLE as u64));
         }
         self.photos.push(by);
         Ok(self.photos.len())

@@ -12,7 +12,7 @@ use crate::{
 use commerce_types::{
     address::Address,
     cards::ChargeSource,
-    error::{Error, Result},
+    error::{Cause, Error, Result},
     ids::short_hash,
     tax::{LotTax, TaxQuote},
 };
@@ -127,7 +127,8 @@ impl Order {
             Some((scope, old)) if !scope.is_same_at(old, address) => Err(Error::invalid(
                 "address",
                 "is outside the area for which tax was charged; contact the site's staff",
-            )),
+            )
+            .because(Cause::TaxDiffers)),
             _ => Ok(()),
         }
     }
@@ -197,7 +198,7 @@ fn end_wait(draft: &mut Draft<'_>, hash: &str) -> Option<Vec<LineIndex>> {
 pub(crate) fn apply(draft: &mut Draft<'_>, action: &TaxAction) -> Result<()> {
     match action {
         TaxAction::StoreQuote { basis, quote, source } => store_quote(draft, basis, quote, source.as_ref())?,
-        TaxAction::RefuseAddress { basis } => refuse_address(draft, basis),
+        TaxAction::RefuseAddress { basis, is_excused } => refuse_address(draft, basis, *is_excused),
         TaxAction::NoteEntries { payment, filing } => {
             let known = &mut draft.payment(*payment)?.tax;
             if known.quote == filing.quote && known.entries.len() < filing.entries.len() {
@@ -249,7 +250,7 @@ fn store_quote(draft: &mut Draft<'_>, basis: &str, quote: &TaxQuote, source: Opt
 }
 
 /// Sends the lines back to checkout, where the buyer gives another address.
-fn refuse_address(draft: &mut Draft<'_>, basis: &str) {
+fn refuse_address(draft: &mut Draft<'_>, basis: &str, is_excused: bool) {
     let Some(lines) = end_wait(draft, basis) else {
         return;
     };
@@ -260,6 +261,7 @@ fn refuse_address(draft: &mut Draft<'_>, basis: &str) {
         line.shipping_fee = Money::ZERO;
         line.has_base_fee = false;
         line.tax.is_address_refused = true;
+        line.is_excused |= is_excused;
     }
     draft.record(EventKind::CheckoutReset, &lines);
     reset_parcels_without_base_fee(draft);

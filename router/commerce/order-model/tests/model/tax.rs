@@ -59,7 +59,8 @@ fn quote(shop: &mut Shop) {
 
 fn refuse_address(shop: &mut Shop) {
     let basis = shop.order.unquoted(shop.now_ms).remove(0).hash;
-    shop.ok(System, 0, Action::Tax(TaxAction::RefuseAddress { basis }));
+    let is_excused = false;
+    shop.ok(System, 0, Action::Tax(TaxAction::RefuseAddress { basis, is_excused }));
 }
 
 fn unpaid(lots: usize, mode: PaymentMode) -> Shop {
@@ -168,7 +169,14 @@ fn only_staff_move_a_paid_parcel_out_of_its_jurisdiction() {
         },
     };
     shop.ok(Buyer, 0, correct(""));
-    assert!(matches!(shop.act(Buyer, 0, correct("US")), Err(Error::Invalid { .. })));
+    let refused = shop.act(Buyer, 0, correct("US"));
+    assert!(matches!(
+        refused,
+        Err(Error::Explained {
+            cause: commerce_types::error::Cause::TaxDiffers,
+            ..
+        })
+    ));
     shop.ok(Operator, 0, correct("US"));
 }
 

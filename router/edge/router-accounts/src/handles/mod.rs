@@ -68,7 +68,7 @@ pub(crate) async fn take(
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
     let invalid = || {
         Problem::reason(Reason::Invalid)
-            .with_detail("handle: must be 3 to 20 of a-z, 0-9 and _, starting with a letter")
+            .with_field("handle", "must be 3 to 20 of a-z, 0-9 and _, starting with a letter")
     };
     let requested = match &request.handle {
         Some(handle) if RESERVED.contains(&handle.as_str()) => return Err(Problem::edge(EdgeCode::HandleTaken)),

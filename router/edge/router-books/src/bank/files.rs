@@ -46,7 +46,7 @@ pub(crate) async fn list(
     let cx = &state.commerce;
     let cursor = request.cursor.as_deref().filter(|text| !text.is_empty());
     if cursor.is_some_and(|cursor| Id::parse(cursor).is_none()) {
-        return Err(Problem::edge(EdgeCode::BadRequest).with_detail("cursor: must be the next of a previous page"));
+        return Err(Problem::edge(EdgeCode::BadRequest).with_field("cursor", "must be the next of a previous page"));
     }
     let limit = request
         .limit

@@ -36,9 +36,9 @@ impl CursorQuery {
             let (own, progress): (String, T) = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
             (own == scope).then_some(progress)
         };
-        let cause = "cursor: must be the next of a previous page of the same statement";
+        let why = "must be the next of a previous page of the same statement";
         let text = self.cursor.as_deref().filter(|text| !text.is_empty());
-        text.map(|text| decode(text).ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_detail(cause)))
+        text.map(|text| decode(text).ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_field("cursor", why)))
             .transpose()
     }
 }

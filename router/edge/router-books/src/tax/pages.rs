@@ -71,7 +71,7 @@ impl ReportReader {
             .as_ref()
             .is_some_and(|(_, progress)| !progress.is_resumable())
         {
-            return Err(Problem::edge(EdgeCode::BadRequest).with_detail("cursor: must be the next of a previous page"));
+            return Err(Problem::edge(EdgeCode::BadRequest).with_field("cursor", "must be the next of a previous page"));
         }
         Ok(())
     }

@@ -10,6 +10,14 @@ use commerce_types::error::{Error, ShowRefusal};
 impl From<Error> for Problem {
     fn from(error: Error) -> Problem {
         let problem = match &error {
+            Error::Explained { error, cause, limit } => {
+                return Problem {
+                    cause: Some(*cause),
+                    limit: limit.map(Box::new),
+                    ..Problem::from(Error::clone(error))
+                };
+            }
+            Error::Invalid { field, why } => return Problem::reason(Reason::Invalid).with_field(field, why),
             Error::NotSold => return Problem::edge(EdgeCode::NotSold),
             Error::Declined => return Problem::edge(EdgeCode::Declined),
             Error::DiskFull => return RouteError::DiskFull.into(),
@@ -20,13 +28,12 @@ impl From<Error> for Problem {
             Error::Show(ShowRefusal::QueueEmpty) => return Problem::edge(EdgeCode::QueueEmpty),
             Error::Show(ShowRefusal::InShow(_)) => Problem::edge(EdgeCode::InShow),
             Error::Show(ShowRefusal::Full(_)) => Problem::edge(EdgeCode::ShowFull),
-            Error::Show(ShowRefusal::TooMany(_)) => Problem::edge(EdgeCode::TooManyShows),
+            Error::Show(ShowRefusal::TooMany(limit)) => Problem::edge(EdgeCode::TooManyShows).with_limit(*limit),
             Error::Show(ShowRefusal::LabelTaken(_)) => Problem::edge(EdgeCode::LabelTaken),
             Error::NotFound(_) => Problem::reason(Reason::NotFound),
             Error::Forbidden(_) => Problem::reason(Reason::Auth),
             Error::WrongState(_) | Error::PaymentPageOpen => Problem::reason(Reason::WrongPhase),
             Error::Stale(_) => Problem::reason(Reason::Stale),
-            Error::Invalid { .. } => Problem::reason(Reason::Invalid),
             Error::Limit(_) => Problem::reason(Reason::Limit),
             Error::NeedsVersion(_) | Error::NewerFormat(_) | Error::Corrupt(_) | Error::Unbalanced(_) => {
                 Problem::edge(EdgeCode::Unavailable)
@@ -37,5 +44,27 @@ impl From<Error> for Problem {
             },
         };
         problem.with_detail(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use commerce_types::error::Cause;
+    use serde_json::json;
+
+    #[test]
+    fn a_cause_and_a_limit_change_nothing_else_in_a_problem() {
+        let plain = Error::invalid("amount", "is too large");
+        let mut expected = json!(Problem::from(plain.clone()));
+        assert_eq!(expected["type"], "/problems/invalid");
+        assert_eq!(expected["field"], "amount");
+        assert_eq!(expected["detail"], "amount: is too large");
+        expected["cause"] = json!("payout_too_large");
+        expected["limit"] = json!(0);
+        assert_eq!(
+            json!(Problem::from(plain.exceeding(Cause::PayoutTooLarge, 0))),
+            expected
+        );
     }
 }

@@ -14,17 +14,29 @@ use axum::{
     response::{IntoResponse, Response},
 };
 pub use codes::{EdgeCode, ProblemCode};
+pub use commerce_types::error::Cause;
 pub use responses::Problems;
 use serde::Serialize;
-use utoipa::ToSchema;
+use std::fmt::Display;
+use utoipa::{
+    ToSchema,
+    openapi::{Object, ObjectBuilder, Type},
+};
 
 /// A problem's `type` URI, serialized from its code.
 #[derive(Clone, Copy, Debug)]
-pub struct ProblemType(&'static str);
+pub enum ProblemType {
+    Edge(EdgeCode),
+    Reason(Reason),
+}
 
 impl Serialize for ProblemType {
     fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(&format_args!("/problems/{}", self.0))
+        let code = match self {
+            ProblemType::Edge(code) => code.row().0,
+            ProblemType::Reason(reason) => reason.code(),
+        };
+        to.collect_str(&format_args!("/problems/{code}"))
     }
 }
 
@@ -43,6 +55,17 @@ pub struct Problem {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub detail: Option<Box<str>>,
+    /// The request's field or query parameter that was refused, as a path such as `address.city` or `rates[2].country`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub field: Option<Box<str>>,
+    /// The largest amount, count or length that would have been accepted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    pub limit: Option<Box<u64>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = cause_schema)]
+    pub cause: Option<Cause>,
     /// The stable error code.
     pub code: &'static str,
     /// A one-line summary in Korean.
@@ -57,15 +80,29 @@ pub struct Problem {
     pub retry_after_s: Option<u32>,
 }
 
+// Nearly every function of the edge returns a `Problem`, so its rare members are boxed.
+const _: () = assert!(size_of::<Problem>() < 128);
+
+fn cause_schema() -> Object {
+    let names = Cause::ALL.map(|cause| serde_json::json!(cause));
+    let description = "Which rule refused, where several share a `code` and a `field`. Later releases add values.";
+    let schema = ObjectBuilder::new().schema_type(Type::String);
+    schema.enum_values(Some(names)).description(Some(description)).build()
+}
+
 impl Problem {
     pub fn edge(code: EdgeCode) -> Problem {
+        let kind = ProblemType::Edge(code);
         let status = code.status();
         let (code, title, ko) = code.row();
         Problem {
-            kind: ProblemType(code),
+            kind,
             title,
             status: status.as_u16(),
             detail: None,
+            field: None,
+            limit: None,
+            cause: None,
             code,
             ko,
             verdict: None,
@@ -84,10 +121,13 @@ impl Problem {
             _ => StatusCode::CONFLICT,
         };
         Problem {
-            kind: ProblemType(reason.code()),
+            kind: ProblemType::Reason(reason),
             title: reason.english(),
             status: status.as_u16(),
             detail: None,
+            field: None,
+            limit: None,
+            cause: None,
             code: reason.code(),
             ko: reason.korean(),
             verdict: None,
@@ -127,6 +167,22 @@ impl Problem {
 
     pub fn with_detail(mut self, detail: impl Into<String>) -> Problem {
         self.detail = Some(detail.into().into());
+        self
+    }
+
+    /// Names the refused field, both in `field` and at the start of `detail`.
+    pub fn with_field(mut self, field: &str, why: impl Display) -> Problem {
+        self.field = Some(field.into());
+        self.with_detail(format!("{field}: {why}"))
+    }
+
+    pub fn with_limit(mut self, limit: usize) -> Problem {
+        self.limit = Some(Box::new(limit as u64));
+        self
+    }
+
+    pub fn with_cause(mut self, cause: Cause) -> Problem {
+        self.cause = Some(cause);
         self
     }
 

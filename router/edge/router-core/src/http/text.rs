@@ -5,22 +5,40 @@ use crate::util::text::{checked_block, checked_line};
 use auction::Reason;
 
 pub fn invalid(field: &str, cause: &str) -> Problem {
-    Problem::reason(Reason::Invalid).with_detail(format!("{field}: {cause}"))
+    Problem::reason(Reason::Invalid).with_field(field, cause)
+}
+
+fn invalid_text(field: &str, cause: &str, text: &str, max_chars: usize) -> Problem {
+    let problem = invalid(field, cause);
+    if text.trim().chars().count() > max_chars {
+        return problem.with_limit(max_chars);
+    }
+    problem
 }
 
 /// Trims and validates text that may have several lines.
 pub fn text_block(field: &str, text: &str, max_chars: usize) -> Result<String, Problem> {
-    checked_block(text, max_chars).map_err(|cause| invalid(field, &cause))
+    checked_block(text, max_chars).map_err(|cause| invalid_text(field, &cause, text, max_chars))
 }
 
 /// Trims and validates one line of text.
 pub fn text_line(field: &str, text: &str, max_chars: usize, is_required: bool) -> Result<String, Problem> {
-    checked_line(text, max_chars, is_required).map_err(|cause| invalid(field, &cause))
+    checked_line(text, max_chars, is_required).map_err(|cause| invalid_text(field, &cause, text, max_chars))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_text_that_is_too_long_names_the_limit() {
+        let long = text_line("title", "달항아리", 3, true).unwrap_err();
+        assert_eq!(
+            (long.field.as_deref(), long.limit.as_deref()),
+            (Some("title"), Some(&3))
+        );
+        assert_eq!(text_line("title", " ", 3, true).unwrap_err().limit, None);
+    }
 
     #[test]
     fn only_a_block_may_have_line_breaks() {

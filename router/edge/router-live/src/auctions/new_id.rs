@@ -78,7 +78,7 @@ pub fn new_id(
         return Err(unavailable());
     }
     if !(1..=map.shards).contains(&target.0) {
-        return Err(Problem::reason(Reason::Invalid).with_detail(format!("shard: must be from 1 to {}", map.shards)));
+        return Err(Problem::reason(Reason::Invalid).with_field("shard", format!("must be from 1 to {}", map.shards)));
     }
     let candidates = (0..u64::MAX).map_while(|draw| kind.id(seed.wrapping_add(draw)));
     Ok(first_on(map, candidates, |shard| shard == target).unwrap_or(anywhere))
@@ -111,7 +111,7 @@ pub(super) async fn new_rehearsal_lot_id(
     seller: &Id,
     key: Option<&Id>,
 ) -> Result<Id, Problem> {
-    let invalid = || Problem::reason(Reason::Invalid).with_detail("rehearsal: must be the id of a rehearsal");
+    let invalid = || Problem::reason(Reason::Invalid).with_field("rehearsal", "must be the id of a rehearsal");
     let show = Id::parse(show).and_then(|id| ShowId::parse(&id));
     let show = show.filter(ShowId::is_rehearsal).ok_or_else(invalid)?;
     let key = key.map_or_else(|| base32(rand::random(), 12), String::from);

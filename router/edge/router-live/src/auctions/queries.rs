@@ -88,15 +88,15 @@ pub(crate) async fn list(
     params: Result<Query<ListQuery>, QueryRejection>,
 ) -> Result<axum::Json<Page>, Problem> {
     let params = query(params)?;
-    let bad = |what: &str| Problem::edge(EdgeCode::BadRequest).with_detail(what);
-    let groups = parse_groups(params.state.as_deref()).ok_or_else(|| bad("state: live, scheduled, draft, closed"))?;
+    let bad = |field: &str, why: &str| Problem::edge(EdgeCode::BadRequest).with_field(field, why);
+    let groups = parse_groups(params.state.as_deref()).ok_or_else(|| bad("state", "live, scheduled, draft, closed"))?;
     // Active auctions come from a shared cache and need no limit, which matters for many users behind one address.
     if groups[CLOSED] {
         state.limits.check_read(peer, caller.as_ref())?;
     }
     let after = match params.cursor.as_deref().filter(|c| !c.is_empty()) {
         None => None,
-        Some(text) => Some(cursor(text).ok_or_else(|| bad("invalid cursor"))?),
+        Some(text) => Some(cursor(text).ok_or_else(|| bad("cursor", "must be the next of a previous page"))?),
     };
     let limit = page_size(&state, params.limit, 50);
     let cached = state.auction_lists.active().await?;
@@ -294,7 +294,7 @@ pub(crate) async fn export(
     let local = match query(params)?.replica.as_deref() {
         None => false,
         Some("local") => true,
-        Some(_) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("replica: must be local or absent")),
+        Some(_) => return Err(Problem::edge(EdgeCode::BadRequest).with_field("replica", "must be local or absent")),
     };
     let shard = state.routes.shard_of(&auction);
     let me = state.routes.me();

@@ -27,7 +27,7 @@ const MAX_WORD_CHARS: usize = 30;
 
 /// The stored form of a word to ban.
 pub(super) fn parse_word(word: &str) -> Result<String, Problem> {
-    let invalid = || Problem::reason(Reason::Invalid).with_detail("word: 2 to 30 characters, an emoji or a syllable");
+    let invalid = || Problem::reason(Reason::Invalid).with_field("word", "2 to 30 characters, an emoji or a syllable");
     let word = word_filter::normalize_word(word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
     word.ok_or_else(invalid)
 }
@@ -41,7 +41,7 @@ fn to_command(
 ) -> Result<ChatCommand, Problem> {
     let unavailable = || Problem::edge(EdgeCode::Unavailable);
     let person = |who: &str| {
-        Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))
+        Id::parse(who).ok_or_else(|| Problem::reason(Reason::Invalid).with_field("who", "must be a user id"))
     };
     let rule = |order| {
         ChatCommand::Settings(ModerationCommand {
@@ -63,7 +63,7 @@ fn to_command(
             enabled: is,
         }),
         api::ModerationAction::Pin { text } if text.chars().count() > TEXT_MAX => {
-            return Err(Problem::reason(Reason::Invalid).with_detail("text: at most 300 characters"));
+            return Err(Problem::reason(Reason::Invalid).with_field("text", "at most 300 characters"));
         }
         api::ModerationAction::Pin { text } => rule(ModerationAction::Pin {
             text: router_auth::text::CleanText::new(&text).into_string(),

@@ -17,7 +17,7 @@ fn parse_seller(id: &str) -> Result<Id, Problem> {
 }
 
 fn parse_entry(request: &ModerationListChange) -> Result<ListEntry, Problem> {
-    let invalid = || Problem::reason(Reason::Invalid).with_detail("value: must be a user id");
+    let invalid = || Problem::reason(Reason::Invalid).with_field("value", "must be a user id");
     let user = Id::parse(&request.value).ok_or_else(invalid);
     match request.list {
         ModerationList::Barred => user.map(ListEntry::Barred),

@@ -95,7 +95,7 @@ pub(crate) async fn arrange(
 ) -> Result<axum::Json<Gallery>, Problem> {
     state.limits.check_command(&user)?;
     if order.ids.len() > marketplace::item_media::MEDIA_PER_ITEM_MAX {
-        return Err(Problem::reason(Reason::Invalid).with_detail("ids: at most 24"));
+        return Err(Problem::reason(Reason::Invalid).with_field("ids", "at most 24"));
     }
     // Malformed ids are ignored like unknown ones.
     let ids = order.ids.iter().filter_map(|id| Id::parse(id)).collect();

@@ -450,10 +450,10 @@ pub(crate) async fn presign(
     let store = store(&state)?;
     let meta = own_upload(store, &upload, &user).await?;
     if chunk.offset >= meta.bytes {
-        return Err(Problem::reason(Reason::Invalid).with_detail("offset: beyond the upload's length"));
+        return Err(Problem::reason(Reason::Invalid).with_field("offset", "beyond the upload's length"));
     }
     let query =
-        query.map_err(|_| Problem::reason(Reason::Invalid).with_detail("exact_length: must be true or false"))?;
+        query.map_err(|_| Problem::reason(Reason::Invalid).with_field("exact_length", "must be true or false"))?;
     if query.exact_length != Some(true) {
         return Ok(axum::Json(PresignedUrl {
             url: None,

@@ -112,7 +112,7 @@ pub(crate) async fn get(
     state.limits.check_command(&user)?;
     let LedgerQuery { seller, limit, cursor } = query(params)?;
     let seller = seller.map_or_else(|| Some(user.id.clone()), |seller| Id::parse(&seller));
-    let seller = seller.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_detail("seller: must be a user id"))?;
+    let seller = seller.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_field("seller", "must be a user id"))?;
     if seller != user.id && !user.can_audit() {
         return Err(Problem::reason(Reason::Auth).with_detail("other ledgers require the operator or auditor role"));
     }

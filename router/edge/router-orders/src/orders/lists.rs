@@ -254,7 +254,7 @@ pub(crate) async fn first_api_list(
     let who = match params.who.as_deref().map(Id::parse) {
         None => user.id.clone(),
         Some(Some(who)) => who,
-        Some(None) => return Err(Problem::edge(EdgeCode::BadRequest).with_detail("who: must be a user id or all")),
+        Some(None) => return Err(Problem::edge(EdgeCode::BadRequest).with_field("who", "must be a user id or all")),
     };
     if who != user.id && !user.can_audit() {
         return Err(

@@ -102,7 +102,7 @@ fn decode_cursor(text: Option<&str>) -> Result<Cursor, Problem> {
     };
     let json = URL_SAFE_NO_PAD.decode(text).ok();
     let cursor = json.and_then(|json| serde_json::from_slice(&json).ok());
-    cursor.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_detail("cursor: must be a previous page's next"))
+    cursor.ok_or_else(|| Problem::edge(EdgeCode::BadRequest).with_field("cursor", "must be a previous page's next"))
 }
 
 /// Reads one page. The caller must be authorized.

@@ -96,6 +96,12 @@ async fn each_party_has_its_own_limit_and_photos_expire_with_the_thread() {
         let response = shop.post("orders/jar/messages", who, message).await;
         assert_eq!(record_count(&shop, "order_photo"), stored, "{response}");
     }
+    let message = json!({"text": "See", "photos": vec![PNG; 2]});
+    let refusal = shop.post("orders/jar/messages", ann, message).await;
+    assert_eq!(
+        (&refusal["cause"], &refusal["limit"]),
+        (&json!("too_many_photos"), &json!(12))
+    );
     shop.skip_days(181).await;
     assert_eq!(record_count(&shop, "order_photo"), 0);
 }

@@ -75,8 +75,8 @@ pub(crate) async fn subscribe(
         vapid_key: to.server_key,
     });
     if to.as_ref().is_some_and(|to| !state.sender.accepts(to)) {
-        let why = "to: must be a subscription with this cluster's key at an allowed push service";
-        return Err(Problem::reason(Reason::Invalid).with_detail(why));
+        let why = "must be a subscription with this cluster's key at an allowed push service";
+        return Err(Problem::reason(Reason::Invalid).with_field("to", why));
     }
     let session = refresh_token.session;
     state

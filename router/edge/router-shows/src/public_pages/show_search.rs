@@ -173,11 +173,13 @@ pub(crate) async fn search(
         ("category", &params.category, CATEGORY_CHARS_MAX),
     ] {
         if value.as_ref().is_some_and(|value| value.chars().count() > max) {
-            return Err(Problem::edge(EdgeCode::BadRequest).with_detail(format!("{name}: at most {max} characters")));
+            return Err(Problem::edge(EdgeCode::BadRequest)
+                .with_field(name, format!("at most {max} characters"))
+                .with_limit(max));
         }
     }
     if params.from_ms.is_some_and(|from_ms| from_ms > START_MAX_MS) {
-        return Err(Problem::edge(EdgeCode::BadRequest).with_detail("from_ms: must be before the year 10000"));
+        return Err(Problem::edge(EdgeCode::BadRequest).with_field("from_ms", "must be before the year 10000"));
     }
     let load = Box::pin(results(&state, &params));
     let cached = state

@@ -127,8 +127,8 @@ impl SearchQuery {
     }
 }
 
-fn bad_request(what: &str) -> Problem {
-    Problem::edge(EdgeCode::BadRequest).with_detail(what)
+fn bad_request(field: &str, why: &str) -> Problem {
+    Problem::edge(EdgeCode::BadRequest).with_field(field, why)
 }
 
 /// Search auctions, newest first. All filters must match.
@@ -143,21 +143,21 @@ pub(crate) async fn search(
     let params = query(params)?;
     state.limits.check_read(peer, user.as_ref())?;
     if params.q.as_ref().is_some_and(|q| q.chars().count() > MAX_QUERY_CHARS) {
-        return Err(bad_request("q: at most 100 characters"));
+        return Err(bad_request("q", "at most 100 characters"));
     }
     if params
         .state
         .as_deref()
         .is_some_and(|state| !["live", "scheduled", "closed"].contains(&state))
     {
-        return Err(bad_request("state: live, scheduled or closed"));
+        return Err(bad_request("state", "live, scheduled or closed"));
     }
     if params
         .seller
         .as_deref()
         .is_some_and(|seller| Id::parse(seller).is_none())
     {
-        return Err(bad_request("seller: must be a user id"));
+        return Err(bad_request("seller", "must be a user id"));
     }
     let mut after = decode_cursor(params.cursor.as_deref())?;
     // Start at `to_ms` if the cursor is newer.

@@ -49,8 +49,10 @@ pub(crate) async fn remove(
     Json(removal): Json<LotRemoval>,
 ) -> Result<axum::Json<api::Show>, Problem> {
     if !(1..=REMOVED_LOTS_MAX).contains(&removal.lots.len()) {
-        let detail = format!("lots: must have 1 to {REMOVED_LOTS_MAX} entries");
-        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
+        let why = format!("must have 1 to {REMOVED_LOTS_MAX} entries");
+        return Err(Problem::reason(Reason::Invalid)
+            .with_field("lots", why)
+            .with_limit(REMOVED_LOTS_MAX));
     }
     let lots: Result<BTreeSet<AuctionId>, Problem> = removal.lots.iter().map(|lot| auction_id("lots", lot)).collect();
     let lots = lots?;

@@ -333,7 +333,7 @@ pub(crate) async fn list(
     let mut cases = match status.as_deref() {
         None | Some("open") => open_cases(&state, cursor.as_deref()).await?,
         Some("closed") => closed_cases(&state, cursor.as_deref()).await?,
-        Some(_) => return Err(Problem::reason(Reason::Invalid).with_detail("status: open or closed")),
+        Some(_) => return Err(Problem::reason(Reason::Invalid).with_field("status", "open or closed")),
     };
     let next = (cases.len() > PAGE_SIZE).then(|| cases[PAGE_SIZE - 1].0.clone());
     cases.truncate(PAGE_SIZE);

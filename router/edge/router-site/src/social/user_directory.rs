@@ -116,7 +116,7 @@ pub(crate) async fn search(
     }
     let UserQuery { q: text, exact, prefix } = query(params)?;
     if !(2..=EMAIL_MAX).contains(&text.chars().count()) {
-        return Err(Problem::reason(Reason::Invalid).with_detail("q: 2 to 254 characters"));
+        return Err(Problem::reason(Reason::Invalid).with_field("q", "2 to 254 characters"));
     }
     let folded = fold(text.trim());
     let is_exact = exact == Some(true);

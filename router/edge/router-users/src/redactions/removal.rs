@@ -164,8 +164,8 @@ impl ModeratedChat {
     pub async fn remove_user(&mut self, user: &Id, at_ms: Option<u64>) -> Result<(), Problem> {
         let is_missing = self.select(at_ms, |message| message.from == *user).await;
         if is_missing {
-            let detail = "who: has no recent message in this chat; send the at_ms of an older one";
-            return Err(Problem::reason(Reason::Invalid).with_detail(detail));
+            let why = "has no recent message in this chat; send the at_ms of an older one";
+            return Err(Problem::reason(Reason::Invalid).with_field("who", why));
         }
         for message in self.recent.clone() {
             let command = self.deletion((message.chat_epoch, message.cseq));

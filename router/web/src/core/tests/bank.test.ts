@@ -17,6 +17,6 @@ it('counts only the rows that an import would change', () => {
 
 it('finds the field that a refusal names', () => {
   const problem = { code: 'invalid', title: '', status: 422 };
-  expect(refusedAccountField({ ...problem, detail: 'holder: is not that of this number' })).toBe('holder');
+  expect(refusedAccountField({ ...problem, field: 'holder' })).toBe('holder');
   expect(refusedAccountField(problem)).toBeUndefined();
 });

@@ -99,7 +99,7 @@ class FakeVideo extends EventTarget {
 }
 
 const asElement = (video: FakeVideo): HTMLVideoElement => video as unknown as HTMLVideoElement;
-const busy = (detail: string): Refused => new Refused({ status: 503, code: 'busy', title: 'Busy', detail } as Problem);
+const busy = (cause?: string): Refused => new Refused({ status: 503, code: 'busy', title: 'Busy', cause } as Problem);
 const offers = (): string[] => post.mock.calls.map(([path]) => path as string);
 const openConnections = (): number => connections.filter((one) => one.connectionState !== 'closed').length;
 
@@ -132,8 +132,7 @@ beforeEach(() => {
   vi.useFakeTimers();
   vi.spyOn(Math, 'random').mockReturnValue(0.5);
   post.mockReset().mockImplementation(async (path: string) => {
-    if (isCapacityShort && path === AS_SPECTATOR)
-      throw busy('the remaining capacity is reserved for bidders; play HLS');
+    if (isCapacityShort && path === AS_SPECTATOR) throw busy('reserved_for_bidders');
     return { headers: new Headers(), text: async () => 'v=0' };
   });
   vi.stubGlobal('fetch', async (url: string) => {
@@ -167,7 +166,7 @@ it.each([
 
 it("retries an SFU's momentary `busy` instead of leaving WebRTC", async () => {
   isCapacityShort = false;
-  for (let i = 0; i < 3; i += 1) post.mockRejectedValueOnce(busy('handshake queue'));
+  for (let i = 0; i < 3; i += 1) post.mockRejectedValueOnce(busy());
   const watcher = new Watcher('lamp', () => true);
   watcher.expect(true);
   await vi.advanceTimersByTimeAsync(3_000);
@@ -271,7 +270,7 @@ it.each([
 
 it('backs off while a spectator without HLS is refused, and offers at once for a bid', async () => {
   playlistRefusal = { status: 503, code: 'busy' };
-  post.mockRejectedValue(busy('the remaining capacity is reserved for bidders; play HLS'));
+  post.mockRejectedValue(busy('reserved_for_bidders'));
   await overflowed();
   await vi.advanceTimersByTimeAsync(40_000);
   expect(offers()).toEqual([AS_SPECTATOR, ...Array<string>(4).fill(WITHOUT_HLS)]);

@@ -65,9 +65,9 @@ it.each([
 });
 
 it.each([
-  ['lots: must be unshipped lots of this order', 'stale'],
-  ['carrier: must not be empty', 'invalid'],
-])('reports the refusal "%s" as %s', async (detail, code) => {
-  actOnOrder.mockRejectedValue(new Refused({ code: 'invalid', title: '', status: 422, detail }));
+  ['lots', 'stale'],
+  ['carrier', 'invalid'],
+])('reports a refusal of "%s" as %s', async (field, code) => {
+  actOnOrder.mockRejectedValue(new Refused({ code: 'invalid', title: '', status: 422, field }));
   await expect(ship()).rejects.toMatchObject({ problem: { code } });
 });

@@ -1,9 +1,8 @@
 /** The account page's sign-in methods, signed-in devices, data export and account deletion. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { moneyRefusal } from '../../core/refusals';
 import type { Account } from '../../core/types';
-import { t, when, withStrings } from '../../i18n';
+import { isKey, t, when, withStrings } from '../../i18n';
 import { addIdentity, dropIdentity, eraseMe, exportMe, linkTicket } from '../../net/api';
 import { origin } from '../../net/origins';
 import { proof, signOut } from '../../net/session';
@@ -117,7 +116,7 @@ const RetentionNotice = lazy(async () => (await withStrings(import('../identity/
 export function PersonalData({ me }: { me: Account }): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const [isAsking, setAsking] = useState(false);
-  const refusal = moneyRefusal(problem);
+  const refusal = [`moneyRefusal.${problem?.cause}`].find(isKey);
   const erase = () => {
     setAsking(false);
     run(() => eraseMe().then(() => signOut('bidder')));
@@ -150,7 +149,7 @@ export function PersonalData({ me }: { me: Account }): VNode {
       </div>
       {problem?.status === 409 ? (
         <div class="banner warn stack" role="alert" data-testid="erase-refused">
-          <p>{t(refusal ? `moneyRefusal.${refusal}` : 'me.eraseRefused')}</p>
+          <p>{t(refusal ?? 'me.eraseRefused')}</p>
           <p class="lever-row">
             {!refusal && (
               <a class="button soft small" href="/studio">

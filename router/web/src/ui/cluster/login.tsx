@@ -44,7 +44,7 @@ export function ConsoleLogin({ denial }: { denial: AdminError }): VNode {
         {isRejected && (
           <div class="lever-row">
             <p class="field-error" role="alert">
-              {t(denial.message.includes('expired') ? 'cluster.login.expired' : 'cluster.login.rejected')}
+              {t(denial.refusal.code === 'token_expired' ? 'cluster.login.expired' : 'cluster.login.rejected')}
             </p>
             <button type="button" class="link" onClick={() => setApiToken('')}>
               {t('cluster.login.forget')}

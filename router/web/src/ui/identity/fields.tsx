@@ -1,7 +1,7 @@
 /** The inputs of a legal identity, which sellers and the operator share. */
 import type { VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { type IdentityField, type IdentityValues, isFixed, refusedField } from '../../core/identity';
+import { type IdentityField, type IdentityValues, isFixed } from '../../core/identity';
 import type { Problem } from '../../core/types';
 import { t } from '../../i18n';
 import { CountrySelect } from '../orders/address';
@@ -24,7 +24,7 @@ interface IdentityInputsProps {
 }
 
 export function IdentityInputs({ fields, required, values, problem, onChange }: IdentityInputsProps): VNode {
-  const refused = refusedField(problem?.detail);
+  const refused = problem?.field;
   useEffect(() => document.getElementById(`identity-${refused}`)?.focus(), [problem]);
   return (
     <div class="site-fields identity-fields">

@@ -11,7 +11,6 @@ import {
   type IdentityValues,
   isFixed,
   parseRevenue,
-  refusedField,
   SELLER_KINDS,
   toDetails,
 } from '../../core/identity';
@@ -86,7 +85,7 @@ function SettingsForm({ settings }: { settings: SiteIdentity }): VNode {
       toast(t('ui.saved'));
     });
   };
-  const general = refusedField(problem?.detail) ? undefined : problem;
+  const general = ALL_FIELDS.some((field) => field === problem?.field) ? undefined : problem;
   return (
     <form class="panel stack" aria-labelledby="identity-settings" data-testid="identity-settings" onSubmit={submit}>
       <h2 id="identity-settings">{t('identity.settings')}</h2>

@@ -13,7 +13,7 @@ import {
 import type { FoundAddress } from '../../core/addresssearch';
 import type { ShippingAddress } from '../../core/order';
 import type { Problem } from '../../core/types';
-import { locale, t } from '../../i18n';
+import { type Key, locale, t } from '../../i18n';
 import { problemOf } from '../../net/api';
 import { useSingleAction } from '../../state/action';
 import { ErrorLine } from '../kit/states';
@@ -151,17 +151,17 @@ export function AddressForm({
   );
 }
 
-/** By the start of the problem's detail. */
-const ADDRESS_REFUSALS = [
-  ['destination:', 'address.unserved'],
-  ['shipping_fee:', 'address.dearer'],
-  ['address: its tax', 'address.untaxable'],
-  ['address: is outside', 'address.otherTax'],
-] as const;
+/** By the problem's cause, or else its field. */
+const ADDRESS_REFUSALS: Partial<Record<string, Key>> = {
+  destination: 'address.unserved',
+  shipping_fee: 'address.dearer',
+  tax_unknown: 'address.untaxable',
+  tax_differs: 'address.otherTax',
+};
 
 /** Why a request with an address failed. */
 export function AddressError({ problem }: { problem: Problem | undefined }): VNode {
-  const text = ADDRESS_REFUSALS.find(([start]) => problem?.detail?.startsWith(start))?.[1];
+  const text = ADDRESS_REFUSALS[problem?.cause ?? problem?.field ?? ''];
   if (!text) return <ErrorLine problem={problem} />;
   return (
     <p class="field-error" role="alert" data-testid="address-refused">
@@ -190,7 +190,7 @@ export function AddressEditor({ initial, submitLabel, onSave, children }: Addres
     try {
       await onSave(cleanAddress(address));
     } catch (caught) {
-      const field = refusedField(address, problemOf(caught).detail);
+      const field = refusedField(address, problemOf(caught).field);
       if (!field) throw caught;
       reject([field]);
     }

@@ -43,7 +43,7 @@ export async function saveWithZone(details: ShowDetails, save: (details: ShowDet
     return await save(details);
   } catch (caught) {
     const { time_zone: zone, ...rest } = details;
-    if (!zone || rest.repeats_weekly || !problemOf(caught).detail?.startsWith('time_zone')) throw caught;
+    if (!zone || rest.repeats_weekly || problemOf(caught).field !== 'time_zone') throw caught;
     return save(rest);
   }
 }

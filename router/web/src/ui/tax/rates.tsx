@@ -36,12 +36,12 @@ export const PercentField = ({ name, label, ppm }: { name: string; label: string
 
 interface RateTableProps {
   rows: RateRow[];
-  /** The server's reason for refusing the form, which can name a row. */
-  refusal: string | null | undefined;
+  /** The field that the server refused, which can be in a row. */
+  refusedPath: string | null | undefined;
   onChange: (rows: RateRow[]) => void;
 }
 
-export function RateTable({ rows, refusal, onChange }: RateTableProps): VNode {
+export function RateTable({ rows, refusedPath, onChange }: RateTableProps): VNode {
   const last = rows.at(-1);
   const blank = {
     key: (last?.key ?? -1) + 1,
@@ -58,7 +58,7 @@ export function RateTable({ rows, refusal, onChange }: RateTableProps): VNode {
           data-testid="tax-rate"
         >
           <RateInputs row={row} onChange={(next) => onChange(rows.map((one) => (one === row ? next : one)))} />
-          {refusal?.startsWith(`rates[${index}]`) && <p class="field-error">{t('tax.rates.refused')}</p>}
+          {refusedPath?.startsWith(`rates[${index}]`) && <p class="field-error">{t('tax.rates.refused')}</p>}
           <div class="panel-head">
             <label class="check">
               <input type="checkbox" name={`${row.key}.shipping`} defaultChecked={row.rate.taxes_shipping} />

@@ -71,7 +71,7 @@ function TaxForm({ saved }: { saved: SiteTax }): VNode {
         <h3>{t('tax.source.table')}</h3>
         <p class="muted small">{t(draft.source === 'table' ? 'tax.rates.text' : 'tax.rates.unused')}</p>
       </div>
-      <RateTable rows={rows} refusal={problem?.detail} onChange={setRows} />
+      <RateTable rows={rows} refusedPath={problem?.field} onChange={setRows} />
       <DocumentRules draft={draft} edit={edit} />
       <ErrorLine problem={problem} />
       <p>

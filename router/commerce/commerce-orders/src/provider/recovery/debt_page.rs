@@ -18,7 +18,7 @@ use commerce_core::{
 };
 use commerce_types::{
     cards::{ChargeRequest, ChargeSource, PaymentRef, PreparedCharge},
-    error::{Error, Result},
+    error::{Cause, Error, Result},
 };
 use order_model::Money;
 use serde::{Deserialize, Serialize};
@@ -88,7 +88,7 @@ pub async fn open_debt_page(cx: &Context, seller: &Id, currency: Currency, retur
 }
 
 fn ask_staff(why: &str) -> Error {
-    Error::WrongState(format!("{why}; ask the staff how to pay"))
+    Error::WrongState(format!("{why}; ask the staff how to pay")).because(Cause::DebtByStaff)
 }
 
 /// The seller's debt, if they may pay it by card.
@@ -96,7 +96,7 @@ async fn payable_debt(tx: &mut Transaction<'_>, currency: Currency) -> Result<Mo
     let code = currency.as_str();
     let debt = balances::debt(tx, currency).await?;
     if debt.is_zero() {
-        return Err(Error::WrongState(format!("there is no debt in {code}")));
+        return Err(Error::WrongState(format!("there is no debt in {code}")).because(Cause::NoDebt));
     }
     if debts::payments::has_chargeback(tx, currency).await? {
         return Err(ask_staff("an earlier card payment of a debt was charged back"));

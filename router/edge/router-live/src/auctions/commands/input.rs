@@ -79,9 +79,9 @@ fn salted_reserve(amount: Amount) -> Result<Reserve, Problem> {
 impl AuctionInput {
     /// Converts the input. Rejects only unrepresentable values, because the `auction` crate validates the bounds.
     pub(in crate::auctions) fn definition(self, seller: &User) -> Result<Definition, Problem> {
-        let invalid = |what: &str| Problem::reason(Reason::Invalid).with_detail(what);
+        let invalid = |field: &str, why: &str| Problem::reason(Reason::Invalid).with_field(field, why);
         let relisted = |id: Option<String>| {
-            id.map(|id| Id::parse(&id).ok_or_else(|| invalid("relist_of: must be an auction id")))
+            id.map(|id| Id::parse(&id).ok_or_else(|| invalid("relist_of", "must be an auction id")))
                 .transpose()
         };
         let start_price = money(self.start_price)?;
@@ -98,7 +98,7 @@ impl AuctionInput {
             description: self.description,
             terms: Terms {
                 currency: Currency::parse(&self.currency)
-                    .ok_or_else(|| invalid("currency: three letters, ISO 4217"))?,
+                    .ok_or_else(|| invalid("currency", "three letters, ISO 4217"))?,
                 start_price,
                 increments,
                 reserve: self.reserve.map(salted_reserve).transpose()?,
@@ -146,7 +146,7 @@ async fn check_currency(state: &AuctionsState, currency: Currency, edited: Optio
             Err(error) => Problem::from(error),
         }
     } else {
-        Problem::reason(Reason::Invalid).with_detail(format!("currency: {code} is not a current ISO 4217 code"))
+        Problem::reason(Reason::Invalid).with_field("currency", format!("{code} is not a current ISO 4217 code"))
     };
     if let Some(auction) = edited {
         let stored = state.routes.read(auction, Freshness::Linearizable).await?;
@@ -166,7 +166,9 @@ pub(super) async fn to_definition(
 ) -> Result<Box<Definition>, Problem> {
     let level = input.bidder_level;
     if input.guests && level > Some(api::BidderLevel::Anyone) {
-        return Err(Problem::reason(Reason::Invalid).with_detail("guests: must be false unless bidder_level is anyone"));
+        return Err(
+            Problem::reason(Reason::Invalid).with_field("guests", "must be false unless bidder_level is anyone")
+        );
     }
     let mut definition = input.definition(user)?;
     levels::apply(&state.options, &state.commerce, level, &mut definition.terms)?;
@@ -176,7 +178,7 @@ pub(super) async fn to_definition(
         && let Ok(view) = state.routes.read(earlier, Freshness::AtLeast(0)).await
         && view.definition.seller != user.id
     {
-        return Err(Problem::reason(Reason::Invalid).with_detail("relist_of: must be one of your own auctions"));
+        return Err(Problem::reason(Reason::Invalid).with_field("relist_of", "must be one of your own auctions"));
     }
     Ok(Box::new(definition))
 }

@@ -83,12 +83,12 @@ pub(super) struct OrderSearch {
     is_operator: bool,
 }
 
-fn bad_request(detail: String) -> Problem {
-    Problem::edge(EdgeCode::BadRequest).with_detail(detail)
+fn bad_request(field: &str, why: &str) -> Problem {
+    Problem::edge(EdgeCode::BadRequest).with_field(field, why)
 }
 
 fn user_id(field: &str, text: Option<String>) -> Result<Option<Id>, Problem> {
-    let parse = |text: String| Id::parse(&text).ok_or_else(|| bad_request(format!("{field}: must be a user id")));
+    let parse = |text: String| Id::parse(&text).ok_or_else(|| bad_request(field, "must be a user id"));
     text.map(parse).transpose()
 }
 
@@ -113,7 +113,7 @@ impl OrderSearch {
     pub(super) fn new(params: OrderSearchQuery, user: &User) -> Result<OrderSearch, Problem> {
         let text = params.q.unwrap_or_default();
         if text.chars().count() > TEXT_MAX {
-            return Err(bad_request(format!("q: at most {TEXT_MAX} characters")));
+            return Err(bad_request("q", &format!("at most {TEXT_MAX} characters")).with_limit(TEXT_MAX));
         }
         let (scope, seller) = match (user_id("buyer", params.buyer)?, user_id("seller", params.seller)?) {
             (Some(buyer), seller) => (ListScope::Purchases(buyer), seller),

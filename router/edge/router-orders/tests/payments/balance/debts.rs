@@ -46,7 +46,7 @@ async fn pay_outside(site: &CardSite, amount: u64) {
 async fn assert_erasure_refused(site: &CardSite, cause: &str) {
     let (status, refusal) = site.send(Method::DELETE, "me", &site.seller, json!({})).await;
     assert_eq!(status, 409, "{refusal}");
-    assert!(refusal["detail"].as_str().unwrap().contains(cause), "{refusal}");
+    assert_eq!(refusal["cause"], cause, "{refusal}");
     assert_eq!(site.stored("payout_account").len(), 1);
 }
 
@@ -101,9 +101,9 @@ async fn a_chargeback_brings_the_debt_back_and_ends_card_payments() {
 async fn an_erasure_waits_for_a_debt_and_until_its_payment_has_settled() {
     let site = site_with_debt().await;
     site.skip(130 * DAY_MS).await;
-    assert_erasure_refused(&site, "debt").await;
+    assert_erasure_refused(&site, "erase_debt").await;
     pay(&site, &open_page(&site).await).await;
-    assert_erasure_refused(&site, "charged back").await;
+    assert_erasure_refused(&site, "erase_unsettled").await;
     site.skip(130 * DAY_MS).await;
     site.ok(Method::DELETE, "me", &site.seller, json!({})).await;
 }
@@ -117,7 +117,7 @@ async fn an_erasure_waits_until_the_reserve_is_paid_out() {
     .await;
     let ann = site.buyer("ann", Card::Success).await;
     sell_and_deliver(&site, "jar", &ann).await;
-    assert_erasure_refused(&site, "balance").await;
+    assert_erasure_refused(&site, "erase_balance").await;
     site.skip(130 * DAY_MS).await;
     assert_eq!(account_balance(&site), 3_900);
     site.ok(Method::DELETE, "me", &site.seller, json!({})).await;
@@ -141,4 +141,19 @@ async fn a_paid_seller_is_erased_at_once_and_a_later_chargeback_still_leads_to_t
         payouts["items"][0]["reference"],
         site.stripe.books().balance_transfers[0].movement.id
     );
+}
+
+#[tokio::test]
+async fn a_node_of_the_previous_release_gets_a_refusal_that_it_can_decode() {
+    let site = CardSite::new().await;
+    let mut request = json!({"name": "debt.quote", "input": [site.seller.id, "KRW"]});
+    let run = async |request: &Value| {
+        let response = site.edge.edge.run_operation(request.to_string().into()).await;
+        serde_json::from_slice::<Value>(&response).unwrap()
+    };
+    let plain = json!({"wrong_state": "there is no debt in KRW"});
+    assert_eq!(run(&request).await, json!({"Err": plain}));
+    request["accepts_causes"] = json!(true);
+    let explained = json!({"error": plain, "cause": "no_debt", "limit": null});
+    assert_eq!(run(&request).await, json!({"Err": {"explained": explained}}));
 }

@@ -79,6 +79,7 @@ async fn a_seller_who_has_charged_back_a_debts_payment_cannot_pay_by_card_again(
         .send(Method::POST, "me/debt-payment", &market.seller, request)
         .await;
     assert_eq!(status, 409, "{refusal}");
+    assert_eq!(refusal["cause"], "debt_by_staff");
     assert!(
         refusal["detail"].as_str().unwrap().contains("charged back"),
         "{refusal}"

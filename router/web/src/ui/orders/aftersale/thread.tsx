@@ -115,7 +115,7 @@ function Bubble({ message, order, hat }: { message: OrderMessage; order: OrderPa
 export const SendError = ({ problem }: { problem: Problem | undefined }): VNode =>
   problem?.code === 'limit' ? (
     <p class="field-error" role="alert">
-      {t(problem.detail?.includes('photos') ? 'photos.full' : 'thread.full')}
+      {t(problem.cause === 'too_many_photos' ? 'photos.full' : 'thread.full')}
     </p>
   ) : (
     <ErrorLine problem={problem} />
