@@ -375,7 +375,8 @@ fn public_pages_state(search: &Arc<SearchState>, show_directory: &Arc<ShowDirect
 }
 
 fn video_state(services: &Services, ports: &Ports) -> Arc<VideoState> {
-    wire!(VideoState from services(options, routes, limits, tokens, signer, authorizer, rooms) from ports(streams);
+    wire!(VideoState from services(options, routes, limits, tokens, signer, authorizer, rooms, commerce)
+        from ports(streams);
         ice_servers: Arc::new(services.options.ice_servers.clone()).into(), reserve: Default::default())
 }
 

@@ -31,7 +31,7 @@ pub enum Standing {
     Complete,
     /// It does not, but they may sell until the grace period ends.
     Due,
-    /// They may not list or start lots.
+    /// They may prepare and rehearse, but not go public.
     Suspended,
 }
 

@@ -122,11 +122,16 @@ export const unratedCurrencies = ({ shipping }: SellerSettings, inUse: readonly 
 export interface SetupStep {
   name: 'identity' | 'payouts' | 'instructions' | 'shipping';
   isDone: boolean;
+  /** Submitted, and staff have yet to decide. */
+  isWaiting?: boolean;
 }
 
 /** The step of the seller's legal identity. There is none while they may sell without one. */
-export const identitySteps = (standing: Body<'/api/v1/me/seller-identity'>['standing'] | undefined): SetupStep[] =>
-  standing === undefined || standing === 'optional' ? [] : [{ name: 'identity', isDone: standing === 'complete' }];
+export function identitySteps(identity: Body<'/api/v1/me/seller-identity'> | undefined): SetupStep[] {
+  if (!identity || identity.standing === 'optional') return [];
+  const isDone = identity.standing === 'complete';
+  return [{ name: 'identity', isDone, isWaiting: !isDone && identity.latest?.review === 'pending' }];
+}
 
 /** What a seller needs before a show. `inUse` are the currencies of their lots. */
 export function setupSteps(

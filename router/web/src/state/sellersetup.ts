@@ -1,12 +1,12 @@
 /** What a seller has set up in order to sell, to be paid and to charge for shipping. */
 import type { SellerSettings } from '../core/order';
 import { identitySteps, type PayoutStatus, type SetupStep, setupSteps, unratedCurrencies } from '../core/payments';
-import { getOwnIdentity } from '../net/identity';
+import { getOwnIdentity, type IdentityState } from '../net/identity';
 import { getSellerSettings } from '../net/orders';
 import { getPayoutStatus } from '../net/payments';
 import { hasAccount } from '../net/session';
 import { site } from './branding';
-import { usePolling } from './polling';
+import { type PolledValue, usePolling } from './polling';
 import { usePaymentSetup } from './payments';
 import { useOnReturn } from './returning';
 
@@ -21,6 +21,11 @@ export function usePayoutStatus(): { status: PayoutStatus | undefined; reload: (
   ]);
   useOnReturn(reload);
   return { status: takesCards && !hasAccount.value ? 'none' : status, reload };
+}
+
+export function useOwnIdentity(): PolledValue<IdentityState> {
+  const collectsIdentity = Boolean(site.value.identity?.sellers) && hasAccount.value;
+  return usePolling(POLL_MS, collectsIdentity ? getOwnIdentity : undefined, [collectsIdentity]);
 }
 
 export interface SellerSetup {
@@ -41,13 +46,12 @@ export function useSellerSetup(currencies: readonly string[]): SellerSetup | und
   const { status, reload: reloadPayouts } = usePayoutStatus();
   const { data: settings, setData: setSettings, reload } = usePolling(POLL_MS, getSellerSettings, []);
   useOnReturn(reload);
-  const collectsIdentity = Boolean(site.value.identity?.sellers) && hasAccount.value;
-  const identity = usePolling(POLL_MS, collectsIdentity ? getOwnIdentity : undefined, [collectsIdentity]);
+  const identity = useOwnIdentity();
   useOnReturn(identity.reload);
   if (!payments || !settings || (payments.takes_cards && !status)) return undefined;
   const payouts = status ?? 'none';
   return {
-    steps: [...identitySteps(identity.data?.standing), ...setupSteps(payments, settings, payouts, currencies)],
+    steps: [...identitySteps(identity.data), ...setupSteps(payments, settings, payouts, currencies)],
     settings,
     setSettings,
     payouts,

@@ -150,12 +150,12 @@ pub(crate) async fn create(
         return Err(Problem::reason(Reason::Auth).with_detail("only sellers create auctions"));
     }
     gate::require_may_list(&state.commerce, &user).await?;
-    let invalid = |detail: &str| Problem::reason(Reason::Invalid).with_detail(detail);
+    let invalid = |field: &str, why: &str| Problem::reason(Reason::Invalid).with_field(field, why);
     let auction = match (&input.id, query(params)?.shard, &input.rehearsal) {
         (None, None, Some(show)) => new_rehearsal_lot_id(&state.commerce, show, &user.id, key.0.as_ref()).await?,
-        (_, _, Some(_)) => return Err(invalid("rehearsal: not allowed with an id or a shard")),
-        (Some(_), Some(_), None) => return Err(invalid("shard: not allowed with an id, which determines the shard")),
-        (Some(text), None, None) => Id::parse(text).ok_or_else(|| invalid("id: 1 to 64 of A-Z a-z 0-9 _ -"))?,
+        (_, _, Some(_)) => return Err(invalid("rehearsal", "not allowed with an id or a shard")),
+        (Some(_), Some(_), None) => return Err(invalid("shard", "not allowed with an id, which determines the shard")),
+        (Some(text), None, None) => Id::parse(text).ok_or_else(|| invalid("id", "1 to 64 of A-Z a-z 0-9 _ -"))?,
         (None, None, None) => {
             let map = state.routes.map();
             new_lot_id(&state.commerce, &map, IdKind::Auction, &user.id, key.0.as_ref()).await?
@@ -163,7 +163,7 @@ pub(crate) async fn create(
         (None, shard, None) => new_id(&state.routes.map(), IdKind::Auction, &user.id, key.0.as_ref(), shard)?,
     };
     if input.id.is_some() && is_rehearsal(&auction) {
-        return Err(Problem::reason(Reason::Taken).with_detail("id: this prefix is reserved for rehearsals"));
+        return Err(Problem::reason(Reason::Taken).with_field("id", "this prefix is reserved for rehearsals"));
     }
     let definition = to_definition(&state, input, &user, None).await?;
     let verdict = submit_action(&state, &user, auction.clone(), key, Action::Create(definition)).await?;
@@ -255,11 +255,11 @@ const START_IN_SECONDS: std::ops::Range<u64> = 1_000_000_000..100_000_000_000;
 
 pub fn check_start_time(start_at_ms: u64) -> Result<(), Problem> {
     if start_at_ms > START_MAX_MS {
-        return Err(Problem::reason(Reason::Invalid).with_detail("start_at_ms: unix ms, before the year 10000"));
+        return Err(Problem::reason(Reason::Invalid).with_field("start_at_ms", "unix ms, before the year 10000"));
     }
     if START_IN_SECONDS.contains(&start_at_ms) {
-        let detail = "start_at_ms: must be Unix milliseconds, but this looks like seconds; multiply it by 1000";
-        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
+        let why = "must be Unix milliseconds, but this looks like seconds; multiply it by 1000";
+        return Err(Problem::reason(Reason::Invalid).with_field("start_at_ms", why));
     }
     Ok(())
 }
@@ -285,6 +285,7 @@ pub(crate) async fn schedule(
 ) -> Result<axum::Json<AuctionBody>, Problem> {
     require_seller(&user)?;
     gate::require_approval(&state.commerce, &user).await?;
+    gate::require_identity_of_owner(&state.commerce, &state.routes, &user, &auction).await?;
     check_start_time(input.start_at_ms)?;
     submit_and_read(
         state,
@@ -309,6 +310,7 @@ pub(crate) async fn start(
 ) -> Result<axum::Json<AuctionBody>, Problem> {
     require_seller(&user)?;
     gate::require_approval(&state.commerce, &user).await?;
+    gate::require_identity_of_owner(&state.commerce, &state.routes, &user, &auction).await?;
     submit_and_read(state, user, auction, key, Action::Start { schedule_version: None }).await
 }
 

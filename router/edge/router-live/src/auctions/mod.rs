@@ -10,7 +10,7 @@ pub mod ports;
 pub(crate) mod pre_bids;
 pub mod queries;
 pub mod shared_media;
-mod show_rules;
+pub mod show_rules;
 pub mod standing;
 pub mod submit;
 #[cfg(test)]

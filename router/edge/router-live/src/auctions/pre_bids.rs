@@ -22,7 +22,7 @@ use router_core::{
     ports::Freshness,
     util::ids::base32,
 };
-use router_users::vetting::standing;
+use router_users::vetting::{gate, standing};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -146,8 +146,8 @@ pub(crate) async fn withdraw(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Refuses a draft that is in no show, or whose show has banned the bidder. Any other phase is left to the shard, so
-/// that a retry gets its first verdict. Returns a draft's show.
+/// Refuses a draft that is in no show, whose seller may not go public, or whose show has banned the bidder. Any other
+/// phase is left to the shard, so that a retry gets its first verdict. Returns a draft's show.
 async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> Result<Option<ShowId>, Problem> {
     if view.phase != Phase::Draft {
         return Ok(None);
@@ -155,6 +155,9 @@ async fn check_show(state: &AuctionsState, view: &AuctionView, bidder: &Id) -> R
     let Some(show) = commerce_shows::show_of(&state.commerce, &view.id).await? else {
         return Err(Problem::reason(Reason::NotOpen).with_detail("the auction is neither scheduled nor in a show"));
     };
+    if !show.id.is_rehearsal() && gate::awaits_identity(&state.commerce, &state.options, &show.seller).await? {
+        return Err(Problem::reason(Reason::NotOpen).with_detail("the show takes no pre-bids yet"));
+    }
     // This read may be stale or fail, because the show copies its bans to the lot before it starts it.
     let stage = state.routes.read(show.id.as_id(), Freshness::AtLeast(0)).await;
     let mut statuses = stage.iter().flat_map(|stage| &stage.bidders);
@@ -230,15 +233,17 @@ async fn submit(
 
 /// Adds the cause to the rejections that have another meaning for a pre-bid than for a bid.
 fn rejection(verdict: &Verdict) -> Problem {
-    let detail = match verdict.outcome {
-        Err(Reason::Low) => format!("amount: must be at least {}", verdict.min_next_bid),
-        Err(Reason::TooBig) => "amount: must be below the buy-now price".into(),
-        Err(Reason::Stale) => "version: the seller has edited the auction; read it again".into(),
-        Err(Reason::WrongPhase) => "the auction has opened; place a bid instead".into(),
-        Err(Reason::Rate) => format!("the auction has {PRE_BIDS_MAX} pre-bids, or has rejected too many of yours"),
-        _ => return Problem::from(verdict),
+    let plain = Problem::from(verdict);
+    let mut problem = match verdict.outcome {
+        Err(Reason::Low) => plain.with_field("amount", format!("must be at least {}", verdict.min_next_bid)),
+        Err(Reason::TooBig) => plain.with_field("amount", "must be below the buy-now price"),
+        Err(Reason::Stale) => plain.with_field("version", "the seller has edited the auction; read it again"),
+        Err(Reason::WrongPhase) => plain.with_detail("the auction has opened; place a bid instead"),
+        Err(Reason::Rate) => plain.with_detail(format!(
+            "the auction has {PRE_BIDS_MAX} pre-bids, or has rejected too many of yours"
+        )),
+        _ => plain,
     };
-    let mut problem = Problem::from(verdict).with_detail(detail);
     if verdict.outcome == Err(Reason::Low) {
         problem.title = "A pre-bid must be at least the start price.";
         problem.ko = "사전 입찰 금액은 시작가 이상이어야 합니다.";

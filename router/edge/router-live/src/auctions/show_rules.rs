@@ -2,14 +2,18 @@
 
 use super::AuctionsState;
 use api::LotStatus;
-use auction::{Action, AuctionId, Phase, Reason, Rights};
+use auction::{Action, AuctionId, AuctionView, Phase, Reason, Rights};
 use commerce_core::{context::Context, seller_moderation};
 use commerce_shows as shows;
 use commerce_shows::{LotSummary, Show};
 use commerce_types::ids::RoomId;
 use marketplace::outbox::shard_of_partition;
 use router_auth::User;
-use router_core::http::problem::{EdgeCode, Problem};
+use router_core::{
+    http::problem::{EdgeCode, Problem},
+    options::Options,
+};
+use router_users::vetting::gate;
 
 /// Refuses an action that would bypass a show.
 pub(super) async fn check(cx: &Context, auction: &AuctionId, action: &Action) -> Result<(), Problem> {
@@ -40,6 +44,22 @@ pub(super) async fn check(cx: &Context, auction: &AuctionId, action: &Action) ->
             Ok(())
         }
         _ => Ok(()),
+    }
+}
+
+/// Refuses the stream that would make a show live while its seller may not go public. A live show may reconnect, and
+/// only its seller can watch a stand-alone draft.
+#[erased::boxed]
+pub async fn check_stream(cx: &Context, options: &Options, stage: &AuctionView) -> Result<(), Problem> {
+    let RoomId::Show(id) = RoomId::of(&stage.id) else {
+        return Ok(());
+    };
+    if id.is_rehearsal() || !gate::awaits_identity(cx, options, &stage.definition.seller).await? {
+        return Ok(());
+    }
+    match shows::get(cx, &id).await?.value.live_at_ms {
+        Some(_) => Ok(()),
+        None => Err(Problem::edge(EdgeCode::IdentityRequired)),
     }
 }
 

@@ -28,6 +28,7 @@ pub struct VideoState {
     pub signer: Arc<Signer>,
     pub authorizer: Arc<Authorizer>,
     pub rooms: Arc<Rooms>,
+    pub commerce: Arc<commerce_core::context::Context>,
     pub streams: Arc<dyn Streams>,
     pub reserve: reserve::ReserveSessions,
     /// `options.ice_servers`, with the current secret.

@@ -11,6 +11,7 @@ use router_core::{
     },
     ports::Freshness,
 };
+use router_live::auctions::show_rules;
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -46,7 +47,8 @@ pub async fn create(
 ) -> Result<axum::Json<StreamKeyBody>, Problem> {
     state.limits.check_command(&user)?;
     let publish = |view: &_| authorize(view, Some(&user), Access::Publish);
-    authorize_read(&state.routes, &auction, Freshness::AtLeast(0), publish).await?;
+    let view = authorize_read(&state.routes, &auction, Freshness::AtLeast(0), publish).await?;
+    show_rules::check_stream(&state.commerce, &state.options, &view).await?;
     let key = state.tokens.mint_stream_key(&user, &auction);
     let (token, expires_ms) = key.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
     tracing::info!(%auction, seller = %user.id, expires_ms, "issued a stream key");

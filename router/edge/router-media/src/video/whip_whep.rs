@@ -32,12 +32,13 @@ use router_core::{
     http::{
         AuctionPath, Json, Peer,
         extract::{body, has_content_type, query, trace_parent},
-        problem::{EdgeCode, Problem, Problems},
+        problem::{Cause, EdgeCode, Problem, Problems},
     },
     metrics,
     ports::{Freshness, LayerLimit, MediaAnswer, MediaRefusal, PortError, Refusal},
     util::{ids::is_guest, time::wall_ms},
 };
+use router_live::auctions::show_rules;
 use std::{net::IpAddr, sync::Arc};
 use tokio::sync::OwnedMutexGuard;
 use tracing::{Instrument as _, field::Empty};
@@ -189,7 +190,9 @@ async fn negotiate(
     let sdp = text(state, request, "application/sdp").await?;
     let check = |view: &AuctionView| authorize(view, user, action);
     let view = if action == Access::Publish {
-        authorize_read(&state.routes, auction, Freshness::AtLeast(0), check).await?
+        let view = authorize_read(&state.routes, auction, Freshness::AtLeast(0), check).await?;
+        show_rules::check_stream(&state.commerce, &state.options, &view).await?;
+        view
     } else {
         state.rooms.authorize_shared(auction, check).await?
     };
@@ -233,6 +236,7 @@ async fn enter_reserve(
         metrics::hls_overflow();
         Problem {
             retry_after_s: Some(1),
+            cause: Some(Cause::ReservedForBidders),
             ..Problem::edge(EdgeCode::Busy).with_detail("the remaining capacity is reserved for bidders; play HLS")
         }
     };

@@ -55,8 +55,10 @@ pub(crate) async fn add(
     Json(batch): Json<LotBatch>,
 ) -> Result<axum::Json<api::Show>, Problem> {
     if !(1..=BATCH_LOTS_MAX).contains(&batch.lots.len()) {
-        let detail = format!("lots: must have 1 to {BATCH_LOTS_MAX} entries");
-        return Err(Problem::reason(Reason::Invalid).with_detail(detail));
+        let why = format!("must have 1 to {BATCH_LOTS_MAX} entries");
+        return Err(Problem::reason(Reason::Invalid)
+            .with_field("lots", why)
+            .with_limit(BATCH_LOTS_MAX));
     }
     let (mut auctions, mut sources) = (Vec::new(), BTreeMap::new());
     let mut labels = BTreeMap::new();
@@ -73,6 +75,7 @@ pub(crate) async fn add(
         }
     }
     let stored = state.authorize(&id, &user, "add lots to").await?;
+    state.check_addition(&stored.value, &user).await?;
     let append = |show: &mut Show, drafts: &[ClaimedDraft]| {
         for draft in drafts {
             let lot = new_lot(show, draft, sources.get(&draft.view.id))?;

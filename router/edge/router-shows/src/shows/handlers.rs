@@ -64,33 +64,33 @@ pub(crate) struct ShowInput {
 
 impl ShowInput {
     fn check_schedule(&self) -> Result<(), Problem> {
-        let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
+        let invalid = |field: &str, why: &str| Err(Problem::reason(Reason::Invalid).with_field(field, why));
         if self
             .time_zone
             .as_deref()
             .is_some_and(|name| Zone::named(name).is_none())
         {
-            return invalid("time_zone: must be an IANA time zone, such as Asia/Seoul");
+            return invalid("time_zone", "must be an IANA time zone, such as Asia/Seoul");
         }
         if self.repeats_weekly != Some(true) {
             return Ok(());
         }
         if self.start_at_ms.is_none() || self.time_zone.is_none() {
-            return invalid("repeats_weekly: needs start_at_ms and time_zone");
+            return invalid("repeats_weekly", "needs start_at_ms and time_zone");
         }
         Ok(())
     }
 
     fn details(self, state: &ShowsState) -> Result<ShowDetails, Problem> {
         self.check_schedule()?;
-        let invalid = |detail: &str| Err(Problem::reason(Reason::Invalid).with_detail(detail));
+        let invalid = |field: &str, why: &str| Err(Problem::reason(Reason::Invalid).with_field(field, why));
         let (title, description) = (self.title, self.description);
         if title.trim().is_empty() || title.chars().count() > TITLE_MAX || title.contains(char::is_control) {
-            return invalid("title: one line of 1 to 120 characters");
+            return invalid("title", "one line of 1 to 120 characters");
         }
         let is_forbidden = |c: char| c.is_control() && c != '\n' && c != '\t';
         if description.chars().count() > DESCRIPTION_MAX || description.contains(is_forbidden) {
-            return invalid("description: at most 1,000 characters, without control characters");
+            return invalid("description", "at most 1,000 characters, without control characters");
         }
         self.start_at_ms.map(check_start_time).transpose()?;
         if let Some(level) = self.bidder_level {
@@ -134,6 +134,9 @@ pub(crate) async fn create(
     gate::require_may_list(&state.commerce, &user).await?;
     let details = input.details(&state)?;
     check_category(&state, &details, None).await?;
+    if details.start_at_ms.is_some() {
+        gate::require_identity(&state.commerce, &user).await?;
+    }
     let (map, shard) = (state.auctions.routes.map(), query(params)?.shard);
     let id = new_id(&map, IdKind::Show, &user.id, key.as_ref(), shard)?;
     let id = ShowId::parse(&id).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
@@ -191,13 +194,17 @@ pub(crate) async fn list(
     params: Result<Query<SellerQuery>, QueryRejection>,
 ) -> Result<axum::Json<ShowList>, Problem> {
     state.auctions.limits.check_read(peer, caller.as_ref())?;
-    let invalid = || Problem::edge(EdgeCode::BadRequest).with_detail("seller: must be a user id");
-    let seller = match (query(params)?.seller, caller) {
+    let invalid = || Problem::edge(EdgeCode::BadRequest).with_field("seller", "must be a user id");
+    let seller = match (query(params)?.seller, &caller) {
         (Some(seller), _) => Id::parse(&seller).ok_or_else(invalid)?,
-        (None, Some(caller)) => caller.id,
+        (None, Some(caller)) => caller.id.clone(),
         (None, None) => return Err(Problem::unauthenticated("name a seller, or send a bearer token")),
     };
-    let items = state.show_directory.of_seller(&seller).await?;
+    let mut items = state.show_directory.of_seller(&seller).await?;
+    let is_privileged = caller.is_some_and(|caller| caller.id == seller || caller.rights.has(Rights::OPERATOR));
+    if !is_privileged && gate::awaits_identity(&state.commerce, &state.auctions.options, &seller).await? {
+        items.retain(|show| show.start_at_ms.is_some() || show.live_at_ms.is_some());
+    }
     Ok(axum::Json(ShowList { items }))
 }
 
@@ -214,8 +221,12 @@ pub(crate) async fn edit(
     let keeps_category = input.category.is_none();
     let keeps_repeat = input.repeats_weekly.is_none() && input.start_at_ms.is_some();
     let details = input.details(&state)?;
-    let current = state.authorize(&id, &user, "edit").await?.value.details.category;
-    check_category(&state, &details, current.as_deref()).await?;
+    let current = state.authorize(&id, &user, "edit").await?.value.details;
+    check_category(&state, &details, current.category.as_deref()).await?;
+    let announces_start = details.start_at_ms.is_some() && details.start_at_ms != current.start_at_ms;
+    if announces_start || (details.repeats_weekly && !current.repeats_weekly) {
+        gate::require_identity(&state.commerce, &user).await?;
+    }
     let edit = |show: &mut Show| {
         let mut details = details.clone();
         if keeps_category {

@@ -22,10 +22,10 @@ use router_core::{
     util::time::wall_ms,
 };
 use router_live::auctions::{
-    commands::{opening_terms::OpeningTerms, require_seller},
+    commands::opening_terms::OpeningTerms,
     new_id::{IdKind, new_lot_id},
 };
-use router_users::vetting::{gate, levels};
+use router_users::vetting::levels;
 use serde::{Deserialize, Deserializer};
 use std::sync::Arc;
 use utoipa::{
@@ -50,7 +50,7 @@ impl<S: Send + Sync> FromRequestParts<S> for LotPath {
 }
 
 pub(super) fn auction_id(field: &str, text: &str) -> Result<AuctionId, Problem> {
-    let invalid = || Problem::reason(Reason::Invalid).with_detail(format!("{field}: must be an auction id"));
+    let invalid = || Problem::reason(Reason::Invalid).with_field(field, "must be an auction id");
     Id::parse(text)
         .and_then(|id| RoomId::of(&id).auction())
         .ok_or_else(invalid)
@@ -97,6 +97,7 @@ pub(crate) async fn add(
     let (stored, draft) = Box::pin(join(shows::get(cx, &id), shows::read_draft(cx, &auction))).await;
     let stored = stored?;
     state.check_access(&stored.value, &user, "add a lot to").await?;
+    state.check_addition(&stored.value, &user).await?;
     let draft = draft?;
     check_draft(&stored.value, &draft.view)?;
     let (lot, before) = (draft.lot(), stored.value.clone());
@@ -225,9 +226,7 @@ pub(crate) async fn relist(
     AuthUser(user): AuthUser,
     Json(input): Json<Relist>,
 ) -> ShowResponse {
-    require_seller(&user)?;
-    gate::require_approval(&state.commerce, &user).await?;
-    let mut show = state.authorize(&id, &user, "relist a lot of").await?.value;
+    let mut show = state.authorize_sale(&id, &user, "relist a lot of").await?.value;
     let Lot {
         media_of,
         number,
@@ -349,9 +348,7 @@ pub(crate) async fn next(
     IdempotencyKey(key): IdempotencyKey,
     Json(input): Json<NextLot>,
 ) -> ShowResponse {
-    require_seller(&user)?;
-    gate::require_approval(&state.commerce, &user).await?;
-    let stored = state.authorize(&id, &user, "start the next lot of").await?;
+    let stored = state.authorize_sale(&id, &user, "start the next lot of").await?;
     let key = key.map_or_else(rand::random, |key| stable_hash(key.as_str()));
     let show = Box::pin(shows::start_next(&state.commerce, stored, &input.after, key)).await?;
     Ok(axum::Json(state.show_directory.describe_observed(&show).await))
@@ -366,9 +363,7 @@ pub(crate) async fn start(
     LotPath(id, lot): LotPath,
     AuthUser(user): AuthUser,
 ) -> ShowResponse {
-    require_seller(&user)?;
-    gate::require_approval(&state.commerce, &user).await?;
-    let stored = state.authorize(&id, &user, "start a lot of").await?;
+    let stored = state.authorize_sale(&id, &user, "start a lot of").await?;
     let show = shows::start_chosen(&state.commerce, stored, &lot).await?;
     Ok(axum::Json(state.show_directory.describe_observed(&show).await))
 }
@@ -383,9 +378,7 @@ pub(crate) async fn start_with(
     AuthUser(user): AuthUser,
     Json(terms): Json<OpeningTerms>,
 ) -> ShowResponse {
-    require_seller(&user)?;
-    gate::require_approval(&state.commerce, &user).await?;
-    let mut show = state.authorize(&id, &user, "start a lot of").await?.value;
+    let mut show = state.authorize_sale(&id, &user, "start a lot of").await?.value;
     // A dry run, so that a lot that cannot start keeps its terms. The previous one may have closed a moment ago.
     if let Some(running) = show.running().map(|running| running.auction.clone()) {
         let view = shows::read_lot(&state.commerce, &running).await?;

@@ -27,7 +27,8 @@ use router_core::{
     http::{AuctionPath, problem::Problem},
     sentence,
 };
-use router_live::auctions::AuctionsState;
+use router_live::auctions::{AuctionsState, commands::require_seller};
+use router_users::vetting::gate;
 use std::sync::Arc;
 
 /// The show in the path. Any other id is a 404.
@@ -40,6 +41,11 @@ impl<S: Send + Sync> FromRequestParts<S> for ShowPath {
         let AuctionPath(id) = AuctionPath::from_request_parts(parts, state).await?;
         Ok(ShowPath(ShowId::parse(&id).ok_or_else(shows::no_such_show)?))
     }
+}
+
+/// Whether a show has been announced or has gone live. Until then it is not on the home page or in search.
+fn is_public(show: &Show) -> bool {
+    !show.id.is_rehearsal() && (show.details.start_at_ms.is_some() || show.live_at_ms.is_some())
 }
 
 /// State of the show endpoints.
@@ -56,6 +62,25 @@ impl ShowsState {
         let stored = shows::get(&self.commerce, id).await?;
         self.check_access(&stored.value, user, action).await?;
         Ok(stored)
+    }
+
+    /// Reads a show in which the user may start a lot. A rehearsal needs no identity.
+    async fn authorize_sale(&self, id: &ShowId, user: &User, action: &'static str) -> Result<StoredShow, Problem> {
+        require_seller(user)?;
+        gate::require_approval(&self.commerce, user).await?;
+        let stored = self.authorize(id, user, action).await?;
+        if !id.is_rehearsal() {
+            gate::require_identity(&self.commerce, user).await?;
+        }
+        Ok(stored)
+    }
+
+    /// The lots of a public show are searchable, so adding one is going public.
+    async fn check_addition(&self, show: &Show, user: &User) -> Result<(), Problem> {
+        if is_public(show) {
+            gate::require_identity(&self.commerce, user).await?;
+        }
+        Ok(())
     }
 
     /// Admits the seller, and an operator, whose access to another seller's show is audited.

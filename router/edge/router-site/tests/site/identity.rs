@@ -3,7 +3,7 @@
 use super::{operator, outcome};
 use reqwest::Method;
 use router::ports::Records as _;
-use router_testkit::{harness::item, shop::Shop, staff::audit_log};
+use router_testkit::{shop::Shop, staff::audit_log};
 use serde_json::{Value, json};
 
 const DAY_MS: u64 = 86_400_000;
@@ -12,12 +12,12 @@ const OWN: &str = "me/seller-identity";
 const SUE: &str = "admin/seller-identities/m-sue";
 const TAX_NUMBER: &str = "900101-1234567";
 
-fn settings(trigger: Value, grace_days: u32) -> Value {
+pub(super) fn settings(trigger: Value, grace_days: u32) -> Value {
     json!({"sellers": {"require": trigger, "disclose": trigger, "grace_days": grace_days, "needs_verification": true,
         "trader_fields": ["address"], "private_fields": [], "retention_days": 30}})
 }
 
-async fn shop_with(trigger: Value, grace_days: u32) -> Shop {
+pub(super) async fn shop_with(trigger: Value, grace_days: u32) -> Shop {
     let shop = Shop::new().await.with_registered_seller();
     shop.ok(
         Method::PUT,
@@ -30,26 +30,36 @@ async fn shop_with(trigger: Value, grace_days: u32) -> Shop {
 }
 
 /// Returns the revision.
-async fn submit(shop: &Shop, kind: &str, name: &str) -> Value {
+pub(super) async fn submit(shop: &Shop, kind: &str, name: &str) -> Value {
     let details = json!({"legal_name": name, "country": "KR", "address": "Icheon"});
     let identity = json!({"kind": kind, "details": details, "tax_number": TAX_NUMBER, "tax_country": "KR"});
     shop.ok(Method::PUT, OWN, &shop.seller, identity).await["latest"]["revision"].take()
 }
 
-async fn verify(shop: &Shop, revision: Value) -> String {
+pub(super) async fn verify(shop: &Shop, revision: Value) -> String {
     let decision = json!({"revision": revision, "verified": true});
     outcome(shop, Method::PUT, SUE, &operator(&shop.edge), decision).await
 }
 
+/// Creates a lot, and makes it public.
 async fn list_lot(shop: &Shop, id: &str) -> String {
-    outcome(shop, Method::POST, "auctions", &shop.seller, item(id)).await
+    shop.edge.draft(&shop.seller, id).await;
+    let start = json!({"start_at_ms": 9_999_999_999_999_u64});
+    outcome(
+        shop,
+        Method::POST,
+        &format!("auctions/{id}/schedule"),
+        &shop.seller,
+        start,
+    )
+    .await
 }
 
 async fn on_lot(shop: &Shop, id: &str) -> Value {
     shop.get(&format!("auctions/{id}/sale-terms"), &shop.seller).await["seller_identity"].take()
 }
 
-async fn has_notice(shop: &Shop, kind: &str) -> bool {
+pub(super) async fn has_notice(shop: &Shop, kind: &str) -> bool {
     shop.edge.fake.finish_jobs().await;
     let inbox = shop.get("me/activity", &shop.seller).await;
     inbox["items"]
@@ -92,7 +102,7 @@ async fn staff_verify_the_revision_that_they_saw() {
     assert_eq!(verify(&shop, second.clone()).await, "ok");
     assert!(has_notice(&shop, "identity_verified").await);
     assert_eq!(shop.get("admin/queues", olga).await["identities"], 0);
-    assert_eq!(list_lot(&shop, "jar").await, "ok");
+    assert_eq!(list_lot(&shop, "cup").await, "ok");
     let log = audit_log(&shop.edge, "").await;
     assert!(log.contains(&format!(
         "olga: Verified revision {second} of the identity of seller m-sue"
@@ -232,7 +242,7 @@ async fn a_private_seller_must_become_a_trader_at_the_disclosure_threshold() {
     let revision = submit(&shop, "trader", "Kiln").await;
     assert_eq!(on_lot(&shop, "cup").await["details"]["legal_name"], "Kiln");
     assert_eq!(verify(&shop, revision).await, "ok");
-    assert_eq!(list_lot(&shop, "pot").await, "ok");
+    assert_eq!(list_lot(&shop, "mug").await, "ok");
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ mod payment_forms;
 mod presets;
 mod selling;
 mod settings;
+mod waiting_seller;
 
 use auction::Rights;
 use reqwest::Method;

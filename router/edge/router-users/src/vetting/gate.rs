@@ -1,6 +1,9 @@
 //! What the site requires of a seller, beyond the role. A site that requires nothing causes no read.
+//!
+//! An approved application is needed for everything. An accepted identity is needed only to go public, so that a seller
+//! can import lots and rehearse while staff verify theirs.
 
-use auction::Rights;
+use auction::{AuctionId, Id, Rights};
 use commerce_core::{
     context::Context,
     site::{
@@ -9,8 +12,15 @@ use commerce_core::{
         consents::Consents,
     },
 };
-use router_auth::User;
-use router_core::http::problem::{EdgeCode, Problem};
+use commerce_identity::selling;
+use marketplace::account::AccountOp;
+use router_auth::{User, granted_rights};
+use router_core::{
+    http::problem::{EdgeCode, Problem},
+    options::Options,
+    ports::Freshness,
+    routing::ShardRouter,
+};
 
 /// Whether the user needs an approved application. Operators do not, because they could approve themselves.
 #[erased::boxed]
@@ -18,21 +28,51 @@ pub async fn needs_approval(cx: &Context, user: &User) -> Result<bool, Problem> 
     Ok(!user.rights.has(Rights::OPERATOR) && site::current(cx).await?.settings.selling == Selling::Approval)
 }
 
-/// Admits a request that starts a lot.
+/// Admits a request that makes a lot or a show public. It may notify the user, so check first that they own the object.
 #[erased::boxed]
-pub async fn require_approval(cx: &Context, user: &User) -> Result<(), Problem> {
-    require_application(cx, user).await?;
-    // Operators also start other sellers' lots.
-    if user.rights.has(Rights::OPERATOR) {
-        return Ok(());
-    }
-    let is_admitted = commerce_identity::selling::admit(cx, &user.id).await?;
+pub async fn require_identity(cx: &Context, user: &User) -> Result<(), Problem> {
+    let is_admitted = admit(cx, user).await?;
     is_admitted
         .then_some(())
         .ok_or_else(|| Problem::edge(EdgeCode::IdentityRequired))
 }
 
-async fn require_application(cx: &Context, user: &User) -> Result<(), Problem> {
+/// Like [`require_identity`], for an auction whose owner is not yet known. Its shard rejects anyone else's command.
+#[erased::boxed]
+pub async fn require_identity_of_owner(
+    cx: &Context,
+    routes: &ShardRouter,
+    user: &User,
+    auction: &AuctionId,
+) -> Result<(), Problem> {
+    if !selling::is_required(cx).await? {
+        return Ok(());
+    }
+    let view = routes.read(auction, Freshness::Linearizable).await?;
+    if view.definition.seller != user.id {
+        return Ok(());
+    }
+    require_identity(cx, user).await
+}
+
+/// Operators also start other sellers' lots.
+async fn admit(cx: &Context, user: &User) -> Result<bool, Problem> {
+    Ok(user.rights.has(Rights::OPERATOR) || selling::admit(cx, &user.id).await?)
+}
+
+/// Whether a seller's shows must stay private, for a request that is not made with the seller's own token.
+#[erased::boxed]
+pub async fn awaits_identity(cx: &Context, options: &Options, seller: &Id) -> Result<bool, Problem> {
+    if !selling::is_overdue(cx, seller).await? {
+        return Ok(false);
+    }
+    let account = cx.ports.cluster.account(seller, AccountOp::Read).await?;
+    Ok(!account.is_ok_and(|account| granted_rights(options, &account).has(Rights::OPERATOR)))
+}
+
+/// Admits a request that creates, rehearses or starts a lot.
+#[erased::boxed]
+pub async fn require_approval(cx: &Context, user: &User) -> Result<(), Problem> {
     if !needs_approval(cx, user).await? {
         return Ok(());
     }
@@ -46,6 +86,8 @@ async fn require_application(cx: &Context, user: &User) -> Result<(), Problem> {
 #[erased::boxed]
 pub async fn require_may_list(cx: &Context, user: &User) -> Result<(), Problem> {
     require_approval(cx, user).await?;
+    // Starts the deadline, which `awaits_identity` relies on to keep a new show private.
+    admit(cx, user).await?;
     let site = site::current(cx).await?;
     if site.documents.is_empty() {
         return Ok(());

@@ -123,10 +123,12 @@ it('asks a seller for what the payment provider needs', () => {
 
 it('asks a seller for a legal identity only once the site requires it', () => {
   expect(identitySteps(undefined)).toEqual([]);
-  expect(identitySteps('optional')).toEqual([]);
-  expect(identitySteps('due')).toEqual([{ name: 'identity', isDone: false }]);
-  expect(identitySteps('suspended')).toEqual([{ name: 'identity', isDone: false }]);
-  expect(identitySteps('complete')).toEqual([{ name: 'identity', isDone: true }]);
+  const steps = (standing: string, review?: string) => identitySteps({ standing, latest: { review } } as never);
+  expect(steps('optional')).toEqual([]);
+  expect(steps('due')).toEqual([{ name: 'identity', isDone: false, isWaiting: false }]);
+  expect(steps('suspended', 'rejected')).toEqual([{ name: 'identity', isDone: false, isWaiting: false }]);
+  expect(steps('suspended', 'pending')).toEqual([{ name: 'identity', isDone: false, isWaiting: true }]);
+  expect(steps('complete', 'pending')).toEqual([{ name: 'identity', isDone: true, isWaiting: false }]);
 });
 
 it('counts a rate of zero as a choice, and a currency without a rate as missing', () => {

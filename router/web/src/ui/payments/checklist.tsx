@@ -33,33 +33,25 @@ export function SetupChecklist({
     <section class="panel stack" aria-labelledby="setup-title" data-testid="checklist">
       <h2 id="setup-title">{title}</h2>
       <ol class="checklist">
-        {setup.steps.map(({ name, isDone }, index) => (
+        {setup.steps.map(({ name, isDone, isWaiting }, index) => (
           <li key={name} data-step={name} data-done={isDone}>
             <span class="checklist-mark" aria-hidden="true">
               {isDone ? <Check /> : index + 1}
             </span>
             <p>
               <strong id={`setup-${name}`}>{t(`golive.${name}`)}</strong>
-              <span class="hint">{isDone ? t('golive.done') : warningOf(name, setup)}</span>
+              <span class="hint">
+                {isDone || isWaiting ? t(isDone ? 'golive.done' : 'golive.identity.waiting') : warningOf(name, setup)}
+              </span>
             </p>
-            {!isDone && (
+            {(!isDone || doneTitle !== undefined) && (
               <button
                 type="button"
-                class="button small"
+                class={isDone || isWaiting ? 'button small soft' : 'button small'}
                 aria-describedby={`setup-${name}`}
                 onClick={() => setOpen(name)}
               >
-                {t('golive.start')}
-              </button>
-            )}
-            {isDone && doneTitle !== undefined && (
-              <button
-                type="button"
-                class="button small soft"
-                aria-describedby={`setup-${name}`}
-                onClick={() => setOpen(name)}
-              >
-                {t('studio.editShort')}
+                {t(isDone || isWaiting ? 'studio.editShort' : 'golive.start')}
               </button>
             )}
           </li>

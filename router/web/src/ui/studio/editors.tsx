@@ -7,9 +7,11 @@ import type { Show } from '../../core/show';
 import type { Auction } from '../../core/types';
 import { t } from '../../i18n';
 import { editAuction } from '../../net/api';
+import { isOperator } from '../../net/session';
 import { createShow, editShow } from '../../net/studio';
 import { useAction } from '../../state/action';
 import { categoryName, useCategories } from '../../state/catalog';
+import { useOwnIdentity } from '../../state/sellersetup';
 import { Dialog, Sheet } from '../kit/dialog';
 import { ErrorBanner, Field, localDateTime } from './fields';
 import { LevelField, useOfferedLevels } from './level';
@@ -82,6 +84,7 @@ export function ShowEditor({ show, hasCover = false, onSaved, onClose }: ShowEdi
   const choice = levelChoice(offered, keepsNoLevel ? offered[0] : chosen);
   const [wasSubmitted, setWasSubmitted] = useState(false);
   const action = useAction();
+  const isLocked = useOwnIdentity().data?.standing === 'suspended' && !isOperator.value;
   const repeat = useRepeat(show, startAt !== '');
   const startAtMs = new Date(startAt).getTime();
   const lacksTitle = title.trim() === '';
@@ -156,13 +159,14 @@ export function ShowEditor({ show, hasCover = false, onSaved, onClose }: ShowEdi
         <Field
           name="show-start"
           label="studio.show.startAt"
-          hint="studio.show.startAtHint"
+          hint={isLocked ? 'studio.show.startAtLocked' : 'studio.show.startAtHint'}
           error={isPast ? 'studio.err.past' : undefined}
         >
           {(control) => (
             <input
               {...control}
               type="datetime-local"
+              disabled={isLocked && startAt === ''}
               value={startAt}
               onInput={(event) => setStartAt(event.currentTarget.value)}
             />
