@@ -489,6 +489,21 @@ async fn the_cluster_is_for_operators_outside_a_demo() {
 }
 
 #[tokio::test]
+async fn only_a_demos_pages_may_reach_further_ports_and_only_of_its_own_hosts() {
+    for demo in [false, true] {
+        let kit = TestEdge::with(Options { demo, ..options() }).await;
+        let response = kit.http.get(kit.url("/")).send().await.unwrap();
+        let policy = response.headers()["content-security-policy"].to_str().unwrap();
+        assert_eq!(policy.contains(" http://10.0.0.2:* ws://10.0.0.2:*"), demo, "{policy}");
+        let mut wildcards = policy.split([' ', ';']).filter(|source| source.contains('*'));
+        assert!(
+            wildcards.all(|source| demo && source.contains("://10.0.0.") && source.ends_with(":*")),
+            "{policy}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn every_response_has_security_headers() {
     let kit = TestEdge::new().await;
     for path in ["/", "/room/tea", "/api/v1/auctions", "/api/v1/none", "/nothing.js"] {

@@ -39,7 +39,7 @@ use router_site::site::{
     SiteState, shell,
     third_parties::{ThirdPartyPage, address_search_origin},
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 use tower_http::compression::CompressionLayer;
 
 /// Builds the edge's router.
@@ -214,11 +214,17 @@ async fn common_headers(State(state): State<AppState>, request: Request, next: N
 }
 
 /// Other origins that pages load from: the CDNs and the cluster's nodes. Behind one public URL the nodes' own addresses
-/// are internal, so they are listed only if pages need them: in the demo, and for item media in per-node stores.
+/// are internal, so they are listed only for item media in per-node stores.
 fn extra_origins(state: &AppState) -> Vec<String> {
     let options = &state.services.options;
     let has_own_store = state.item_media.store.as_ref().is_some_and(|store| !store.is_shared());
-    let mut origins = if options.public_url.is_empty() || options.demo || has_own_store {
+    let mut origins = if options.demo {
+        // A page keeps the policy that it loaded with, and the demo adds nodes on further ports of the same hosts.
+        let mut nodes = state.services.routes.peer_urls(64);
+        nodes.push(state.services.routes.public_url(""));
+        let hosts: BTreeSet<String> = nodes.iter().filter_map(|url| with_any_port(url)).collect();
+        within_header_limit(hosts.into_iter().collect())
+    } else if options.public_url.is_empty() || has_own_store {
         // Any node may hold an image or an upload. Failover alone needs only a few.
         let limit = if has_own_store { 64 } else { 8 };
         within_header_limit(state.services.routes.peer_urls(limit))
@@ -230,6 +236,12 @@ fn extra_origins(state: &AppState) -> Vec<String> {
     let hls_origin: Vec<&str> = options.hls_base().split('/').take(3).collect();
     origins.extend(Some(hls_origin.join("/")).filter(|url| !url.is_empty()));
     origins
+}
+
+/// The CSP source for every port of a URL's host.
+fn with_any_port(url: &str) -> Option<String> {
+    let uri: Uri = url.parse().ok()?;
+    Some(format!("{}://{}:*", uri.scheme_str()?, uri.host()?))
 }
 
 /// The first URLs that fit. The policy names each four times, and nginx limits a response's head to 4 KiB.

@@ -6,6 +6,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { runs, startCluster } from './lib/cluster.mjs';
 import * as b from './lib/browser.mjs';
 import * as ops from './lib/console.mjs';
+import { eventually } from './lib/eventually.mjs';
 import { showLargeCluster } from './lib/large-cluster.mjs';
 import * as act from './lib/people.mjs';
 
@@ -225,6 +226,37 @@ test('an operator downloads a backup, and a token gives read-only access until i
   await b.shot(reader.page, 'cluster-login-ko-390');
   for (const person of [operator, reader]) assert.deepEqual(person.errors, []);
   await Promise.all([operator, reader].map((person) => person.context.close()));
+});
+
+test('a room fails over to a node that joined after it loaded', real, async () => {
+  const seller = await b.person(chrome, { width: 800, height: 600 });
+  const bidder = await b.person(chrome);
+  const auction = await act.create(cluster, seller, { title: 'Vase', seconds: 300 });
+  await act.start(seller);
+  await act.enter(cluster, bidder, node(1), auction, 'Mina');
+  const added = Math.max(...cluster.nodes().map(({ id }) => id)) + 1;
+  const learned = bidder.page.waitForResponse(async (response) => response.url().endsWith('/api/v1/cluster')
+    && response.ok() && (await response.json()).nodes.some(({ id, http }) => id === added && http), { timeout: 120_000 });
+  await ops.openConsole(seller.page, cluster.base(node(1)));
+  await seller.page.click('[data-action=add]');
+  await ops.waitForNode(seller.page, added);
+  await learned;
+  await seller.context.close();
+
+  // The page tries the nodes in turn, and the demo restarts each one that is stopped.
+  const link = b.at('link');
+  const current = async () => Number(await bidder.page.getAttribute(link, 'data-node'));
+  for (let stops = 0; stops < 3 && await current() !== added; stops += 1) {
+    const { id, pid } = node(await current());
+    await fetch(`${cluster.base(node(added))}/api/v1/admin/nodes/${id}/stop`, { method: 'POST' });
+    await bidder.page.waitForSelector(`${link}[data-link=open]:not([data-node="${id}"])`, { state: 'attached', timeout: 60_000 });
+    await cluster.restarted(id, pid);
+    await eventually(`node ${id} is ready`, () => fetch(`${cluster.base(node(id))}/readyz`).then(({ ok }) => ok, () => false), Boolean);
+  }
+  assert.equal(await current(), added);
+  await act.everyoneSees([bidder], await act.tap(bidder));
+  assert.equal(bidder.loads(), 1, 'the page was not loaded again');
+  await bidder.context.close();
 });
 
 test('the map stays readable with 128 shards and 20 nodes', { timeout: 120_000 }, async () => {

@@ -42,6 +42,7 @@ export interface Subscriber {
 
 /** How often the heartbeat is checked. */
 const BEAT_MS = 120;
+const NODES_MS = 10_000;
 /** A probe makes the connection urgent for this long. */
 const PROBE_MS = 5_000;
 const OPEN_MS = 4_000;
@@ -108,7 +109,8 @@ export class Connection {
   #pingTimer = 0;
   #retryTimer = 0;
   #ended = false;
-  #hasAskedForNodes = false;
+  #isDemo = false;
+  #askedForNodesAt: number | undefined;
   #unwatch: () => void;
 
   constructor(hat: Hat) {
@@ -258,10 +260,10 @@ export class Connection {
     };
   }
 
-  /** A demo's nodes have an address each, which the page needs to fail over. */
+  /** A demo's nodes have an address each, which the page needs to fail over. More may join at any time. */
   #learnDemoNodes(): void {
-    if (this.#hasAskedForNodes) return;
-    this.#hasAskedForNodes = true;
+    if (this.#askedForNodesAt !== undefined && !(this.#isDemo && performance.now() - this.#askedForNodesAt > NODES_MS)) return;
+    this.#askedForNodesAt = performance.now();
     void getCluster().then((cluster) => learn(cluster.nodes.map((n) => n.http))).catch(() => undefined);
   }
 
@@ -284,10 +286,12 @@ export class Connection {
       this.reserveMs = message.reserve_ms ?? 0;
       this.clock.sample(message.c, heardAt, message.s);
       this.rtt.value = this.clock.best(heardAt)?.rttMs;
+      if (this.#isDemo) this.#learnDemoNodes();
     } else if (message.t === 'hello') {
       this.node.value = { node: message.node, region: message.region };
       this.#hasHello = true;
-      if (message.demo) this.#learnDemoNodes();
+      this.#isDemo = Boolean(message.demo);
+      if (this.#isDemo) this.#learnDemoNodes();
       this.hlsBaseUrl = message.hls_base_url ?? '';
       this.#unixOffsetMs = message.unix_ms === undefined ? undefined : message.unix_ms - message.s;
     }
