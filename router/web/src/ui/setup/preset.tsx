@@ -17,6 +17,7 @@ interface PanelProps {
 export function PresetPanel({ checklist, onApplied }: PanelProps): VNode {
   const [choice, setChoice] = useState({ preset: checklist.preset ?? '', country: checklist.country ?? null });
   const countries = checklist.presets.find(({ id }) => id === choice.preset)?.countries ?? [];
+  const country = countries.length === 1 ? countries[0] : choice.country;
   const options = countries.map((code) => ({ code, name: placeName(code) }));
   options.sort((one, other) => one.name.localeCompare(other.name, locale.value));
   return (
@@ -30,17 +31,19 @@ export function PresetPanel({ checklist, onApplied }: PanelProps): VNode {
       <p class="muted">{t('setup.preset.text')}</p>
       <fieldset class="field">
         <legend class="quiet">{t('setup.preset')}</legend>
-        {checklist.presets.map(({ id, name, name_ko }) => (
+        {checklist.presets.map(({ id, name, name_ko, countries: offered }) => (
           <label key={id} class="choice">
             <input
               type="radio"
               name="preset"
               value={id}
+              disabled={offered.length === 0}
               checked={id === choice.preset}
               onChange={() => setChoice({ preset: id, country: null })}
             />
             {lang.value === 'ko' ? name_ko : name}
             {id === checklist.preset && <span class="badge good">{t('setup.applied')}</span>}
+            {offered.length === 0 && <span class="hint">{t('setup.preset.unavailable')}</span>}
           </label>
         ))}
       </fieldset>
@@ -63,8 +66,8 @@ export function PresetPanel({ checklist, onApplied }: PanelProps): VNode {
           </select>
         </label>
       )}
-      {(choice.country !== null || options.length === 1) && (
-        <Preview key={JSON.stringify(choice)} {...choice} onApplied={onApplied} />
+      {country && (
+        <Preview key={JSON.stringify(choice)} preset={choice.preset} country={country} onApplied={onApplied} />
       )}
     </form>
   );
@@ -72,7 +75,7 @@ export function PresetPanel({ checklist, onApplied }: PanelProps): VNode {
 
 interface PreviewProps extends Pick<PanelProps, 'onApplied'> {
   preset: string;
-  country: string | null;
+  country: string;
 }
 
 function Preview({ onApplied, ...choice }: PreviewProps): VNode {

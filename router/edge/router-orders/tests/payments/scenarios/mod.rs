@@ -30,6 +30,7 @@ mod disputes;
 mod market;
 mod payouts;
 mod portone;
+mod presets;
 mod processor;
 mod refunds;
 mod restores;

@@ -121,12 +121,15 @@ pub(crate) async fn post(
     let rules = preset
         .merge(before.clone(), &country)
         .ok_or_else(|| invalid("country", "must be the preset's country in which you are established"))?;
+    if !preset.available_countries(&state.commerce).contains(&country) {
+        return Err(invalid("country", "the card processor is not set up for its currency"));
+    }
     let mut change = PresetChange {
         revision: site.revision,
         before: PresetSettings::of(&state, &before),
         after: PresetSettings::of(&state, &rules),
     };
-    // These lists can have grown beyond their limits, or by a currency that cannot be charged.
+    // These lists can have grown beyond their limits.
     settings::currencies(&state.commerce, &change.after.currencies)?;
     SiteTax::of(&state, &rules.tax).validate(&state, &site)?;
     if !request.dry_run {

@@ -1,7 +1,11 @@
 //! The presets' data files, and how a preset combines with what the operator has already set.
 
 use auction::Currency;
-use commerce_core::site::{AppliedPreset, MarketRules};
+use commerce_core::{
+    chargeable::check_shipping_rate,
+    context::Context,
+    site::{AppliedPreset, MarketRules},
+};
 use commerce_types::{
     identity::{IdentityRules, Trigger},
     returns::ReturnSettings,
@@ -63,6 +67,14 @@ pub(super) fn find(id: &str) -> Option<&'static Preset> {
 }
 
 impl Preset {
+    /// The countries whose currency the site's card processor can charge.
+    pub(super) fn available_countries(&self, cx: &Context) -> Vec<String> {
+        // Free shipping fails only for its currency.
+        let is_chargeable = |currency: Currency| check_shipping_rate(cx, currency, 0, 0).is_ok();
+        let available = self.countries.iter().filter(|(_, currency)| is_chargeable(**currency));
+        available.map(|(country, _)| country.clone()).collect()
+    }
+
     /// The rules of an operator in `country`, or `None` if the preset lacks it. Merging again changes nothing, so a
     /// request can be retried.
     pub(super) fn merge(&self, mut rules: MarketRules, country: &str) -> Option<MarketRules> {
