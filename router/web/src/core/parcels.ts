@@ -1,5 +1,5 @@
 /** A seller's parcels: their filters, their grouping by buyer, and their totals. */
-import { namesLot } from './lotsearch';
+import { hasWord, namesLot } from './lotsearch';
 import type { components } from './openapi';
 import { type OrderState, STATUS_GROUPS } from './order';
 import { openReturn } from './returns';
@@ -40,6 +40,9 @@ const fold = (text: string): string => text.normalize('NFKC').toLowerCase().repl
 /** A lot number as sellers write it. Up to three bare digits count as one too. */
 const LOT_NUMBER = /^(?:(?:#|lot)(\d+)|(\d+)번|([1-9]\d{0,2}))$/;
 
+/** Up to three characters with a digit, which occur in most order and phone numbers by chance. */
+const SHORT_NUMBER = /^(?=.*\d).{1,3}$/;
+
 /**
  * Whether `search` is the number of one of the lots, or each of its words occurs in a name, a title, a phone number, or
  * an order or tracking number.
@@ -49,18 +52,16 @@ export function matchesSearch(parcel: ParcelDetails, buyerName: string, search: 
   const lotNumber = LOT_NUMBER.exec(fold(search))?.slice(1).find(Boolean);
   if (lots.some((lot) => namesLot(lotNumber ?? search, soldNumber(lot)))) return true;
   if (lotNumber && lots.some((lot) => lot.lot_number != null)) return false;
-  const ofLots = lots.flatMap(({ title, number }) => [title, number]);
-  const fields = [
-    buyerName,
+  const names = [buyerName, address?.name, ...lots.map(({ title }) => title)].join('\n');
+  const codes = [
     reference,
-    address?.name,
     address?.phone,
     trackingNumber,
-    ...ofLots,
+    ...lots.map(({ number }) => number),
     ...(parcel.reported_payments ?? []).map(({ note }) => note),
-  ];
-  const text = fields.map((field) => fold(field ?? '')).join('\n');
-  return search.split(/\s+/).every((word) => text.includes(fold(word)));
+  ].map((code) => fold(code ?? ''));
+  const isInCode = (word: string) => !SHORT_NUMBER.test(word) && codes.some((code) => code.includes(word));
+  return search.split(/\s+/).every((word) => hasWord(names, word) || isInCode(fold(word)));
 }
 
 /** Buyers keep the position of their first parcel. */

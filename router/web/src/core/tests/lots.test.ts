@@ -12,7 +12,8 @@ const LOTS = [
 
 test.each<[string, number[]]>([
   [' ', [5, 57, 157]],
-  ['57', [57, 5]],
+  ['57', [57]],
+  ['1957', [5]],
   ['#057', [57]],
   ['Lot 57', [57]],
   ['５７번', [57]],
@@ -23,6 +24,25 @@ test.each<[string, number[]]>([
   ['jug', []],
 ])('a search for "%s" finds %j', (query, numbers) => {
   expect(searchLots(LOTS, query).map(({ number }) => number)).toEqual(numbers);
+});
+
+test.each([
+  ['jordan 1', 'Jordan 1 retro', 'Jordan 13 retro'],
+  ['1.5', 'Ring 1.50 ct', 'Ring 15 ct'],
+  ['psa 9', 'PSA 9.0', 'PSA 9.5'],
+  ['１０００', '1,000 pieces', '10,000 pieces'],
+  ['2.5', 'Sizes 1.5,2.5', 'Sizes 2,5'],
+  ['2023', '2023.05 구매', '20230 km'],
+  ['a7', 'Sony A-7 4K', 'Sony A74'],
+  ['1권', '원피스 1 권', '원피스 13권 1쇄'],
+  ['dz5485612', 'DZ5485-612', 'DZ5485-6120'],
+  ['猫の置物', '置物 招き猫', '犬の置物'],
+  ['猫 の 置物', '置物 招き猫', '犬の置物'],
+  ['きものの帯', 'きもの 正絹 帯', 'きもの'],
+  ['きのこ', 'きのこ 置物', 'きれいなこけし'],
+])('a search for "%s" finds "%s" but not "%s"', (query, found, other) => {
+  const lots = [found, other].map((title) => ({ title, number: 999 }));
+  expect(searchLots(lots, query).map(({ title }) => title)).toEqual([found]);
 });
 
 const TERMS = {

@@ -89,6 +89,7 @@ describe('the parcel list', () => {
     ['688912345678', true],
     ['cccc-0000', true],
     ['cho teapot', false],
+    ['항아리 1', false],
   ])('searches for "%s"', (search, isFound) => expect(matchesSearch(sent, 'Cho', search)).toBe(isFound));
 });
 
