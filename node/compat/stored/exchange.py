@@ -33,6 +33,8 @@ EXPIRING = {"sessions": "ends_ms", "quiet": "until_ms"}
 AUDIT_PATH = "/api/v1/admin/audit"
 # The audit entries that a node writes when it upgrades an older release's data.
 UPGRADE_ENTRIES = ("cluster version 8", "the migration has finished")
+# The waiting money that the staff's badge counts.
+COUNTED_STEPS = {"approve_credit", "add_account", "fix_refusal", "release_returned", "pay_by_hand"}
 # An entry that expires while the test runs may be present or absent.
 EXPIRY_MARGIN_MS = 3_600_000
 
@@ -65,16 +67,22 @@ class Exchange:
         return dataclasses.replace(self, status=response.status, value=_decode(self.path, response))
 
     def differences(self, url: str, tokens: dict[str, str]) -> list[str]:
+        expected = self.value
+        if self.path == "/api/v1/admin/queues" and "exposures" in expected:
+            expected = expected | {"exposures": expected["exposures"] + self._count_other_waits(url, tokens)}
         actual = self.send(url, tokens)
         label = f"{url}{self.path} as {self.user or 'anonymous'}"
         if actual.status != self.status:
             return [f"{label}: status was {self.status}, is {actual.status}: {actual.value}"]
         if self.path == "/api/v1/me/auctions" and actual.value.get("missing"):
             return [f"{label}: the page could not read {actual.value['missing']}"]
-        if self.path == "/api/v1/admin/queues" and "exposures" in self.value:
-            # The count also covers money that waits for a person, once its entry has been indexed again.
-            actual.value["exposures"] = min(actual.value["exposures"], self.value["exposures"])
-        return [f"{label}: {difference}" for difference in compare(self.value, actual.value)]
+        return [f"{label}: {difference}" for difference in compare(expected, actual.value)]
+
+    def _count_other_waits(self, url: str, tokens: dict[str, str]) -> int:
+        """Releases up to 0.5.0 counted only the limits that need a review. Reading the list updates the count."""
+        listed = Exchange(self.source, "/api/v1/admin/exposures", self.user).send(url, tokens).value["items"]
+        others = [each for each in listed if not each["needs_review"]]
+        return sum(any(wait["step"] in COUNTED_STEPS for wait in each.get("waits", [])) for each in others)
 
 
 def _decode(path: str, response: Response) -> Any:

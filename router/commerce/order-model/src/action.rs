@@ -398,6 +398,9 @@ pub enum TaxAction {
     RefuseAddress {
         /// `TaxBasis::hash`.
         basis: String,
+        /// The address may be right, and missing from the site's rates.
+        #[serde(default)]
+        is_excused: bool,
     },
     /// Remembers the ids of the service's entries for a payment.
     NoteEntries {

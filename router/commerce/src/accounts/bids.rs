@@ -5,17 +5,15 @@
 //! of auctions is bounded, and is written after the bid.
 
 use super::{pre_bids::withdraw_pre_bid, read_auctions};
-use auction::{Action, ApprovalStatus, AuctionView, Command, Id, Phase};
+use auction::{ApprovalStatus, AuctionView, Id, Phase};
 use commerce_core::{
+    bidders::restored_leads::{removal, remove_leads_over_limit},
     context::{Context, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     seller_status::SellerStatus,
 };
 use commerce_orders::erasure::erase_purchases;
-use commerce_types::{
-    error::{Error, Result},
-    ids::system_actor,
-};
+use commerce_types::error::{Error, Result};
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 
@@ -65,14 +63,10 @@ async fn remove_in_shard(cx: &Context, shard: u32, bidder: &Id) -> Result<()> {
             withdraw_pre_bid(cx, bidder, &view.id).await?;
         }
         // Also for a pre-bid, whose lot may have opened meanwhile. A rejection means that the user does not lead.
-        let removal = Command {
-            auction: view.id,
-            actor: system_actor(),
-            id: None,
-            first_sent: None,
-            action: Action::RemoveBids { bidder: bidder.clone() },
-        };
-        cx.ports.cluster.submit(removal).await?;
+        let verdict = cx.ports.cluster.submit(removal(&view.id, bidder.clone())).await?;
+        if verdict.outcome.is_ok() {
+            remove_leads_over_limit(cx, &view.id).await?;
+        }
     }
     Ok(())
 }

@@ -269,6 +269,12 @@ impl Cluster for Node {
         self.read(shard_of(auction), Consistency::Linearizable, read).await
     }
 
+    async fn hidden_bid(&self, auction: &AuctionId, bidder: &Id) -> Result<Option<auction::Money>> {
+        let read = |replica: &MemoryShard| replica.auctions.standing(auction, bidder);
+        let own = self.read(shard_of(auction), Consistency::Linearizable, read).await?;
+        Ok(own.max_bid.or(own.pre_bid))
+    }
+
     async fn events(&self, auction: &AuctionId, after: u64, limit: usize, _: u64) -> Result<Vec<Arc<Event>>> {
         let read = async {
             let mut state = self.world.state();

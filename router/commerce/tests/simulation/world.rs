@@ -4,7 +4,7 @@
 
 use crate::{
     cards::{processor::Processor, profile::Profile},
-    checkers::Checker,
+    checkers::{Checker, ReportedBalance},
     groups::{self, Groups},
     money::{Decisions, policy},
     mutants::Mutant,
@@ -191,6 +191,7 @@ pub(crate) struct State {
     pub(crate) is_wound_down: bool,
     /// What checkers and reconciliation have found during the run.
     pub(crate) findings: Vec<(Checker, String)>,
+    pub(crate) reported_balances: Vec<ReportedBalance>,
     pub(crate) deliveries: Vec<Delivery>,
     pub(crate) log: Vec<Applied>,
     pub(crate) groups: Groups,
@@ -297,6 +298,7 @@ impl World {
             restores: Vec::new(),
             is_wound_down: false,
             findings: Vec::new(),
+            reported_balances: Vec::new(),
             deliveries: Vec::new(),
             log: Vec::new(),
             groups: Groups::default(),

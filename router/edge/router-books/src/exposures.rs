@@ -146,8 +146,10 @@ pub(crate) struct ExposureList {
     next: Option<String>,
 }
 
-/// List the exposures of sellers and buyers: first those whose money waits for a person, and then by the share of
-/// their limit. Buyers within a tenth of their limit are left out. For operators and auditors.
+/// List the exposures of sellers and buyers.
+///
+/// Limits that need a review come first, then other money that waits for a person, and then the rest. Each group is
+/// sorted by the share of the limit. Buyers within a tenth of their limit are left out. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/exposures", tag = "balances", params(PageQuery),
     responses((status = 200, body = ExposureList), Problems<400, 401, 403, 503>))]
 pub(crate) async fn list(

@@ -9,6 +9,7 @@ pub mod failed_charges;
 pub mod guest_bans;
 pub mod history;
 pub mod reservations;
+pub mod restored_leads;
 pub mod restrictions;
 pub mod reviews;
 pub mod unpaid_wins;

@@ -17,6 +17,7 @@ use crate::{
 };
 use auction::{AuctionId, AuctionView, Currency, Id, Money, Outcome, Phase};
 use commerce_types::error::Result;
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 /// The lots on which a new bidder can have open bids.
@@ -44,8 +45,7 @@ pub struct Reservation {
 impl Reservation {
     /// The part that is still needed. `hidden` is the bidder's maximum or pre-bid. Take `now_ms` first, then read
     /// `hidden`, and then `lot`.
-    #[must_use]
-    pub fn needed(&self, bidder: &Id, lot: &AuctionView, hidden: Option<Money>, now_ms: u64) -> Money {
+    fn needed(&self, bidder: &Id, lot: &AuctionView, hidden: Option<Money>, now_ms: u64) -> Money {
         let leading = if lot.leader.as_ref() == Some(bidder) {
             lot.price
         } else {
@@ -117,6 +117,24 @@ pub struct ReserveBid {
 }
 
 impl ReserveBid {
+    /// Whether the amount is reserved. If it does not fit, the bidder's other reservations are corrected first.
+    #[erased::boxed]
+    pub async fn send(&self, cx: &Context) -> Result<bool> {
+        let Reserved::Refused(held) = cx.call(self).await? else {
+            return Ok(true);
+        };
+        let reviews: Vec<_> = held.into_iter().map(|seen| review(cx, &self.bidder, seen)).collect();
+        // A reservation whose lot cannot be read stays.
+        let mut corrections: Vec<Correction> = join_all(reviews).await.into_iter().flatten().collect();
+        corrections.retain(|correction| correction.needed < correction.seen.amount);
+        if corrections.is_empty() {
+            return Ok(false);
+        }
+        let bidder = self.bidder.clone();
+        cx.call(&CorrectReservations { bidder, corrections }).await?;
+        Ok(matches!(cx.call(self).await?, Reserved::Granted))
+    }
+
     /// Each currency contributes its share of its own limit.
     fn fits(&self, lots: &[Reservation], unpaid: &UnpaidWins, limits: &[(Currency, Money)]) -> bool {
         const WHOLE: u128 = 1 << 50;
@@ -178,20 +196,26 @@ impl Operation for ReserveBid {
 
 /// What a reservation's lot says about it.
 #[derive(Serialize, Deserialize)]
-pub struct Correction {
+struct Correction {
     /// The reservation, from before the lot was read. If a bid has changed it since, the correction is ignored.
-    pub seen: Reservation,
-    /// [`Reservation::needed`].
-    pub needed: Money,
+    seen: Reservation,
+    needed: Money,
+}
+
+async fn review(cx: &Context, bidder: &Id, seen: Reservation) -> Result<Correction> {
+    let cluster = &cx.ports.cluster;
+    let now_ms = cx.now_ms();
+    let hidden = cluster.hidden_bid(&seen.auction, bidder).await?;
+    let lot = cluster.auction(&seen.auction, Consistency::Linearizable).await?;
+    let needed = lot.map_or(0, |lot| seen.needed(bidder, &lot, hidden, now_ms));
+    Ok(Correction { seen, needed })
 }
 
 /// Applies corrections, and returns whether a reservation remains.
 #[derive(Serialize, Deserialize)]
-pub struct CorrectReservations {
-    /// The bidder.
-    pub bidder: Id,
-    /// The corrections.
-    pub corrections: Vec<Correction>,
+struct CorrectReservations {
+    bidder: Id,
+    corrections: Vec<Correction>,
 }
 
 #[erased::boxed]

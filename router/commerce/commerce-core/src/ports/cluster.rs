@@ -102,6 +102,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// included.
     async fn pre_bidders(&self, auction: &AuctionId) -> Result<Vec<Id>>;
 
+    /// A linearizable read of a bidder's maximum or pre-bid on an auction.
+    async fn hidden_bid(&self, auction: &AuctionId, bidder: &Id) -> Result<Option<auction::Money>>;
+
     /// Reads up to `limit` events after version `after`, from a replica that has version `at_least`.
     async fn events(&self, auction: &AuctionId, after: u64, limit: usize, at_least: u64) -> Result<Vec<Arc<Event>>>;
 

@@ -184,6 +184,10 @@ impl Cluster for MemoryCluster {
         Ok(Vec::new())
     }
 
+    async fn hidden_bid(&self, _: &AuctionId, _: &Id) -> Result<Option<auction::Money>> {
+        Ok(None)
+    }
+
     async fn events(&self, _: &AuctionId, _: u64, _: usize, _: u64) -> Result<Vec<Arc<Event>>> {
         Ok(Vec::new())
     }

@@ -93,7 +93,10 @@ async fn quote_all(cx: &Context, order: &mut Order) -> Result<TaxResult<()>> {
                 basis: basis.hash,
                 quote,
             },
-            Err(TaxError::Address) => TaxAction::RefuseAddress { basis: basis.hash },
+            Err(error @ (TaxError::Address | TaxError::UnlistedRegion)) => TaxAction::RefuseAddress {
+                basis: basis.hash,
+                is_excused: error == TaxError::UnlistedRegion,
+            },
             Err(error) => {
                 result = Err(error);
                 continue;

@@ -14,6 +14,9 @@ pub enum TaxError {
     /// The buyer must give another address. No fault of the operator's account is reported like this.
     #[error("the tax for this address cannot be determined")]
     Address,
+    /// The site's rates lack the address's region, or the buyer has misspelt it.
+    #[error("the site has no tax rate for this region")]
+    UnlistedRegion,
     /// The call will fail until an operator acts. The reason holds no secret and no personal data.
     #[error("the tax service refused the request: {0}")]
     Refused(String),

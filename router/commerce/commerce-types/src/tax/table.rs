@@ -69,7 +69,10 @@ impl RateTable<'_> {
         // In the US, an address that was stored before release 0.6.0 can have any text.
         let is_matched = rows.iter().any(|row| address.country != "US" || !row.region.is_empty());
         if names_regions && !is_matched && known_region(&address.country, &address.region).is_none() {
-            return Err(TaxError::Address);
+            return Err(match address.country.as_str() {
+                "US" | "CA" => TaxError::Address,
+                _ => TaxError::UnlistedRegion,
+            });
         }
         rows.sort_by_key(|row| {
             (

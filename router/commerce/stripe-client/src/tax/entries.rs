@@ -120,6 +120,10 @@ pub(crate) async fn look_up(client: &Client, payment: &TaxedPayment) -> Result<V
 }
 
 pub(crate) async fn record(client: &Client, payment: &TaxedPayment) -> Result<TaxEntry> {
+    // A caller that is behind must not move the bookmark back.
+    if let Some(marked) = bookmark::read(client, payment).await? {
+        return Ok(entries_up_to(client, payment, &marked.last).await?.remove(0));
+    }
     bookmark::ensure_holder(client, payment).await?;
     let request = client
         .api
@@ -151,7 +155,24 @@ pub(crate) async fn reverse(
     prepared.send(client, payment).await
 }
 
-/// Stripe documents no code for a reference that is taken, so every refusal gets the advice for it.
+/// The transaction that a refusal names, if it has this reference.
+///
+/// Stripe documents no code for a reference that is taken. Its message has the only trace of a transaction whose id never
+/// arrived, as after an HTTP 500.
+async fn named_in(client: &Client, refusal: &Error, reference: &str) -> Result<Option<TaxTransaction>> {
+    let message = refusal.reason();
+    let words = message.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+    let ids: Vec<&str> = words.filter(|word| word.starts_with("tax_")).collect();
+    for id in ids {
+        match get(client, id).await {
+            Ok(found) if found.reference == reference => return Ok(Some(found)),
+            Err(error) if !error.is_missing() => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(None)
+}
+
 async fn create(
     client: &Client,
     payment: &TaxedPayment,
@@ -161,15 +182,15 @@ async fn create(
     let reference = reference(payment, number);
     let request = request.param("reference", &reference);
     let made: TaxTransaction = match request.send_under_next_key(&reference).await {
-        Err(error) if error.is_refusal() => {
-            return Err(Error::Unexpected(format!(
+        Err(error) if error.is_refusal() => named_in(client, &error, &reference).await?.ok_or_else(|| {
+            Error::Unexpected(format!(
                 "{} If Stripe's Dashboard has a tax transaction with the reference {reference}, set the metadata {} \
                  of {} to its id",
                 error.reason(),
                 bookmark::KEY,
                 bookmark::holder(payment)
-            )));
-        }
+            ))
+        })?,
         made => made?,
     };
     bookmark::write(client, payment, &Bookmark::at(&made.id)).await?;

@@ -118,7 +118,7 @@ async fn entries_are_found_without_their_ids_or_keys_and_reverse_the_whole_sale(
         for returned in [TENTH, HALF, TENTH, first[0].amount] {
             let entries = file(&site.stripe, &payment, returned).await.unwrap();
             site.fake.expire_keys();
-            assert_refused(site.stripe.record(&payment).await, "reference");
+            assert_eq!(site.stripe.record(&payment).await.unwrap(), entries[0]);
             let late = site.stripe.reverse(&payment, &first, &Reversal::Refund(HALF)).await;
             assert_eq!(late.unwrap(), entries[1]);
             assert_eq!(site.stripe.look_up(&payment).await.unwrap(), entries);
@@ -181,28 +181,42 @@ async fn two_nodes_make_one_entry_for_a_number_and_a_slow_one_hides_none() {
 }
 
 #[tokio::test]
-async fn a_transaction_whose_id_never_arrives_waits_for_the_operator() {
+async fn a_transaction_whose_id_never_arrives_is_found_by_its_reference() {
     for fault in [Fault::ErrorAfterEffect, Fault::LoseResponse] {
         let site = Site::start().await;
-        let dashboard = Client::new(settings(site.fake.url())).unwrap();
         let payment = taxed_payment(&site.stripe, "USD", Some(site.sell().await), 1).await;
-        for path in ["/create_from_calculation", "/create_reversal"] {
+        for (path, returned) in [("/create_from_calculation", NOTHING), ("/create_reversal", HALF)] {
             site.fake.inject(fault, path);
-            assert_eq!(file(&site.stripe, &payment, HALF).await, Err(TaxError::Unavailable));
+            assert_eq!(file(&site.stripe, &payment, returned).await, Err(TaxError::Unavailable));
             if fault == Fault::LoseResponse {
                 site.fake.expire_keys();
             }
-            assert_refused(
-                file(&site.stripe, &payment, HALF).await,
-                "set the metadata rushroom_tax",
-            );
-            let id = site.fake.books().tax_transactions.pop().unwrap().id;
-            let edit = dashboard.api.request_on(Endpoint::UpdateIntent, &payment.reference);
-            edit.param("metadata[rushroom_tax]", id).send::<Tagged>().await.unwrap();
+            let entries = file(&site.stripe, &payment, returned).await.unwrap();
+            assert_eq!(site.stripe.look_up(&payment).await.unwrap(), entries);
         }
-        file(&site.stripe, &payment, HALF).await.unwrap();
         assert_eq!(booked_tax(&site), [754, -377]);
     }
+}
+
+#[tokio::test]
+async fn a_transaction_that_no_refusal_names_waits_for_the_operator() {
+    let site = Site::start().await;
+    site.fake.change_account(|it| it.names_taken_references = false);
+    let dashboard = Client::new(settings(site.fake.url())).unwrap();
+    let payment = taxed_payment(&site.stripe, "USD", Some(site.sell().await), 1).await;
+    for path in ["/create_from_calculation", "/create_reversal"] {
+        site.fake.inject(Fault::ErrorAfterEffect, path);
+        assert_eq!(file(&site.stripe, &payment, HALF).await, Err(TaxError::Unavailable));
+        assert_refused(
+            file(&site.stripe, &payment, HALF).await,
+            "set the metadata rushroom_tax",
+        );
+        let id = site.fake.books().tax_transactions.pop().unwrap().id;
+        let edit = dashboard.api.request_on(Endpoint::UpdateIntent, &payment.reference);
+        edit.param("metadata[rushroom_tax]", id).send::<Tagged>().await.unwrap();
+    }
+    file(&site.stripe, &payment, HALF).await.unwrap();
+    assert_eq!(booked_tax(&site), [754, -377]);
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use commerce_types::tax::{
     QuoteRequest, RateTable, Reversal, Tax, TaxEntry, TaxEntryKind, TaxError, TaxQuote, TaxRate, TaxResult,
     TaxedAmount, TaxedPayment,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const RATE_PPM: u32 = 88_750;
 /// The buyer whose address the service refuses.
@@ -23,6 +23,8 @@ pub(crate) fn rates() -> Vec<TaxRate> {
 pub(crate) struct TaxService {
     pub(crate) is_down: bool,
     quotes: BTreeMap<String, TaxedAmount>,
+    /// By lot: the streets for which it was quoted. The service bills each.
+    pub(crate) quoted_streets: BTreeMap<String, BTreeSet<String>>,
     /// By the payment's reference.
     pub(crate) entries: BTreeMap<String, Vec<TaxEntry>>,
 }
@@ -60,6 +62,10 @@ impl Tax for Node {
         let store = |service: &mut TaxService| {
             let id = format!("quote-{}", service.quotes.len());
             service.quotes.insert(id.clone(), amount);
+            for item in request.items {
+                let streets = service.quoted_streets.entry(item.reference.clone()).or_default();
+                streets.insert(request.address.line1.clone());
+            }
             TaxQuote { id, lots }
         };
         self.call_tax(store).await

@@ -1,6 +1,6 @@
 //! No saved card is charged for a sale that cannot be paid out, and nobody gets a strike for another's fault.
 //!
-//! Both apply to the lots that have deadlines.
+//! Both apply to the card lots that have deadlines, and the second also to any lot whose buyer was wronged.
 
 use super::decode;
 use crate::world::State;
@@ -10,7 +10,7 @@ use commerce::{
     orders::model::{Action, Order},
 };
 
-/// Whether the workload has made a lot's seller wrong its buyer, and no restore can have undone that.
+/// Whether the workload has made the site or a lot's seller wrong its buyer, and no restore can have undone that.
 fn is_victim(state: &State, lot: &Id) -> bool {
     let lost_ms = &state.decisions.lost_ms;
     let wronged_ms = state.decisions.victims.get(lot);
@@ -46,7 +46,8 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
         let mut wallets = state.of_kind("wallet").filter(|wallet| wallet.partition == *buyer);
         let has_good_card = wallets.any(|wallet| decode::<serde_json::Value>(wallet)["card"]["id"] == "good");
         let can_be_charged = has_good_card && buyer.as_str() != crate::cards::tax::UNKNOWN_BUYER;
-        for strike in strikes.iter().filter(|strike| lots.contains(&&strike.auction)) {
+        let is_judged = |lot: &Id| lots.contains(&lot) || is_victim(state, lot);
+        for strike in strikes.iter().filter(|strike| is_judged(&strike.auction)) {
             let lot = &strike.auction;
             let is_unfair = if is_victim(state, lot) {
                 true

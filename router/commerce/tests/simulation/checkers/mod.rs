@@ -8,6 +8,7 @@ mod erasure;
 mod fairness;
 mod inbox;
 mod ledger;
+mod net;
 mod policy;
 mod records;
 mod sales;
@@ -15,6 +16,7 @@ mod shows;
 mod solvency;
 mod webhooks;
 
+pub(crate) use net::{ReportedBalance, read_balances};
 pub(crate) use policy::returns::credited_early;
 pub(crate) use shows::stored_shows;
 
@@ -43,13 +45,14 @@ pub(crate) enum Checker {
 
 type Check = fn(&State, &[Order], &mut Vec<String>);
 
-pub(crate) const CHECKERS: [(Checker, Check); 19] = [
+pub(crate) const CHECKERS: [(Checker, Check); 20] = [
     (Checker::Sales, records::check_receipts),
     (Checker::Closure, records::check_waiting),
     (Checker::Sales, sales::check),
     (Checker::Sales, inbox::check),
     (Checker::Actions, actions::check),
     (Checker::Ledger, ledger::check),
+    (Checker::Ledger, net::check),
     (Checker::Ledger, policy::tax::check),
     (Checker::Webhooks, webhooks::check),
     (Checker::Erasure, erasure::check),

@@ -64,7 +64,7 @@ pub(crate) struct Decisions {
     pub(crate) totals: BTreeMap<Id, (i64, i64)>,
     /// When sellers were certainly banned or on hold.
     pub(crate) stops: Vec<(Id, Range<u64>)>,
-    /// The lots whose buyer has gone to their bank through the seller's fault, each with the time of that fault.
+    /// The lots whose buyer has not paid, or has gone to their bank, through another's fault, each with the time of that fault.
     pub(crate) victims: BTreeMap<Id, u64>,
     /// The findings whose advice an operator has followed, each with the length of the processor's journal before.
     pub(crate) followed: Vec<(usize, Finding)>,

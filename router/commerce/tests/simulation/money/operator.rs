@@ -122,5 +122,6 @@ pub(crate) async fn wind_down(world: &Arc<World>) {
         let findings = findings.map(|one| (Checker::Balance, format!("reconciliation reports: {}", one.explanation)));
         world.state().findings.extend(findings);
     }
+    crate::checkers::read_balances(world).await;
     world.state().is_wound_down = true;
 }

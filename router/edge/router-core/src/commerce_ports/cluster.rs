@@ -218,6 +218,13 @@ impl Cluster for RoutedCluster {
         Ok(list.map_err(to_error)?.bidders)
     }
 
+    async fn hidden_bid(&self, auction: &AuctionId, bidder: &Id) -> Result<Option<auction::Money>> {
+        match self.routes.standing(auction, bidder).await {
+            Err(RouteError::NotFound | RouteError::Lost) => Ok(None),
+            own => own.map(|own| own.max_bid.or(own.pre_bid)).map_err(to_error),
+        }
+    }
+
     async fn events(&self, auction: &AuctionId, after: u64, limit: usize, at_least: u64) -> Result<Vec<Arc<Event>>> {
         self.routes
             .events(auction, after, limit, at_least)

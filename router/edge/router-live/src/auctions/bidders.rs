@@ -5,9 +5,10 @@ use super::{
     commands::{submit_action, submit_and_read},
     queries::auction_body,
 };
-use auction::{Action, ApprovalStatus, AuctionId, AuctionView, Id, Phase, Reason, Rights, money::MONEY_MAX};
+use auction::{Action, ApprovalStatus, AuctionId, Id, Phase, Reason, Rights, money::MONEY_MAX};
 use axum::extract::{Path, State};
-use commerce_types::ids::{RoomId, system_actor};
+use commerce_core::bidders::restored_leads::remove_leads_over_limit;
+use commerce_types::ids::RoomId;
 use futures_util::{StreamExt, stream};
 use router_auth::{AuthUser, User};
 use router_core::{
@@ -168,7 +169,7 @@ pub async fn set_status(
     Json(StatusBody(request)): Json<StatusBody>,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
     let auction = Id::parse(&auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
-    let who = Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))?;
+    let who = Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_field("who", "must be a user id"))?;
     let standing = match request {
         StatusRequest::Admitted { up_to } => Some(ApprovalStatus::Approved {
             up_to: match up_to {
@@ -210,7 +211,7 @@ pub(crate) async fn remove_bids(
 ) -> Result<axum::Json<AuctionBody>, Problem> {
     let auction = Id::parse(&auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
     let bidder =
-        Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_detail("who: must be a user id"))?;
+        Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_field("who", "must be a user id"))?;
     let removal = submit_and_read(state.clone(), user, auction.clone(), key, Action::RemoveBids { bidder });
     if let Err(problem) = removal.await {
         let cause = "the auction must be running, and the bidder must be barred first";
@@ -221,31 +222,8 @@ pub(crate) async fn remove_bids(
             problem
         });
     }
-    let view = Box::pin(remove_leads_over_limit(&state, &auction)).await?;
+    let view = remove_leads_over_limit(&state.commerce, &auction).await?;
     Ok(axum::Json(auction_body(&state.routes, &view)))
-}
-
-/// An outbid new bidder may have bid their limit elsewhere, so their restored lead must fit it again.
-async fn remove_leads_over_limit(state: &AuctionsState, auction: &AuctionId) -> Result<AuctionView, Problem> {
-    let mut removed = None;
-    loop {
-        let view = state.routes.read(auction, Freshness::Linearizable).await?;
-        let Some(bidder) = view.leader.clone().filter(|_| view.leader != removed) else {
-            return Ok(view);
-        };
-        if matches!(view.phase, Phase::Closed(_)) || state.submitter.reserve_lead(&view).await? {
-            return Ok(view);
-        }
-        removed = Some(bidder.clone());
-        let removal = auction::Command {
-            auction: auction.clone(),
-            actor: system_actor(),
-            id: None,
-            first_sent: None,
-            action: Action::RemoveBids { bidder },
-        };
-        state.submitter.submit(removal).await?;
-    }
 }
 
 /// Bans or unbans a user in every active auction, because the user's tokens may stay valid for a while.

@@ -130,6 +130,30 @@ async fn a_restored_lead_must_fit_its_bidders_limit() {
 }
 
 #[tokio::test]
+async fn a_lead_that_an_erasure_restores_must_fit_its_bidders_limit() {
+    let shop = shop().await;
+    let [ann, bob, eve] = ["ann", "bob", "eve"].map(|name| shop.edge.member(name));
+    for id in ["jar", "cup"] {
+        start(&shop, lot(id, "account")).await;
+    }
+    for (id, who, amount) in [
+        ("jar", &bob, 20_000),
+        ("jar", &ann, 30_000),
+        ("jar", &eve, 40_000),
+        ("cup", &ann, 45_000),
+    ] {
+        assert_eq!(bid(&shop.edge, id, who, json!({"amount": amount})).await, "ok");
+    }
+    for id in ["jar", "cup"] {
+        shop.post(&format!("auctions/{id}/pause"), &shop.seller, json!({}))
+            .await;
+    }
+    shop.erase(&eve).await;
+    shop.skip(60_000).await;
+    assert_eq!(shop.edge.fake.view("jar").unwrap().price, 20_000);
+}
+
+#[tokio::test]
 async fn an_established_bidder_keeps_every_restored_lead() {
     let shop = shop().await;
     let ann = shop.edge.member("ann");

@@ -52,6 +52,9 @@ pub struct AccountSettings {
     pub announces_fees: bool,
     /// Whether Stripe Tax is set up.
     pub tax_active: bool,
+    /// Whether the refusal of a tax transaction's reference names the transaction that has it. Stripe has been seen to,
+    /// but does not document it.
+    pub names_taken_references: bool,
     /// Its tax registrations, such as `KR` or `US-CA`, with their rates in parts per million.
     pub tax_rates_ppm: BTreeMap<String, u32>,
     /// The prefixes of the paths for which the API key has no permission.
@@ -74,6 +77,7 @@ impl Default for AccountSettings {
             needs_cover: false,
             announces_fees: false,
             tax_active: true,
+            names_taken_references: true,
             tax_rates_ppm: BTreeMap::from([("DE".into(), 190_000), ("KR".into(), 100_000), ("US-CA".into(), 72_500)]),
             denied_paths: Vec::new(),
         }

@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
     check_ledgers(state, found);
     check_invoices(state, found);
+    check_bill(state, orders, found);
     for (hold, charge) in state
         .processor
         .charges()
@@ -32,6 +33,19 @@ pub(crate) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
     for order in orders.iter().filter(|_| state.is_wound_down) {
         for at in order.payments_where(|payment| payment.hold().is_some() && !payment.tax.quote.is_empty()) {
             found.extend(check_service(state, order, at));
+        }
+    }
+}
+
+/// After their first checkout, a buyer can change it ten times, and once more for each lot.
+fn check_bill(state: &State, orders: &[Order], found: &mut Vec<String>) {
+    for order in orders {
+        for line in &order.lines {
+            let streets = state.processor.tax.quoted_streets.get(&line.transfer_name());
+            let count = streets.map_or(0, BTreeSet::len);
+            if count > 11 + order.lines.len() {
+                found.push(format!("{} was quoted for {count} addresses", line.auction));
+            }
         }
     }
 }

@@ -5,6 +5,7 @@ mod destinations;
 mod faults;
 pub(crate) mod formats;
 mod identity;
+mod invariants;
 mod returns;
 mod scenarios;
 mod scripts;

@@ -6,12 +6,11 @@
 use super::CommandSubmitter;
 use admission::KeyedValues;
 use auction::{
-    Action, Actor, ApprovalStatus, AuctionId, AuctionView, Command, Currency, Id, Money, Phase, Rights, Terms,
+    Action, Actor, AuctionId, AuctionView, Command, Currency, Money, Phase, Rights, Terms,
     standing::{AT_LIMIT, ESTABLISHED},
 };
-use commerce_core::bidders::reservations::{CorrectReservations, Correction, Reservation, ReserveBid, Reserved};
+use commerce_core::bidders::reservations::{Reservation, ReserveBid};
 use commerce_types::ids::is_rehearsal;
-use futures_util::future::join_all;
 use parking_lot::RwLock;
 use router_core::{
     http::problem::{EdgeCode, Problem},
@@ -179,78 +178,17 @@ impl CommandSubmitter {
         if amount > lot.limit || (!is_pre_bid && self.final_verdict(command).is_some()) {
             return Ok(false);
         }
-        self.reserve_amount(&command.actor.id, &command.auction, lot, amount)
-            .await
-    }
-
-    /// Whether the leader of a lot stays within their limit. A lead that a removal has restored may have lost its
-    /// reservation.
-    pub(in crate::auctions) async fn reserve_lead(&self, view: &AuctionView) -> Result<bool, Problem> {
-        let lot = LimitedLot::of(&view.definition.terms).filter(|lot| view.price <= lot.limit);
-        let (Some(lot), Some(leader)) = (lot, &view.leader) else {
-            return Ok(true);
-        };
-        let is_approved =
-            |(who, status): &(Id, ApprovalStatus)| who == leader && matches!(status, ApprovalStatus::Approved { .. });
-        if view.bidders.iter().any(is_approved) || is_rehearsal(&view.id) {
-            return Ok(true);
-        }
-        let history = router_users::vetting::standing::history(&self.commerce, leader).await?;
-        if self.options.bidders.new_bidder_limits.is_empty()
-            || history.is_established(leader, self.options.bidders.paid_orders)
-        {
-            return Ok(true);
-        }
-        self.reserve_amount(leader, &view.id, lot, view.price).await
-    }
-
-    async fn reserve_amount(
-        &self,
-        bidder: &Id,
-        auction: &AuctionId,
-        lot: LimitedLot,
-        amount: Money,
-    ) -> Result<bool, Problem> {
         let request = ReserveBid {
-            bidder: bidder.clone(),
+            bidder: command.actor.id.clone(),
             bid: Reservation {
-                auction: auction.clone(),
+                auction: command.auction.clone(),
                 currency: lot.currency,
                 amount,
                 in_flight_until_ms: self.commerce.now_ms() + IN_FLIGHT_DEADLINES * self.options.deadline_ms,
             },
             limit: lot.limit,
         };
-        let Reserved::Refused(held) = self.commerce.call(&request).await? else {
-            return Ok(true);
-        };
-        let reviews: Vec<_> = held
-            .into_iter()
-            .map(|seen| self.review(&request.bidder, seen))
-            .collect();
-        let corrections: Vec<Correction> = join_all(reviews).await.into_iter().flatten().collect();
-        if corrections.is_empty() {
-            return Ok(false);
-        }
-        let bidder = request.bidder.clone();
-        self.commerce.call(&CorrectReservations { bidder, corrections }).await?;
-        Ok(matches!(self.commerce.call(&request).await?, Reserved::Granted))
-    }
-
-    /// Compares a reservation with its lot. One whose lot cannot be read stays.
-    async fn review(&self, bidder: &Id, seen: Reservation) -> Option<Correction> {
-        let needed = match self.read_needed(bidder, &seen).await {
-            Err(RouteError::NotFound) => 0,
-            result => result.ok()?,
-        };
-        (needed < seen.amount).then_some(Correction { seen, needed })
-    }
-
-    async fn read_needed(&self, bidder: &Id, seen: &Reservation) -> Result<Money, RouteError> {
-        let now_ms = self.commerce.now_ms();
-        let own = self.routes.standing(&seen.auction, bidder).await?;
-        let view = self.routes.read(&seen.auction, Freshness::Linearizable).await?;
-        Ok(seen.needed(bidder, &view, own.max_bid.or(own.pre_bid), now_ms))
+        Ok(request.send(&self.commerce).await?)
     }
 
     async fn limited_lot(&self, auction: &AuctionId) -> Result<Option<LimitedLot>, RouteError> {

@@ -1,6 +1,6 @@
 //! Tax transactions. As at Stripe, they are immutable and cannot be listed.
 //!
-//! Stripe documents these refusals without their codes or messages, so they have no code here, and reveal no id.
+//! Stripe documents these refusals without their codes or messages, so they have no code here.
 
 use super::lines::{self, SHIPPING, TaxLine};
 use crate::error::{ApiError, ApiResult};
@@ -74,18 +74,23 @@ fn negative(params: &Params, name: &str, left: i64) -> ApiResult<i64> {
 }
 
 impl Platform {
+    fn check_reference(&self, params: &Params) -> ApiResult<()> {
+        let reference = params.required("reference")?;
+        let mut all = self.tax_transactions.iter();
+        let Some(other) = all.find(|other| other.fields.reference == reference) else {
+            return Ok(());
+        };
+        let holder = match self.settings.names_taken_references {
+            true => other.id.as_str(),
+            false => "another transaction",
+        };
+        Err(ApiError::invalid(format!("The reference must be unique, and {holder} has it.")).param("reference"))
+    }
+
     fn add_tax_transaction(&mut self, params: &Params, internal: Contents) -> ApiResult {
         self.check_tax_active()?;
+        self.check_reference(params)?;
         let reference = params.required("reference")?.to_owned();
-        if self
-            .tax_transactions
-            .iter()
-            .any(|other| other.fields.reference == reference)
-        {
-            return Err(ApiError::invalid(
-                "The reference must be unique across all transactions.",
-            ));
-        }
         let transaction = self.new_object(params.metadata("metadata")?, TaxTransaction { reference, internal });
         let response = render(&transaction, params)?;
         self.tax_transactions.insert(transaction);
@@ -112,6 +117,10 @@ impl Platform {
 
     pub(in crate::platform) fn create_tax_reversal(&mut self, call: &Call) -> ApiResult {
         let params = &call.params;
+        // The order of Stripe's checks is unknown, so each setting has one of them.
+        if self.settings.names_taken_references {
+            self.check_reference(params)?;
+        }
         let is_partial = params
             .one_of("mode", &["full", "partial"])?
             .ok_or_else(|| missing("mode"))?
