@@ -10,7 +10,6 @@ export const aftersale = {
   'thread.write.buyer': 'Message the seller',
   'thread.write.seller': 'Message the buyer',
   'thread.write.operator': 'Message both parties',
-  'thread.send': 'Send',
   'thread.hint': 'Our staff can read these messages. Pay only as this page says.',
   'thread.hint.staff': 'Your reads and messages are recorded in the audit log.',
   'thread.full': 'You’ve reached the message limit for this order.',

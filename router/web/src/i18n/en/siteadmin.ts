@@ -41,7 +41,6 @@ export const siteadmin = {
   'siteadmin.category.up': 'Move category {n} up',
   'siteadmin.category.remove': 'Remove category {n}',
   'siteadmin.category.add': 'Add category',
-  'siteadmin.save': 'Save settings',
   'siteadmin.logo': 'Logo',
   'siteadmin.logo.upload': 'Upload logo',
   'siteadmin.logo.remove': 'Remove logo',

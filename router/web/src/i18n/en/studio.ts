@@ -63,7 +63,6 @@ export const studio = {
   'studio.create': 'Save draft',
   'studio.edit': 'Edit listing',
   'studio.editShort': 'Edit',
-  'studio.save': 'Save',
   'studio.section.details': 'Item details',
   'studio.section.pricing': 'Pricing',
   'studio.section.format': 'Auction format',

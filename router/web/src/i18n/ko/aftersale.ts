@@ -12,7 +12,6 @@ export const aftersale: Record<keyof typeof english, string> = {
   'thread.write.buyer': '판매자에게 메시지 보내기',
   'thread.write.seller': '구매자에게 메시지 보내기',
   'thread.write.operator': '구매자와 판매자에게 메시지 보내기',
-  'thread.send': '보내기',
   'thread.hint': '운영자가 메시지를 볼 수 있어요. 결제는 이 페이지에 안내된 방법으로만 하세요.',
   'thread.hint.staff': '메시지 열람과 전송은 감사 로그에 기록돼요.',
   'thread.full': '이 주문에서 보낼 수 있는 메시지를 모두 보냈어요.',

@@ -42,7 +42,6 @@ export const siteadmin: Record<keyof typeof english, string> = {
   'siteadmin.category.up': '{n}번 카테고리 위로 이동',
   'siteadmin.category.remove': '{n}번 카테고리 삭제',
   'siteadmin.category.add': '카테고리 추가',
-  'siteadmin.save': '설정 저장',
   'siteadmin.logo': '로고',
   'siteadmin.logo.upload': '로고 올리기',
   'siteadmin.logo.remove': '로고 삭제',

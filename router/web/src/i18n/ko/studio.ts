@@ -64,7 +64,6 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.create': '임시 저장',
   'studio.edit': '상품 수정',
   'studio.editShort': '수정',
-  'studio.save': '저장',
   'studio.section.details': '상품 정보',
   'studio.section.pricing': '가격',
   'studio.section.format': '경매 방식',

@@ -8,12 +8,12 @@ import {
   type IdentityValues,
   type LegalIdentity,
   PRIVATE_FIELDS,
-  refusedField,
   SELLER_KINDS,
   toIdentity,
   valuesOf,
 } from '../../core/identity';
-import { t, tn, when } from '../../i18n';
+import { t, when } from '../../i18n';
+import { retentionPeriod } from '../../i18n/retention';
 import { getOwnIdentity, type IdentityState, submitIdentity } from '../../net/identity';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
@@ -113,9 +113,9 @@ function IdentityForm({ saved, rules, onSaved }: IdentityFormProps): VNode {
           ),
       )}
       <p class="hint">
-        {t('identity.certify')} {rules.retention_days > 0 && tn('identity.retention', rules.retention_days)}
+        {t('identity.certify')} {rules.retention_days > 0 && retentionText(rules.retention_days)}
       </p>
-      {!asked.some((field) => field === refusedField(problem?.detail)) && <ErrorLine problem={problem} />}
+      {!asked.some((field) => field === problem?.field) && <ErrorLine problem={problem} />}
       <p>
         <button type="submit" class="button" aria-disabled={isBusy}>
           {t('identity.submit')}
@@ -125,13 +125,15 @@ function IdentityForm({ saved, rules, onSaved }: IdentityFormProps): VNode {
   );
 }
 
+const retentionText = (days: number): string => t('identity.retention', { period: retentionPeriod(days) });
+
 /** A site that has stopped collecting identities still retains those that it has. */
 export function RetentionNotice(): VNode | null {
   const { data: state } = usePolling(POLL_MS, getOwnIdentity, []);
   const days = state?.latest ? state.retention_days : site.value.identity?.sellers?.retention_days;
   return days ? (
     <p class="muted" data-testid="identity-retention">
-      {tn('identity.retention', days)}
+      {retentionText(days)}
     </p>
   ) : null;
 }

@@ -119,7 +119,7 @@ function SettingsForm({ settings }: { settings: SiteIdentity }): VNode {
       )}
       <p>
         <button type="submit" class="button" aria-disabled={isBusy}>
-          {t('siteadmin.save')}
+          {t('settings.save')}
         </button>
       </p>
     </form>

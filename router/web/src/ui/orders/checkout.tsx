@@ -7,9 +7,7 @@ import { href } from '../../core/routes';
 import type { Problem } from '../../core/types';
 import { money, t } from '../../i18n';
 import { isSiteBusy, problemOf } from '../../net/api';
-import { actOnOrder, checkOut, getOrderPage, getQuote, listOrders } from '../../net/orders';
-import { getWallet } from '../../net/payments';
-import { hasAccount } from '../../net/session';
+import { actOnOrder, checkOut, findKnownAddress, getOrderPage, getQuote } from '../../net/orders';
 import { useSingleAction } from '../../state/action';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine, SkeletonRows } from '../kit/states';
@@ -38,10 +36,7 @@ interface CheckoutProps {
 
 /** Prefills the address from this order, the buyer's wallet or their latest order. */
 async function startingAddress(quote: Quote): Promise<ShippingAddress> {
-  const saved = quote.address ?? (hasAccount.peek() ? (await getWallet().catch(() => undefined))?.address : undefined);
-  const earlier =
-    saved ?? (await listOrders('purchases').catch(() => undefined))?.items.find((order) => order.address)?.address;
-  return earlier ?? blankAddress(navigator.language, quote.currency);
+  return quote.address ?? (await findKnownAddress()) ?? blankAddress(navigator.language, quote.currency);
 }
 
 export function CheckoutFlow(props: CheckoutProps): VNode {
@@ -156,10 +151,10 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
       const paying = await actOnOrder(order, 'bidder', { action: 'pay', amount: quote.total });
       onDone(paying, paying.charge?.url);
     } catch (caught) {
-      const { code, detail } = problemOf(caught);
-      const field = refusedField(address, detail);
+      const { code, field: path } = problemOf(caught);
+      const field = refusedField(address, path);
       if (field) return reject([field]);
-      if (detail?.startsWith('address:')) openForm('postal_code');
+      if (path === 'address') openForm('postal_code');
       if (code === 'stale') await requote(combine);
       throw caught;
     }

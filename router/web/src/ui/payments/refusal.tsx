@@ -7,9 +7,5 @@ import { ErrorLine } from '../kit/states';
 export function MoneyError({ problem, currency }: { problem: Problem | undefined; currency: string }): VNode {
   const text = `moneyRefusal.${problem?.cause}`;
   if (!problem || !isKey(text)) return <ErrorLine problem={problem} />;
-  return (
-    <p class="field-error" role="alert">
-      {t(text, { amount: money(problem.limit ?? 0, currency) })}
-    </p>
-  );
+  return <ErrorLine text={t(text, { amount: money(problem.limit ?? 0, currency) })} />;
 }

@@ -203,7 +203,7 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
       {wasSubmitted && !toSettings(draft) && <ErrorLine text={t('reason.invalid')} />}
       <p>
         <button type="submit" class="button" aria-disabled={isBusy}>
-          {t('siteadmin.save')}
+          {t('settings.save')}
         </button>
       </p>
     </form>

@@ -13,7 +13,8 @@ import { useAction } from '../../state/action';
 import { categoryName, useCategories } from '../../state/catalog';
 import { useOwnIdentity } from '../../state/sellersetup';
 import { Dialog, Sheet } from '../kit/dialog';
-import { ErrorBanner, Field, localDateTime } from './fields';
+import { ErrorLine } from '../kit/states';
+import { Field, localDateTime } from './fields';
 import { LevelField, useOfferedLevels } from './level';
 import { ListingForm } from './listingform';
 import { MediaEditor } from './media';
@@ -56,7 +57,7 @@ export function ListingEditor({
         onChange={setForm}
         original={original}
         media={<MediaEditor owner={original.id} />}
-        submitLabel="studio.save"
+        submitLabel="ui.save"
         onSubmit={save}
       />
     </Sheet>
@@ -181,9 +182,9 @@ export function ShowEditor({ show, hasCover = false, onSaved, onClose }: ShowEdi
           </fieldset>
         )}
         <div class="form-footer">
-          <ErrorBanner text={action.error} />
+          <ErrorLine problem={action.problem} />
           <button type="submit" class="button" disabled={action.isBusy}>
-            {t(show ? 'studio.save' : 'studio.show.create')}
+            {t(show ? 'ui.save' : 'studio.show.create')}
           </button>
         </div>
       </form>

@@ -114,10 +114,3 @@ export function localDateTime(unixMs: number | null | undefined): string {
     ? ''
     : new Date(unixMs - new Date(unixMs).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 }
-
-export const ErrorBanner = ({ text }: { text: string | undefined }): VNode | null =>
-  text ? (
-    <p class="banner bad" role="alert">
-      {text}
-    </p>
-  ) : null;

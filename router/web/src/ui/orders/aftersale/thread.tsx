@@ -114,9 +114,7 @@ function Bubble({ message, order, hat }: { message: OrderMessage; order: OrderPa
 /** The general text for `limit` is about bids. */
 export const SendError = ({ problem }: { problem: Problem | undefined }): VNode =>
   problem?.code === 'limit' ? (
-    <p class="field-error" role="alert">
-      {t(problem.cause === 'too_many_photos' ? 'photos.full' : 'thread.full')}
-    </p>
+    <ErrorLine text={t(problem.cause === 'too_many_photos' ? 'photos.full' : 'thread.full')} />
   ) : (
     <ErrorLine problem={problem} />
   );
@@ -152,7 +150,12 @@ function Composer({ order, hat, onSent }: { order: OrderPage; hat: Hat; onSent: 
           value={text}
           onInput={(event) => setText(event.currentTarget.value)}
         />
-        <button type="submit" class="icon-button soft" aria-label={t('thread.send')} aria-disabled={isBusy || !canSend}>
+        <button
+          type="submit"
+          class="icon-button soft"
+          aria-label={t('room.chatSend')}
+          aria-disabled={isBusy || !canSend}
+        >
           <Send />
         </button>
       </div>

@@ -112,7 +112,7 @@ export function BulkEditDialog({ lots, preBids, onDone, onClose }: BulkEditProps
           </div>
         )}
         <button type="submit" class="button big" aria-disabled={!canSave}>
-          {progress === undefined ? t('studio.save') : t('studio.bulk.saving', { n: progress, total: lots.length })}
+          {progress === undefined ? t('ui.save') : t('studio.bulk.saving', { n: progress, total: lots.length })}
         </button>
       </form>
     </Dialog>
