@@ -102,6 +102,8 @@ pub enum ActivityKind {
     ReturnArrived,
     /// A return has ended, and the sale stands.
     ReturnClosed,
+    /// A return has ended the sale. See [`Activity::shown_kind`].
+    ReturnAccepted,
     /// The user must give their legal identity to go on selling.
     IdentityRequired,
     /// The grace period has ended, so the user cannot list or start lots.
@@ -290,6 +292,9 @@ pub struct Activity {
     /// The lot within that show.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lot: Option<AuctionId>,
+    /// For a cancellation, whether a return ended the sale.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_return: bool,
     /// The amount due, paid or refunded.
     pub amount: Option<(Money, Currency)>,
     /// The deadline of a task. It is not stored, because it can move.
@@ -315,6 +320,7 @@ impl Activity {
             show: None,
             run: None,
             lot: None,
+            is_return: false,
             amount: None,
             due_ms: None,
             parcel: None,
@@ -346,11 +352,12 @@ impl Activity {
         }
     }
 
-    /// Release 0.5.0 cannot read an inbox with `WorkQueued`, so that is stored as `DisputeQueued` with a `room`.
+    /// Release 0.5.0 cannot read an inbox with `WorkQueued` or `ReturnAccepted`, so each is stored as an older kind.
     #[must_use]
     pub fn shown_kind(&self) -> ActivityKind {
         match self.kind {
             ActivityKind::DisputeQueued if self.room.is_some() => ActivityKind::WorkQueued,
+            ActivityKind::Canceled if self.is_return => ActivityKind::ReturnAccepted,
             kind => kind,
         }
     }
@@ -396,8 +403,8 @@ impl Activity {
             PayoutAccountNeeded | PaymentReported | PaymentReceived | AddressChanged => NoticeTopic::Sales,
             IdentityRequired | IdentityOverdue | IdentityVerified | IdentityRejected => NoticeTopic::Sales,
             ApplicationApproved | ApplicationRejected | PayoutReturned | BankAccountChanged => NoticeTopic::Sales,
-            ReturnClosed if self.area == Area::Sales => NoticeTopic::Sales,
-            WithdrawalReceipt | ReturnClosed => NoticeTopic::Purchases,
+            ReturnClosed | ReturnAccepted if self.area == Area::Sales => NoticeTopic::Sales,
+            WithdrawalReceipt | ReturnClosed | ReturnAccepted => NoticeTopic::Purchases,
             BuyerCanceled | ReturnRequested | ReturnShipped | ReturnArrived => NoticeTopic::Sales,
             Message => NoticeTopic::Messages,
             Chargeback | DisputeOpened | DisputeResolved | RefundOffered | RefundOfferDeclined => NoticeTopic::Disputes,

@@ -144,6 +144,7 @@ fn of_event(kind: Kind, order: &Order, event: &Event, line: &Line) -> Activity {
         _ => (event.lines.len(), event.amount),
     };
     let mut activity = about(kind, order, line, event.at_ms);
+    activity.is_return = kind == Kind::Canceled && line.standing_withdrawal().is_some();
     // The amount of any other event is the lots' total, which would be mistaken for what was paid out or taken back.
     let has_amount = kind.is_task()
         || matches!(

@@ -117,6 +117,16 @@ async fn each_sections_own_endpoint_accepts_every_preset() {
 }
 
 #[tokio::test]
+async fn the_checklist_asks_for_a_commission_and_accepts_zero() {
+    let mut options = router_testkit::harness::options();
+    options.orders.commission_bps = 0;
+    let shop = Shop::with(options).await;
+    assert_eq!(step(&shop, "commission").await["status"], "missing");
+    set(&shop, json!({"commission_bps": 0})).await;
+    assert_eq!(step(&shop, "commission").await["status"], "done");
+}
+
+#[tokio::test]
 async fn the_checklist_follows_the_settings() {
     let shop = Shop::new().await;
     for topic in ["preset", "business", "email", "terms", "privacy"] {

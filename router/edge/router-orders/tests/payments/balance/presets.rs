@@ -124,6 +124,9 @@ impl Market {
         let order = site.order("jar").await;
         assert_eq!(order["state"], "refunded", "{order}");
         assert_eq!(order["tax"]["refunded"], order["tax"]["amount"]);
+        let inbox = site.get("me/activity", &self.buyer).await;
+        let has_kind = |kind: &str| inbox["items"].as_array().unwrap().iter().any(|one| one["kind"] == kind);
+        assert!(has_kind("return_accepted") && !has_kind("canceled"), "{inbox}");
         assert_eq!(site.amounts(), [[total, total, 0]]);
         assert_eq!(site.balance("pending").await, 0);
         assert_eq!(self.tax_owed(), 0);

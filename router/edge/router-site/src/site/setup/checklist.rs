@@ -19,6 +19,7 @@ pub(crate) enum SetupTopic {
     Preset,
     Business,
     Payments,
+    Commission,
     Email,
     Terms,
     Privacy,
@@ -80,7 +81,7 @@ pub(crate) struct SitePreset {
     id: String,
     name: String,
     name_ko: String,
-    /// Where its operator can be established.
+    /// Where its operator can be established. It omits the countries whose currency the card processor cannot charge.
     countries: Vec<String>,
 }
 
@@ -112,6 +113,12 @@ fn payments(state: &SiteState) -> SetupStep {
         None if payments.is_direct() => SetupStep::review(SetupTopic::Payments),
         None => SetupStep::new(SetupTopic::Payments, false),
     }
+}
+
+/// The default is no commission, so a site that wants none confirms that by entering 0.
+fn commission(state: &SiteState, site: &Site) -> SetupStep {
+    let is_chosen = site.settings.commission_bps.is_some() || state.commerce.options.commission_bps > 0;
+    SetupStep::new(SetupTopic::Commission, is_chosen)
 }
 
 /// A seller's zones can reach any of the preset's countries, so each needs a rate unless it is excluded.
@@ -181,6 +188,7 @@ pub(crate) async fn get(
         SetupStep::new(SetupTopic::Preset, applied.is_some()),
         business(&site, preset),
         payments(&state),
+        commission(&state, &site),
         SetupStep::new(SetupTopic::Email, summary.has_email),
         SetupStep::new(SetupTopic::Terms, summary.terms_url.is_some()),
         SetupStep::new(SetupTopic::Privacy, summary.privacy_url.is_some()),
@@ -192,7 +200,7 @@ pub(crate) async fn get(
         id: preset.id.clone(),
         name: preset.name.clone(),
         name_ko: preset.name_ko.clone(),
-        countries: preset.countries.keys().cloned().collect(),
+        countries: preset.available_countries(&state.commerce),
     });
     Ok(axum::Json(SetupChecklist {
         steps,
