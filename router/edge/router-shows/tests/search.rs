@@ -334,6 +334,10 @@ async fn check_backend(kit: &TestEdge, archive: &Archive, updates_index: bool) {
         ("phone", "아이폰 15"),
         ("knife", "Porcelain knife"),
         ("bowl", "Porcelain bowl"),
+        ("one", "Jordan 1 retro"),
+        ("thirteen", "Jordan 13 retro"),
+        ("ring", "Ring 1.5 ct"),
+        ("cat", "置物 招き猫"),
     ];
     let writes = (1..).zip(lots).filter_map(|(minute, (id, title))| {
         let lot = AuctionState {
@@ -359,6 +363,11 @@ async fn check_backend(kit: &TestEdge, archive: &Archive, updates_index: bool) {
         ("q=ㅇㄷㅎ", "shoes"),
         ("q=ぽけもん", "doll card"),
         ("q=ポケモン", "doll card"),
+        ("q=jordan+1+retro", "one"),
+        ("q=jordna+1&fuzzy=true", "one"),
+        ("q=1.5", "ring"),
+        ("q=15", "phone"),
+        ("q=猫の置物", "cat"),
         ("q=dkdlvhs", ""),
         ("q=dkdlvhs15&fuzzy=true", "phone"),
         ("currency=USD&min=200&max=300&state=closed", "doll card"),

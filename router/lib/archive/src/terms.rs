@@ -4,7 +4,7 @@
 //! Words match by prefix, so `porc` finds "porcelain". Korean, Chinese, Japanese and Thai do not separate all words, so
 //! they are indexed by unigrams and bigrams and match any substring: `항아리` finds 달항아리. A Korean query word loses
 //! its particle, and an English one also matches its singular or plural. A Korean compound also matches its parts, so
-//! `샤넬가방` finds "샤넬 빈티지 가방".
+//! `샤넬가방` finds "샤넬 빈티지 가방", and so do two Japanese words that の joins. A number matches only whole.
 //!
 //! `grams` has the terms of the tantivy index. This file has those of the word lists, which are a stored format.
 //! Each term costs one row per auction, so only some prefix lengths are indexed (edge n-grams). A query uses the
@@ -15,6 +15,7 @@ mod english;
 mod grams;
 mod kana;
 mod keyboard;
+mod numbers;
 mod tolerant;
 
 pub(crate) use grams::{Condition, title_grams};
@@ -25,7 +26,8 @@ use icu_properties::{
     CodePointSetData,
     props::{DefaultIgnorableCodePoint, ExtendedPictographic},
 };
-use std::collections::BTreeSet;
+use numbers::Number;
+use std::{collections::BTreeSet, ops::Range};
 
 /// The version of the index terms. Incrementing it reindexes existing archives.
 pub const INDEX_VERSION: u8 = 1;
@@ -112,16 +114,17 @@ fn fold(text: &str) -> String {
     ComposingNormalizer::new_nfc().normalize(&folded).into_owned()
 }
 
-/// Splits text into folded tokens of one class each. Every emoji is a token of its own.
-fn tokenize(text: &str) -> Vec<String> {
-    let mut tokens: Vec<String> = Vec::new();
+/// The byte ranges of a folded text's tokens, which have one class each. Every emoji is a token of its own.
+fn tokenize(folded: &str) -> Vec<Range<usize>> {
+    let mut tokens: Vec<Range<usize>> = Vec::new();
     let mut last = None;
-    for letter in fold(text).chars() {
+    for (start, letter) in folded.char_indices() {
         let kind = class(letter);
+        let end = start + letter.len_utf8();
         if kind.is_some() {
             match tokens.last_mut().filter(|_| kind == last && kind != Some(Class::Emoji)) {
-                Some(token) => token.push(letter),
-                None => tokens.push(letter.into()),
+                Some(token) => token.end = end,
+                None => tokens.push(start..end),
             }
         }
         last = kind;
@@ -129,11 +132,51 @@ fn tokenize(text: &str) -> Vec<String> {
     tokens
 }
 
+/// Splits a folded word of a query into its tokens, but keeps each number whole and with its counter.
+fn split_query_word(word: &str) -> Vec<&str> {
+    let numbers = numbers::find(word);
+    let is_particle = |text: &str| text.is_empty() || PARTICLES.contains(&text);
+    let mut parts: Vec<Range<usize>> = Vec::new();
+    for token in tokenize(word) {
+        let is_counter = numbers::strip_counter(&word[token.clone()]).is_some_and(is_particle);
+        let continues = |number: &Range<usize>| {
+            number.start < token.start && (token.start < number.end || is_counter && token.start == number.end)
+        };
+        match parts.last_mut() {
+            Some(part) if numbers.iter().any(continues) => part.end = token.end,
+            _ => parts.push(token),
+        }
+    }
+    let mut parts: Vec<&str> = parts.into_iter().map(|part| &word[part]).collect();
+    // A particle on a foreign word, as in `iphone을`.
+    if parts.len() > 1 && parts.last().is_some_and(|last| is_particle(last)) {
+        parts.pop();
+    }
+    parts
+}
+
+/// A part of a query without its spaces and punctuation, which a title must have in one piece.
+struct Phrase {
+    text: String,
+    numbers: Vec<Number>,
+}
+
+impl Phrase {
+    fn of(text: &str) -> Phrase {
+        let words = Words::of_first(text, usize::MAX);
+        Phrase {
+            text: words.text,
+            numbers: numbers::join_codes(&words.numbers),
+        }
+    }
+}
+
 /// A title without its spaces and punctuation.
 struct Words {
     text: String,
     /// The byte offsets at which a word of a spaced script starts, including each change between letters and digits.
     starts: Vec<usize>,
+    numbers: Vec<Number>,
 }
 
 impl Words {
@@ -148,26 +191,40 @@ impl Words {
     }
 
     fn with_kana_as_written(title: &str, words: usize) -> Words {
-        let (mut text, mut starts) = (String::new(), Vec::new());
-        for token in tokenize(title).into_iter().take(words) {
+        let folded = fold(title);
+        let mut written_numbers = numbers::find(&folded).into_iter().peekable();
+        let mut text = String::new();
+        let mut starts = Vec::new();
+        let mut numbers = Vec::new();
+        for token in tokenize(&folded).into_iter().take(words) {
             let mut was_digit = None;
-            for letter in token.chars() {
+            for (offset, letter) in folded[token.clone()].char_indices() {
                 let is_digit = Some(letter.is_ascii_digit());
                 if is_digit != was_digit && is_spaced(letter) {
                     starts.push(text.len());
+                }
+                if let Some(written) = written_numbers.next_if(|written| written.start == token.start + offset) {
+                    numbers.push(Number::new(&folded[written], text.len()));
                 }
                 was_digit = is_digit;
                 text.push(letter);
             }
         }
-        Words { text, starts }
+        Words { text, starts, numbers }
     }
 
-    fn contains(&self, token: &str) -> bool {
-        if token.starts_with(is_spaced) {
-            self.starts.iter().any(|start| self.text[*start..].starts_with(token))
+    fn contains(&self, phrase: &Phrase) -> bool {
+        let is_at = |start: usize| {
+            self.text[start..].starts_with(&phrase.text)
+                && phrase
+                    .numbers
+                    .iter()
+                    .all(|number| number.is_among(&self.numbers, start))
+        };
+        if phrase.text.starts_with(is_spaced) {
+            self.starts.iter().copied().any(is_at)
         } else {
-            self.text.contains(token)
+            self.text.contains(&phrase.text) && self.text.char_indices().any(|(start, _)| is_at(start))
         }
     }
 
@@ -200,9 +257,9 @@ impl Words {
             let mut starts = self.starts.iter();
             starts.any(|start| self.text[*start..].starts_with(word.as_str()) && self.is_boundary(start + word.len()))
         };
-        self.contains(&token.text)
+        self.contains(&token.stem)
             || token.other_forms.iter().any(has_word)
-            || self.contains_parts(&token.text)
+            || self.contains_parts(&token.stem.text)
             || self.contains_parts(&token.typed)
     }
 }
@@ -223,7 +280,7 @@ fn bigrams(text: &str) -> impl Iterator<Item = String> {
 
 /// The terms under which a title is indexed.
 pub(crate) fn index_terms(title: &str) -> BTreeSet<String> {
-    let Words { text, starts } = Words::with_kana_as_written(title, WORDS_MAX);
+    let Words { text, starts, .. } = Words::with_kana_as_written(title, WORDS_MAX);
     let unigrams = text.chars().filter(|c| !is_spaced(*c)).map(String::from);
     let words = starts.iter().flat_map(|start| prefixes(&text[*start..]));
     unigrams.chain(bigrams(&text)).chain(words).collect()
@@ -252,7 +309,7 @@ fn stem(token: &str) -> &str {
 
 /// A word that a title must have.
 struct QueryToken {
-    text: String,
+    stem: Phrase,
     /// With its last syllables, even if they look like a particle.
     typed: String,
     other_forms: Vec<String>,
@@ -261,8 +318,8 @@ struct QueryToken {
 impl QueryToken {
     fn new(word: &str) -> QueryToken {
         QueryToken {
-            text: stem(word).to_owned(),
-            typed: word.to_owned(),
+            stem: Phrase::of(stem(word)),
+            typed: Phrase::of(word).text,
             other_forms: english::other_forms(word),
         }
     }
@@ -272,11 +329,13 @@ impl QueryToken {
 pub struct TextQuery {
     tokens: Vec<QueryToken>,
     /// The query without its spaces, so that `air pods` finds "AirPods".
-    joined: String,
+    joined: Phrase,
     /// The user typed nothing, which matches every title. A query of only punctuation matches none.
     is_blank: bool,
     /// The same keys in the Korean layout, if they spell Korean.
     korean: Vec<TextQuery>,
+    /// The readings in which の separates words.
+    japanese: Vec<TextQuery>,
 }
 
 impl TextQuery {
@@ -288,8 +347,19 @@ impl TextQuery {
                 .iter()
                 .map(|korean| TextQuery::parse_literal(korean))
                 .collect(),
+            japanese: kana::particle_readings(text)
+                .iter()
+                .map(|reading| TextQuery::parse_literal(reading))
+                .filter(TextQuery::is_selective)
+                .collect(),
             ..TextQuery::parse_literal(text)
         }
+    }
+
+    /// Whether word lists can serve the query, and no word is a single kana: きのこ is not き and こ.
+    fn is_selective(&self) -> bool {
+        let is_one_kana = |token: &QueryToken| token.typed.parse::<char>().is_ok_and(kana::is_katakana);
+        !self.terms().is_empty() && !self.tokens.iter().any(is_one_kana)
     }
 
     fn other_layout(&self, spelling: Spelling) -> impl Iterator<Item = &TextQuery> {
@@ -297,32 +367,30 @@ impl TextQuery {
     }
 
     fn parse_literal(text: &str) -> TextQuery {
-        let mut tokens = Vec::new();
-        for word in tolerant::split_clusters(text).split_whitespace() {
-            let mut parts = tokenize(word);
-            // A particle on a foreign word, as in `iphone을`.
-            if parts.len() > 1 && parts.last().is_some_and(|last| PARTICLES.contains(&last.as_str())) {
-                parts.pop();
-            }
-            tokens.extend(parts.iter().map(|part| kana::fold(part)));
-        }
-        tokens.truncate(WORDS_MAX);
-        let joined = tokens.concat();
-        let is_required = |token: &String| !english::OPTIONAL_WORDS.contains(&token.as_str());
+        let folded = fold(&tolerant::split_clusters(text));
+        let words = folded.split_whitespace().flat_map(split_query_word);
+        let mut tokens: Vec<&str> = words.take(WORDS_MAX).collect();
+        let joined = Phrase::of(&tokens.join(" "));
+        let is_required = |token: &&str| !english::OPTIONAL_WORDS.contains(token);
         if tokens.iter().any(is_required) {
             tokens.retain(is_required);
         }
         TextQuery {
             joined,
-            tokens: tokens.iter().map(|token| QueryToken::new(token)).collect(),
+            tokens: tokens.into_iter().map(QueryToken::new).collect(),
             is_blank: text.trim().is_empty(),
             korean: Vec::new(),
+            japanese: Vec::new(),
         }
     }
 
     /// The index terms of the tokens, most selective first.
     fn terms(&self) -> Vec<String> {
-        let mut terms: Vec<String> = self.tokens.iter().flat_map(|token| token_terms(&token.text)).collect();
+        let mut terms: Vec<String> = self
+            .tokens
+            .iter()
+            .flat_map(|token| token_terms(&token.stem.text))
+            .collect();
         // Two Korean syllables are about as selective as six letters.
         let weight = |term: &String| term.chars().map(|c| if is_spaced(c) { 1 } else { 3 }).sum::<usize>();
         terms.sort_by_key(|term| std::cmp::Reverse(weight(term)));
@@ -338,18 +406,22 @@ impl TextQuery {
             return Vec::new();
         };
         // A later token may be in the middle of a word of the title, where no term starts.
-        let may_be_inside = best.starts_with(is_spaced) && !self.joined.starts_with(best.as_str());
-        let joined = token_terms(&self.joined).into_iter().next().filter(|_| may_be_inside);
+        let may_be_inside = best.starts_with(is_spaced) && !self.joined.text.starts_with(best.as_str());
+        let joined = token_terms(&self.joined.text)
+            .into_iter()
+            .next()
+            .filter(|_| may_be_inside);
         let token = self
             .tokens
             .iter()
-            .find(|token| token_terms(&token.text).contains(&best));
+            .find(|token| token_terms(&token.stem.text).contains(&best));
         let forms = token.into_iter().flat_map(|token| &token.other_forms);
         let mut terms: Vec<String> = forms
             .flat_map(|form| token_terms(form))
             .chain([best])
             .chain(joined)
             .flat_map(|term| kana::spellings(&term))
+            .chain(self.japanese.iter().flat_map(TextQuery::lookups))
             .collect();
         // The list of a prefix includes those of the longer ones.
         terms.sort_unstable();
@@ -366,7 +438,7 @@ impl TextQuery {
     /// Whether the query has at most one token, so that most of its term's list matches.
     #[must_use]
     pub fn is_simple(&self) -> bool {
-        self.tokens.len() < 2
+        self.tokens.len() < 2 && self.japanese.is_empty()
     }
 
     /// Whether a title matches every token, or the query without its spaces.
@@ -375,8 +447,13 @@ impl TextQuery {
         if self.tokens.is_empty() {
             return self.is_blank;
         }
-        let title = Words::of(title);
-        self.tokens.iter().all(|token| title.matches(token)) || title.contains(&self.joined)
+        self.matches_words(&Words::of(title))
+    }
+
+    fn matches_words(&self, title: &Words) -> bool {
+        self.tokens.iter().all(|token| title.matches(token))
+            || title.contains(&self.joined)
+            || self.japanese.iter().any(|reading| reading.matches_words(title))
     }
 }
 
@@ -394,9 +471,10 @@ mod tests {
         let indexed = index_terms(title);
         let in_index = query.lookups().iter().any(|term| indexed.contains(term)) || query.is_unindexed();
         assert!(in_index || !found, "{search:?} in {title:?}: a term is not indexed");
-        let is_split = query.tokens.iter().any(|token| !Words::of(title).contains(&token.text));
+        let is_split = query.tokens.iter().any(|token| !Words::of(title).contains(&token.stem));
+        let is_indexed = |term: &String| kana::spellings(term).iter().any(|written| indexed.contains(written));
         assert!(
-            is_split || query.terms().iter().all(|term| indexed.contains(term)),
+            is_split || query.terms().iter().all(is_indexed),
             "{search:?} in {title:?}"
         );
     }
@@ -414,7 +492,7 @@ mod tests {
             ("달항아리 moon", true),
             ("달아리", false),
             ("리", true),
-            ("1", true),
+            ("1", false),
             ("18", true),
             ("jar blue", false),
             ("", true),
@@ -456,6 +534,89 @@ mod tests {
             check(title, search, true);
         }
         check("가방", "가을", false);
+    }
+
+    #[test]
+    fn a_number_matches_only_whole() {
+        for (search, found, other) in [
+            ("jordan 1 retro", "Jordan 1 retro", "Jordan 13 retro"),
+            ("\"jordan 1\"", "Jordan1", "Jordan 11"),
+            ("jordan1", "Jordan 1 1985", "Jordan 13"),
+            ("jordan 13", "Jordan 13", "Jordan 1 3"),
+            ("ring 1.5", "Ring 1.5 ct", "Ring 15 ct"),
+            ("ring 15", "Ring 15ct", "Ring 1.5 ct"),
+            ("1.5ct", "Ring, 1.5 ct.", "Ring 1, 5 ct"),
+            ("1.5", "Ring 1.50 ct", "Ring 1.55 ct"),
+            ("psa 9", "PSA 9.0", "PSA 9.5"),
+            ("5", "Vol.5", "Ring 1.5"),
+            ("2", "Sizes 1,2,3", "Sizes 12,3"),
+            ("2.5", "Sizes 1.5,2.5", "Sizes 2,5"),
+            ("2023", "2023.05 구매", "20230 km"),
+            ("17", "88.9.17 서울", "9.17 kg"),
+            ("1,000", "1000 pieces", "1,000,000 pieces"),
+            ("1000", "1,000 pieces", "10,000 pieces"),
+            ("1", "1/1000", "1,000 pieces"),
+            ("１．５", "1.5 L", "15 L"),
+            ("1000", "１，０００円", "１００００円"),
+            ("a7", "Sony A7III", "Sony A7000"),
+            ("a7", "Sony A-7 4K", "Sony A74"),
+            ("조던1", "에어 조던 1 레트로", "에어 조던 13"),
+            ("dz5485612", "DZ5485-612", "DZ5485-6120"),
+            ("DZ5485-612", "DZ5485612", "DZ54856120"),
+            ("100000", "100,000 won", "1,000,000 won"),
+        ] {
+            check(found, search, true);
+            check(other, search, false);
+        }
+    }
+
+    #[test]
+    fn a_counter_belongs_to_its_number() {
+        for (search, found, other) in [
+            ("원피스 1권", "원피스 1 권", "원피스 11권"),
+            ("1권을", "원피스1권 초판", "원피스 13권 1쇄"),
+            ("에어팟2세대", "에어팟 프로 2세대", "에어팟 3세대 2개"),
+            ("아이폰15케이스", "아이폰 15 프로 케이스", "아이폰 150 케이스"),
+            ("ワンピース １巻", "ワンピース 第1巻", "ワンピース 10巻 1冊"),
+            ("1巻の表紙", "1巻 限定 表紙", "21巻の表紙"),
+        ] {
+            check(found, search, true);
+            check(other, search, false);
+        }
+    }
+
+    #[test]
+    fn the_particle_no_joins_two_words() {
+        for (title, search, is_found) in [
+            ("ポケモン 旧裏 カード", "ポケモンのカード", true),
+            ("ポケモンカード", "ポケモン の カード", true),
+            ("猫の置物", "猫の置物", true),
+            ("置物 招き猫", "猫の置物", true),
+            ("うさぎ 白 ぬいぐるみ", "うさぎのぬいぐるみ", true),
+            ("Sony 中古 カメラ", "sonyのカメラ", true),
+            ("きもの 正絹 帯", "きものの帯", true),
+            ("江戸 古伊万里 伊万里 皿", "江戸の伊万里の皿", true),
+            ("もののけ姫 ポスター", "もののけ姫のポスター", true),
+            ("ポケモン ぬいぐるみ", "ポケモンのカード", false),
+            ("きれいなこけし", "きのこ", false),
+            ("かれん", "のれん", false),
+            ("ポケモン カード", "ポケモンノカード", false),
+        ] {
+            check(title, search, is_found);
+        }
+    }
+
+    #[test]
+    fn the_stored_terms_do_not_change() {
+        const TITLE: &str = "A7 1.5 1,000円の";
+        let terms = Vec::from_iter(index_terms(TITLE)).join(" ");
+        assert_eq!(
+            terms,
+            "00 000 000円の 10 100 1000円 15 151 15100 151000円の 51 510 51000 71 715 71510 7151000円 a7 a71 a7151 \
+             a7151000 の 円 円の"
+        );
+        let grams = Vec::from_iter(title_grams("1.5 円")).join(" ");
+        assert_eq!(grams, "1 1$ 15 15$ 15円 15円$ 5 5$ 5円 5円$ ~~15円 円");
     }
 
     #[test]

@@ -142,6 +142,23 @@ async fn staff_search_orders_by_text_party_state_and_time() {
 }
 
 #[tokio::test]
+async fn a_scan_matches_titles_as_the_public_search_does() {
+    let shop = Shop::new().await;
+    let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));
+    let lots = [("lot10", "Jordan 1"), ("lot11", "Jordan 13"), ("lot12", "置物 招き猫")];
+    for (minute, (lot, title)) in (1..).zip(lots) {
+        shop.sell_and_archive(lot, title, ann, minute).await;
+    }
+    for (text, expected) in [("jordan+1", "lot10"), ("lot11", "lot11"), ("猫の置物", "lot12")] {
+        assert_eq!(
+            search(&shop, operator, &format!("q={text}")).await,
+            [expected],
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_search_continues_after_a_page_without_matches() {
     let shop = Shop::new().await;
     let (ann, operator) = (&shop.edge.member("ann"), &shop.staff(Rights::OPERATOR));

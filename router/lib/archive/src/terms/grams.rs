@@ -150,7 +150,7 @@ fn typo_alternatives(token: &str) -> Vec<Condition> {
 }
 
 fn token_condition(token: &QueryToken, spelling: Spelling) -> Condition {
-    let mut alternatives = vec![contains(&token.text)];
+    let mut alternatives = vec![contains(&token.stem.text)];
     for form in &token.other_forms {
         let is_short = form.len() <= PREFIX_MAX;
         alternatives.push(if is_short {
@@ -159,14 +159,14 @@ fn token_condition(token: &QueryToken, spelling: Spelling) -> Condition {
             contains(form)
         });
     }
-    for word in BTreeSet::from([&token.text, &token.typed]) {
+    for word in BTreeSet::from([&token.stem.text, &token.typed]) {
         alternatives.extend(is_compound(word).then(|| contains_parts(word)));
     }
-    if has_initials(&token.text) {
-        alternatives.push(contains_initials(&token.text));
+    if has_initials(&token.stem.text) {
+        alternatives.push(contains_initials(&token.stem.text));
     }
-    if spelling == Spelling::OneTypo && allows_typo(&token.text) {
-        alternatives.extend(typo_alternatives(&token.text));
+    if spelling == Spelling::OneTypo && allows_typo(&token.stem.text) {
+        alternatives.extend(typo_alternatives(&token.stem.text));
     }
     Condition::Any(alternatives)
 }
@@ -182,13 +182,14 @@ impl TextQuery {
         };
         let each = self.tokens.iter().map(|token| token_condition(token, spelling));
         let mut alternatives = vec![Condition::All(each.collect())];
-        if self.joined != first.typed {
-            alternatives.push(contains(&self.joined));
+        if self.joined.text != first.typed {
+            alternatives.push(contains(&self.joined.text));
         }
         alternatives.extend(
             self.other_layout(spelling)
                 .map(|korean| korean.condition(Spelling::Exact)),
         );
+        alternatives.extend(self.japanese.iter().map(|reading| reading.condition(spelling)));
         Condition::Any(alternatives)
     }
 }

@@ -1,7 +1,10 @@
-//! Makes hiragana and katakana match each other.
+//! Makes hiragana and katakana match each other, and reads the particle の as a space.
 
 /// The distance from a hiragana letter to its katakana.
 const OFFSET: u32 = 0x60;
+const PARTICLE: char = 'の';
+/// Each の doubles the readings of a query.
+const PARTICLES_MAX: usize = 3;
 
 pub(super) fn is_katakana(letter: char) -> bool {
     ('ァ'..='ヶ').contains(&letter)
@@ -27,4 +30,23 @@ pub(super) fn spellings(term: &str) -> Vec<String> {
         all = longer.collect();
     }
     all
+}
+
+/// The text with each non-empty subset of its の replaced by spaces. Only a dictionary could tell the particle in
+/// きものの帯 from the syllable before it. A の at one end of a word, as in のれん, joins nothing.
+pub(super) fn particle_readings(text: &str) -> Vec<String> {
+    let letters: Vec<char> = text.trim().chars().collect();
+    let joins_words =
+        |at: &usize| letters[*at] == PARTICLE && letters[at - 1].is_whitespace() == letters[at + 1].is_whitespace();
+    let mut readings = vec![letters.clone()];
+    for at in (1..letters.len().saturating_sub(1))
+        .filter(joins_words)
+        .take(PARTICLES_MAX)
+    {
+        for mut reading in readings.clone() {
+            reading[at] = ' ';
+            readings.push(reading);
+        }
+    }
+    readings.into_iter().skip(1).map(String::from_iter).collect()
 }

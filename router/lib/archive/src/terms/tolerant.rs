@@ -126,7 +126,7 @@ fn contains_with_typo(words: &Words, token: &str) -> bool {
 }
 
 fn name_contains(name: &Words, word: &QueryToken, spelling: Spelling) -> bool {
-    let token = word.text.as_str();
+    let token = word.stem.text.as_str();
     name.matches(word)
         || (has_initials(token) && suffixes(name).any(|text| starts_with_initials(text, token)))
         || (spelling == Spelling::OneTypo && contains_with_typo(name, token))
@@ -136,7 +136,7 @@ impl TextQuery {
     /// Whether a word is abbreviated to Korean initial consonants, as `ㄷㅎㅇㄹ` is for 달항아리.
     #[must_use]
     pub fn has_initials(&self) -> bool {
-        self.tokens.iter().any(|token| has_initials(&token.text))
+        self.tokens.iter().any(|token| has_initials(&token.stem.text))
     }
 
     /// Whether each word is in one of the `names`, such as a title and a seller's name, or in the description. Only
@@ -152,6 +152,10 @@ impl TextQuery {
         };
         self.tokens.iter().all(is_found)
             || names.iter().any(|name| name.0.contains(&self.joined))
+            || self
+                .japanese
+                .iter()
+                .any(|reading| reading.matches_fields(names, description, spelling))
             || self
                 .other_layout(spelling)
                 .any(|korean| korean.matches_fields(names, description, Spelling::Exact))

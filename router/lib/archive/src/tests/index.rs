@@ -68,6 +68,9 @@ async fn the_index_finds_what_a_scan_finds() {
         "백자 달항아리",
         "ポケモン AirPods2",
         "아이폰pro 가방",
+        "Jordan 1 1,000 2세대",
+        "Jordan 13 1.5ct DZ5485-612",
+        "ポケモン 旧裏 カード",
     ];
     let lots: Vec<AuctionWrite> = titles
         .iter()
@@ -78,7 +81,15 @@ async fn the_index_finds_what_a_scan_finds() {
     let archive = open(dir.path()).await;
     put_indexed(&archive, lots.clone()).await;
     let texts = "porcelain,knives,🍵,나이키운동화,달항아리를,달ㅎㅇㄹ,ぽけもん,air pods,dkdlvhs,xpro,가방";
-    for text in texts.split(',').flat_map(misspellings) {
+    let with_numbers = [
+        "jordan 13",
+        "1,000",
+        "1.5ct",
+        "2세대를",
+        "dz5485612",
+        "ポケモンのカード",
+    ];
+    for text in texts.split(',').chain(with_numbers).flat_map(misspellings) {
         for search in [search(&text, false), search(&text, true)] {
             let filter = SearchFilter::new(&search);
             let matching = lots.iter().filter(|lot| filter.matches_row(&lot.search_fields));

@@ -13,6 +13,7 @@ use crate::orders::{
     dto::{OrderDetails, OrderRole, OrderState},
     lists::{ListScope, OrderList, PAGE_MAX, Rows},
 };
+use archive::{SearchText, Spelling, TextQuery};
 use auction::{Id, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{guests::party_ids, lists::ListedLine, model::LineState};
@@ -31,6 +32,8 @@ use utoipa::IntoParams;
 /// Starts a cursor that counts the exact matches on earlier pages.
 const EXACT_CURSOR: &str = "exact~";
 const TEXT_MAX: usize = 100;
+/// A shorter number occurs in most ids by chance.
+const ID_FRAGMENT_MIN: usize = 4;
 const BATCHES_PER_REQUEST: usize = 10;
 /// An order number follows from the auction's id, so a search for one reads only the archive's list.
 const AUCTIONS_PER_NUMBER_BATCH: usize = 500;
@@ -66,12 +69,44 @@ pub(crate) struct OrderSearchQuery {
     to_ms: Option<u64>,
 }
 
+/// A word of the text, as it is matched in ids and in titles.
+struct SearchWord {
+    folded: String,
+    query: TextQuery,
+}
+
+impl SearchWord {
+    fn new(word: &str) -> SearchWord {
+        SearchWord {
+            folded: fold(word),
+            query: TextQuery::parse(word),
+        }
+    }
+
+    fn is_in_id(&self, id: &str) -> bool {
+        let id = fold(id);
+        let is_short_number = self.has_digit() && self.folded.len() < ID_FRAGMENT_MIN;
+        id == self.folded || !is_short_number && id.contains(&self.folded)
+    }
+
+    fn is_in_name(&self, name: &str) -> bool {
+        !self.has_digit() && fold(name).contains(&self.folded)
+            || self
+                .query
+                .matches_fields(&[&SearchText::new(name)], None, Spelling::Exact)
+    }
+
+    fn has_digit(&self) -> bool {
+        self.folded.contains(|letter: char| letter.is_ascii_digit())
+    }
+}
+
 /// A validated search by one member of staff.
 pub(super) struct OrderSearch {
     scope: ListScope,
     /// A seller that `scope` does not cover.
     seller: Option<Id>,
-    words: Vec<String>,
+    words: Vec<SearchWord>,
     /// The text, if it is a whole order number.
     number: Option<String>,
     /// The text, if only titles are searched.
@@ -124,7 +159,7 @@ impl OrderSearch {
         Ok(OrderSearch {
             scope,
             seller,
-            words: fold(&text).split_whitespace().map(String::from).collect(),
+            words: text.split_whitespace().map(SearchWord::new).collect(),
             is_exact: number.is_some() || (params.exact == Some(true) && !text.trim().is_empty()),
             number,
             title: (params.by_title == Some(true)).then_some(text),
@@ -164,7 +199,11 @@ impl OrderSearch {
         if self.words.is_empty() {
             return Ok(Vec::new());
         }
-        let number = letters_and_digits(&self.words.concat());
+        let number = self
+            .words
+            .iter()
+            .map(|word| letters_and_digits(&word.folded))
+            .collect::<String>();
         let mut lines = commerce::order_lookup::find(&state.commerce, &number).await?;
         if let ListScope::Purchases(user) | ListScope::Sales(user) = &self.scope {
             let ids = party_ids(&state.commerce, user).await?;
@@ -194,7 +233,7 @@ impl OrderSearch {
         for _ in 0..BATCHES_PER_REQUEST {
             let (lines, next) = self.batch(state, title, cursor.as_deref(), limit - found.len()).await?;
             let orders = self.visible(state, &lines).await;
-            // The index also matches plurals, compounds and kana, which are not substrings of the title.
+            // The index has matched the text as a whole.
             found.extend(
                 orders
                     .into_iter()
@@ -272,18 +311,18 @@ impl OrderSearch {
 
     /// Addresses are not searched, because a search without results would read them without an audit entry.
     fn has_words(&self, order: &OrderDetails) -> bool {
-        let fields = [
+        let ids = [
             order.number.as_str(),
-            order.title.as_str(),
             order.auction.as_str(),
             order.seller.id.as_str(),
-            order.seller.name.as_str(),
             order.buyer.id.as_str(),
-            order.buyer.name.as_str(),
             order.tracking_number.as_deref().unwrap_or_default(),
         ];
-        let text = fold(&fields.join("\n"));
-        self.words.iter().all(|word| text.contains(word.as_str()))
+        let names = [&order.title, &order.seller.name, &order.buyer.name];
+        let is_found = |word: &SearchWord| {
+            ids.iter().any(|id| word.is_in_id(id)) || names.iter().any(|name| word.is_in_name(name))
+        };
+        self.words.iter().all(is_found)
     }
 }
 
