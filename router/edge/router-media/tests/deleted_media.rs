@@ -6,12 +6,12 @@ use media_store::MediaStore;
 use object_store::{ObjectStoreExt as _, memory::InMemory, path::Path};
 use reqwest::Method;
 use router::Ports;
-use router_core::util::time::wall_ms;
+use router_core::util::{ids::system_actor, time::wall_ms};
 use router_testkit::{
     fake::{Fake, media::NOW_MS},
     harness::{TestEdge, options},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
@@ -128,45 +128,84 @@ async fn a_restore_to_before_the_deletion_keeps_the_photo() {
     assert!(node.has("deleted").await);
 }
 
-#[tokio::test]
-async fn a_restored_manifest_does_not_serve_a_deleted_photo() {
-    let fake = Fake::new();
-    let here = StoreNode::start(&fake, &["deleted", "kept"]).await;
-    let there = StoreNode::start(&fake, &["deleted", "kept"]).await;
-    let sue = here.edge.guest("seller").await;
-    here.edge.live(&sue, "tea").await;
-    let reason = "over".into();
-    fake.act("tea", "op", Action::Cancel { reason }).outcome.unwrap();
-    let path = "/api/v1/auctions/tea/media/deleted";
-    assert_eq!(here.edge.call(Method::DELETE, path, Some(&sue), json!({})).await.0, 200);
-    there.mark_import(wall_ms()).await;
-    assert_eq!(there.status_of("deleted").await, 404);
-    assert_eq!(there.status_of("kept").await, 200);
+async fn listed_ids(node: &StoreNode) -> Vec<Value> {
+    let (status, gallery) = node.edge.get("/api/v1/auctions/tea/media").await;
+    assert_eq!(status, 200, "{gallery}");
+    let items = gallery["items"].as_array().unwrap();
+    items.iter().map(|item| item["id"].clone()).collect()
 }
 
 #[tokio::test]
-async fn photos_load_without_a_leader_and_without_any_replica() {
-    for has_gallery in [true, false] {
-        for replicas_down in [2, 3] {
-            let fake = Fake::new();
-            if has_gallery {
-                fake.media.add_ready("tea", "sue", "kept");
-            }
-            fake.lead(2);
-            let node = StoreNode::start(&fake, &["kept"]).await;
-            (1..=replicas_down).for_each(|replica| fake.down(replica));
-            assert_eq!(node.status_of("kept").await, 200, "{has_gallery} {replicas_down}");
-        }
+async fn a_stale_or_restored_manifest_does_not_serve_a_deleted_photo() {
+    for imported_ms in [wall_ms(), 0] {
+        let fake = Fake::new();
+        let here = StoreNode::start(&fake, &["deleted", "kept"]).await;
+        let there = StoreNode::start(&fake, &["deleted", "kept"]).await;
+        let sue = here.edge.guest("seller").await;
+        here.edge.live(&sue, "tea").await;
+        let reason = "over".into();
+        fake.act("tea", "op", Action::Cancel { reason }).outcome.unwrap();
+        let path = "/api/v1/auctions/tea/media/deleted";
+        assert_eq!(here.edge.call(Method::DELETE, path, Some(&sue), json!({})).await.0, 200);
+        there.mark_import(imported_ms).await;
+        assert_eq!(there.status_of("deleted").await, 404, "{imported_ms}");
+        assert_eq!(there.status_of("kept").await, 200);
+        assert_eq!(listed_ids(&there).await, ["kept"]);
     }
 }
 
 #[tokio::test]
-async fn an_outage_after_a_restore_serves_only_what_the_manifest_lists() {
+async fn a_replica_that_lags_does_not_serve_a_deleted_photo() {
     let fake = Fake::new();
-    let node = StoreNode::start(&fake, &["kept"]).await;
+    let here = StoreNode::start(&fake, &[]).await;
+    let sue = here.edge.guest("seller").await;
+    here.edge.live(&sue, "tea").await;
+    fake.media.add_ready("tea", &sue.id, "deleted");
+    let path = "/api/v1/auctions/tea/media/deleted";
+    assert_eq!(here.edge.call(Method::DELETE, path, Some(&sue), json!({})).await.0, 200);
+
+    // The fake has one copy of the gallery, which now becomes that of a replica from before the deletion.
+    let drop_entry = MediaCommand {
+        auction: Id::parse("tea").unwrap(),
+        actor: system_actor(),
+        now_ms: NOW_MS,
+        action: MediaAction::Fail {
+            id: Id::parse("deleted").unwrap(),
+            node: 1,
+            error: String::new(),
+            permanent: true,
+        },
+    };
+    fake.media.apply(drop_entry, |_| None).unwrap();
+    fake.media.add_ready("tea", &sue.id, "deleted");
+    let late = StoreNode::start(&fake, &["deleted"]).await;
+    assert_eq!(late.status_of("deleted").await, 404);
+}
+
+#[tokio::test]
+async fn a_node_that_cannot_reach_the_leader_serves_no_photo_until_it_can() {
+    for has_gallery in [true, false] {
+        let fake = Fake::new();
+        if has_gallery {
+            fake.media.add_ready("tea", "sue", "kept");
+        }
+        fake.lead(2);
+        let node = StoreNode::start(&fake, &["kept"]).await;
+        // The node's own replica still responds, but may have missed a deletion.
+        fake.down(2);
+        fake.down(3);
+        assert_eq!(node.status_of("kept").await, 503, "{has_gallery}");
+        fake.up(3);
+        fake.lead(3);
+        assert_eq!(node.status_of("kept").await, 200, "{has_gallery}");
+    }
+}
+
+#[tokio::test]
+async fn a_file_from_a_restore_is_served_only_if_the_manifest_lists_it() {
+    let node = StoreNode::start(&Fake::new(), &["kept"]).await;
     put_photo(&node.store, "deleted").await;
     node.mark_import(wall_ms()).await;
-    (1..=3).for_each(|replica| fake.down(replica));
     assert_eq!(node.status_of("deleted").await, 404);
     assert_eq!(node.status_of("kept").await, 200);
 }

@@ -5,7 +5,7 @@
 
 use super::{
     ItemMediaState, is_migrated,
-    tombstones::{self, IMPORT_GRACE_MS, MediaTombstone},
+    tombstones::{self, MediaTombstone},
     unlisted, worker,
 };
 use auction::Id;
@@ -18,6 +18,8 @@ use router_core::{
 };
 use std::{sync::Weak, time::Duration};
 
+/// A restore copies files before it replaces the shards, whose tombstones may name files that are about to be live.
+const IMPORT_GRACE_MS: u64 = 24 * 3_600_000;
 const PASS_INTERVAL: Duration = Duration::from_mins(1);
 const TOMBSTONES_PER_READ: usize = 100;
 

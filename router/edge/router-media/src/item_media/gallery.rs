@@ -21,7 +21,7 @@ pub const CAPACITY: usize = 1_024;
 const SOURCE_TTL: Duration = Duration::from_secs(60);
 
 pub type GalleryCache = SharedCache<AuctionId, Arc<Vec<ItemMedia>>, Problem>;
-/// For each auction whose shard has no gallery, the media that have a tombstone.
+/// For each auction, the media that have a tombstone.
 pub type DeletedCache = SharedCache<AuctionId, Arc<Vec<Id>>, Problem>;
 /// For each auction without media, the auction whose media it shares.
 pub type SourceCache = SharedCache<AuctionId, Option<AuctionId>, Problem>;

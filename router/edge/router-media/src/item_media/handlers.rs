@@ -137,10 +137,18 @@ pub(crate) async fn delete(
             if before.iter().any(|media| media.id == id) {
                 tombstones::record(&state.commerce, &auction, &id).await?;
             }
-            worker::remove_from_manifest(&state, &auction, &id).await?
+            worker::remove_from_manifest(&state, &auction, &id).await?;
+            Arc::new(before.iter().filter(|media| media.id != id).cloned().collect())
         }
-        result => result.map_err(Problem::reason)?,
+        result => {
+            let gallery = result.map_err(Problem::reason)?;
+            if gallery.iter().any(|media| media.id == id) {
+                tombstones::record(&state.commerce, &auction, &id).await?;
+            }
+            gallery
+        }
     };
+    state.deleted.invalidate(&auction);
     state.galleries.invalidate(&auction);
     // Without a shared store, the node that has the files deletes them on its next poll.
     if let Some(store) = &state.store {
@@ -284,7 +292,7 @@ async fn send_one(
         .map_err(unavailable)?
         .filter(|size| *size > 0);
     let size = size.ok_or_else(not_found)?;
-    if Box::pin(unlisted::is_unlisted(state, store, &auction_id, &media_id)).await {
+    if Box::pin(unlisted::is_unlisted(state, store, &auction_id, &media_id)).await? {
         return Err(not_found());
     }
     let etag = format!("{media}.{name}");

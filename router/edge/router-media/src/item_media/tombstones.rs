@@ -2,6 +2,7 @@
 //!
 //! The records are in the auction's shard, so a restore to before a deletion takes its tombstone back too.
 
+use super::ItemMediaState;
 use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
@@ -11,10 +12,12 @@ use commerce_core::{
 };
 use commerce_types::error::{Error, Result};
 use marketplace::outbox::shard_partition;
+use router_core::http::problem::Problem;
 use serde::{Deserialize, Serialize};
+use std::{sync::Arc, time::Duration};
 
-/// A restore copies files before it replaces the shards, whose tombstones may name files that are about to be live.
-pub(super) const IMPORT_GRACE_MS: u64 = 24 * 3_600_000;
+/// How long a node may serve a file after another node has deleted it.
+const CACHE_TTL: Duration = Duration::from_secs(10);
 /// Bounds an auction's record. Older deletions remain in the log.
 const DELETED_PER_AUCTION_MAX: usize = 256;
 
@@ -67,8 +70,16 @@ pub(super) async fn record(cx: &Context, auction: &AuctionId, media: &Id) -> Res
     Box::pin(cx.call(&RecordDeletion { log, tombstone })).await
 }
 
-/// The auction's deleted media.
-pub(super) async fn of_auction(cx: &Context, auction: &AuctionId) -> Result<Vec<Id>> {
+/// The auction's deleted media, as its shard's leader had them within [`CACHE_TTL`].
+pub(super) async fn of_auction(
+    state: &ItemMediaState,
+    auction: &AuctionId,
+) -> std::result::Result<Arc<Vec<Id>>, Problem> {
+    let load = Box::pin(async { Ok(Arc::new(read_deleted(&state.commerce, auction).await?)) });
+    state.deleted.get(auction, |_, age| age < CACHE_TTL, load).await
+}
+
+async fn read_deleted(cx: &Context, auction: &AuctionId) -> Result<Vec<Id>> {
     let log = partition(cx.ports.cluster.shard_number(auction))?;
     let records = cx.records.with_consistency(Consistency::Leader);
     let stored = records.get::<DeletedMedia>(&log, auction.as_str()).await?;

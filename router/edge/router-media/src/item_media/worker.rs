@@ -108,9 +108,19 @@ pub(super) async fn read_replica(state: &ItemMediaState, auction: &AuctionId) ->
 pub(crate) async fn read_gallery(state: &ItemMediaState, auction: &AuctionId) -> Result<Arc<Vec<ItemMedia>>, Problem> {
     match read_replica(state, auction).await? {
         Ok(gallery) => Ok(gallery),
-        Err(Reason::NotFound) => Ok(Arc::new(load_manifest(state, auction).await.unwrap_or_default())),
+        Err(Reason::NotFound) => Box::pin(read_manifest(state, auction)).await.map(Arc::new),
         Err(reason) => Err(Problem::reason(reason)),
     }
+}
+
+/// The manifest's media without the deleted ones, which it still lists if this store missed the deletion.
+async fn read_manifest(state: &ItemMediaState, auction: &AuctionId) -> Result<Vec<ItemMedia>, Problem> {
+    let mut listed = load_manifest(state, auction).await.unwrap_or_default();
+    if !listed.is_empty() {
+        let deleted = tombstones::of_auction(state, auction).await?;
+        listed.retain(|media| !deleted.contains(&media.id));
+    }
+    Ok(listed)
 }
 
 pub(super) async fn save_manifest(store: &MediaStore, auction: &AuctionId, gallery: &[ItemMedia]) {
@@ -168,19 +178,19 @@ pub(crate) async fn delete_files(store: &MediaStore, auction: &AuctionId, media:
     deleted.is_ok()
 }
 
-/// Removes an entry from the manifest of an auction whose shard no longer has it. Returns the remaining entries.
+/// Removes an entry from the manifest of an auction whose shard no longer has it.
 pub(crate) async fn remove_from_manifest(
     state: &ItemMediaState,
     auction: &AuctionId,
     media: &Id,
-) -> Result<Arc<Vec<ItemMedia>>, Problem> {
+) -> Result<(), Problem> {
     let mut gallery = load_manifest(state, auction).await.unwrap_or_default();
     let at = gallery.iter().position(|item| item.id == *media);
     gallery.remove(at.ok_or_else(|| Problem::reason(Reason::NotFound))?);
     if let Some(store) = &state.store {
         save_manifest(store, auction, &gallery).await;
     }
-    Ok(Arc::new(gallery))
+    Ok(())
 }
 
 /// Runs a job that this node has claimed, in the background.
