@@ -542,7 +542,11 @@ impl AppState {
         let redactions = Arc::downgrade(&services.rooms.redactions);
         erased::spawn(redactions::scrub(redactions.clone(), services.redis.chat_cache()));
         let cursors = tokio::sync::watch::Sender::new(None);
-        erased::spawn(redactions::follow(redactions, cursors.subscribe()));
+        erased::spawn(redactions::follow(
+            redactions,
+            cursors.subscribe(),
+            revocations_interval,
+        ));
         erased::spawn(revocations::poll(commerce, tokens, cursors, revocations_interval));
         let site_interval = Duration::from_millis(services.options.intervals.site_poll_ms);
         erased::spawn(site::poll(Arc::downgrade(&services.commerce), site_interval));

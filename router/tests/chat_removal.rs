@@ -14,8 +14,11 @@ use router::{
     Ports, RedisState,
     ports::{ChatCommand, ChatEvent, ChatMessage, Chats, PortError},
 };
-use router_core::records::{chat_message, own_chat_message};
-use router_testkit::wait::wait_up_to;
+use router_core::{
+    records::{chat_message, own_chat_message},
+    util::time::wall_ms,
+};
+use router_testkit::wait::{wait_until, wait_up_to};
 use router_testkit::{
     fake::Fake,
     harness::{TestEdge, TestUser, Ws, options},
@@ -24,6 +27,7 @@ use router_testkit::{
 };
 use serde_json::{Value, json};
 use std::{sync::Arc, time::Duration};
+use tokio::sync::watch;
 
 const MODERATION: &str = "auctions/tea/chat/moderation";
 const IN_CHAT: &str = "auctions/tea/chat/removals";
@@ -60,6 +64,8 @@ fn messages() -> [ChatMessage; 3] {
 struct StaleCopies {
     settings: Mutex<ChatModerations>,
     archive: Archive,
+    /// The latest new message.
+    posted: watch::Sender<Option<ChatMessage>>,
 }
 
 #[erased::boxed]
@@ -87,7 +93,12 @@ impl Chats for StaleCopies {
             ..message(0, "sue", "settings")
         };
         let items = [settings].into_iter().chain(messages());
-        Ok(stream::iter(items).chain(stream::pending()).boxed())
+        let later = stream::unfold(self.posted.subscribe(), |mut posted| async move {
+            posted.changed().await.ok()?;
+            let message = posted.borrow_and_update().clone()?;
+            Some((message, posted))
+        });
+        Ok(stream::iter(items).chain(later).boxed())
     }
 
     async fn archive_records(
@@ -140,6 +151,7 @@ impl Site {
         let copies = Arc::new(StaleCopies {
             settings: Mutex::default(),
             archive: archive.clone(),
+            posted: watch::Sender::new(None),
         });
         let edge = start_edge(Fake::new(), &copies, &archive, RedisState::default()).await;
         let seller = edge.staff(&edge.member("sue").id, Rights::MEMBER.and(Rights::SELLER));
@@ -392,6 +404,88 @@ async fn a_message_or_sender_that_does_not_exist_gets_no_tombstone() {
     assert_eq!(page["items"][0]["text"], "later");
 }
 
+/// A viewer who joins now gets no earlier message, but the next new one.
+async fn assert_only_live_chat(site: &Site, edge: &TestEdge, room: &str, cseq: u64) -> Ws {
+    let path = format!("/api/v1/auctions/{room}/chat");
+    let is_refused = async || edge.get(&format!("{path}/history")).await.0 == 503;
+    wait_until("the history is withheld", is_refused).await;
+    assert_eq!(edge.get(&path).await.1["items"], json!([]));
+    let mut viewer = edge.socket().await;
+    viewer.join(room).await;
+    assert_eq!(viewer.until(&["house"]).await["house"]["pinned"], "");
+    let live = ChatMessage {
+        at_ms: wall_ms(),
+        ..message(cseq, "ann", &format!("live{cseq}"))
+    };
+    site.copies.posted.send_replace(Some(live.clone()));
+    assert_eq!(viewer.until(&["chat"]).await["chat"]["text"], live.text);
+    viewer
+}
+
+#[tokio::test]
+async fn an_edge_that_cannot_read_the_tombstones_serves_only_live_chat() {
+    let site = Site::new().await;
+    let pin = json!({"kind": "pin", "text": "address"});
+    assert_eq!(site.post(&site.seller, MODERATION, pin).await, 200);
+    let (_open_page, _) = join(&site.edge, "tea", "text").await;
+
+    // Staff remove Eve's messages on the other side of a partition.
+    let fake = &site.edge.fake;
+    fake.block_partition(Some("token-revocations"));
+    let removal = json!({"target": {"user": "m-eve"}, "by": "mo", "until_ms": wall_ms()});
+    fake.put_record("chat_tombstone", "token-revocations", "user/m-eve", &removal);
+    fake.put_record("chat_tombstone_log", "token-revocations", "0000000000000001", &removal);
+    let mut viewer = assert_only_live_chat(&site, &site.edge, "tea", 4).await;
+    let _in_new_room = assert_only_live_chat(&site, &site.edge, "jar", 5).await;
+    let restarted = site.new_edge().await;
+    let _on_new_edge = assert_only_live_chat(&site, &restarted, "tea", 6).await;
+
+    fake.block_partition(None);
+    for cseq in [1, 2] {
+        assert_eq!(viewer.until(&["gone"]).await["cseq"], cseq);
+    }
+    assert_served(&site.edge, "tea", "text", &["last"]).await;
+}
+
+#[tokio::test]
+async fn a_message_that_no_store_has_is_removed_by_its_time() {
+    let site = Site::new().await;
+    let moderator = site.edge.staff("mo", Rights::MODERATOR);
+    let (mut viewer, _) = join(&site.edge, "tea", "text").await;
+    // As from a leader that then crashes, these reach the open pages but no history or archive.
+    for cseq in [4, 5, 6] {
+        let lost = message(cseq, "bob", &format!("lost{cseq}"));
+        site.copies.posted.send_replace(Some(lost));
+        assert_eq!(viewer.until(&["chat"]).await["chat"]["cseq"], cseq);
+    }
+    let at = |at_ms: u64| format!("{MODERATION}?at_ms={at_ms}");
+    let next_hour_ms = wall_ms() + 3_600_000;
+    assert_eq!(site.post(&site.seller, &at(next_hour_ms), deletion(4)).await, 404);
+    assert_eq!(site.post(&site.seller, &at(4), deletion(4)).await, 200);
+    assert_eq!(viewer.until(&["gone"]).await["cseq"], 4);
+    assert_eq!(site.post(&site.seller, &at(4), deletion(4)).await, 404);
+
+    let wipe = json!({"room": "tea", "chat_epoch": 1, "cseq": 5, "at_ms": 5});
+    assert_eq!(site.post(&moderator, WIPES, wipe).await, 200);
+    assert_eq!(viewer.until(&["gone"]).await["cseq"], 5);
+
+    let removal = json!({"who": "m-bob", "at_ms": 6});
+    assert_eq!(site.post(&site.seller, IN_CHAT, removal).await, 200);
+    assert_eq!(viewer.until(&["gone"]).await["cseq"], 6);
+}
+
+#[tokio::test]
+async fn a_repeated_wipe_overwrites_a_text_that_reached_the_archive_late() {
+    let site = Site::new().await;
+    let moderator = site.edge.staff("mo", Rights::MODERATOR);
+    let wipe = json!({"room": "tea", "chat_epoch": 1, "cseq": 4, "at_ms": 4});
+    assert_eq!(site.post(&moderator, WIPES, wipe.clone()).await, 200);
+    archive_messages(&site.archive, "tea", &[message(4, "bob", "address")]).await;
+    assert_served(&site.edge, "tea", "text", &["address", "spam", "last"]).await;
+    assert_eq!(site.post(&moderator, WIPES, wipe).await, 200);
+    wait_until_wiped(&site.archive, "said/m-bob").await;
+}
+
 #[tokio::test]
 async fn an_old_message_is_found_by_its_time_and_takes_its_pin_along() {
     let site = Site::new().await;
@@ -486,7 +580,7 @@ async fn redis_loses_wiped_texts_and_erased_names_although_the_leader_writes_the
     let site = Site::new().await;
     let _edge = start_edge(site.edge.fake.clone(), &site.copies, &site.archive, redis.clone()).await;
     let mut written = messages();
-    written[1].at_ms = router_core::util::time::wall_ms();
+    written[1].at_ms = wall_ms();
     archive_messages(&site.archive, "tea", &written).await;
     write_until_cached(&redis, &written, &["eve:address", "eve:spam", "ann:last"]).await;
 
@@ -501,4 +595,47 @@ async fn redis_loses_wiped_texts_and_erased_names_although_the_leader_writes_the
         .await;
     assert_eq!(erased.0, 204, "{}", erased.1);
     write_until_cached(&redis, &written, &[":spam", "ann:last"]).await;
+}
+
+async fn cached_names(redis: &RedisState) -> Vec<String> {
+    let found = redis.recent(&id("tea"), 9).await;
+    found.into_iter().map(|message| message.name).collect()
+}
+
+#[tokio::test]
+async fn redis_loses_an_erased_name_however_old_its_message_is() {
+    let home = tempfile::tempdir().unwrap();
+    let server = Service::start("redis", home.path(), &[]);
+    let redis = RedisState::open(server.variable("REDIS")).unwrap();
+    write_until_cached(&redis, &messages(), &["eve:address", "eve:spam", "ann:last"]).await;
+    let site = Site::new().await;
+    let _edge = start_edge(site.edge.fake.clone(), &site.copies, &site.archive, redis.clone()).await;
+    site.edge.erase(&site.edge.member("eve")).await;
+    let is_erased = async || cached_names(&redis).await == ["", "", "ann"];
+    wait_until("Redis has lost the name", is_erased).await;
+}
+
+#[tokio::test]
+async fn a_new_message_does_not_keep_an_erased_guests_name_in_redis() {
+    let home = tempfile::tempdir().unwrap();
+    let server = Service::start("redis", home.path(), &[]);
+    let site = Site::new().await;
+    let guest = site.edge.guest("bidder").await;
+    let posted = ChatMessage {
+        from: id(&guest.id),
+        ..message(1, "evelyn", "hello")
+    };
+    let old_leader = RedisState::open(server.variable("REDIS")).unwrap();
+    write_until_cached(&old_leader, &[posted], &["evelyn:hello"]).await;
+
+    let redis = RedisState::open(server.variable("REDIS")).unwrap();
+    let edge = start_edge(site.edge.fake.clone(), &site.copies, &site.archive, redis.clone()).await;
+    let eve = edge.member("eve");
+    let claim = json!({"token": guest.token});
+    assert_eq!(edge.send(Method::POST, "me/guests", &eve, claim).await.0, 204);
+    edge.erase(&eve).await;
+    let later = vec![message(2, "ann", "last")];
+    redis.reserve().await.unwrap().send((id("tea"), later));
+    let is_erased = async || cached_names(&redis).await == ["", "ann"];
+    wait_until("Redis has lost the name", is_erased).await;
 }

@@ -1,10 +1,53 @@
 //! Removes wiped messages and erased names from the chat history in Redis.
+//!
+//! The archive does not list every sender's chats. A leader therefore also filters the chats that it writes to, since
+//! each write postpones the expiry of all their messages.
 
-use super::{HISTORY_TTL_S, Inner, RedisState, chat_key, decode_message, encode_message};
+use super::{ChatWrite, HISTORY_TTL_S, Inner, RedisState, chat_key, decode_message, encode_message};
 use auction::AuctionId;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use router_core::ports::{CacheFilter, ChatCache, ChatMessage};
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc, time::Duration};
+use tokio::time::Instant;
+
+const REFILTER_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The chats that the writer has filtered in the current interval.
+pub(super) struct FilteredChats {
+    rooms: HashSet<AuctionId>,
+    since: Instant,
+}
+
+impl FilteredChats {
+    pub(super) fn new() -> FilteredChats {
+        FilteredChats {
+            rooms: HashSet::new(),
+            since: Instant::now(),
+        }
+    }
+
+    /// Filters the written chats that are due. One that fails is due again at its next write.
+    pub(super) async fn filter_written(&mut self, redis: &Inner, writes: &[ChatWrite]) {
+        if redis.chat_filter.get().is_none() {
+            return;
+        }
+        if self.since.elapsed() >= REFILTER_INTERVAL {
+            *self = FilteredChats::new();
+        }
+        let mut due = Vec::new();
+        for (room, _) in writes {
+            if !self.rooms.contains(room) && !due.contains(&room) {
+                due.push(room);
+            }
+        }
+        let mut requests = Vec::new();
+        for room in due {
+            requests.push(async move { redis.filter_stored(room).await.map(|()| room.clone()) });
+        }
+        let filtered = join_all(requests).await;
+        self.rooms.extend(filtered.into_iter().flatten());
+    }
+}
 
 impl RedisState {
     /// `None` without Redis.

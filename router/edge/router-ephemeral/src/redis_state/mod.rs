@@ -16,6 +16,7 @@ mod connection;
 pub mod revocations;
 
 use auction::{AuctionId, Id};
+use chat_cache::FilteredChats;
 use connection::RedisConnection;
 use egress::{Effect, Egress, Withheld};
 use futures_util::future::join_all;
@@ -401,10 +402,12 @@ impl Inner {
 /// Writes queued chat messages in order, until the handle is dropped.
 async fn write_chat_history(inner: std::sync::Weak<Inner>, mut chat_writes: mpsc::Receiver<ChatWrite>) {
     let mut batch = Vec::with_capacity(WRITE_BATCH);
+    let mut filtered = FilteredChats::new();
     while chat_writes.recv_many(&mut batch, WRITE_BATCH).await > 0 {
         let Some(inner) = inner.upgrade() else { return };
         // The requests share one connection, which preserves their order.
         join_all(batch.iter().map(|write| inner.write(write))).await;
+        filtered.filter_written(&inner, &batch).await;
         batch.clear();
     }
 }

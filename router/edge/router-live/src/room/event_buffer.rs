@@ -402,6 +402,13 @@ impl RoomState {
         }
     }
 
+    pub(super) fn cursor_without_chat_history(&self, seq: u64) -> Cursor {
+        Cursor {
+            chat: self.chat.end(),
+            ..self.cursor(seq)
+        }
+    }
+
     /// The cursor after a catch-up snapshot at `seq`. Chat continues where it was.
     pub(super) fn after_snapshot(&self, old: &Cursor, seq: u64) -> Cursor {
         Cursor {

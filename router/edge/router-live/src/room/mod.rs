@@ -380,9 +380,18 @@ impl Room {
         }
         let buffers = self.buffers.lock();
         (buffers.events.epoch == from.epoch).then(|| StartPoint {
-            cursor: buffers.cursor(seq),
+            cursor: self.start_cursor(&buffers, seq),
             frames,
         })
+    }
+
+    /// A new viewer gets no earlier chat while this edge cannot tell which messages were removed.
+    fn start_cursor(&self, buffers: &RoomState, seq: u64) -> Cursor {
+        if self.registry.redactions.is_cut_off() {
+            buffers.cursor_without_chat_history(seq)
+        } else {
+            buffers.cursor(seq)
+        }
     }
 
     /// Fetches exactly the `n` events after `seq` from a replica.
@@ -452,7 +461,7 @@ impl Room {
             })
         });
         Some(StartPoint {
-            cursor: buffers.cursor(seq),
+            cursor: self.start_cursor(&buffers, seq),
             frames: vec![frame.clone()],
         })
     }

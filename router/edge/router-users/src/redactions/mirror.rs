@@ -11,6 +11,8 @@ use std::collections::{HashMap, VecDeque};
 pub(super) const MAX_DISORDER_MS: u64 = 60_000;
 /// Longer than any client retries a message. Afterwards, its sender may use the id again.
 const RETRY_WINDOW_MS: u64 = 5 * 60_000;
+/// The age up to which a message is live. It covers the wait for a failing read, and the offset of the leader's clock.
+const LIVE_WINDOW_MS: u64 = 10_000;
 
 #[derive(Default)]
 pub(super) struct Mirror {
@@ -23,33 +25,17 @@ pub(super) struct Mirror {
     /// The number of entries ever added.
     pub(super) added: usize,
     pub(super) is_loaded: bool,
+    /// The log is unreachable, so any message may have a tombstone that the mirror lacks.
+    pub(super) is_cut_off: bool,
     /// The mirror may lack the tombstones of messages from before this time.
     horizon_ms: u64,
-    started_ms: u64,
 }
 
 impl Mirror {
-    /// The mirror of an edge that starts at `now_ms`.
-    pub(super) fn new(now_ms: u64) -> Mirror {
-        Mirror {
-            horizon_ms: u64::MAX,
-            started_ms: now_ms,
-            ..Mirror::default()
-        }
-    }
-
-    /// Lets new messages pass although the log is unavailable, so that live chat does not depend on its shard.
-    pub(super) fn note_failed_load(&mut self) {
-        if !self.is_loaded {
-            self.horizon_ms = self.started_ms;
-        }
-    }
-
-    /// Adds all log entries after some earlier `cursor`, with their names. Returns whether any was new.
+    /// Adds all log entries after some earlier `cursor`, with their names. Returns whether the mirror changed.
     pub(super) fn extend(&mut self, entries: Vec<(String, Tombstone)>) -> bool {
-        if !std::mem::replace(&mut self.is_loaded, true) {
-            self.horizon_ms = 0;
-        }
+        self.is_loaded = true;
+        let was_cut_off = std::mem::take(&mut self.is_cut_off);
         // Entries before a full log may have been deleted unread.
         if let Some((_, oldest)) = entries.iter().nth_back(LOG_LEN - 1) {
             self.horizon_ms = self.horizon_ms.max(oldest.until_ms + MAX_DISORDER_MS);
@@ -61,7 +47,7 @@ impl Mirror {
                 self.push(tombstone);
             }
         }
-        self.added > before
+        was_cut_off || self.added > before
     }
 
     fn push(&mut self, tombstone: Tombstone) {
@@ -85,9 +71,17 @@ impl Mirror {
         self.added += 1;
     }
 
-    /// `None` if the message is too old for the mirror to decide.
+    /// `None` if the mirror is not current, or the message is too old for it to decide.
     pub(super) fn check(&self, chat: &ChatId, message: &MessageRef) -> Option<Redaction> {
-        (message.at_ms >= self.horizon_ms).then(|| Redaction::of(chat, message, |target| self.by_target.get(target)))
+        let is_decided = self.is_loaded && !self.is_cut_off && message.at_ms >= self.horizon_ms;
+        is_decided.then(|| Redaction::of(chat, message, |target| self.by_target.get(target)))
+    }
+
+    /// Checks a live message against the known tombstones, so that live chat does not depend on the log's shard. `None`
+    /// for an earlier message.
+    pub(super) fn check_live(&self, chat: &ChatId, message: &MessageRef, now_ms: u64) -> Option<Redaction> {
+        let is_live = now_ms.saturating_sub(message.at_ms) <= LIVE_WINDOW_MS;
+        is_live.then(|| Redaction::of(chat, message, |target| self.by_target.get(target)))
     }
 
     pub(super) fn is_removed_retry(&self, key: u64, now_ms: u64) -> bool {
@@ -147,15 +141,17 @@ mod tests {
 
     #[test]
     fn the_mirror_never_passes_a_message_whose_tombstone_it_lacks() {
-        let mut mirror = Mirror::new(5_000);
-        assert_eq!(is_removed(&mirror, 1, 6), None, "the leader's clock may be ahead");
-        mirror.note_failed_load();
-        assert_eq!(is_removed(&mirror, 1, 6), Some(false), "live chat continues");
+        let mut mirror = Mirror::default();
         assert_eq!(is_removed(&mirror, 1, 1), None, "not loaded");
         assert!(mirror.extend(entries(1..=5)));
         assert!(!mirror.extend(entries(1..=3)), "a slower concurrent read");
         assert_eq!(is_removed(&mirror, 1, 1), Some(true));
         assert_eq!(is_removed(&mirror, 1, 2), Some(false), "a reused position");
+
+        mirror.is_cut_off = true;
+        assert_eq!(is_removed(&mirror, 9, 9), None, "cut off");
+        assert!(mirror.extend(Vec::new()), "rooms must learn that the log is back");
+        assert_eq!(is_removed(&mirror, 9, 9), Some(false));
 
         mirror.extend(entries(6..=FULL + 1));
         assert_eq!(is_removed(&mirror, 1, 1), None, "evicted");

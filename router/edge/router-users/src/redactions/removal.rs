@@ -1,9 +1,13 @@
 //! A moderator's removals in one chat. Each deletes the leader's copies, and then stores a tombstone for all others.
 //!
 //! In that order, live chat can be moderated while the tombstones' shard is down. Every step can be repeated.
+//!
+//! A leader can crash after it has sent a message to the edges and before any store has it. A caller who knows the time
+//! of a message that is not found has seen such a one, and gets its tombstone anyway.
 
 use super::{
     archived,
+    mirror::MAX_DISORDER_MS,
     service::Redactions,
     tombstones::{ChatId, MessageRef, PinSource, Position, Target, Tombstone, retry_key},
 };
@@ -32,6 +36,11 @@ const HISTORY_WINDOW: Duration = Duration::from_millis(100);
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The messages that a user can send in the 20 seconds for which clients retry.
 const RETRIED_MAX: usize = 30;
+
+/// Whether the caller gave a time at which a message can have been shown.
+fn is_past(at_ms: Option<u64>) -> bool {
+    at_ms.is_some_and(|at_ms| at_ms <= wall_ms() + MAX_DISORDER_MS)
+}
 
 /// A chat that the caller may moderate. The `at_ms` of its methods is the message's time, if the caller knows it.
 pub struct ModeratedChat {
@@ -109,8 +118,9 @@ impl ModeratedChat {
             room: self.room.clone(),
             seller: self.settings.seller.clone(),
         };
-        let shown = self.redactions.redact(&chat, self.recent.clone()).await?;
-        Ok(shown.len() < self.recent.len())
+        let selected: Vec<MessageRef> = self.recent.iter().map(MessageRef::from).collect();
+        let checked = self.redactions.check(&chat, &selected).await?;
+        Ok(checked.iter().any(|redaction| redaction.removed_by.is_some()))
     }
 
     /// Deletes a message of any age.
@@ -121,11 +131,11 @@ impl ModeratedChat {
             .await;
         let command = self.deletion(position);
         let was_at_leader = self.send(&command).await?;
-        if !was_at_leader && (is_missing || self.is_removed().await?) {
+        if !was_at_leader && (is_missing && !is_past(at_ms) || self.is_removed().await?) {
             return Err(Problem::edge(EdgeCode::MessageNotFound));
         }
         let is_first = self
-            .finish(Target::Message(self.room.clone(), position), Vec::new())
+            .finish(Target::Message(self.room.clone(), position), Vec::new(), at_ms)
             .await?;
         if was_at_leader {
             return Ok(());
@@ -148,7 +158,10 @@ impl ModeratedChat {
             .select(at_ms, |message| (message.chat_epoch, message.cseq) == position)
             .await;
         if is_missing {
-            return Err(Problem::edge(EdgeCode::MessageNotFound));
+            let shown_ms = at_ms.filter(|_| is_past(at_ms));
+            let shown_ms = shown_ms.ok_or_else(|| Problem::edge(EdgeCode::MessageNotFound))?;
+            let target = Target::Text(self.room.clone(), position, shown_ms);
+            return self.finish(target, Vec::new(), at_ms).await.map(drop);
         }
         let message = self.recent.last().ok_or_else(unavailable)?;
         let target = Target::Text(self.room.clone(), position, message.at_ms);
@@ -156,14 +169,14 @@ impl ModeratedChat {
         let blanks = blanks.ok_or_else(unavailable)?;
         let command = self.deletion(position);
         self.send(&command).await?;
-        self.finish(target, blanks).await.map(drop)
+        self.finish(target, blanks, at_ms).await.map(drop)
     }
 
     /// Removes all of a user's messages so far. Like a bar, the seller's own removal covers all of their chats.
     #[erased::boxed]
     pub async fn remove_user(&mut self, user: &Id, at_ms: Option<u64>) -> Result<(), Problem> {
         let is_missing = self.select(at_ms, |message| message.from == *user).await;
-        if is_missing {
+        if is_missing && !is_past(at_ms) {
             let why = "has no recent message in this chat; send the at_ms of an older one";
             return Err(Problem::reason(Reason::Invalid).with_field("who", why));
         }
@@ -176,7 +189,7 @@ impl ModeratedChat {
         } else {
             Target::UserInRoom(self.room.clone(), user.clone())
         };
-        self.finish(target, Vec::new()).await.map(drop)
+        self.finish(target, Vec::new(), at_ms).await.map(drop)
     }
 
     /// Records which message a text is copied from, before it is pinned. The pin is then removed with that message.
@@ -196,7 +209,7 @@ impl ModeratedChat {
     }
 
     /// Stores the tombstone, once `recent` holds only removed messages. Returns whether it is the target's first.
-    async fn finish(&mut self, target: Target, blanks: Vec<Record>) -> Result<bool, Problem> {
+    async fn finish(&mut self, target: Target, blanks: Vec<Record>, at_ms: Option<u64>) -> Result<bool, Problem> {
         let is_pinned = self.recent.iter().any(|message| message.text == self.settings.pinned);
         if is_pinned && !self.settings.pinned.is_empty() {
             let unpin = ChatCommand::Settings(ModerationCommand {
@@ -212,6 +225,7 @@ impl ModeratedChat {
             .recent
             .iter()
             .map(|message| message.at_ms)
+            .chain(at_ms.filter(|_| is_past(at_ms)))
             .fold(wall_ms(), u64::max);
         let latest = self.recent.iter().rev().take(RETRIED_MAX);
         let tombstone = Tombstone {

@@ -107,7 +107,10 @@ impl RoomRedactor {
             let retry_at = self.retry_at;
             tokio::select! {
                 biased;
-                Ok(()) = self.mirror.changed() => self.apply_new_tombstones(),
+                Ok(()) = self.mirror.changed() => {
+                    self.apply_new_tombstones();
+                    self.hide_unverifiable_pin();
+                }
                 () = sleep_until(retry_at), if is_pin_unchecked => self.check_pin().await,
                 item = items.next() => self.receive(item?).await,
             }
@@ -138,7 +141,8 @@ impl RoomRedactor {
 
     async fn receive_message(&mut self, message: ChatMessage) {
         let reference = MessageRef::from(&message);
-        let Some(redaction) = self.check(&reference).await else {
+        let checked = self.check(&reference).await;
+        let Some(redaction) = checked.or_else(|| self.redactions.check_live(&self.chat, &reference)) else {
             return;
         };
         match redaction.apply(message) {
@@ -157,11 +161,21 @@ impl RoomRedactor {
         if known.is_some() || Instant::now() < self.retry_at {
             return known;
         }
-        let checked = self.redactions.check(&self.chat, std::slice::from_ref(message)).await;
-        if checked.is_err() {
-            self.retry_at = Instant::now() + RETRY_DELAY;
+        // Live messages would queue behind a read that is bound to time out.
+        if !self.redactions.is_cut_off()
+            && let Ok(mut checked) = self.redactions.check(&self.chat, std::slice::from_ref(message)).await
+        {
+            return checked.pop();
         }
-        checked.ok()?.pop()
+        self.retry_at = Instant::now() + RETRY_DELAY;
+        None
+    }
+
+    fn hide_unverifiable_pin(&mut self) {
+        if self.redactions.is_cut_off() && matches!(self.pin, PinState::Shown(Some(_))) {
+            self.pin = PinState::Unchecked;
+            self.publish_settings();
+        }
     }
 
     async fn check_pin(&mut self) {

@@ -29,8 +29,8 @@ const PAGE_SIZE: usize = 100;
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// How long a tombstone is applied repeatedly, because copies of its messages may still be queued.
 const SETTLE_MS: u64 = 30_000;
-/// How far back to look for the chats in which an erased user has written.
-const NAME_WINDOW_MS: u64 = 30 * 86_400_000;
+/// After this time, every chat in Redis has expired or was filtered by a leader that wrote to it.
+const NAME_WINDOW_MS: u64 = 2 * 86_400_000;
 
 /// Runs until the edge is dropped. It makes no request while there is nothing to overwrite.
 #[erased::boxed]
@@ -130,7 +130,7 @@ impl Stores {
         let Some(cache) = &self.cache else { return Some(()) };
         let rooms = match &tombstone.target {
             Target::Text(room, ..) => BTreeSet::from([room.clone()]),
-            Target::Name(user) => self.rooms_of(user, tombstone.until_ms).await?,
+            Target::Name(user) => self.rooms_of(user).await?,
             _ => BTreeSet::new(),
         };
         for room in rooms {
@@ -139,9 +139,9 @@ impl Stores {
         Some(())
     }
 
-    /// The chats in which this node's archive has recent messages of a user.
-    async fn rooms_of(&self, user: &Id, until_ms: u64) -> Option<BTreeSet<AuctionId>> {
-        let range = ListRange::since(format!("said/{user}"), until_ms.saturating_sub(NAME_WINDOW_MS));
+    /// The chats in which this node's archive has messages of a user.
+    async fn rooms_of(&self, user: &Id) -> Option<BTreeSet<AuctionId>> {
+        let range = ListRange::since(format!("said/{user}"), 0);
         let mut rooms = BTreeSet::new();
         for record in range.read(&self.redactions, None).await? {
             if let Ok(message) = serde_json::from_str::<OwnChatRecord>(&record.body) {

@@ -8,7 +8,7 @@ use crate::revocations::partition;
 use archive::{Archive, Outbox};
 use auction::{AuctionId, Id};
 use commerce_core::{context::Context, guest_owner::party_ids, ports::Consistency, records::Page};
-use commerce_types::error::Result;
+use commerce_types::error::{Error, Result};
 use futures_util::{
     StreamExt,
     future::try_join_all,
@@ -22,12 +22,18 @@ use router_core::{
 use std::{
     collections::{HashMap, HashSet},
     sync::{Arc, Weak},
+    time::Duration,
 };
-use tokio::sync::{OnceCell, watch};
+use tokio::{
+    sync::{OnceCell, watch},
+    time::timeout,
+};
 
 const MAX_CONCURRENT_READS: usize = 16;
 /// Covers the messages that a user sends until every edge has learnt of their ban or erasure.
 const REVOCATION_DELAY_MS: u64 = 5_000;
+/// How late a poll of the log may succeed before the edge counts as cut off. It outlasts an election.
+const POLL_GRACE: Duration = Duration::from_secs(5);
 
 /// An edge's access to the tombstones of chat messages.
 pub struct Redactions {
@@ -56,7 +62,7 @@ impl Redactions {
             chats: chats.clone(),
             journal: journal.clone(),
             archive,
-            mirror: watch::Sender::new(Mirror::new(wall_ms())),
+            mirror: watch::Sender::new(Mirror::default()),
             first_load: OnceCell::new(),
         })
     }
@@ -132,11 +138,21 @@ impl Redactions {
         let stored = records.list::<LogEntry>(&partition()?, page).await;
         let stored = stored.inspect_err(|error| {
             tracing::debug!(%error, "cannot read the log of removed chat messages");
-            self.mirror.send_modify(Mirror::note_failed_load);
+            self.note_cut_off();
         })?;
         let entries = stored.into_iter().map(|entry| (entry.name, entry.value.0)).collect();
         self.mirror.send_if_modified(|mirror| mirror.extend(entries));
         Ok(())
+    }
+
+    fn note_cut_off(&self) {
+        self.mirror
+            .send_if_modified(|mirror| !std::mem::replace(&mut mirror.is_cut_off, true));
+    }
+
+    /// Whether this edge cannot read the tombstones, and so must serve only live messages.
+    pub fn is_cut_off(&self) -> bool {
+        self.mirror.borrow().is_cut_off
     }
 
     async fn load_once(&self) {
@@ -163,6 +179,11 @@ impl Redactions {
         self.mirror.borrow().check(chat, message)
     }
 
+    /// `None` unless the message is live.
+    pub(super) fn check_live(&self, chat: &ChatId, message: &MessageRef) -> Option<Redaction> {
+        self.mirror.borrow().check_live(chat, message, wall_ms())
+    }
+
     fn check_all_in_memory(&self, chat: &ChatId, messages: &[MessageRef]) -> Option<Vec<Redaction>> {
         messages
             .iter()
@@ -173,12 +194,22 @@ impl Redactions {
     /// What to hide of each message, in the same order. Only messages that are older than the log cost reads.
     #[erased::boxed]
     pub async fn check(&self, chat: &ChatId, messages: &[MessageRef]) -> Result<Vec<Redaction>> {
+        if messages.is_empty() {
+            return Ok(Vec::new());
+        }
         let is_loaded = self.mirror.borrow().is_loaded;
-        if !is_loaded && self.check_all_in_memory(chat, messages).is_none() {
+        if self.is_cut_off() {
+            self.catch_up().await?;
+        } else if !is_loaded {
             self.load_once().await;
         }
         if let Some(redactions) = self.check_all_in_memory(chat, messages) {
             return Ok(redactions);
+        }
+        if self.is_cut_off() {
+            return Err(Error::Unavailable(
+                "cannot read which chat messages were removed".into(),
+            ));
         }
         let mut names = HashSet::new();
         for message in messages {
@@ -205,9 +236,13 @@ impl Redactions {
         Ok(found)
     }
 
-    /// The messages as viewers get them.
+    /// The messages as viewers get them. An edge that is cut off returns only the live ones.
     #[erased::boxed]
     pub async fn redact(&self, chat: &ChatId, messages: Vec<ChatMessage>) -> Result<Vec<ChatMessage>> {
+        if self.is_cut_off() {
+            let live = |message: ChatMessage| self.check_live(chat, &MessageRef::from(&message))?.apply(message);
+            return Ok(messages.into_iter().filter_map(live).collect());
+        }
         let references: Vec<MessageRef> = messages.iter().map(MessageRef::from).collect();
         let checked = self.check(chat, &references).await?.into_iter().zip(messages);
         Ok(checked
@@ -217,17 +252,28 @@ impl Redactions {
 }
 
 /// Reads the tombstones at the start, and whenever the log of revoked tokens has grown. Any entry counts, because it may
-/// have deleted a tombstone's marker.
+/// have deleted a tombstone's marker. `token_cursors` changes after each successful poll of that log.
 #[erased::boxed]
-pub async fn follow(redactions: Weak<Redactions>, mut token_cursors: watch::Receiver<Option<String>>) {
+pub async fn follow(
+    redactions: Weak<Redactions>,
+    mut token_cursors: watch::Receiver<Option<String>>,
+    poll_interval: Duration,
+) {
     let mut last_cursor = None;
     let mut is_stale = true;
-    while token_cursors.changed().await.is_ok() {
-        let cursor = token_cursors.borrow_and_update().clone();
+    loop {
+        let polled = timeout(poll_interval + POLL_GRACE, token_cursors.changed()).await;
         let Some(redactions) = redactions.upgrade() else { return };
-        if is_stale || cursor != last_cursor {
-            is_stale = !redactions.refresh().await;
+        match polled {
+            Ok(Ok(())) => {
+                let cursor = token_cursors.borrow_and_update().clone();
+                if is_stale || redactions.is_cut_off() || cursor != last_cursor {
+                    is_stale = !redactions.refresh().await;
+                }
+                last_cursor = cursor;
+            }
+            Ok(Err(_)) => return,
+            Err(_) => redactions.note_cut_off(),
         }
-        last_cursor = cursor;
     }
 }

@@ -231,10 +231,13 @@ impl Operation for AppendTombstone {
 
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<bool> {
         let name = self.tombstone.target.record_name();
-        let known_until_ms = tx.get::<Tombstone>(&name).await?.map(|known| known.until_ms);
-        // A repeated wipe no longer finds the text, and so has fewer blanks.
-        let is_wiped = known_until_ms.is_some() && matches!(self.tombstone.target, Target::Text(..));
-        if is_wiped || known_until_ms >= Some(self.tombstone.until_ms) {
+        let known = tx.get::<Tombstone>(&name).await?;
+        let is_repeat = known.as_ref().is_some_and(|known| match known.target {
+            // A repeated wipe no longer finds the text, and so has fewer blanks, unless the first found none.
+            Target::Text(..) => !known.blanks.is_empty() || self.tombstone.blanks.is_empty(),
+            _ => known.until_ms >= self.tombstone.until_ms,
+        });
+        if is_repeat {
             return Ok(false);
         }
         let excess = (tx.count::<LogEntry>().await? as usize + 1).saturating_sub(LOG_LEN);
@@ -248,7 +251,7 @@ impl Operation for AppendTombstone {
         let entry = LogEntry(self.tombstone.clone());
         tx.put(&sequence, &entry).await?;
         tx.put(&name, &self.tombstone).await?;
-        Ok(known_until_ms.is_none())
+        Ok(known.is_none())
     }
 }
 

@@ -119,7 +119,7 @@ async fn catch_up(cx: &Context, tokens: &Tokens, cursor: &mut Option<String>) ->
     Ok(())
 }
 
-/// Copies the log to this edge until it is dropped, and publishes the cursor after each poll.
+/// Copies the log to this edge until it is dropped, and publishes the cursor after each successful poll.
 #[erased::boxed]
 pub async fn poll(
     commerce: Weak<Context>,
@@ -131,6 +131,7 @@ pub async fn poll(
     while let Some(commerce) = next_poll(&commerce, interval).await {
         if let Err(error) = catch_up(&commerce, &tokens, &mut cursor).await {
             tracing::debug!(%error, "cannot read the revoked tokens");
+            continue;
         }
         cursors.send_replace(cursor.clone());
     }

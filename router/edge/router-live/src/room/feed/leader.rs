@@ -13,6 +13,7 @@ use futures_util::{
 };
 use placement::NodeId;
 use router_core::{
+    ports::ChatMessage,
     presence::{HyperLogLog, PresenceReport},
     routing::changes::{LeaderSubscription, retry_delay},
     util::time::wall_ms,
@@ -35,10 +36,9 @@ pub(super) async fn opened(room: &Room) {
     let _ = status.wait_for(|status| *status != RoomStatus::Opening).await;
 }
 
-/// Follows the chat, resuming after the last message.
+/// Publishes the chat, without what was removed.
 pub(super) async fn follow_chat(room: Arc<Room>) {
     opened(&room).await;
-    let (routes, chats, auction) = (&room.registry.routes, &room.registry.chats, &room.id);
     // The view is briefly absent while the feed restarts.
     let seller = loop {
         if let Some(seller) = room.seller() {
@@ -47,32 +47,51 @@ pub(super) async fn follow_chat(room: Arc<Room>) {
         time::sleep(retry_delay()).await;
     };
     let chat = ChatId {
-        room: auction.clone(),
+        room: room.id.clone(),
         seller: seller.clone(),
     };
     let buffer_len = room.registry.options.chat_buffer_len;
     let mut redactor = RoomRedactor::new(room.registry.redactions.clone(), chat, buffer_len);
-    loop {
-        let after = room.buffers.lock().chat.last;
-        let open = |node| async move { chats.follow(node, auction, after).await.map(Some) };
-        if let Some(LeaderSubscription::Open(_, mut messages)) = routes.subscribe_at_leader(room.shard, open).await {
-            while let Some(update) = redactor.next_update(&mut messages).await {
-                match update {
-                    ChatUpdate::Removed(position) => publish_deletion(&room, None, position),
-                    ChatUpdate::Anonymized(message) => replace_chat(&room, &message),
-                    ChatUpdate::Users(users) => publish_redacted(&room, users),
-                    ChatUpdate::Item(message) => {
-                        room.screens.chat.lock().observe(&message, wall_ms());
-                        if message.event.is_none() && seller == message.from {
-                            room.screens.chat.lock().seller_name = Some(message.name.clone());
-                        }
-                        if publish_chat(&room, &message) {
-                            redactor.remember(message);
-                        }
-                    }
+    let mut messages = chat_messages(room.clone());
+    while let Some(update) = redactor.next_update(&mut messages).await {
+        match update {
+            ChatUpdate::Removed(position) => publish_deletion(&room, None, position),
+            ChatUpdate::Anonymized(message) => replace_chat(&room, &message),
+            ChatUpdate::Users(users) => publish_redacted(&room, users),
+            ChatUpdate::Item(message) => {
+                room.screens.chat.lock().observe(&message, wall_ms());
+                if message.event.is_none() && seller == message.from {
+                    room.screens.chat.lock().seller_name = Some(message.name.clone());
+                }
+                if publish_chat(&room, &message) {
+                    redactor.remember(message);
                 }
             }
+        }
+    }
+}
+
+/// One stream across all subscriptions, so that tombstones are also applied while the leader is unreachable.
+fn chat_messages(room: Arc<Room>) -> BoxStream<'static, ChatMessage> {
+    let subscriptions = stream::unfold((room, false), |(room, has_ended)| async move {
+        if has_ended {
             room.screens.chat.lock().disconnect();
+            time::sleep(retry_delay()).await;
+        }
+        let messages = subscribe_to_chat(&room).await;
+        Some((messages, (room, true)))
+    });
+    subscriptions.flatten().boxed()
+}
+
+/// Resumes after the room's last message.
+async fn subscribe_to_chat(room: &Room) -> BoxStream<'static, ChatMessage> {
+    let routes = &room.registry.routes;
+    loop {
+        let after = room.buffers.lock().chat.last;
+        let open = |node| async move { room.registry.chats.follow(node, &room.id, after).await.map(Some) };
+        if let Some(LeaderSubscription::Open(_, messages)) = routes.subscribe_at_leader(room.shard, open).await {
+            return messages;
         }
         time::sleep(retry_delay()).await;
     }
