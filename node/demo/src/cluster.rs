@@ -2,6 +2,7 @@
 
 use crate::ports;
 use anyhow::{Context as _, Result};
+use client::api::admin::DemoStatus;
 use local_cluster::{INITIAL_MEMBERS, Member, Node, NodeConfig, Ports, Signal, toml_path};
 use serde_json::json;
 use std::os::unix::process::CommandExt as _;
@@ -15,7 +16,7 @@ const CERTIFICATE_DAYS: u32 = 365;
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a node's graceful shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(8);
-/// The directory in which nodes leave requests for the demo (`crate::supervisor`).
+/// The directory in which nodes leave requests for the demo (`crate::supervisor`, `crate::experiments`).
 const CONTROL_DIR: &str = "control";
 
 /// The nodes that the console can add, in order.
@@ -52,6 +53,8 @@ impl Cluster {
         if let Some(tls_dir) = &tls_dir {
             local_cluster::issue_certificates(&binary, tls_dir, Some("demo"), Some(CERTIFICATE_DAYS))?;
         }
+        // An earlier demo may have left requests and results. On the first run there is nothing to remove.
+        let _ = std::fs::remove_dir_all(dir.join(CONTROL_DIR));
         std::fs::create_dir_all(dir.join(CONTROL_DIR)).context("creating the control directory")?;
         let http = client::tls::http().timeout(Duration::from_secs(1)).build();
         let mut cluster = Cluster {
@@ -91,6 +94,12 @@ impl Cluster {
     /// Whether a node has left this request. Removes it.
     pub(crate) fn take_request(&self, name: &str) -> bool {
         std::fs::remove_file(self.dir.join(CONTROL_DIR).join(name)).is_ok()
+    }
+
+    /// Writes the file from which the nodes serve `GET /api/v1/admin/demo`.
+    pub(crate) fn publish_status(&self, status: &DemoStatus) -> Result<()> {
+        let path = self.dir.join(CONTROL_DIR).join("status.json");
+        write_atomically(&path, &serde_json::to_string(status)?)
     }
 
     /// Starts a node without waiting for it.
@@ -162,11 +171,15 @@ impl Cluster {
                 "region": member.region, "log": node.log_file,
             })
         });
-        // Write and rename, so that a reader never sees a partial file.
-        let temporary = path.with_extension("new");
-        std::fs::write(&temporary, json!({"nodes": nodes.collect::<Vec<_>>()}).to_string())?;
-        std::fs::rename(&temporary, path).with_context(|| format!("writing {}", path.display()))
+        write_atomically(path, &json!({"nodes": nodes.collect::<Vec<_>>()}).to_string())
     }
+}
+
+/// Writes and renames, so that a reader never sees a partial file.
+pub(crate) fn write_atomically(path: &Path, text: &str) -> Result<()> {
+    let temporary = path.with_extension("new");
+    let written = std::fs::write(&temporary, text).and_then(|()| std::fs::rename(&temporary, path));
+    written.with_context(|| format!("writing {}", path.display()))
 }
 
 /// Writes the config files of a demo in `dir`, with ports from `base_port` upwards and certificates from `tls_dir`.

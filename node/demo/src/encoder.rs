@@ -3,11 +3,10 @@
 //! The gateway is a process of its own, so that its failure cannot stop a node, and OBS outlasts a killed node.
 
 use crate::guests::ClientFactory;
-use crate::items::FILM_CAMERA;
+use crate::items::MICROPHONE;
 use crate::scenario::wall_ms;
 use crate::sellers::Sellers;
 use anyhow::{Context as _, Result, bail, ensure};
-use client::wire::NewAuction;
 use reqwest::Method;
 use serde_json::json;
 use std::path::Path;
@@ -93,12 +92,9 @@ async fn start_auction(clients: &ClientFactory, sellers: &Sellers) -> Result<Str
     let api = clients.api().with_token(&seller.token);
     // The timestamp keeps the id unique when the demo runs again in the same directory.
     let id = format!("obs-{}", wall_ms() / 1000);
-    let auction = NewAuction {
-        title: "Your stream from OBS".to_owned(),
-        ..FILM_CAMERA.auction(&id, AUCTION_DURATION_MS)
-    };
+    let auction = MICROPHONE.auction(&id, AUCTION_DURATION_MS);
     api.create(&auction).await.context("creating an auction")?;
-    FILM_CAMERA.upload_photo(&api, &seller.token, &id).await;
+    MICROPHONE.upload_photo(&api, &seller.token, &id).await;
     api.start(&id).await.context("starting an auction")?;
     let path = format!("auctions/{id}/stream-key");
     let settings = sellers.call(&seller, Method::POST, &path, Some(json!({}))).await?;
@@ -106,7 +102,7 @@ async fn start_auction(clients: &ClientFactory, sellers: &Sellers) -> Result<Str
     let key = settings["rtmp_key"].as_str().context("the node gave no RTMP key")?;
     let site = &clients.urls()[0];
     Ok(format!(
-        "  To stream from OBS, choose Settings > Stream > Service: Custom.\n\n  \
-         server   {server}\n  key      {key}\n  watch    {site}/a/{id}\n\n"
+        "  To stream from OBS to {site}/a/{id}, choose Settings > Stream > Service: Custom.\n  \
+         server   {server}\n  key      {key}\n\n"
     ))
 }

@@ -60,7 +60,7 @@ pub(crate) static CRAFTS: [(Item, &[u8]); 4] = [
     ),
 ];
 
-pub(crate) const FILM_CAMERA: Item = Item {
+const FILM_CAMERA: Item = Item {
     title: "필름 카메라 · Film camera, 1974",
     description: "A mechanical SLR with a 50 mm lens and new light seals.",
     start_price: 50_000,
@@ -68,7 +68,7 @@ pub(crate) const FILM_CAMERA: Item = Item {
     photo: include_bytes!("../assets/film-camera.jpg"),
 };
 
-pub(crate) const FOUNTAIN_PEN: Item = Item {
+const FOUNTAIN_PEN: Item = Item {
     title: "만년필 · Fountain pen, gold nib",
     description: "Green resin with a medium nib. Comes with a bottle of ink.",
     start_price: 30_000,
@@ -81,6 +81,30 @@ pub(crate) static VINTAGE: [(Item, &[u8]); 2] = [
     (FILM_CAMERA, include_bytes!("../assets/film-camera.ivf")),
     (FOUNTAIN_PEN, include_bytes!("../assets/fountain-pen.ivf")),
 ];
+
+pub(crate) const WRISTWATCH: Item = Item {
+    title: "손목시계 · Hand-wound wristwatch, 1968",
+    description: "A steel case and a new leather strap. Serviced last year.",
+    start_price: 50_000,
+    increment: 1_000,
+    photo: include_bytes!("../assets/wristwatch.jpg"),
+};
+
+pub(crate) const RECORD: Item = Item {
+    title: "재즈 LP · Jazz record, first pressing",
+    description: "Plays without a skip. The sleeve has light wear.",
+    start_price: 30_000,
+    increment: 1_000,
+    photo: include_bytes!("../assets/record.jpg"),
+};
+
+pub(crate) const MICROPHONE: Item = Item {
+    title: "Your stream from OBS",
+    description: "A studio microphone on a desk stand.",
+    start_price: 50_000,
+    increment: 1_000,
+    photo: include_bytes!("../assets/microphone.jpg"),
+};
 
 impl Item {
     /// An auction of this item with a fixed deadline.
@@ -125,19 +149,5 @@ impl Item {
             .await?
             .error_for_status()?;
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use client::media::ivf::Clip;
-
-    #[test]
-    fn every_loop_starts_with_a_keyframe() {
-        for (item, video) in CRAFTS.iter().chain(&VINTAGE) {
-            let clip = Clip::parse(&(*video).into()).unwrap();
-            assert_eq!((clip.rate, clip.frames[0][0] & 1), ((20, 1), 0), "{}", item.title);
-        }
     }
 }

@@ -3,6 +3,7 @@
 //! ```text
 //!   demo --spawns--> node 1, 2 (seoul), 3 (tokyo)      the console can add, kill and restart nodes
 //!    '--public protocol--> scenario (a show, auctions, bots)   or   smoke (script, report)
+//!    '--public protocol--> experiments (a rush of bids, a measured kill), at the console's request
 //!    '--spawns--> an RTMP gateway for OBS, if ffmpeg is installed
 //!    '--serves--> a simulated payment processor and sign-in provider, which the nodes call
 //! ```
@@ -13,6 +14,7 @@
 mod cluster;
 mod crowd;
 mod encoder;
+mod experiments;
 mod guests;
 mod items;
 mod mailbox;
@@ -33,6 +35,7 @@ use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
 use cluster::Cluster;
 use encoder::{DemoGateway, RTMP_URL_VARIABLE};
+use experiments::Experiments;
 use guests::ClientFactory;
 use processor::ProcessorKind;
 use sellers::Sellers;
@@ -54,7 +57,8 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 /// The options of `rushroom demo`.
 #[derive(Args)]
 pub struct DemoArgs {
-    /// Directory for configuration, logs and data. Defaults to a temporary one.
+    /// Directory for configuration, logs and data. Defaults to a temporary one. With it, the demo also prints how to
+    /// run `rushroom admin`.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// First of twelve consecutive ports. Defaults to random free ports.
@@ -93,9 +97,14 @@ pub struct DemoArgs {
 }
 
 impl DemoArgs {
+    /// Whether a person reads the terminal, as opposed to a test that keeps a log.
+    pub fn is_interactive(&self) -> bool {
+        !self.quiet && self.script.is_none()
+    }
+
     /// Not if nobody would see the key, or if the environment names another gateway.
     fn runs_gateway(&self) -> bool {
-        !self.quiet && self.script.is_none() && std::env::var_os(RTMP_URL_VARIABLE).is_none()
+        self.is_interactive() && std::env::var_os(RTMP_URL_VARIABLE).is_none()
     }
 
     fn simulated_processor(&self, dir: &Path) -> Option<ProcessorKind> {
@@ -223,16 +232,18 @@ async fn start_and_run(
         cluster.variables.push((RTMP_URL_VARIABLE, gateway.rtmp_url.clone()));
     }
     cluster.start().await?;
-    print_unless_quiet(demo, &banner(cluster, services.as_deref()))?;
+    print_unless_quiet(demo, &banner(demo, cluster, services.as_deref()))?;
     let clients = ClientFactory::new(cluster.urls(), demo.seed)?;
     match demo.script {
         Some(Script::Smoke) => run_smoke_test(demo, cluster, &clients, parse_export).await,
         None => {
             let sellers = Sellers::new(clients.clone(), services)?;
+            sellers.share_account(show::SHOWS[0].seller);
+            let experiments = Experiments::new(cluster, clients.clone(), sellers.clone(), parse_export)?;
             if let Some(gateway) = &gateway {
                 print_unless_quiet(demo, &encoder::instructions(gateway, &clients, &sellers).await)?;
             }
-            run_scenario(demo, cluster, sellers, clients).await
+            run_scenario(demo, cluster, sellers, clients, experiments).await
         }
     }
 }
@@ -260,12 +271,13 @@ async fn run_smoke_test(
     })
 }
 
-/// Runs the simulated auctions, and restarts any node that exits.
+/// Runs the simulated auctions and the console's experiments, and restarts any node that exits.
 async fn run_scenario(
     demo: &DemoArgs,
     cluster: &mut Cluster,
     sellers: Sellers,
     clients: ClientFactory,
+    mut experiments: Experiments,
 ) -> Result<ExitCode> {
     let stop = CancellationToken::new();
     let _stop_on_drop = stop.clone().drop_guard();
@@ -280,36 +292,32 @@ async fn run_scenario(
         if deadline.is_some_and(|deadline| tokio::time::Instant::now() >= deadline) {
             return Ok(ExitCode::SUCCESS);
         }
-        for line in supervisor.poll(cluster).await? {
-            print_unless_quiet(demo, &format!("{line}\n"))?;
+        let mut lines = supervisor.poll(cluster).await?;
+        lines.extend(experiments.poll(cluster).await?);
+        for line in lines {
+            print_unless_quiet(demo, &format!("  {line}\n"))?;
         }
     }
 }
 
 /// The startup banner with the cluster's URLs.
-fn banner(cluster: &Cluster, services: Option<&SimulatedServices>) -> String {
-    use std::fmt::Write as _;
-    let mut out = String::from("\n  Rushroom is running.\n\n");
-    for (node, member) in cluster.nodes.iter().zip(local_cluster::INITIAL_MEMBERS) {
-        let _ = writeln!(out, "  node {}  {:<6}  {}", node.id, member.region, node.http);
-    }
-    let (first, grpc) = (&cluster.nodes[0].http, &cluster.nodes[0].grpc);
-    if let Some(certificates) = &cluster.tls_dir {
-        let certificates = certificates.display();
-        let _ = write!(
-            out,
-            "\n  operate  rushroom admin --node {grpc} --ca {certificates}/ca.crt \\\n           \
-             --cert {certificates}/operator-demo.crt --key {certificates}/operator-demo.key status\n"
-        );
-    }
-    let _ = write!(
-        out,
-        "\n  rooms    {first}/\n  studio   {first}/studio\n  console  {first}/cluster\n\n"
-    );
+fn banner(demo: &DemoArgs, cluster: &Cluster, services: Option<&SimulatedServices>) -> String {
+    let (site, grpc) = (&cluster.nodes[0].http, &cluster.nodes[0].grpc);
+    let mut lines = vec![format!("rooms    {site}/"), format!("console  {site}/cluster")];
     if let Some(services) = services {
-        out += &format!("  The site's e-mail appears at {}\n\n", services.mailbox.url);
-        let instructions = services.processor.instructions();
-        let _ = write!(out, "  Payments are simulated, and no money moves. {instructions}\n\n");
+        lines.push(format!("mailbox  {}", services.mailbox.url));
     }
-    out + "  Ctrl-C stops and drains all nodes.\n\n"
+    if let Some(tls_dir) = cluster.tls_dir.as_ref().filter(|_| demo.dir.is_some()) {
+        let tls_dir = tls_dir.display();
+        lines.push(format!(
+            "operate  rushroom admin --node {grpc} --ca {tls_dir}/ca.crt \\\n           \
+             --cert {tls_dir}/operator-demo.crt --key {tls_dir}/operator-demo.key status"
+        ));
+    }
+    let payments = services.map_or("", |_| " Payments are simulated.");
+    format!(
+        "\n  Rushroom is running on {} nodes.{payments} Ctrl-C stops it.\n\n  {}\n\n",
+        cluster.nodes.len(),
+        lines.join("\n  ")
+    )
 }

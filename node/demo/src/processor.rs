@@ -72,14 +72,6 @@ impl SimulatedProcessor {
         }
     }
 
-    /// What a visitor does to see a payment.
-    pub(crate) fn instructions(&self) -> &'static str {
-        match self {
-            SimulatedProcessor::Stripe(_) => "Sign in under any name, save a test card, and win a lot.",
-            SimulatedProcessor::PortOne(_) => "Sign in under any name, win a lot, and pay for it.",
-        }
-    }
-
     pub(crate) fn snapshot(&self) -> Result<String> {
         match self {
             SimulatedProcessor::Stripe(stripe) => stripe.snapshot(),

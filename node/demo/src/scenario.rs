@@ -4,7 +4,7 @@
 
 use crate::crowd::Crowd;
 use crate::guests::ClientFactory;
-use crate::items::{FILM_CAMERA, FOUNTAIN_PEN, Item};
+use crate::items::{Item, RECORD, WRISTWATCH};
 use crate::sellers::Sellers;
 use crate::show;
 use anyhow::{Context as _, Result};
@@ -17,6 +17,8 @@ use tokio_util::sync::CancellationToken;
 const INTERVAL: Duration = Duration::from_secs(8);
 /// Retry delay after a failed round, for example while a node is down.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// Failures in a row at which a series is reported as an error. Fewer are expected while a node is down.
+const FAILURES_REPORTED: u32 = 15;
 const BOTS: usize = 3;
 
 /// An item that is auctioned again and again.
@@ -33,7 +35,7 @@ struct AuctionSeries {
 const SOFT_CLOSE: AuctionSeries = AuctionSeries {
     slug: "soft",
     seller: "Euljiro",
-    item: FILM_CAMERA,
+    item: WRISTWATCH,
     duration_ms: 150_000,
     soft_close: Some(SoftClose {
         window_ms: 15_000,
@@ -46,7 +48,7 @@ const SOFT_CLOSE: AuctionSeries = AuctionSeries {
 const FIXED_DEADLINE: AuctionSeries = AuctionSeries {
     slug: "fixed",
     seller: "Inkwell",
-    item: FOUNTAIN_PEN,
+    item: RECORD,
     duration_ms: 120_000,
     soft_close: None,
     scheduled_ms: 45_000,
@@ -83,11 +85,20 @@ pub(crate) async fn run(clients: ClientFactory, sellers: Sellers, seed: u64, bot
 
 /// Runs numbered rounds forever.
 async fn repeat<F: Future<Output = Result<()>>>(series: &str, round: impl Fn(u64) -> F) {
+    let mut failures = 0;
     for n in 0_u64.. {
         let pause = match round(n).await {
-            Ok(()) => INTERVAL,
+            Ok(()) => {
+                failures = 0;
+                INTERVAL
+            }
             Err(error) => {
-                tracing::warn!(series, error = %format!("{error:#}"), "a demo round failed; retrying");
+                let error = format!("{error:#}");
+                tracing::warn!(series, error, "a demo round failed; retrying");
+                failures += 1;
+                if failures == FAILURES_REPORTED {
+                    tracing::error!(series, error, "a demo seller keeps failing; still retrying");
+                }
                 RETRY_DELAY
             }
         };

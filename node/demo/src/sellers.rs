@@ -5,6 +5,7 @@ use crate::processor::SimulatedProcessor;
 use crate::simulated::SimulatedServices;
 use anyhow::{Context as _, Result, ensure};
 use client::{Role, Session};
+use fake_login::{FakeLogin, Persona};
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -34,7 +35,26 @@ impl Sellers {
     }
 
     pub(crate) fn have_accounts(&self) -> bool {
-        self.services.as_ref().is_some_and(|services| services.login.is_some())
+        self.login().is_some()
+    }
+
+    pub(crate) fn login(&self) -> Option<&FakeLogin> {
+        self.services.as_ref()?.login.as_ref()
+    }
+
+    /// Lets a visitor enter this seller's account.
+    pub(crate) fn share_account(&self, name: &'static str) {
+        if let Some(login) = self.login() {
+            login.add_persona(Persona {
+                hint: "seller",
+                subject: self.subject(name),
+                name,
+            });
+        }
+    }
+
+    fn subject(&self, name: &str) -> String {
+        format!("seller:{name}:{}", self.run_id)
     }
 
     /// Signs a seller in to their account, which is then ready for payouts, or else as a new guest.
@@ -43,8 +63,7 @@ impl Sellers {
         let Some((services, login)) = services.and_then(|all| Some((all, all.login.as_ref()?))) else {
             return self.clients.sign_in(name, Role::Seller).await;
         };
-        let subject = format!("seller:{name}:{}", self.run_id);
-        let key = login.sign_in(self.any_node(), &subject, name).await?;
+        let key = login.sign_in(self.any_node(), &self.subject(name), name).await?;
         let account = self.clients.api().with_refresh_token(&key).await?;
         let session = account.session().context("the login gave no session")?.borrow().clone();
         if !self.can_receive_payouts(&session).await? {

@@ -4,13 +4,15 @@ use crate::crowd::Crowd;
 use crate::guests::ClientFactory;
 use crate::items::{CRAFTS, Item, VINTAGE};
 use crate::sellers::Sellers;
-use crate::video::DemoPublisher;
+use crate::video::{Audience, ClockClip, DemoPublisher};
 use anyhow::{Context as _, Result};
+use client::media::PublisherOptions;
 use client::wire::{NewAuction, Rush};
 use client::{Api, LotStatus, SeededRng, Session, Show, ShowPhase};
 use reqwest::Method;
 use serde_json::json;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -28,6 +30,8 @@ pub(crate) struct ShowSeries {
     category: &'static str,
     lots: &'static [(Item, &'static [u8])],
     bots: usize,
+    /// Whether a bot watches on every node.
+    is_relayed: bool,
 }
 
 /// The first has the larger audience, so the home page features it.
@@ -38,6 +42,7 @@ pub(crate) static SHOWS: [ShowSeries; 2] = [
         category: "art",
         lots: &CRAFTS,
         bots: 6,
+        is_relayed: true,
     },
     ShowSeries {
         seller: "Dongmyo",
@@ -45,6 +50,7 @@ pub(crate) static SHOWS: [ShowSeries; 2] = [
         category: "collectibles",
         lots: &VINTAGE,
         bots: 2,
+        is_relayed: false,
     },
 ];
 
@@ -87,7 +93,7 @@ struct Broadcast {
     clients: ClientFactory,
     api: Api,
     id: String,
-    video: DemoPublisher,
+    clip: watch::Sender<ClockClip>,
     crowd: Crowd,
 }
 
@@ -107,29 +113,48 @@ pub(crate) async fn run(
     let ended = stop.child_token();
     let _stop_bots = ended.clone().drop_guard();
     crowd.chat(&id, &ended);
+    if bots && series.is_relayed {
+        erased::spawn(Audience::sign_in(clients, &id).await?.run(ended.clone()));
+    }
+    let (_, first_video) = series.lots[0];
+    let (clip, clips) = watch::channel(ClockClip::parse(first_video)?);
+    let options = PublisherOptions {
+        clip: first_video.into(),
+        // Silence would be two thirds of the packets, which the demo's unoptimised build relays to every node.
+        audio: false,
+        ..PublisherOptions::default()
+    };
+    let video = DemoPublisher::publish(clients, 0, &id, &seller.token, options)?;
     let mut broadcast = Broadcast {
         series,
-        video: DemoPublisher::publish(clients, 0, &id, &seller.token)?,
+        clip,
         clients: clients.clone(),
         api,
         id,
         crowd,
     };
-    // Each round starts from the show's state, so the audience keeps its show after a failure.
-    while !ended.is_cancelled() {
-        match broadcast.sell_next(&ended).await {
-            Ok(true) => {}
-            Ok(false) => break,
-            Err(error) => tracing::warn!(error = %format!("{error:#}"), "a demo lot failed; retrying"),
-        }
-        sleep(CELEBRATION).await;
-    }
+    let played = tokio::select! {
+        () = broadcast.sell_all(&ended) => Ok(()),
+        played = video.play_on_time(clips) => played,
+    };
     let result = broadcast.api.end_show(&broadcast.id).await;
-    broadcast.video.stop().await;
-    result.map(drop).context("ending a show")
+    video.stop().await;
+    played.and(result.map(drop).context("ending a show"))
 }
 
 impl Broadcast {
+    /// Each round starts from the show's state, so the audience keeps its show after a failure.
+    async fn sell_all(&mut self, stop: &CancellationToken) {
+        while !stop.is_cancelled() {
+            match self.sell_next(stop).await {
+                Ok(true) => {}
+                Ok(false) => return,
+                Err(error) => tracing::warn!(error = %format!("{error:#}"), "a demo lot failed; retrying"),
+            }
+            sleep(CELEBRATION).await;
+        }
+    }
+
     /// Presents the next item and sells it. Returns false if the show is over.
     async fn sell_next(&mut self, stop: &CancellationToken) -> Result<bool> {
         let show = self.api.show(&self.id).await.context("reading the show")?;
@@ -137,9 +162,11 @@ impl Broadcast {
         let Some(next) = next.filter(|_| show.phase != ShowPhase::Ended) else {
             return Ok(false);
         };
+        // A visitor who enters as the seller can add lots, which have no video and attract no bots.
         let known = self.series.lots.iter().find(|(item, _)| item.title == next.title);
-        let (item, video) = known.context("the lot is not a demo item")?;
-        self.video.play(video)?;
+        if let Some((_, video)) = known {
+            self.clip.send_replace(ClockClip::parse(video)?);
+        }
         if next.status == LotStatus::Queued {
             sleep(INTRODUCTION).await;
             let started = self.api.next_lot(&self.id, show.last.as_deref()).await;
@@ -147,9 +174,11 @@ impl Broadcast {
         }
         let closed = stop.child_token();
         let _stop_bidders = closed.clone().drop_guard();
-        self.crowd.bid(&next.auction, item, &closed);
+        if let Some((item, _)) = known {
+            self.crowd.bid(&next.auction, item, &closed);
+        }
         self.clients.wait_for_close(&next.auction, &closed).await;
-        if show.lots.len() < LOTS_PER_SHOW {
+        if known.is_some() && show.lots.len() < LOTS_PER_SHOW {
             let relisted = self.api.relist_lot(&self.id, &next.auction).await;
             relisted.context("relisting a lot")?;
         }

@@ -2,15 +2,32 @@
 //!
 //! The nodes store the ids of their objects, so a kept directory also keeps their ports and the processor's state.
 
+use crate::cluster::write_atomically;
 use crate::processor::{ProcessorKind, SimulatedProcessor};
 use crate::{mailbox::Mailbox, ports};
 use anyhow::{Context as _, Result, bail};
-use fake_login::FakeLogin;
+use fake_login::{FakeLogin, Persona};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 /// The directory of their state, inside the demo's.
 const DIR: &str = "simulated";
+
+const OPERATORS_VARIABLE: &str = "RUSHROOM_AUTH_OPERATORS";
+const STAFF_SUBJECT: &str = "staff";
+
+/// Starts the sign-in provider. It offers a staff account, unless the environment names its own operators.
+async fn start_login(port: u16) -> Result<FakeLogin> {
+    let login = FakeLogin::start(port).await?;
+    if std::env::var_os(OPERATORS_VARIABLE).is_none() {
+        login.add_persona(Persona {
+            hint: "staff",
+            subject: STAFF_SUBJECT.to_owned(),
+            name: "Staff",
+        });
+    }
+    Ok(login)
+}
 
 fn snapshot_file(dir: &Path, kind: ProcessorKind) -> PathBuf {
     dir.join(format!("{}.json", kind.name()))
@@ -51,7 +68,7 @@ impl SimulatedServices {
         let listen = (Ipv4Addr::LOCALHOST, processor_port).into();
         let login = match std::env::var_os("RUSHROOM_AUTH_OIDC_ISSUER") {
             Some(_) => None,
-            None => Some(FakeLogin::start(login_port).await?),
+            None => Some(start_login(login_port).await?),
         };
         let services = SimulatedServices {
             processor: SimulatedProcessor::start(kind, listen, nodes, snapshot).await?,
@@ -83,8 +100,10 @@ impl SimulatedServices {
             ("RUSHROOM_PAYMENTS_BUYER_LIMITS", UNLIMITED),
             ("RUSHROOM_PAYMENTS_BUYER_MAX_LIMITS", UNLIMITED),
         ];
+        let staff = self.login.as_ref().map(|login| login.account_id(STAFF_SUBJECT));
         let defaults = defaults
             .into_iter()
+            .chain(staff.as_deref().map(|id| (OPERATORS_VARIABLE, id)))
             .filter(|(name, _)| std::env::var_os(name).is_none());
         let login = self.login.iter().flat_map(FakeLogin::node_variables);
         defaults
@@ -96,9 +115,6 @@ impl SimulatedServices {
     }
 
     pub(crate) fn save(&self) -> Result<()> {
-        let (path, temporary) = (&self.snapshot_file, self.snapshot_file.with_extension("new"));
-        let written = std::fs::write(&temporary, self.processor.snapshot()?);
-        let written = written.and_then(|()| std::fs::rename(&temporary, path));
-        written.with_context(|| format!("writing {}", path.display()))
+        write_atomically(&self.snapshot_file, &self.processor.snapshot()?)
     }
 }

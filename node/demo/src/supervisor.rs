@@ -4,7 +4,9 @@
 
 use crate::cluster::Cluster;
 use anyhow::Result;
+use local_cluster::Signal;
 use std::collections::BTreeMap;
+use std::os::unix::process::ExitStatusExt as _;
 use std::time::{Duration, Instant};
 
 /// Delay before a stopped node is restarted without a request, so that the console shows it as down.
@@ -31,7 +33,11 @@ impl Supervisor {
             let restart_at = Instant::now() + RESTART_DELAY;
             self.outages.insert(index, Outage::Down { restart_at });
             let (id, delay_s) = (cluster.nodes[index].id, RESTART_DELAY.as_secs());
-            lines.push(format!("node {id} is down ({status}); restarting it in {delay_s} s"));
+            let cause = match status.signal() {
+                Some(signal) if signal == Signal::KILL.as_raw() => "was killed".to_owned(),
+                _ => format!("is down ({status})"),
+            };
+            lines.push(format!("node {id} {cause}; restarting it in {delay_s} s"));
         }
         if cluster.take_request("add") {
             match cluster.add_node() {

@@ -6,8 +6,14 @@ use std::process::ExitCode;
 
 pub(crate) use ::demo::DemoArgs;
 
-/// The demo's default log filter.
-pub(super) const LOG_FILTER: &str = "warn,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error,demo::smoke=info";
+/// The demo's default log filter. A visitor sees no warnings, because the bots' retries during a kill are expected.
+pub(super) fn log_filter(args: &DemoArgs) -> &'static str {
+    if args.is_interactive() {
+        "off,demo=error"
+    } else {
+        "warn,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error,demo::smoke=info"
+    }
+}
 
 pub(super) async fn run(args: DemoArgs) -> Result<ExitCode> {
     let parse_export: ::demo::ExportParser = |text| {

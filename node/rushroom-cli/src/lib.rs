@@ -185,7 +185,7 @@ fn dispatch(commit: &str, web_app: WebApp) -> Result<ExitCode> {
         Command::Gateway(args) => gateway_command::run(&args),
         #[cfg(feature = "demo")]
         Command::Demo(args) => {
-            telemetry::init_logging(demo::LOG_FILTER)?;
+            telemetry::init_logging(demo::log_filter(&args))?;
             runtime()?.block_on(demo::run(*args))
         }
         Command::Verify { file } => run_verify(&file),

@@ -67,7 +67,7 @@ impl CardServices {
             // It appears in links that no client follows.
             ("RUSHROOM_AUTH_URL", "http://localhost"),
             ("RUSHROOM_AUTH_TOKEN_S", "86400"),
-            ("RUSHROOM_AUTH_OPERATORS", &users::operator_id(&login)?),
+            ("RUSHROOM_AUTH_OPERATORS", &login.account_id(users::OPERATOR)),
         ] {
             environment.set_variable(name, value);
         }

@@ -110,7 +110,7 @@ async fn closed_export(
 }
 
 /// Whether the log contains the bid exactly as it was acknowledged.
-fn holds(events: &[ExportedEvent], bid: &AcceptedBid) -> bool {
+pub(crate) fn holds(events: &[ExportedEvent], bid: &AcceptedBid) -> bool {
     let at = usize::try_from(bid.verdict.seq)
         .ok()
         .and_then(|seq| events.get(seq.checked_sub(1)?));

@@ -19,7 +19,7 @@
 //! unknown means that the cluster could not respond, and fails the run.
 
 pub(crate) mod audit;
-mod bidder;
+pub(crate) mod bidder;
 mod report;
 mod victim;
 
@@ -33,6 +33,7 @@ use crate::scenario::wall_ms;
 use crate::video::{DemoPublisher, FrameCounter};
 use anyhow::{Context as _, Result, bail};
 use client::bots::{Watcher, WatcherReport};
+use client::media::PublisherOptions;
 use client::wire::{NewAuction, Rush};
 use client::{Role, SeededRng};
 use local_cluster::INITIAL_MEMBERS;
@@ -80,7 +81,7 @@ pub(crate) async fn run(
     let api = clients.api().with_token(&seller.token);
     let (stream, publish_at) = choose_hot_auction(clients, &mut rng).await?;
     let ids = create_auctions(&api, &stream, seconds, &mut rng).await?;
-    let video = DemoPublisher::publish(clients, publish_at, &stream, &seller.token)?;
+    let video = DemoPublisher::publish(clients, publish_at, &stream, &seller.token, PublisherOptions::default())?;
     let viewer = clients.sign_in("Viewer", Role::Bidder).await?;
     let frames = FrameCounter::watch(clients, VIEWER, &stream, &viewer.token)?;
     frames

@@ -12,7 +12,7 @@ use axum::{
     http::StatusCode,
 };
 use placement::NodeId;
-use router_auth::Caller;
+use router_auth::{Caller, User};
 use router_core::{
     http::{
         problem::{EdgeCode, Problem, Problems},
@@ -82,14 +82,12 @@ pub(crate) async fn start(
     Path(node): Path<String>,
 ) -> Result<StatusCode, Problem> {
     // A demo has fewer than 256 nodes, and the narrow type bounds the files that requests can create.
-    let node: u8 = node
-        .parse()
-        .map_err(|_| Problem::reason(Reason::NotFound).with_detail("no such node"))?;
+    let node: u8 = node.parse().map_err(|_| no_such_node())?;
     request_from_demo(&state, &format!("start-{node}")).await
 }
 
 /// Creates the file by which `rushroom demo`, the nodes' parent process, receives a request.
-async fn request_from_demo(state: &AdminState, request: &str) -> Result<StatusCode, Problem> {
+pub(crate) async fn request_from_demo(state: &AdminState, request: &str) -> Result<StatusCode, Problem> {
     let Some(dir) = state.admin.demo_control_dir() else {
         return Err(Problem::reason(Reason::Auth).with_detail("only `rushroom demo` can start nodes"));
     };
@@ -111,22 +109,29 @@ pub(crate) async fn stop(
     if !state.options.demo {
         return Err(Problem::reason(Reason::Auth).with_detail("stopping nodes requires demo mode"));
     }
-    let node: u64 = node
-        .parse()
-        .map_err(|_| Problem::reason(Reason::NotFound).with_detail("no such node"))?;
+    let node = audit_stop(&state, &node, user).await?;
+    match state.admin.stop_node(node).await {
+        Ok(()) => Ok(StatusCode::ACCEPTED),
+        Err(PortError::NotFound) => Err(no_such_node()),
+        Err(error) => {
+            tracing::warn!(node = node.0, %error, "failed to stop a node");
+            Err(Problem::edge(EdgeCode::Unavailable))
+        }
+    }
+}
+
+/// Parses a node's id, and records that it is stopped. The entry comes first, because the node may be this one.
+pub(crate) async fn audit_stop(state: &AdminState, node: &str, user: Option<User>) -> Result<NodeId, Problem> {
+    let node: u64 = node.parse().map_err(|_| no_such_node())?;
     let who = user.map_or_else(|| "anonymous".to_owned(), |u| u.id.to_string());
     tracing::warn!(target: "rushroom::audit", who, node, "stopping a node from the cluster page");
-    // The entry comes first, because the node to stop may be this one.
     if state.routes.map().nodes.contains_key(&NodeId(node)) {
         let entry = state.audit.record_ahead(&who, sentence!("Stopped node {}", node));
         _ = tokio::time::timeout(AUDIT_TIMEOUT, entry).await;
     }
-    match state.admin.stop_node(NodeId(node)).await {
-        Ok(()) => Ok(StatusCode::ACCEPTED),
-        Err(PortError::NotFound) => Err(Problem::reason(Reason::NotFound).with_detail("no such node")),
-        Err(error) => {
-            tracing::warn!(node, %error, "failed to stop a node");
-            Err(Problem::edge(EdgeCode::Unavailable))
-        }
-    }
+    Ok(NodeId(node))
+}
+
+pub(crate) fn no_such_node() -> Problem {
+    Problem::reason(Reason::NotFound).with_detail("no such node")
 }

@@ -6,6 +6,7 @@
 pub(crate) mod backup;
 pub(crate) mod cluster;
 pub mod consistency;
+pub(crate) mod demo;
 pub mod dependency_probe;
 pub(crate) mod handlers;
 mod routes;

@@ -27,13 +27,16 @@ fn table() -> RouteTable<RouteState> {
 
 /// Routes that inspect and change the cluster.
 fn cluster_routes() -> Routes {
-    use crate::{cluster, consistency, handlers, tokens, webhooks};
+    use crate::{cluster, consistency, demo, handlers, tokens, webhooks};
     mount(vec![
         routes!(cluster::status),
         routes!(cluster::activity),
         routes!(cluster::add),
         routes!(cluster::start),
         routes!(cluster::stop),
+        routes!(demo::status),
+        routes!(demo::rush),
+        routes!(demo::kill),
         routes!(handlers::overview),
         routes!(handlers::events),
         routes!(handlers::explain),

@@ -21,6 +21,7 @@ pub(crate) struct Authorization {
     state: String,
     nonce: String,
     pub(crate) prompt: Option<String>,
+    pub(crate) login_hint: Option<String>,
 }
 
 impl Authorization {
@@ -31,10 +32,22 @@ impl Authorization {
     }
 }
 
+/// An account that a browser enters without the form.
+#[derive(Clone)]
+pub struct Persona {
+    /// The `login_hint` that selects it.
+    pub hint: &'static str,
+    /// The `sub` claim.
+    pub subject: String,
+    /// The display name.
+    pub name: &'static str,
+}
+
 pub(crate) struct Issuer {
     pub(crate) url: String,
     pub(crate) secret: String,
     pub(crate) quirks: watch::Sender<Quirks>,
+    pub(crate) personas: watch::Sender<Vec<Persona>>,
 }
 
 impl Issuer {
@@ -124,6 +137,7 @@ mod tests {
                 state: String::new(),
                 nonce: String::new(),
                 prompt: None,
+                login_hint: None,
             };
             assert_eq!(request.local_redirect().is_some(), is_local, "{uri}");
         }

@@ -6,6 +6,7 @@
 mod issuer;
 mod quirks;
 
+pub use issuer::Persona;
 pub use quirks::Quirks;
 
 use anyhow::{Context as _, Result};
@@ -15,6 +16,7 @@ use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Form, Json, Router};
 use issuer::{Authorization, CLIENT_ID, Issuer};
+use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::net::Ipv4Addr;
@@ -40,6 +42,7 @@ impl FakeLogin {
             url: format!("http://{}", listener.local_addr()?),
             secret: hex::encode(rand::random::<[u8; 32]>()),
             quirks: tokio::sync::watch::Sender::new(Quirks::default()),
+            personas: tokio::sync::watch::Sender::default(),
         });
         let routes = Router::new()
             .route("/.well-known/openid-configuration", get(discovery))
@@ -62,6 +65,25 @@ impl FakeLogin {
     /// Changes how the provider behaves from now on.
     pub fn change(&self, change: impl FnOnce(&mut Quirks)) {
         self.issuer.quirks.send_modify(change);
+    }
+
+    /// Adds an account that a `login_hint` selects.
+    pub fn add_persona(&self, persona: Persona) {
+        self.issuer.personas.send_modify(|personas| personas.push(persona));
+    }
+
+    /// The hints of the added personas.
+    pub fn login_hints(&self) -> Vec<String> {
+        let personas = self.issuer.personas.borrow();
+        personas.iter().map(|persona| persona.hint.to_owned()).collect()
+    }
+
+    /// The id that the nodes will derive for a subject. `auth.operators` needs it before anyone can sign in.
+    pub fn account_id(&self, subject: &str) -> String {
+        let issuer = self.issuer.url.as_bytes();
+        let length = (issuer.len() as u64).to_le_bytes();
+        let hash = digest(&SHA256, &[&length[..], issuer, subject.as_bytes()].concat());
+        format!("m-{}", hex::encode(&hash.as_ref()[..16]))
     }
 
     /// The environment variables with which a node uses this provider.
@@ -126,6 +148,11 @@ async fn user_info(headers: HeaderMap) -> Result<Json<Value>, StatusCode> {
 }
 
 async fn form(issuer: State<Arc<Issuer>>, request: Query<Authorization>) -> Response {
+    let personas = issuer.personas.borrow().clone();
+    let hint = request.login_hint.as_deref();
+    if let Some(persona) = personas.iter().find(|persona| Some(persona.hint) == hint) {
+        return redirect_to_client(&issuer, &request, &persona.subject, persona.name).into_response();
+    }
     let session = issuer.quirks.borrow().session.clone();
     match session {
         Some(name) if request.prompt.is_none() => authorize(issuer, request, Form(NameForm { name }))
@@ -146,10 +173,18 @@ async fn authorize(
     Query(request): Query<Authorization>,
     Form(NameForm { name }): Form<NameForm>,
 ) -> Result<Redirect, (StatusCode, &'static str)> {
+    redirect_to_client(&issuer, &request, &format!("visitor:{}", name.trim()), &name)
+}
+
+fn redirect_to_client(
+    issuer: &Issuer,
+    request: &Authorization,
+    subject: &str,
+    name: &str,
+) -> Result<Redirect, (StatusCode, &'static str)> {
     let refusal = (StatusCode::BAD_REQUEST, "redirect_uri must be on this machine");
     let mut url = request.local_redirect().ok_or(refusal)?;
-    let subject = format!("visitor:{}", name.trim());
-    url.set_query(Some(&issuer.callback_query(&request, &subject, &name, now_s())));
+    url.set_query(Some(&issuer.callback_query(request, subject, name, now_s())));
     Ok(Redirect::to(url.as_str()))
 }
 

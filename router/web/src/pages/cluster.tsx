@@ -8,8 +8,9 @@ import { access, canChange, canRead, denial, dialog, hasScope, isStale, nodeWarn
 import { query } from '../state/navigation';
 import { Actor, AuditTab } from '../ui/cluster/audit';
 import { BackupsTab } from '../ui/cluster/backups';
+import { DemoPanel, KillDialog } from '../ui/cluster/demo';
 import { ConsoleLogin } from '../ui/cluster/login';
-import { AddNodeButton, KillDialog, NodePanel, NodesTab } from '../ui/cluster/nodes';
+import { NodePanel, NodesTab } from '../ui/cluster/nodes';
 import { OperationDialog } from '../ui/cluster/operation';
 import { OverviewTab } from '../ui/cluster/overview';
 import { ErrorNote, NodeText, OperationButton, StatusBadge } from '../ui/cluster/parts';
@@ -56,7 +57,6 @@ function Heading(): VNode {
       </div>
       {now && (
         <div class="lever-row">
-          <AddNodeButton />
           {now.paused
             ? <OperationButton look="soft" operation={{ kind: 'resume_rebalance' }}><Play />{t('cluster.action.resume_rebalance')}</OperationButton>
             : <OperationButton look="soft" operation={{ kind: 'pause' }}><Pause />{t('cluster.action.pause')}</OperationButton>}
@@ -118,6 +118,7 @@ function Console(): VNode {
   if (!tab) return <p class="banner warn">{t('cluster.noScope')}</p>;
   return (
     <>
+      {access.value?.demo && canChange.value && <DemoPanel hasParent={access.value.starts_nodes} />}
       <nav class="tabs" aria-label={t('cluster.title')}>
         {tabs.map((one) => <a key={one} href={`/cluster?tab=${one}`} data-tab={one} aria-current={one === tab ? 'page' : undefined}>{t(`cluster.tab.${one}`)}</a>)}
       </nav>

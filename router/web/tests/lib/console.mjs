@@ -21,8 +21,12 @@ export const waitForNode = (page, id, { alive = true, timeout = 60_000 } = {}) =
 /** The number of auction shards with a replica on a node, as the map shows it. */
 export const replicasOn = async (page, id) => Number(await page.getAttribute(`[data-node="${id}"]`, 'data-replicas'));
 
-/** Opens a node's panel and presses one of its buttons: drain, resume, decommission, kill or restart. */
+/** Presses the demo's kill or restart, or opens a node's panel and presses its drain, resume or decommission. */
 export async function nodeAction(page, id, action) {
+  if (action === 'kill' || action === 'restart') {
+    await page.click(`${at('demo')} [data-action=${action}][data-id="${id}"]`);
+    return;
+  }
   await page.click(`[data-node="${id}"] button`);
   await page.click(`${at('node-panel')} [data-action=${action}]`);
 }

@@ -4,18 +4,16 @@ use super::CardServices;
 use crate::run::marketplace::orders::{OrderClient, OrderRequest};
 use anyhow::{Context as _, Result, ensure};
 use client::{Api, Session};
-use fake_login::FakeLogin;
 use fake_stripe::Card;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Method;
-use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
 pub(super) const SHIPPING_FEE: u64 = 3_000;
 /// One seller in this many is on hold until the sales are over, so their payouts pile up.
 pub(super) const HELD_SELLER_INTERVAL: usize = 10;
 const CONCURRENT_SIGN_UPS: usize = 8;
-const OPERATOR: &str = "operator";
+pub(super) const OPERATOR: &str = "operator";
 
 /// How a seller starts out.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,17 +75,6 @@ impl CardUsers {
             .chain(self.pairs.iter().map(|pair| &pair.1))
             .collect()
     }
-}
-
-/// The nodes need this id before anyone can sign in. They derive it from the issuer and the subject.
-pub(super) fn operator_id(login: &FakeLogin) -> Result<String> {
-    let mut variables = login.node_variables().into_iter();
-    let (_, issuer) = variables
-        .find(|(name, _)| name.ends_with("_ISSUER"))
-        .context("the login has no issuer")?;
-    let length = (issuer.len() as u64).to_le_bytes();
-    let hash = digest(&SHA256, &[&length[..], issuer.as_bytes(), OPERATOR.as_bytes()].concat());
-    Ok(format!("m-{}", hex::encode(&hash.as_ref()[..16])))
 }
 
 pub(super) async fn change_balance(

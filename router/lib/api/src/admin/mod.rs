@@ -5,6 +5,7 @@
 
 mod activity;
 mod consistency;
+mod demo;
 mod overview;
 mod placement;
 mod recovery;
@@ -18,6 +19,7 @@ mod webhooks;
 
 pub use activity::{ActivitySample, ClusterActivity, NodeActivity, ShardActivity, StreamActivity, StreamRelay};
 pub use consistency::{ConsistencyPage, ConsistencyViolation, ViolationOutcome};
+pub use demo::{DemoExperiment, DemoResult, DemoStatus};
 pub use overview::{
     ActiveMove, BackupHealth, BlockedShard, ClusterHold, ClusterOverview, FinishedMove, MapAuditEntry, MapNode,
     NodeLoad, NodeState, PlacementConstraint, PlacementOverride, RecoveryFence, RegionPolicy, ReplicaMove, RosterEntry,

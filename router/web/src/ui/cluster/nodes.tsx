@@ -1,26 +1,12 @@
-/** The list of nodes, one node's panel with its operations, and the demo's controls. */
+/** The list of nodes, and one node's panel with its operations. */
 import type { VNode } from 'preact';
 import type { NodeView, Overview } from '../../core/cluster';
 import { t } from '../../i18n';
-import { addNode, adminError, signalNode } from '../../net/admin';
-import {
-  access,
-  activity,
-  canChange,
-  closeDialog,
-  nodes,
-  openDialog,
-  openOperation,
-  versions,
-} from '../../state/cluster';
-import { Plus } from '../icons';
-import { Confirm, Sheet } from '../kit/dialog';
+import { activity, canChange, closeDialog, nodes, openOperation, versions } from '../../state/cluster';
+import { Sheet } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
-import { toast } from '../kit/toast';
 import { formatNumber, LoadMeter, NodeLink, nodeName, Section, StatusBadge, Table } from './parts';
 import { refusalRateOf, schedulerLagOf } from './shedding';
-
-const DEMO_NODES_MAX = 8;
 
 const buildOf = (id: number): string => versions.value?.nodes.find((node) => node.id === id)?.build || '–';
 const loadOf = (node: NodeView, kind: 'sockets' | 'viewers'): VNode => (
@@ -81,65 +67,10 @@ export function NodesTab(): VNode {
   );
 }
 
-/** Reports a demo request's outcome. A killed node may die before its response is sent. */
-function report(request: Promise<unknown>, done: string, mayDisconnect = false): void {
-  request.then(
-    () => toast(done),
-    (caught: unknown) => toast(mayDisconnect && adminError(caught).status === 0 ? done : t('cluster.refusal.other')),
-  );
-}
-
-export function AddNodeButton(): VNode | null {
-  if (!canChange.value || !access.value?.starts_nodes) return null;
-  return (
-    <button
-      type="button"
-      class="button soft"
-      data-action="add"
-      disabled={nodes.value.length >= DEMO_NODES_MAX}
-      onClick={() => report(addNode(), t('cluster.demo.adding'))}
-    >
-      <Plus />
-      {t('cluster.demo.add')}
-    </button>
-  );
-}
-
-export function KillDialog({ id }: { id: number }): VNode {
-  const kill = (): void => {
-    closeDialog();
-    report(signalNode(id, 'stop'), t('cluster.demo.killed', { id }), true);
-  };
-  return (
-    <Confirm
-      danger
-      title={t('cluster.demo.killTitle', { id })}
-      text={t('cluster.demo.killText')}
-      yes={t('cluster.action.kill')}
-      onYes={kill}
-      onNo={closeDialog}
-    />
-  );
-}
-
-type NodeAction = 'drain' | 'resume' | 'decommission' | 'kill' | 'restart';
-
-function actionsFor(node: NodeView, overview: Overview): NodeAction[] {
+function actionsFor(node: NodeView, overview: Overview): ('drain' | 'resume' | 'decommission')[] {
   const standing = overview.nodes.find(({ id }) => id === node.id)?.standing;
-  const actions: NodeAction[] =
-    standing === undefined || standing === 'decommissioned'
-      ? []
-      : [standing === 'active' ? 'drain' : 'resume', 'decommission'];
-  if (node.alive && access.value?.demo) actions.push('kill');
-  if (!node.alive && access.value?.starts_nodes) actions.push('restart');
-  return canChange.value ? actions : [];
-}
-
-function act(action: NodeAction, id: number): void {
-  if (action === 'kill') return openDialog('kill', id);
-  if (action !== 'restart') return openOperation({ kind: action, node: id });
-  closeDialog();
-  return report(signalNode(id, 'start'), t('cluster.demo.restarting', { id }));
+  if (!canChange.value || standing === undefined || standing === 'decommissioned') return [];
+  return [standing === 'active' ? 'drain' : 'resume', 'decommission'];
 }
 
 export function NodePanel({ id, overview }: { id: number; overview: Overview }): VNode {
@@ -201,9 +132,9 @@ export function NodePanel({ id, overview }: { id: number; overview: Overview }):
             <p class="hint">{t(`cluster.hint.${action}`)}</p>
             <GuardedButton
               meaning={id}
-              class={`button small soft ${action === 'kill' || action === 'decommission' ? 'risky' : ''}`}
+              class={`button small soft ${action === 'decommission' ? 'risky' : ''}`}
               data-action={action}
-              onClick={() => act(action, id)}
+              onClick={() => openOperation({ kind: action, node: id })}
             >
               {t(`cluster.action.${action}`)}
             </GuardedButton>

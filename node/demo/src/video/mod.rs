@@ -1,5 +1,11 @@
 //! The demo's video clients: a WHIP publisher that loops a clip, and a WHEP viewer that counts frames.
 
+mod audience;
+mod clock;
+
+pub(crate) use audience::Audience;
+pub(crate) use clock::ClockClip;
+
 use crate::guests::ClientFactory;
 use anyhow::{Context as _, Result};
 use client::media::{HttpSignaling, Publisher, PublisherOptions, Viewer, ViewerOptions, ViewerStats};
@@ -18,17 +24,23 @@ impl DemoPublisher {
         node_index: usize,
         auction: &str,
         token: &str,
+        options: PublisherOptions,
     ) -> Result<DemoPublisher> {
         let nodes = clients.urls().len();
         let urls = (0..nodes).map(|i| format!("{}/whip/{auction}", clients.urls()[(node_index + i) % nodes]));
         let signal = HttpSignaling::new(urls.collect(), Some(token.to_string())).context("creating a WHIP client")?;
-        let publisher = Publisher::start(PublisherOptions::default(), Arc::new(signal)).context("publishing")?;
+        let publisher = Publisher::start(options, Arc::new(signal)).context("publishing")?;
         Ok(DemoPublisher(publisher))
     }
 
-    /// Switches to another clip.
-    pub(crate) fn play(&self, clip: &'static [u8]) -> Result<()> {
-        self.0.play(&clip.into()).context("switching the video")
+    /// Plays the latest of `clips` in step with the wall clock. Returns only an error.
+    pub(crate) async fn play_on_time(&self, clips: watch::Receiver<ClockClip>) -> Result<()> {
+        let mut unix_s = clock::now().as_secs();
+        loop {
+            let excerpt = clips.borrow().excerpt(unix_s);
+            self.0.play(&excerpt.into()).context("switching the video")?;
+            unix_s = clock::next_second().await;
+        }
     }
 
     /// Stops publishing.
@@ -40,7 +52,7 @@ impl DemoPublisher {
 /// A viewer that counts the frames it receives.
 pub(crate) struct FrameCounter {
     seen: watch::Receiver<ViewerStats>,
-    _viewer: Viewer,
+    viewer: Viewer,
 }
 
 impl FrameCounter {
@@ -71,8 +83,13 @@ impl FrameCounter {
         let viewer = Viewer::start(ViewerOptions::default(), Arc::new(signal));
         Ok(FrameCounter {
             seen: viewer.seen(),
-            _viewer: viewer,
+            viewer,
         })
+    }
+
+    /// Ends the session. A viewer that is only dropped keeps watching.
+    async fn stop(self) {
+        self.viewer.stop().await;
     }
 
     /// Frames received so far.
