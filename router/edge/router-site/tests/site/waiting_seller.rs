@@ -6,13 +6,28 @@ use super::{
 };
 use reqwest::Method;
 use router_testkit::{
-    harness::{TestUser, item, send_json},
+    harness::{TestUser, item, options, send_json},
     shop::Shop,
 };
 use serde_json::{Value, json};
 
 const START_MS: u64 = 4_102_444_800_000;
 const REFUSED: &str = "identity_required";
+
+/// A site that requires a verified identity from the start, and caches no list.
+async fn strict_shop() -> Shop {
+    let mut options = options();
+    options.list_cache_ms = 0;
+    let shop = Shop::with(options).await.with_registered_seller();
+    require_identity(&shop).await;
+    shop
+}
+
+async fn require_identity(shop: &Shop) {
+    let rules = settings(json!({"when": "always"}), 0);
+    shop.ok(Method::PUT, "admin/site/identity", &operator(&shop.edge), rules)
+        .await;
+}
 
 /// Creates a show with the lots `jar` and `cup`. Returns its id.
 async fn prepare_show(shop: &Shop, details: Value) -> String {
@@ -72,15 +87,13 @@ async fn lists_with(shop: &Shop, show: &str, shopper: &TestUser) -> Vec<&'static
 
 /// Requires an identity at once, and has the seller learn of it by creating the draft `pot`.
 async fn suspend(shop: &Shop) {
-    let rules = settings(json!({"when": "always"}), 0);
-    shop.ok(Method::PUT, "admin/site/identity", &operator(&shop.edge), rules)
-        .await;
+    require_identity(shop).await;
     shop.edge.draft(&shop.seller, "pot").await;
 }
 
 #[tokio::test]
 async fn a_waiting_seller_prepares_a_show_that_goes_public_only_after_verification() {
-    let shop = shop_with(json!({"when": "always"}), 0).await;
+    let shop = strict_shop().await;
     let ann = &shop.edge.member("ann");
     let revision = submit(&shop, "trader", "Kiln").await;
     let show = prepare_show(&shop, json!({"title": "Tea"})).await;
@@ -125,7 +138,7 @@ async fn a_waiting_seller_prepares_a_show_that_goes_public_only_after_verificati
 
 #[tokio::test]
 async fn a_waiting_seller_rehearses_but_cannot_sell_through_the_rehearsal() {
-    let shop = shop_with(json!({"when": "always"}), 0).await;
+    let shop = strict_shop().await;
     let ann = &shop.edge.member("ann");
     let show = prepare_show(&shop, json!({"title": "Tea"})).await;
     let opened = shop
@@ -149,13 +162,24 @@ async fn a_waiting_seller_rehearses_but_cannot_sell_through_the_rehearsal() {
     let real_lot = json!({"auction": "pot"});
     assert_eq!(
         post(&shop, &format!("shows/{rehearsal}/lots"), real_lot).await,
-        "invalid"
+        "wrong_phase"
     );
     assert_eq!(
         edit(&shop, rehearsal, json!({"title": "Tea", "start_at_ms": START_MS})).await,
         REFUSED
     );
     assert_eq!(lists_with(&shop, rehearsal, ann).await, [""; 0]);
+    let waiting_copy = opened["lots"][1]["auction"].as_str().unwrap();
+    let lot = format!("shows/{rehearsal}/lots/{waiting_copy}");
+    shop.ok(Method::DELETE, &lot, &shop.seller, json!({})).await;
+    assert_eq!(
+        post(&shop, &format!("shows/{show}/lots"), json!({"auction": waiting_copy})).await,
+        "wrong_phase"
+    );
+    assert_eq!(
+        post(&shop, &format!("auctions/{waiting_copy}/start"), json!({})).await,
+        REFUSED
+    );
     shop.close_all().await;
     let order = outcome(&shop, Method::GET, &format!("orders/{copy}"), ann, json!({})).await;
     assert_eq!(order, "not_sold");

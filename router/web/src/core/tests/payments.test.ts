@@ -121,14 +121,15 @@ it('asks a seller for what the payment provider needs', () => {
   expect(open({ provider: 'stripe', takes_cards: true }, freeInWon, 'ready', ['KRW'])).toEqual([]);
 });
 
+const stepsAt = (standing: string, review?: string) => identitySteps({ standing, latest: { review } } as never);
+
 it('asks a seller for a legal identity only once the site requires it', () => {
   expect(identitySteps(undefined)).toEqual([]);
-  const steps = (standing: string, review?: string) => identitySteps({ standing, latest: { review } } as never);
-  expect(steps('optional')).toEqual([]);
-  expect(steps('due')).toEqual([{ name: 'identity', isDone: false, isWaiting: false }]);
-  expect(steps('suspended', 'rejected')).toEqual([{ name: 'identity', isDone: false, isWaiting: false }]);
-  expect(steps('suspended', 'pending')).toEqual([{ name: 'identity', isDone: false, isWaiting: true }]);
-  expect(steps('complete', 'pending')).toEqual([{ name: 'identity', isDone: true, isWaiting: false }]);
+  expect(stepsAt('optional')).toEqual([]);
+  expect(stepsAt('due')).toEqual([{ name: 'identity', isDone: false, isWaiting: false }]);
+  expect(stepsAt('suspended', 'rejected')).toEqual([{ name: 'identity', isDone: false, isWaiting: false }]);
+  expect(stepsAt('suspended', 'pending')).toEqual([{ name: 'identity', isDone: false, isWaiting: true }]);
+  expect(stepsAt('complete', 'pending')).toEqual([{ name: 'identity', isDone: true, isWaiting: false }]);
 });
 
 it('counts a rate of zero as a choice, and a currency without a rate as missing', () => {
