@@ -52,7 +52,7 @@ test('a visitor wins a lot in the demo, and follows the sale to its payout', { t
   await page.waitForSelector('[data-layout=wall] .card-category');
   await page.waitForSelector(`${b.at('stream-frame')}[width]`);
   await b.shot(page, 'readme-home', { fullPage: true });
-  await page.click(`${b.at('featured')} h2 a`);
+  await page.click('a:has-text("Korean ceramics")');
   await chooseNext(page, labels);
   await chooseNext(page, labels);
   await page.fill('input[name=name]', 'Ada');

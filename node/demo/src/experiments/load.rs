@@ -39,7 +39,7 @@ const FAILOVER: Load = Load {
 };
 const THINK_MS: (u64, u64) = (40, 160);
 /// No bot reaches it, so the auction leaves no order.
-const RESERVE: u64 = 100_000_000;
+const RESERVE: u64 = 5_000_000;
 const BEFORE_KILL: Duration = Duration::from_secs(1);
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(4);
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(500);
