@@ -28,17 +28,16 @@ import { CopyButton, OrderActions } from '../ui/orders/actions';
 import { addressText, AddressView } from '../ui/orders/address';
 import { AfterSalePanels } from '../ui/orders/aftersale/panels';
 import { ParcelItems } from '../ui/orders/bill';
-import { OrderHistory } from '../ui/orders/history';
 import { OtherWins } from '../ui/orders/otherwins';
 import { GuestWarning, isOpenOffer, OrderNotFound, SignInFirst } from '../ui/orders/parts';
-import { TaxNotes, TaxWait } from '../ui/orders/tax';
+import { TaxWait } from '../ui/orders/tax';
 import { DeliveryDeadline, PaymentHold } from '../ui/orders/waiting';
 import { headlineAmount, statusText } from '../ui/orders/wording';
 import { SimulatedNotice } from '../ui/payments/parts';
 import { Settlement } from '../ui/payments/settlement';
-import { Transfers } from '../ui/payments/transfers';
 
 const AddressCorrection = lazy(async () => (await import('../ui/orders/correction')).AddressCorrection);
+const LotDetails = lazy(async () => (await import('../ui/orders/lotdetails')).LotDetails);
 const ReportDialog = lazy(async () => (await import('../ui/report')).ReportDialog);
 const SellerFollowUp = lazy(async () => (await import('../ui/orders/followup')).SellerFollowUp);
 const ReturnPanel = lazy(async () => (await withStrings(import('../ui/orders/returns/panel'), 'returns')).ReturnPanel);
@@ -179,7 +178,7 @@ function OrderBody({
             testId="lot-details"
             startsOpen={order.role === 'operator'}
           >
-            <LotDetails order={order} hat={hat} />
+            <LotDetails order={order} session={hat} />
           </Disclosure>
         </section>
         <AddressPanel order={order} hat={hat} onChange={change} />
@@ -192,34 +191,6 @@ function OrderBody({
         )}
       </div>
     </div>
-  );
-}
-
-/** The rest of the page is about the parcel. Fees, tax, transfers and history are kept for each lot. */
-function LotDetails({ order, hat }: { order: OrderPage; hat: Hat }): VNode {
-  return (
-    <>
-      {order.role !== 'buyer' && order.commission > 0 && order.status !== 'canceled' && (
-        <p class="hint" data-testid="commission">
-          {t('order.commission', { amount: money(order.commission, order.currency) })}
-        </p>
-      )}
-      <TaxNotes order={order} />
-      {order.processing_fee != null && (
-        <p class="hint" data-testid="processing-fee">
-          {t('payout.processingFee', { amount: money(order.processing_fee, order.currency) })}
-        </p>
-      )}
-      {order.role === 'operator' && (
-        <p>
-          <a class="link" href={`/staff?tab=books&seller=${order.seller.id}`}>
-            {t('payout.viewBalance')}
-          </a>
-        </p>
-      )}
-      <Transfers order={order} />
-      <OrderHistory order={order} hat={hat} />
-    </>
   );
 }
 

@@ -39,8 +39,8 @@ function actorName(role: string): string | undefined {
   return isKey(key) ? t(key) : undefined;
 }
 
-export function OrderHistory({ order, hat }: { order: OrderPage; hat: Hat }): VNode | null {
-  const { data: events, reload } = usePolling(POLL_MS, (signal) => getOrderHistory(order, hat, signal), []);
+export function OrderHistory({ order, session }: { order: OrderPage; session: Hat }): VNode | null {
+  const { data: events, reload } = usePolling(POLL_MS, (signal) => getOrderHistory(order, session, signal), []);
   useEffect(reload, [JSON.stringify(order)]);
   if (!events?.length) return null;
   // Each further win checks the whole parcel out again, and only the last total was ever due.
