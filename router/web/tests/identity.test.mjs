@@ -6,8 +6,10 @@ import * as b from './lib/browser.mjs';
 import { startEmptyNode } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
+import { onAir } from './lib/people.mjs';
 import { DESKTOP, PHONE } from './lib/screens.mjs';
 import { leave, shopOf } from './lib/shop.mjs';
+import { confirmImport } from './lib/studio.mjs';
 
 const stage = stageWithProvider(
   'identity',
@@ -58,6 +60,37 @@ async function giveIdentity({ page }) {
   await lookTwice(page, 'form');
 }
 
+async function prepareWhileWaiting(seller) {
+  const { page } = seller;
+  await page.goto(url('/studio'));
+  await page.waitForSelector('[data-step=identity]:has-text("Waiting for our staff")');
+  await lookTwice(page, 'waiting');
+  await page.click(b.at('new-show'));
+  await page.fill('#f-show-title', 'First show');
+  await page.waitForSelector('#f-show-start:disabled');
+  await lookTwice(page, 'waiting-show');
+  await page.click(`${b.at('show-form')} button[type=submit]`);
+  await page.setInputFiles(b.at('import-file'), {
+    name: 'lots.csv',
+    mimeType: 'text/csv',
+    buffer: Buffer.from('Title,Start price\nCup,5000\n'),
+  });
+  await page.click('[data-question=currency] [data-option=KRW]');
+  await confirmImport(page);
+  await page.click(b.at('import-submit'));
+  await page.waitForSelector(`${b.at('prepare')}[data-lots="1"]`);
+  const show = page.url().split('/').at(-1);
+
+  await page.click(b.at('rehearse'));
+  await page.waitForSelector(b.at('rehearsal'));
+  await onAir(seller);
+  await page.goto(url(`/studio/shows/${show}`));
+  await page.click('[data-source=test]');
+  await page.click(b.at('go-live'));
+  await page.getByText('You can sell once your seller details are accepted').waitFor();
+  await b.shot(page, 'identity-waiting-live');
+}
+
 async function verify(operator, seller) {
   const { page } = operator;
   const card = page.locator(`[data-identity="${seller.id}"]`);
@@ -71,6 +104,19 @@ async function verify(operator, seller) {
   await lookTwice(page, 'queue');
   await card.getByRole('button', { name: 'Verify', exact: true }).click();
   await card.waitFor({ state: 'detached' });
+
+  await page.fill('#staff-who', seller.id);
+  await page.press('#staff-who', 'Enter');
+  await page.click(b.at('user-identity'));
+  await page.waitForSelector(`${b.at('person')}:has-text("${TAX_NUMBER}")`);
+  await lookTwice(page, 'account');
+  await page.click('[data-verb=approve-seller]');
+  await page.waitForSelector(`${b.at('toast')}:has-text("is approved to sell")`);
+  await page.goto(url('/staff?tab=sellers'));
+  await page.waitForSelector('[data-list=users][aria-pressed=true]');
+  await page.click('[data-list=approved]');
+  await page.click(`[data-applicant="${seller.id}"] a`);
+  await page.waitForSelector(`[data-person="${seller.id}"]`);
 }
 
 async function expectPublicPart(page) {
@@ -83,11 +129,12 @@ test('a trader is verified, and a buyer sees who sells', { timeout: 600_000 }, a
   const seller = await member('sora', DESKTOP);
   const buyer = await member('mina', PHONE);
   await requireIdentities(operator);
-  await assert.rejects(post(seller, '/auctions', LOT), /403 .*identity_required/s);
+  const { id } = await post(seller, '/auctions', LOT);
+  await assert.rejects(post(seller, `/auctions/${id}/start`), /403 .*identity_required/s);
   await giveIdentity(seller);
+  await prepareWhileWaiting(seller);
   await verify(operator, seller);
 
-  const { id } = await post(seller, '/auctions', LOT);
   await post(seller, `/auctions/${id}/start`);
   await buyer.page.goto(url(`/a/${id}`));
   await buyer.page.click('.dock-item');
@@ -96,12 +143,13 @@ test('a trader is verified, and a buyer sees who sells', { timeout: 600_000 }, a
   await b.shot(buyer.page, 'identity-lot');
   await post(buyer, `/auctions/${id}/bids`, { amount: LOT.buy_now });
   await buyer.page.goto(url(`/orders/${id}`));
+  await buyer.page.click(b.at('seller-details'));
   await expectPublicPart(buyer.page);
   await lookTwice(buyer.page, 'order');
 
   await seller.page.goto(url('/me'));
   await seller.page.click(b.at('erase'));
-  assert.match(await seller.page.textContent(b.at('identity-retention')), /1,827 days/);
+  assert.match(await seller.page.textContent(b.at('identity-retention')), /kept for 5 years/);
   await b.shot(seller.page, 'identity-erasure');
   await leave(operator, seller, buyer);
 });

@@ -43,6 +43,7 @@ export const studio = {
   'studio.show.edit': 'Edit show',
   'studio.show.titleHint': 'Friday night vintage cameras',
   'studio.show.startAt': 'Start time (optional)',
+  'reason.identity_required': 'You can sell once your seller details are accepted. Until then, you can rehearse.',
   'studio.show.startAtLocked': 'You can announce a start once your seller details are accepted.',
   'studio.show.startAtHint': 'Lists your show as upcoming on the home page. It starts when you go live.',
   'studio.show.repeat': 'Repeat every week',

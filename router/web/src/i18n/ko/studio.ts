@@ -45,6 +45,7 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.show.edit': '라이브 정보 수정',
   'studio.show.titleHint': '금요일 밤 빈티지 카메라 경매',
   'studio.show.startAt': '방송 예정 시간 (선택)',
+  'reason.identity_required': '판매자 정보가 승인되면 판매할 수 있어요. 그동안 리허설을 해 보세요.',
   'studio.show.startAtLocked': '판매자 정보가 승인되면 방송 예정 시간을 정할 수 있어요.',
   'studio.show.startAtHint': '홈의 방송 예정 목록에 표시돼요. 방송은 직접 시작해야 해요.',
   'studio.show.repeat': '매주 반복',

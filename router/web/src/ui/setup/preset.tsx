@@ -41,9 +41,11 @@ export function PresetPanel({ checklist, onApplied }: PanelProps): VNode {
               checked={id === choice.preset}
               onChange={() => setChoice({ preset: id, country: null })}
             />
-            {lang.value === 'ko' ? name_ko : name}
+            <span class="site-choice">
+              {lang.value === 'ko' ? name_ko : name}
+              {offered.length === 0 && <span class="hint">{t('setup.preset.unavailable')}</span>}
+            </span>
             {id === checklist.preset && <span class="badge good">{t('setup.applied')}</span>}
-            {offered.length === 0 && <span class="hint">{t('setup.preset.unavailable')}</span>}
           </label>
         ))}
       </fieldset>
