@@ -34,7 +34,7 @@ AUDIT_PATH = "/api/v1/admin/audit"
 # The audit entries that a node writes when it upgrades an older release's data.
 UPGRADE_ENTRIES = ("cluster version 8", "the migration has finished")
 # The waiting money that the staff's badge counts.
-COUNTED_STEPS = {"approve_credit", "add_account", "fix_refusal", "release_returned", "pay_by_hand"}
+COUNTED_STEPS = {"approve_credit", "add_account", "fix_refusal", "release_returned", "pay_by_hand", "finish_refund"}
 # An entry that expires while the test runs may be present or absent.
 EXPIRY_MARGIN_MS = 3_600_000
 

@@ -27,7 +27,7 @@ mod volume;
 
 pub use commerce_types::identity::*;
 pub use numbers::is_iban;
-pub use reads::{at_sale, in_force, on_lot, revision_of, rules, status_of, trader_address};
+pub use reads::{at_sale, on_lot, payee, revision_of, rules, status_of, trader_address};
 
 use commerce_core::registry::Registry;
 

@@ -2,7 +2,7 @@
 
 use crate::{
     numbers::{self, NumberKind, compact},
-    status::{IdentityStatus, revision_name},
+    status::{IdentityStatus, Review, revision_name},
 };
 use auction::Id;
 use commerce_core::{
@@ -35,10 +35,11 @@ pub async fn revision_of(cx: &Context, seller: &Id, revision: u64) -> Result<Opt
     Ok(stored.map(|stored| stored.value))
 }
 
-/// The identity under which the transaction's seller sells now.
-pub async fn in_force(tx: &mut Transaction<'_>) -> Result<Option<SellerIdentity>> {
+/// The identity to which the transaction's seller is paid. A verified one stays until staff have verified the next.
+pub async fn payee(tx: &mut Transaction<'_>) -> Result<Option<SellerIdentity>> {
     let status = tx.get::<IdentityStatus>("").await?.unwrap_or_default();
-    match status.in_force() {
+    let verified = status.verified.as_ref().filter(|own| own.review == Review::Verified);
+    match verified.or(status.latest.as_ref()) {
         Some(submission) => tx.get(&revision_name(submission.revision)).await,
         None => Ok(None),
     }

@@ -82,6 +82,7 @@ pub(crate) enum WaitingStep {
     DecideDispute,
     ConfirmDelivery,
     PayByHand,
+    FinishRefund,
 }
 
 /// An amount that waits for a person.
@@ -106,6 +107,7 @@ impl From<StaffWait> for WaitingAmount {
                 NextStep::DecideDispute => WaitingStep::DecideDispute,
                 NextStep::ConfirmDelivery => WaitingStep::ConfirmDelivery,
                 NextStep::PayByHand => WaitingStep::PayByHand,
+                NextStep::FinishRefund => WaitingStep::FinishRefund,
             },
             amount: wait.amount.get(),
             since_ms: wait.since_ms,

@@ -58,10 +58,14 @@ function OpenForm({ at, form }: { at: FormRef; form: PaymentForm }): VNode {
     history.replaceState(null, '', location.pathname);
     setProgress({ step: 'choosing', error });
   };
+  // If the provider is down, the server then spares the buyer a strike.
+  const reportFailure = (): void => {
+    if (parameters.kind === 'payment') submitForm(at, {}).catch(() => undefined);
+  };
   const finish = async (outcome: SdkOutcome): Promise<void> => {
     if (outcome.status === 'failed') {
-      // If the provider is down, the server then spares the buyer a strike. Naver Pay's message must be unchanged.
-      if (parameters.kind === 'payment' && outcome.isError) submitForm(at, {}).catch(() => undefined);
+      if (outcome.isError) reportFailure();
+      // Naver Pay's message must be unchanged.
       return fail(outcome.message || t('payForm.unfinished'));
     }
     setProgress({ step: 'confirming' });
@@ -109,7 +113,7 @@ function OpenForm({ at, form }: { at: FormRef; form: PaymentForm }): VNode {
         </p>
       )}
       <div hidden={progress.step !== 'choosing'}>
-        <MethodForm form={form} onOutcome={finish} />
+        <MethodForm form={form} onOutcome={finish} onScriptFailure={reportFailure} />
       </div>
     </div>
   );

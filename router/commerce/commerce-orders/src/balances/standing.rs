@@ -126,7 +126,7 @@ impl PayoutBlock {
 
 /// Whether a bank account's holder is the transaction's seller, as far as their identity tells.
 pub(crate) async fn is_own_account(tx: &mut Transaction<'_>, holder: &str) -> Result<bool> {
-    let identity = commerce_identity::in_force(tx).await?;
+    let identity = commerce_identity::payee(tx).await?;
     Ok(identity.is_none_or(|own| is_held_by(holder, &own.legal_name) || is_held_by(holder, &own.representative)))
 }
 

@@ -16,11 +16,14 @@ use commerce_core::{
 };
 use commerce_types::error::Result;
 use order_model::{
-    FINANCIAL_RECORD, LineIndex, Order,
+    FINANCIAL_RECORD, LineIndex, Money, Order,
     ledger::Balances,
     outlook::{Bucket, Outlook},
 };
 use serde::{Deserialize, Serialize};
+
+/// Each costs a read in every change of the seller's balance.
+const MAX_STUCK_REFUNDS: usize = 20;
 
 const ORDERS_PER_COMMIT: usize = 20;
 const DERIVED: Export = Export::Omitted("derived from the orders");
@@ -142,6 +145,25 @@ pub(super) async fn outlook(tx: &mut Transaction<'_>, currency: Currency) -> Res
     Ok(tx.get(currency.as_str()).await?.unwrap_or_default())
 }
 
+/// The unfinished refunds of the first lots with a stuck transfer. It lacks those that this transaction has indexed.
+pub(super) async fn stuck_refunds(tx: &mut Transaction<'_>, currency: Currency) -> Result<Money> {
+    let mut sum = Money::ZERO;
+    for lot in tx.list::<StuckOrder>(Page::first(MAX_STUCK_REFUNDS)).await? {
+        if let [_, name, line] = lot.name.split('.').collect::<Vec<_>>()[..]
+            && lot.value.since_ms == 0
+            && let Ok(line) = line.parse().map(LineIndex)
+            && let Some(order) = tx.get::<Order>(name).await?
+            && order.currency == currency
+            && order.has_stuck_transfer(line)
+        {
+            for flow in order.flows(line) {
+                sum += flow.granted.excess_over(flow.returned());
+            }
+        }
+    }
+    Ok(sum)
+}
+
 /// Must follow each write of an order, and each time at which one of its payouts becomes due.
 pub(crate) async fn count_order(tx: &mut Transaction<'_>, order: &Order) -> Result<()> {
     if !is_counted(tx, order).await? {
@@ -159,6 +181,11 @@ pub(crate) async fn count_order(tx: &mut Transaction<'_>, order: &Order) -> Resu
     let is_freed = after.outlook.of(Bucket::Withheld) < before.outlook.of(Bucket::Withheld);
     if is_freed || after.unsent.iter().any(|lot| !before.unsent.contains(lot)) {
         schedule_batch(tx, order.currency)?;
+    }
+    if before.stuck != after.stuck {
+        // That job updates the staff's list once the index has committed.
+        let seller = order.seller.clone();
+        tx.schedule(&BackfillSums { seller })?;
     }
     replace_counted(tx, &name, &before, &after).await
 }

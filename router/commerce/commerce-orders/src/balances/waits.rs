@@ -37,6 +37,8 @@ pub enum NextStep {
     ConfirmDelivery,
     /// Pay the seller what no batch will.
     PayByHand,
+    /// Retry, advance or close a refund that cannot finish by itself.
+    FinishRefund,
 }
 
 impl NextStep {
@@ -96,6 +98,7 @@ async fn of_seller(tx: &mut Transaction<'_>, currency: Currency) -> Result<Vec<(
             *amount = Money::from_balance(balance.net()).min(*amount);
         }
     }
+    amounts.push((NextStep::FinishRefund, sums::stuck_refunds(tx, currency).await?));
     let pending = StaffCredits::read(tx).await?.pending;
     let credits = pending.iter().filter(|own| own.credit.currency == currency);
     amounts.extend(credits.map(|own| (NextStep::ApproveCredit, own.credit.amount)));

@@ -63,7 +63,7 @@ impl Operation for UseAllowance {
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<bool> {
         // The caller has one, so the nodes' configurations differ.
         let missing = || Error::Unavailable("the shard's leader has no balance policy".into());
-        let policy = tx.context().balance_policy().ok_or_else(missing)?;
+        let policy = tx.context().options.balance_policy.as_ref().ok_or_else(missing)?;
         let now_ms = tx.now_ms();
         let name = self.operator.as_str();
         let mut credits = tx.get::<UsedAllowance>(name).await?.unwrap_or_default().credits;

@@ -42,11 +42,9 @@ pub(super) async fn unpaid_debt(tx: &mut Transaction<'_>, currency: Currency) ->
 
 /// Posts a credit, or makes it wait.
 pub(super) async fn request(tx: &mut Transaction<'_>, credit: StaffCredit) -> Result<()> {
-    let Some(policy) = tx
-        .context()
-        .balance_policy()
-        .filter(|policy| policy.credit_delay_ms > 0)
-    else {
+    // Also with direct payments, where a credit is paid by hand.
+    let policy = tx.context().options.balance_policy.as_ref();
+    let Some(policy) = policy.filter(|policy| policy.credit_delay_ms > 0) else {
         return post(tx, credit).await;
     };
     let now_ms = tx.now_ms();

@@ -3,7 +3,8 @@
 //! The terms are frozen by the first of: the job that follows the opening, a bidder's first read, and the handover.
 //! Each uses the rates that were in force at the opening, so a seller cannot slip a change in before the job.
 //!
-//! A pre-bid commits its bidder before the opening, so it caps the lot's shipping fees at those that it was placed at.
+//! A pre-bid commits its bidder before the opening, so the lot's terms cannot get worse for them: its shipping fees are
+//! capped, its right of withdrawal stays, and a tax that it did not add is included in the price.
 
 pub(crate) mod lot_rates;
 
@@ -215,7 +216,7 @@ impl Operation for ReplaceSettings {
     }
 }
 
-/// Named after a lot: the lowest fees at which it has taken a pre-bid.
+/// Named after a lot: the best terms at which it has taken a pre-bid.
 #[derive(Serialize, Deserialize)]
 struct FeeCap {
     currency: Currency,
@@ -227,6 +228,12 @@ struct FeeCap {
     /// The time of the first pre-bid with `rates`. Since format 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     since_ms: Option<u64>,
+    /// A pre-bidder has seen no tax on top of the price.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    adds_no_tax: bool,
+    /// The longest right of withdrawal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    returns: Option<ReturnTerms>,
 }
 
 impl RecordKind for FeeCap {
@@ -250,14 +257,30 @@ fn fees_of(terms: &SaleTerms) -> Fees {
 
 /// A cap in another currency is void, because editing the currency discards the pre-bids.
 fn capped(mut terms: SaleTerms, cap: Option<&FeeCap>, currency: Currency) -> SaleTerms {
-    if let Some(cap) = cap.filter(|cap| cap.currency == currency) {
-        terms.base_fee = terms.base_fee.min(cap.fee.into());
-        terms.additional_fee = terms.additional_fee.min(cap.additional_fee.into());
+    let Some(cap) = cap.filter(|cap| cap.currency == currency) else {
+        return terms;
+    };
+    terms.base_fee = terms.base_fee.min(cap.fee.into());
+    terms.additional_fee = terms.additional_fee.min(cap.additional_fee.into());
+    if let Some(sale) = terms.tax.as_mut().and_then(|tax| tax.sale.as_mut()) {
+        sale.is_inclusive |= cap.adds_no_tax;
+    }
+    if cap.returns.map(|own| own.withdrawal_ms) > terms.returns.map(|own| own.withdrawal_ms) {
+        terms.returns = cap.returns;
     }
     terms
 }
 
-/// Keeps a lot's shipping fees from rising above their present amounts. Does nothing once its terms are frozen.
+/// Adds the tax and the right of withdrawal, which depend on the identity in `terms`.
+async fn with_tax_and_returns(cx: &Context, seller: &Id, terms: SaleTerms, at_ms: u64) -> Result<SaleTerms> {
+    Ok(SaleTerms {
+        tax: crate::tax::terms(cx, seller, &terms, at_ms).await?,
+        returns: site::current(cx).await?.returns.terms(terms.is_trader()),
+        ..terms
+    })
+}
+
+/// Keeps a lot's terms from getting worse for a buyer than they are now. Does nothing once they are frozen.
 #[derive(Serialize, Deserialize)]
 pub struct CapFees {
     /// The lot's seller.
@@ -283,7 +306,9 @@ impl Operation for CapFees {
             return Ok(());
         }
         let (settings, cap) = (SellerSettings::read(tx).await?, tx.get::<FeeCap>(name).await?);
-        let shown = settings.site_terms_at(tx.context(), currency, u64::MAX).await?;
+        let mut shown = settings.site_terms_at(tx.context(), currency, u64::MAX).await?;
+        shown.identity = commerce_identity::selling::freeze(tx).await?;
+        let shown = with_tax_and_returns(tx.context(), &self.seller, shown, u64::MAX).await?;
         let terms = capped(shown, cap.as_ref(), currency);
         let rates = settings
             .rates_at(tx.context(), currency, u64::MAX, cap.as_ref())
@@ -295,6 +320,8 @@ impl Operation for CapFees {
             currency,
             fee: terms.base_fee.get(),
             additional_fee: terms.additional_fee.get(),
+            adds_no_tax: terms.tax.and_then(|tax| tax.sale).is_none_or(|sale| sale.is_inclusive),
+            returns: terms.returns,
         };
         tx.put(name, &cap).await
     }
@@ -343,16 +370,17 @@ impl Operation for FreezeTerms {
             deadlines: Some(crate::balances::deadlines(tx).await?),
             earnings: crate::balances::earning_terms(cx),
             has_rate_table: rates.is_some(),
-            ..capped(terms, cap.as_ref(), self.currency)
+            ..terms
         };
+        let terms = with_tax_and_returns(cx, &self.seller, terms, self.opened_ms).await?;
+        let mut terms = capped(terms, cap.as_ref(), self.currency);
+        if let Some(returns) = &mut terms.returns {
+            returns.is_seller_trusted = crate::balances::PayoutStanding::read(tx).await?.skips_withdrawal_wait;
+        }
         if let Some(rates) = rates {
             let bids_from_ms = cap.and_then(|cap| cap.since_ms).unwrap_or(self.opened_ms);
             tx.put(name, &LotRates { rates, bids_from_ms }).await?;
         }
-        let tax = crate::tax::terms(cx, &self.seller, &terms, self.opened_ms).await?;
-        let terms = SaleTerms { tax, ..terms };
-        let returns = return_terms(tx, &terms).await?;
-        let terms = SaleTerms { returns, ..terms };
         tx.delete::<FeeCap>(name).await?;
         tx.put(name, &terms).await?;
         if let Some(job) = &self.job {
@@ -360,16 +388,6 @@ impl Operation for FreezeTerms {
         }
         Ok(terms)
     }
-}
-
-/// The right of withdrawal for a lot that the transaction's seller opens now.
-async fn return_terms(tx: &mut Transaction<'_>, terms: &SaleTerms) -> Result<Option<ReturnTerms>> {
-    let site = site::current(tx.context()).await?;
-    let Some(mut returns) = site.returns.terms(terms.is_trader()) else {
-        return Ok(None);
-    };
-    returns.is_seller_trusted = crate::balances::PayoutStanding::read(tx).await?.skips_withdrawal_wait;
-    Ok(Some(returns))
 }
 
 /// When an auction opened, by the wall clock. `None` if it has not.
@@ -424,8 +442,7 @@ pub async fn freeze(cx: &Context, view: &AuctionView, job: Option<JobVersion>) -
         let cap = cx.records.get::<FeeCap>(&seller, view.id.as_str()).await?;
         let mut terms = settings.site_terms_at(cx, currency, u64::MAX).await?;
         terms.identity = commerce_identity::selling::preview(cx, &seller).await?;
-        terms.returns = site::current(cx).await?.returns.terms(terms.is_trader());
-        terms.tax = crate::tax::terms(cx, &seller, &terms, u64::MAX).await?;
+        let terms = with_tax_and_returns(cx, &seller, terms, u64::MAX).await?;
         return Ok((capped(terms, cap.as_ref().map(|cap| &cap.value), currency), false));
     };
     // A plain read does not wait for the seller's lock, behind which orders queue. Frozen terms never change.

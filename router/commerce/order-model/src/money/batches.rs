@@ -95,6 +95,12 @@ impl PayoutBatch {
         short_hash(&self.key, 10)
     }
 
+    /// Whether it has failed, or was reversed in full.
+    #[must_use]
+    pub fn has_come_back(&self) -> bool {
+        self.status == BatchStatus::Failed || self.reversed == self.amount
+    }
+
     /// The total that includes this batch.
     fn total_in<'a>(&self, totals: &'a mut SellerTotals) -> Option<&'a mut Money> {
         match self.status {
@@ -226,6 +232,12 @@ impl BatchState {
             Some(Pause::FailedAt(account)) => account == destination,
             pause => pause.is_some(),
         }
+    }
+
+    /// Whether no batch has been sent since staff released the payouts.
+    #[must_use]
+    pub fn has_sent_none(&self) -> bool {
+        self.last_ms.is_none()
     }
 
     /// Staff have released the payouts.

@@ -215,11 +215,11 @@ pub(crate) fn check_out(
     Ok(())
 }
 
-/// A tax service bills the site for each calculation.
+/// A tax service bills the site for each calculation. A refused address has none, and can always be corrected.
 fn count_taxed_checkout(order: &mut Order, lines: &[LineIndex]) -> Result<()> {
     let is_repeat = |line: &Line| {
         let tax = &line.tax;
-        line.is_payable() && (tax.was_quoted || tax.is_address_refused || tax.waiting_since_ms.is_some())
+        line.is_payable() && !tax.is_address_refused && (tax.was_quoted || tax.waiting_since_ms.is_some())
     };
     let Some(at) = lines.iter().find(|at| is_repeat(&order.lines[**at])) else {
         return Ok(());

@@ -146,7 +146,7 @@ impl Order {
             if line.state() == LineState::Canceled {
                 let is_stalled = stall_ms(line, now_ms).is_some();
                 let is_untried = line.tax.charges_when_quoted && line.cancel_reason() == Some(CancelReason::Expired);
-                line.is_excused |= is_stalled || is_untried;
+                line.is_excused |= is_stalled || is_untried || line.tax.is_refusal_excused;
             }
             let is_waiting = waiting.contains(&at);
             let is_outdated = is_waiting || !has_address;
@@ -159,6 +159,7 @@ impl Order {
             }
             line.tax.waiting_since_ms = is_waiting.then_some(line.tax.waiting_since_ms.unwrap_or(now_ms));
             line.tax.is_address_refused &= !has_address;
+            line.tax.is_refusal_excused &= !has_address;
             line.tax.charges_when_quoted &= is_payable && has_address;
         }
     }
@@ -261,7 +262,7 @@ fn refuse_address(draft: &mut Draft<'_>, basis: &str, is_excused: bool) {
         line.shipping_fee = Money::ZERO;
         line.has_base_fee = false;
         line.tax.is_address_refused = true;
-        line.is_excused |= is_excused;
+        line.tax.is_refusal_excused = is_excused;
     }
     draft.record(EventKind::CheckoutReset, &lines);
     reset_parcels_without_base_fee(draft);

@@ -37,6 +37,9 @@ pub struct LineTax {
     /// Its last address was refused.
     #[serde(skip_serializing_if = "is_default")]
     pub is_address_refused: bool,
+    /// That address may be right, and missing from the site's rates.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_refusal_excused: bool,
     /// One of its addresses was accepted.
     #[serde(skip_serializing_if = "is_default")]
     pub was_quoted: bool,

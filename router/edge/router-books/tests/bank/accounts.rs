@@ -136,3 +136,36 @@ async fn an_account_is_not_paid_once_an_identity_shows_that_it_is_a_strangers() 
         );
     }
 }
+
+#[tokio::test]
+async fn an_unverified_identity_does_not_replace_a_verified_one_as_the_holder() {
+    let site = super::site_with_earnings("박서준").await;
+    let rules = json!({"sellers": {"require": {"when": "never"}, "disclose": {"when": "never"}, "grace_days": 9,
+        "needs_verification": true, "trader_fields": [], "private_fields": [], "retention_days": 30}});
+    site.ok(Method::PUT, "admin/site/identity", &site.operator, rules).await;
+    let identity = |kind: &str, name: &str| json!({"kind": kind, "details": {"legal_name": name, "country": "KR"}});
+    let status = site
+        .ok(
+            Method::PUT,
+            "me/seller-identity",
+            &site.seller,
+            identity("private", "박서준"),
+        )
+        .await;
+    let decision = json!({"revision": status["latest"]["revision"], "verified": true});
+    let path = format!("admin/seller-identities/{}", site.seller.id);
+    site.ok(Method::PUT, &path, &site.operator, decision).await;
+    site.ok(
+        Method::PUT,
+        "me/seller-identity",
+        &site.seller,
+        identity("trader", "최유리"),
+    )
+    .await;
+    let seller = client_of(&site, &site.seller);
+    assert_refused(
+        seller.set_bank_account(&account(NUMBER, "최유리")).await,
+        422,
+        "identity",
+    );
+}

@@ -97,3 +97,20 @@ async fn operators_are_told_once_when_a_queue_stops_being_empty() {
     assert_eq!(column(&inboxes[0], "path"), json!(["/staff?tab=reports"]));
     assert_eq!(inboxes[0], inboxes[1]);
 }
+
+#[tokio::test]
+async fn a_large_credit_waits_for_an_approval() {
+    let mut options = options();
+    options.orders.balance_policy = Some(commerce::balance_policy::BalancePolicy::default());
+    let shop = Shop::with(options).await.with_registered_seller();
+    let operator = shop.staff(Rights::OPERATOR);
+    let path = format!("/api/v1/admin/users/{}/balance/actions", shop.seller.id);
+    let request = shop.edge.http.post(shop.edge.url(&path)).bearer_auth(&operator.token);
+    let body = json!({"action": "adjust", "currency": "KRW", "amount": 9_000_000, "reason": "Goodwill"});
+    let response = request.header("idempotency-key", "k").json(&body).send().await.unwrap();
+    assert_eq!(response.status(), 200);
+    shop.skip(0).await;
+    let listed = column(&shop.get("admin/exposures", &operator).await, "waits");
+    assert_eq!(listed[0][0]["step"], "approve_credit", "{listed}");
+    assert_eq!(listed[0][1], Value::Null);
+}

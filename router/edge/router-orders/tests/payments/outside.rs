@@ -29,9 +29,12 @@ async fn an_operator_repeats_or_closes_a_refund_that_the_bank_has_returned() {
             order["available_actions"].as_array().unwrap().contains(&json!(action)),
             "{order}"
         );
+        let wait = site.get("admin/exposures", &site.operator()).await["items"][0]["waits"][0].take();
+        assert_eq!(json!([wait["step"], wait["amount"]]), json!(["finish_refund", 4_000]));
 
         site.act("jar", &site.operator(), json!({"action": action})).await;
         site.expect_settled([4_000, refunded, 0]).await;
+        assert_eq!(site.get("admin/queues", &site.operator()).await["exposures"], 0);
         assert_eq!(site.order("jar").await["state"], "refunded");
     }
 }

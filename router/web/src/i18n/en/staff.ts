@@ -135,6 +135,7 @@ export const staff = {
   'waiting.release_returned': 'Check the returned payout, and release it',
   'waiting.decide_dispute': 'Decide the dispute',
   'waiting.confirm_delivery': 'Confirm the delivery, unless the buyer does',
+  'waiting.finish_refund': 'Finish a stuck refund',
   'waiting.pay_by_hand': 'Pay the seller, and record it',
   'exposure.title': 'Exposure and limits',
   'exposure.intro':

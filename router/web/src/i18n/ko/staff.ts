@@ -136,6 +136,7 @@ export const staff: Record<keyof typeof english, string> = {
   'waiting.release_returned': '반송된 정산을 확인하고 다시 보내기',
   'waiting.decide_dispute': '분쟁 처리하기',
   'waiting.confirm_delivery': '구매자가 확정하지 않으면 배송 완료 처리하기',
+  'waiting.finish_refund': '멈춘 환불 마무리하기',
   'waiting.pay_by_hand': '판매자에게 지급하고 기록하기',
   'exposure.title': '위험 금액과 거래 한도',
   'exposure.intro':

@@ -11,11 +11,13 @@ import { methodName } from './methodname';
 interface MethodFormProps {
   form: PaymentForm;
   onOutcome: (outcome: SdkOutcome) => Promise<void>;
+  onScriptFailure: () => void;
 }
 
 export function MethodForm({
   form: { parameters, script_url: scriptUrl, holder: known },
   onOutcome,
+  onScriptFailure,
 }: MethodFormProps): VNode {
   const methods = methodsOf(parameters);
   const [method, setMethod] = useState(methods[0]);
@@ -23,6 +25,9 @@ export function MethodForm({
   const { isBusy, run } = useSingleAction();
   // Loaded ahead, because a gateway's pop-up must open within the tap.
   useEffect(() => void loadSdk(scriptUrl).then(setSdk), []);
+  useEffect(() => {
+    if (sdk === null) onScriptFailure();
+  }, [sdk]);
   const isPayment = parameters.kind === 'payment';
   const isCard = method?.name === 'card';
   const submit = (event: Event): void => {

@@ -133,15 +133,7 @@ fn a_region_that_the_rates_lack_earns_no_strike_but_a_misspelt_province_does() {
             with_site(config.clone(), async |world| {
                 tax_one_region(world, country).await;
                 let lot = scripts::sell(world, "jar").await;
-                let mut unlisted = address(&id(BUYER), 1);
-                unlisted.country = country.into();
-                unlisted.region = "Victoria".into();
-                let action = Action::Checkout {
-                    address: unlisted,
-                    lots: vec![lot.clone()],
-                    total: None,
-                    guest_name: String::new(),
-                };
+                let action = checkout_in(country, "Victoria", &lot);
                 act(world, BUYER, &lot, action).await.unwrap_err();
                 assert!(line(world, &lot).tax.is_address_refused);
                 sleep_ms(2 * HOUR_MS).await;
@@ -153,6 +145,33 @@ fn a_region_that_the_rates_lack_earns_no_strike_but_a_misspelt_province_does() {
                 assert_eq!(violations_of(world, &[Checker::Fairness]).is_empty(), is_gap);
             });
         }
+    }
+}
+
+#[test]
+fn a_refused_address_can_always_be_corrected_and_then_excuses_nothing() {
+    with_site(Config::scripted(20), async |world| {
+        tax_one_region(world, "AU").await;
+        let lot = scripts::sell(world, "jar").await;
+        for _ in 0..20 {
+            let refused = act(world, BUYER, &lot, checkout_in("AU", "Victoria", &lot)).await;
+            assert!(refused.is_err());
+            act(world, BUYER, &lot, checkout_in("AU", "NT", &lot)).await.unwrap();
+        }
+        sleep_ms(2 * HOUR_MS).await;
+        assert_eq!((line(world, &lot).state(), strikes(world)), (LineState::Canceled, 1));
+    });
+}
+
+fn checkout_in(country: &str, region: &str, lot: &auction::Id) -> Action {
+    let mut address = address(&id(BUYER), 1);
+    address.country = country.into();
+    address.region = region.into();
+    Action::Checkout {
+        address,
+        lots: vec![lot.clone()],
+        total: None,
+        guest_name: String::new(),
     }
 }
 

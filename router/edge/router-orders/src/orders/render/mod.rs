@@ -178,7 +178,7 @@ impl OrdersState {
 
     /// The rows of a page share one read.
     async fn may_be_returned(&self, order: &Order, at: LineIndex) -> bool {
-        if !self.commerce.pays_by_bank_file() || order.lines[at].earning.is_none() {
+        if !self.commerce.pays_balances() || order.lines[at].earning.is_none() {
             return false;
         }
         let load = async { Ok(commerce::orders::bank::has_failed_transfer(&self.commerce, &order.seller).await?) };

@@ -257,10 +257,13 @@ async fn reversed_earnings_wait_until_staff_pay_or_release_them() {
     assert_eq!(market.waiting("returned").await["amount"], 7_800);
     assert_eq!(market.change("paid_by_hand", 7_801).await, 422);
     assert_eq!(market.change("paid_by_hand", 800).await, 200);
-    assert_eq!(market.payout("vase").await["wait"], "returned");
+    for lot in ["jar", "vase"] {
+        assert_eq!(market.payout(lot).await["wait"], "returned", "{lot}");
+    }
     site.decide("release").await;
     site.settle().await;
     assert_eq!(market.sent(), [3_900, 7_000]);
+    assert_eq!(market.payout("jar").await["status"], "paid");
     assert_eq!(market.payout("vase").await["status"], "paid");
     let statement = site.get(&statement_path, &site.seller).await;
     assert_eq!(statement["summary"][0]["totals"]["payouts"], -7_800, "{statement}");

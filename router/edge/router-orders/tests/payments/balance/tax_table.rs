@@ -221,3 +221,38 @@ async fn a_pre_bidder_sees_the_tax_and_a_state_without_a_row_can_pay() {
         assert_eq!(checkout.await.1["amount_due"], due, "{region}");
     }
 }
+
+#[tokio::test]
+async fn a_pre_bid_keeps_the_right_of_withdrawal_and_the_price_without_added_tax() {
+    let shop = Shop::new().await;
+    let operator = shop.staff(Rights::OPERATOR);
+    let returns = |days: u64| {
+        json!({"withdrawal_days": days, "traders_only": false, "send_days": 5, "transit_days": 4, "refund_days": 3,
+            "strikes_cancellations": false})
+    };
+    shop.ok(Method::PUT, "admin/site/returns", &operator, returns(14)).await;
+    shop.skip(60_000).await;
+    let show = shop.post("shows", &shop.seller, json!({"title": "Pottery"})).await;
+    let lots = format!("shows/{}/lots", show["id"].as_str().unwrap());
+    for lot in ["cup", "jar"] {
+        shop.post("auctions", &shop.seller, router_testkit::harness::item(lot))
+            .await;
+        shop.post(&lots, &shop.seller, json!({"auction": lot})).await;
+    }
+    let ann = shop.edge.member("ann");
+    shop.ok(Method::PUT, "auctions/cup/pre-bid", &ann, json!({"amount": 9_000}))
+        .await;
+    shop.ok(Method::PUT, "admin/site/returns", &operator, returns(7)).await;
+    assert_eq!(save(&shop, settings("")).await.0, 200);
+    shop.skip(60_000).await;
+    for (lot, is_inclusive, days) in [("cup", true, 14), ("jar", false, 7)] {
+        let shown = shop.get(&format!("{lots}/{lot}"), &ann).await;
+        let start = auction::Action::Start { schedule_version: None };
+        shop.edge.fake.act(lot, &shop.seller.id, start).outcome.unwrap();
+        let frozen = shop.get(&format!("auctions/{lot}/sale-terms"), &ann).await;
+        for terms in [shown, frozen] {
+            assert_eq!(terms["tax"]["inclusive"], is_inclusive, "{terms}");
+            assert_eq!(terms["withdrawal_days"], days, "{terms}");
+        }
+    }
+}
