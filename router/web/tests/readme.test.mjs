@@ -75,8 +75,8 @@ test('a visitor wins a lot in the demo, and follows the sale to its payout', { t
   await act.custom(visitor, MAX_BID, { max: true });
   // The celebration has the same link, but may be over before the card is charged.
   await page.click(b.at('wins'), { timeout: LOT_MS });
-  await page.waitForSelector('dialog[open] [data-progress=paid]', { timeout: LOT_MS });
-  const order = await openTab(`dialog[open] ${b.at('win-order')}`);
+  await page.waitForSelector(`${b.at('lots')} [data-progress=paid]`, { timeout: LOT_MS });
+  const order = await openTab(`${b.at('lots')} ${b.at('win-order')}`);
   await awaitStatus(order, 'shipped');
   await step(order, 'confirm_delivery');
   // The bots have no address.
@@ -87,10 +87,13 @@ test('a visitor wins a lot in the demo, and follows the sale to its payout', { t
   const orderPath = new URL(order.url()).pathname;
   await page.goto(consoleUrl());
   await chooseNext(page, labels);
-  await page.waitForSelector('[data-event=paid_out]', { timeout: LOT_MS });
-  await b.shot(page, 'readme-seller', { fullPage: true });
+  await page.waitForSelector(b.at('balance'));
+  // The order's page follows the payout, while the statement is read only once.
   await order.reload();
-  await order.waitForSelector(`${b.at('payout')}[data-status=paid]`);
+  await order.waitForSelector(`${b.at('payout')}[data-status=paid]`, { timeout: LOT_MS });
+  await page.reload();
+  await page.waitForSelector('[data-event=paid_out]');
+  await b.shot(page, 'readme-seller', { fullPage: true });
   await page.goto(consoleUrl());
   await chooseNext(page, labels);
   await page.waitForSelector(`a[href^="${orderPath}"]`);
