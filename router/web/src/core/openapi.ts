@@ -13575,7 +13575,7 @@ export interface components {
          * @description What a person must do for an amount. Later releases may add values.
          * @enum {string}
          */
-        WaitingStep: "approve_credit" | "review_limit" | "release_hold" | "add_account" | "fix_refusal" | "release_returned" | "decide_dispute" | "confirm_delivery" | "pay_by_hand";
+        WaitingStep: "approve_credit" | "review_limit" | "release_hold" | "add_account" | "fix_refusal" | "release_returned" | "decide_dispute" | "confirm_delivery" | "pay_by_hand" | "finish_refund";
         /** @description The payouts in one currency that wait for an export. */
         WaitingTransfers: {
             /**
