@@ -475,6 +475,16 @@ async fn a_message_that_no_store_has_is_removed_by_its_time() {
 }
 
 #[tokio::test]
+async fn a_wipe_with_an_inexact_time_finds_its_message() {
+    let site = Site::new().await;
+    let moderator = site.edge.staff("mo", Rights::MODERATOR);
+    archive_messages(&site.archive, "tea", &[message(4, "bob", "address")]).await;
+    let wipe = json!({"room": "tea", "chat_epoch": 1, "cseq": 4, "at_ms": 1_004});
+    assert_eq!(site.post(&moderator, WIPES, wipe).await, 200);
+    wait_until_wiped(&site.archive, "said/m-bob").await;
+}
+
+#[tokio::test]
 async fn a_repeated_wipe_overwrites_a_text_that_reached_the_archive_late() {
     let site = Site::new().await;
     let moderator = site.edge.staff("mo", Rights::MODERATOR);

@@ -63,15 +63,14 @@ pub async fn is_required(cx: &Context) -> Result<bool> {
     Ok(rules(cx).await?.is_some_and(|rules| rules.require != Trigger::Never))
 }
 
-/// Whether a seller's deadline has passed. Unlike [`admit`], it writes nothing, so any user's request may check it. A
-/// seller who has not listed, started or been paid under the current rules has no deadline yet.
+/// Whether a seller may not go public. Unlike [`admit`], it writes nothing, so any user's request may check it.
 #[erased::boxed]
 pub async fn is_overdue(cx: &Context, seller: &Id) -> Result<bool> {
     if !is_required(cx).await? {
         return Ok(false);
     }
     let status = status_of(cx, seller).await?;
-    Ok(status.due_ms.is_some() && standing(cx, seller, &status).await?.1 == Standing::Suspended)
+    Ok(standing(cx, seller, &status).await?.1 == Standing::Suspended)
 }
 
 /// Whether a seller may go public. It starts their grace period. A site that requires no identity causes no read.

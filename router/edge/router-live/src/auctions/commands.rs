@@ -194,6 +194,7 @@ pub(crate) async fn edit(
         version: tag.or(edit.version).ok_or_else(version_required)?,
         definition: to_definition(&state, edit.auction, &user, Some(&auction)).await?,
     };
+    gate::require_identity_if_scheduled(&state.commerce, &state.routes, &user, &auction).await?;
     let edited = submit_and_read(state.clone(), user, auction.clone(), key, action).await;
     let edited = edited.map_err(|problem| as_precondition_failure(tag, problem))?;
     let refreshed = show_rules::refresh_lot(&state.commerce, &auction, &edited).await;

@@ -210,6 +210,27 @@ async fn a_suspended_seller_adds_nothing_to_a_show_that_is_already_public() {
 }
 
 #[tokio::test]
+async fn new_rules_stop_a_seller_who_has_not_listed_under_them() {
+    let shop = Shop::new().await.with_registered_seller();
+    let show = prepare_show(&shop, json!({"title": "Tea"})).await;
+    shop.edge.draft(&shop.seller, "pot").await;
+    let start = json!({"start_at_ms": START_MS});
+    assert_eq!(post(&shop, "auctions/pot/schedule", start).await, "ok");
+    require_identity(&shop).await;
+    assert_eq!(pre_bid(&shop, "jar", &shop.edge.member("ann")).await, "not_open");
+    assert_eq!(
+        offer(&shop, &format!("/whip/{show}"), &shop.seller.token).await,
+        REFUSED
+    );
+    for (lot, expected) in [("pot", REFUSED), ("cup", "ok")] {
+        let mut edit = item(lot);
+        edit["version"] = shop.get(&format!("auctions/{lot}"), &shop.seller).await["version"].take();
+        let path = format!("auctions/{lot}");
+        assert_eq!(outcome(&shop, Method::PUT, &path, &shop.seller, edit).await, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_live_show_keeps_its_stream_when_its_seller_is_suspended() {
     let shop = Shop::new().await.with_registered_seller();
     let show = prepare_show(&shop, json!({"title": "Tea"})).await;

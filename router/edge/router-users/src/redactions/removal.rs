@@ -154,12 +154,18 @@ impl ModeratedChat {
     #[erased::boxed]
     pub async fn wipe(&mut self, position: Position, at_ms: Option<u64>) -> Result<(), Problem> {
         let unavailable = || Problem::edge(EdgeCode::Unavailable).with_detail("an archive is unavailable");
-        let is_missing = self
-            .select(at_ms, |message| (message.chat_epoch, message.cseq) == position)
-            .await;
+        let matches = |message: &ChatMessage| (message.chat_epoch, message.cseq) == position;
+        let mut is_missing = self.select(at_ms, matches).await;
+        if is_missing && at_ms.is_some() {
+            // The caller's time may be inexact.
+            is_missing = self.select(None, matches).await;
+        }
         if is_missing {
             let shown_ms = at_ms.filter(|_| is_past(at_ms));
             let shown_ms = shown_ms.ok_or_else(|| Problem::edge(EdgeCode::MessageNotFound))?;
+            // This tombstone hides the message whatever its time.
+            let deletion = Target::Message(self.room.clone(), position);
+            self.finish(deletion, Vec::new(), at_ms).await?;
             let target = Target::Text(self.room.clone(), position, shown_ms);
             return self.finish(target, Vec::new(), at_ms).await.map(drop);
         }

@@ -3,7 +3,7 @@
 //! An approved application is needed for everything. An accepted identity is needed only to go public, so that a seller
 //! can import lots and rehearse while staff verify theirs.
 
-use auction::{AuctionId, Id, Rights};
+use auction::{AuctionId, Id, Phase, Rights};
 use commerce_core::{
     context::Context,
     site::{
@@ -45,14 +45,38 @@ pub async fn require_identity_of_owner(
     user: &User,
     auction: &AuctionId,
 ) -> Result<(), Problem> {
+    match own_phase(cx, routes, user, auction).await? {
+        Some(_) => require_identity(cx, user).await,
+        None => Ok(()),
+    }
+}
+
+/// Admits an edit. A scheduled auction opens by itself, so an edit could put another item on sale.
+#[erased::boxed]
+pub async fn require_identity_if_scheduled(
+    cx: &Context,
+    routes: &ShardRouter,
+    user: &User,
+    auction: &AuctionId,
+) -> Result<(), Problem> {
+    match own_phase(cx, routes, user, auction).await? {
+        Some(Phase::Scheduled) => require_identity(cx, user).await,
+        _ => Ok(()),
+    }
+}
+
+/// `None` if the site requires no identity, or the auction is not the user's.
+async fn own_phase(
+    cx: &Context,
+    routes: &ShardRouter,
+    user: &User,
+    auction: &AuctionId,
+) -> Result<Option<Phase>, Problem> {
     if !selling::is_required(cx).await? {
-        return Ok(());
+        return Ok(None);
     }
     let view = routes.read(auction, Freshness::Linearizable).await?;
-    if view.definition.seller != user.id {
-        return Ok(());
-    }
-    require_identity(cx, user).await
+    Ok((view.definition.seller == user.id).then_some(view.phase))
 }
 
 /// Operators also start other sellers' lots.
@@ -86,7 +110,7 @@ pub async fn require_approval(cx: &Context, user: &User) -> Result<(), Problem> 
 #[erased::boxed]
 pub async fn require_may_list(cx: &Context, user: &User) -> Result<(), Problem> {
     require_approval(cx, user).await?;
-    // Starts the deadline, which `awaits_identity` relies on to keep a new show private.
+    // Starts the grace period.
     admit(cx, user).await?;
     let site = site::current(cx).await?;
     if site.documents.is_empty() {
