@@ -125,7 +125,10 @@ async fn check(archive: &Archive) {
     // Last, because an embedded archive's indexer deletes the events.
     archive.update_index().await.unwrap();
     assert_eq!(names(archive, &hundreds_list(archive), None, 2).await, ["a119", "a118"]);
-    assert_eq!(names(archive, &word_list(archive, "a04"), None, 99).await.len(), 10);
+    assert_eq!(names(archive, &word_list(archive, "a040"), None, 99).await, ["a040"]);
+    // A shared archive lists candidates by prefix, which the caller narrows to whole numbers.
+    let by_prefix = names(archive, &word_list(archive, "a04"), None, 99).await;
+    assert_eq!(by_prefix.len(), if archive.is_shared() { 10 } else { 0 });
     assert_eq!(names(archive, &word_list(archive, "none"), None, 9).await.len(), 0);
     assert_eq!(archive.checkpoint(3).await.unwrap(), Checkpoint::default());
     let checkpoint = Checkpoint {
