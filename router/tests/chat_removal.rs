@@ -626,7 +626,7 @@ async fn redis_loses_an_erased_name_however_old_its_message_is() {
 }
 
 #[tokio::test]
-async fn a_new_message_does_not_keep_an_erased_guests_name_in_redis() {
+async fn redis_loses_an_erased_guests_name_despite_a_new_message() {
     let home = tempfile::tempdir().unwrap();
     let server = Service::start("redis", home.path(), &[]);
     let site = Site::new().await;
