@@ -153,7 +153,7 @@ async function payOut({ seller, buyer, operator }, stripe) {
   await awaitWait(seller.page, 'reserve', RESERVE);
   await awaitBatch(seller.page, 'paid', BATCH);
   assert.match(await seller.page.textContent(b.at('payout-schedule')), /10%.*90 days/);
-  assert.match(await seller.page.textContent('[data-currency=USD] [data-account=balance]'), /balance\$7\.60/);
+  assert.equal(await seller.page.textContent(`${b.at('month-summary')} [data-figure=closing]`), '$7.60');
   await lookTwice(seller.page, 'earnings');
 
   const [transfer] = (await stripe.books()).balance_transfers;
