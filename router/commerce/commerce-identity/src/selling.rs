@@ -63,7 +63,7 @@ pub async fn is_required(cx: &Context) -> Result<bool> {
     Ok(rules(cx).await?.is_some_and(|rules| rules.require != Trigger::Never))
 }
 
-/// Whether a seller may not go public. Unlike [`admit`], it writes nothing, so any user's request may check it.
+/// Whether a missing identity has suspended a seller. Unlike [`admit`], it writes nothing, so any request may check it.
 #[erased::boxed]
 pub async fn is_overdue(cx: &Context, seller: &Id) -> Result<bool> {
     if !is_required(cx).await? {

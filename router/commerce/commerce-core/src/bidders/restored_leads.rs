@@ -1,4 +1,6 @@
-//! A removal can restore the lead of a new bidder who has since bid their limit elsewhere, so it must fit again.
+//! Enforces the limit for new bidders after a bid removal.
+//!
+//! The previous leader regains the lead, but may have used up their limit on other lots since they were outbid.
 
 use super::{
     history::BidderHistory,

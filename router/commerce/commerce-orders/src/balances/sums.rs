@@ -22,7 +22,7 @@ use order_model::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Each costs a read in every change of the seller's balance.
+/// The stuck lots whose refunds are summed. Each adds a read to every change of the seller's balance.
 const MAX_STUCK_REFUNDS: usize = 20;
 
 const ORDERS_PER_COMMIT: usize = 20;
@@ -183,7 +183,7 @@ pub(crate) async fn count_order(tx: &mut Transaction<'_>, order: &Order) -> Resu
         schedule_batch(tx, order.currency)?;
     }
     if before.stuck != after.stuck {
-        // That job updates the staff's list once the index has committed.
+        // A transaction cannot list its own writes, so the backfill job updates the staff's list after the commit.
         let seller = order.seller.clone();
         tx.schedule(&BackfillSums { seller })?;
     }

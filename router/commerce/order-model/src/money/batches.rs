@@ -234,7 +234,7 @@ impl BatchState {
         }
     }
 
-    /// Whether no batch has been sent since staff released the payouts.
+    /// Whether no batch has been sent since staff released the payouts, or ever.
     #[must_use]
     pub fn has_sent_none(&self) -> bool {
         self.last_ms.is_none()
