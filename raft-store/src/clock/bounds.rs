@@ -1,7 +1,25 @@
 //! The bounds of G4 and G5 (`docs/guarantees.md`) with the default options, for the checkers of test runs.
 //!
 //! `q` is the quorum allowance in milliseconds: the upper estimate of the round trip from a shard's leader to a
-//! majority of its voters. It is 0 on a LAN. The bounds on a close's delay assume that no edge's round trip exceeds it.
+//! majority of its voters. It is 0 on a LAN.
+//!
+//! - The *lead* is how far a leader may run its clock past committed time: 200 ms on a LAN, and otherwise 500 ms + 3q,
+//!   up to 1.2 s. An outage consumes at most the lead of bidding time, and a frozen process at most 50 ms.
+//! - The *grace period* is how long a new leader keeps the clock stopped: 150 ms + 2q. An outage delays a close by at
+//!   most its own length, the lead and the grace period.
+//! - Without a fault, a close reaches its first viewer within 400 ms + 4q plus the lead. The simulator also bounds the
+//!   commit itself, by `close_delay_ms` and one `retransmission_ms` for each lost packet.
+//!
+//! These cases widen the bounds:
+//!
+//! - If an edge's round trip to the leader exceeds `q`, the grace period follows that round trip instead.
+//! - If the outage cuts the leader off, `q` is its round trip to the farther follower. It declares the nearer one dead
+//!   first, and its estimate then follows the other.
+//! - Sparse ticks add `SPARSE_EXTRA_MS` to the lead. A shorter outage may then count as bidding time, unannounced.
+//!   They end one commit after an auction's last hour begins, or when a command arrives.
+//!
+//! At a distance, the stall that is recorded for a failover can be too short by the one-way delay between the two
+//! leaders. With 1% packet loss, the simulator allows q + 200 ms of stalls in five minutes.
 
 use super::ClockOptions;
 

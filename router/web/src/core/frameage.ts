@@ -1,6 +1,15 @@
 /**
- * Decides when the frame on screen counts as delayed, and when to request the mapping that dates WebRTC frames
- * (docs/web-app.md#the-age-of-the-video). Times are milliseconds on the page's monotonic clock.
+ * Decides when the frame on screen counts as delayed (G31), and when to request the mapping that dates WebRTC frames.
+ * Times are milliseconds on the page's monotonic clock.
+ *
+ * The price and the countdown use the WebSocket and do not wait for the video, so delayed video can still show the
+ * previous item while the controls bid on the next. The page therefore replaces "LIVE" with a delay badge, and asks for
+ * a confirmation of the first bid until the video has reached the lot's start. An undated frame, as after a join or a
+ * switch from HLS, does not count as current.
+ *
+ * A frame's age counts from its capture, so it includes a lagging encoder and grows while the video is frozen. The
+ * device's wall clock plays no part: HLS frames are dated by `PROGRAM-DATE-TIME` and the edge's clock, and WebRTC
+ * frames by their RTP timestamps and the socket's `capture` mapping.
  */
 import { delaySeconds } from './livehls';
 

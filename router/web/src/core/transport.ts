@@ -1,7 +1,18 @@
 /**
- * Chooses between WebRTC and HLS for one viewer (docs/web-app.md#delayed-video). `step` is a pure state machine: it takes
- * what both players report, and returns which should run and which is shown. A player is shown only once it has a frame,
- * and the other runs until then, so a switch never blanks the video.
+ * Chooses between WebRTC and HLS for one viewer. `step` is a pure state machine: it takes what both players report, and
+ * returns which should run and which is shown. A player is shown only once it has a frame, and the other runs until
+ * then, so a switch never blanks the video.
+ *
+ * HLS is seconds behind, but WebRTC capacity is scarce and part of it is reserved for bidders:
+ *
+ * - HLS starts at once if only the reserve is free or the browser has no WebRTC, and otherwise when WebRTC fails to
+ *   connect or stalls. A spectator whose HLS works stays on it, even when capacity frees up.
+ * - A viewer who starts bidding gets WebRTC, and may use the reserve. An idle bidder returns to HLS if capacity is
+ *   still short, but only between lots.
+ * - A spectator tries WebRTC again if HLS is down for long, or cannot play the stream. The offer then no longer says
+ *   that HLS would do, so the SFU may admit it to half of the reserve.
+ *
+ * A whole room sees the same failure at once, so fallbacks and retries are spread over a window that grows with it.
  */
 import { FIRST_FRAME_MS, stallFallbackMs } from './playback';
 

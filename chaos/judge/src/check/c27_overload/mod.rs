@@ -1,8 +1,29 @@
 //! C27: under overload, clocks and closes stay on time, goodput stays up, refusals are quick and have no effect, and
 //! the cluster recovers when the load ends (G21).
 //!
+//! The load is a mix of bids, joins, reads and sales at two to four times the cluster's peak, from clients that do not
+//! retry. Under it:
+//!
+//! - The cluster serves at least half of its peak rate.
+//! - 95% of the requests are served within 5 s, or refused within 2 s.
+//! - A shard's clock stalls for at most 250 ms in all.
+//! - The close of an auction without bids reaches its first viewer at most 250 ms late.
+//! - From 3 s after the load ends, 95% of the requests are served within 1 s.
+//!
 //! A refusal must never have an effect. The limits on time apply only to what does not overlap a fault, because a
 //! failover stalls clocks and loses requests at any load. C8, C9 and C12 bound those.
+//!
+//! The first two rules always apply. The others leave out whatever overlaps a fault or the 3 s after it.
+//!
+//! - A `busy` or `rejected` write was not applied, and an `ok` write was.
+//! - Every quiet close reaches a viewer.
+//! - A quiet close is at most 250 ms late, and a shard's clock stalls for at most 250 ms in all.
+//! - Requests are served at half of `peak_per_s` or more.
+//! - 95% of the sent requests are served, or refused as `busy` within 2 s.
+//! - From 3 s after the overload, 95% of them are served within 1 s.
+//!
+//! C27 is *unknown* unless the crowd sent twice the peak, a write was refused, a quiet auction closed during the
+//! overload, and requests were sent after the recovery.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,17 @@
 //! A replica's files on a faulty disk: what they cost, what they keep, and what they no longer hold.
+//!
+//! G45 makes the same change to two stores, one with ten times the data, and compares the bytes. Here the larger store
+//! may need 1.1 times as many to start or to write a snapshot, and 3 times as many if the snapshot merges. The tests of
+//! the cold store, backup checkpoints and catch-up each allow 1.5 times.
+//!
+//! G45 does not cover:
+//!
+//! - Compaction, in which a merge also copies the live blocks out of packs that are less than half live.
+//! - A first backup, a new replica and a restore, which move all the data.
+//! - Background verification, and the backup's periodic listing of all blocks and reading of its index blocks.
+//! - A start that must rebuild the lookup trees of finished auctions, and so reads their whole index.
+//! - Erasure, the archive, and the search index, which a starting node verifies in full.
+//! - A whole node's CPU time and memory.
 
 mod crashes;
 #[path = "../../../../tests/storage/frames.rs"]

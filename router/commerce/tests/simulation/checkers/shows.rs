@@ -1,4 +1,8 @@
 //! G18: a show runs its lots one at a time, and whatever it has begun is completed.
+//!
+//! After a crash, a chosen lot opens and its result is recorded. An ended show cancels its lot, closes its stage and
+//! leaves the home page. When a show goes live, each follower who wants a push message gets at least one, unless the
+//! seller's followers were alerted in the last 30 minutes or the follower's shard stays unavailable for that long.
 
 use super::decode;
 use crate::{

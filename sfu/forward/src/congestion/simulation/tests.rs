@@ -1,4 +1,13 @@
-//! The controller's targets, each over several seeds.
+//! The controller's targets, each over several seeds. They include the bounds of G30.
+//!
+//! The links carry at least 400 kbit/s, with a round trip of 50 ms and a queue of 60 kB. The bounds apply from 3 s
+//! after the viewer joins or the link narrows, or from 6 s with a queue of 8 kB or 1 MB.
+//!
+//! - A viewer with TWCC and RTX is sent at most 1.15 times the link's rate in each second. For 90% of the time, the
+//!   link's queue delays audio and bids by at most 50 ms.
+//! - A viewer with only receiver reports is sent at most 1.15 times the rate on average, as checked at 1 Mbit/s. Its
+//!   link can be congested for seconds at a time.
+//! - A viewer without feedback is not limited. During an outage, the last rate continues.
 
 use super::{Conditions, Sample, Setup, simulate};
 use crate::congestion::controller::{CongestionController, PacketKind};
