@@ -52,7 +52,16 @@ pub(super) enum ClientFrame {
         /// Shard time at which this `id` was first sent.
         sent: Option<u64>,
     },
-    /// Posts a chat message.
+    /// Posts a chat message, at most 10 in 10 s.
+    ///
+    /// It is refused with `seller_name` if the sender's name looks like the seller's or claims that role, and with
+    /// `staff_name` if it looks like the site's or has a title such as Admin or Moderator that the sender lacks. Names
+    /// are compared by their confusable skeletons (Unicode Technical Standard #39), ignoring added digits and words
+    /// such as "official". If the seller's name has at least twelve letters, eight in several words, or four Korean
+    /// syllables, a name must also not contain it or be one edit away.
+    ///
+    /// An edge notices a seller's new name within 10 s. If it has never been able to read it, the message fails with
+    /// `unavailable`.
     Chat {
         a: String,
         id: String,
@@ -63,9 +72,10 @@ pub(super) enum ClientFrame {
     React { a: String, kind: String },
     /// Requests the edge's time.
     Ping { c: f64 },
-    /// Requests the mapping from a media session's RTP timestamps to capture time.
+    /// Requests the mapping from a media session's RTP timestamps to capture time. `media` is the last segment of
+    /// the WHEP session's `Location`. Any edge can respond.
     Capture { media: String },
-    /// Reports measured video latency, in milliseconds per stage.
+    /// Reports measured video latency, in milliseconds per stage, for a metric. Send it at most once a second.
     Latency {
         #[schema(value_type = std::collections::BTreeMap<String, f64>)]
         legs: (),

@@ -42,6 +42,11 @@ pub(crate) struct TokenBody {
 }
 
 /// Issue a guest token. A request with a valid guest token renews it for the same guest.
+///
+/// The role `seller` needs `auth.guest_sellers`. A guest who gives no name gets a generated one, such as `Otter482135`.
+///
+/// The guest's id starts with `guest-` and holds 14 characters of the name, or 20 ASCII letters and digits. Viewers who
+/// have seen none of the guest's chat messages see a longer name shortened.
 #[utoipa::path(post, path = "/api/v1/auth/guest", tag = "signin", request_body = Guest,
     responses((status = 200, body = TokenBody), Problems<422, 429>))]
 pub(crate) async fn guest(

@@ -50,6 +50,8 @@ pub(crate) struct Proof {
 
 /// Link an identity to the caller's account. Returns `identity_taken` if the identity has its own account with
 /// activity.
+///
+/// An account can have eight identities. Activity means auctions, bids or roles.
 #[utoipa::path(post, path = "/api/v1/me/identities", tag = "identities", request_body = Proof,
     responses((status = 200, body = profile::AccountBody), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn add(

@@ -91,6 +91,11 @@ pub(crate) struct LoginQuery {
 }
 
 /// Start a login. Redirects (303) to the provider, which redirects back to `/auth/{provider}/callback`.
+///
+/// `back` is the path on this site to return to. `link` is a ticket from `/api/v1/me/identities/ticket`.
+///
+/// A browser remembers up to ten logins for a week, so each tab returns to its own page. A user who spends over ten
+/// minutes at the provider is redirected through it once more. A link is never restarted, and needs a new ticket.
 #[utoipa::path(get, path = "/auth/{provider}", tag = "signin",
     params(("provider" = String, Path), ("back" = Option<String>, Query),
     ("login_hint" = Option<String>, Query), ("link" = Option<String>, Query),
@@ -175,6 +180,13 @@ pub(crate) struct CallbackQuery {
 /// `#linked=PROOF` for `/api/v1/me/identities`, or `#sign-in-failed=CODE`. An expired or used login is sent through
 /// the provider once more.
 /// With `errors=detailed`, a banned user gets `#banned=TOKEN`, which can only read, export and delete their account.
+///
+/// `CODE` is `denied` (the user cancelled, or the provider refused them), `provider` (it is down, or sent an invalid
+/// response) or `unproven` (the response belongs to no login of this browser).
+///
+/// `errors=detailed` adds `blocked` (the account is banned and erased), `expired` (the login expired twice in a row, or
+/// a link has expired or is complete), `misconfigured` (the site's client secret, scopes, algorithms or clock are
+/// wrong) and `unavailable` (the cluster could not store the session).
 #[utoipa::path(get, path = "/auth/{provider}/callback", tag = "signin",
     params(("provider" = String, Path), ("code" = Option<String>, Query),
     ("state" = Option<String>, Query), ("iss" = Option<String>, Query), ("error" = Option<String>, Query)),

@@ -82,6 +82,9 @@ pub(crate) struct MyAuctionPage {
 }
 
 /// List the caller's auctions.
+///
+/// Only the last 500 are listed. `what=bought` uses the index of purchases instead, which gets a lot moments after its
+/// close or offer. `/api/v1/me/history` has no such limit.
 #[utoipa::path(get, path = "/api/v1/me/auctions", tag = "watchlist", params(MyAuctionsQuery),
     responses((status = 200, body = MyAuctionPage), Problems<400, 401, 403, 404, 422>))]
 pub(crate) async fn list(

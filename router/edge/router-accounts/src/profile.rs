@@ -136,6 +136,11 @@ pub(crate) struct RenameRequest {
 }
 
 /// Change the caller's display name. Existing tokens keep the old name until they expire.
+///
+/// A name has 1 to 40 characters and is not unique. Direction marks and invisible characters are removed. A name with
+/// nothing visible, or with a control character, is `invalid`, and one with a word of `chat.banned_words` is
+/// `banned_name`. A new account starts with its name at the provider, or with a generated one if that is empty or has a
+/// banned word.
 #[utoipa::path(put, path = "/api/v1/me", tag = "me", request_body = RenameRequest,
     responses((status = 200, body = AccountBody), Problems<401, 403, 422>))]
 pub(crate) async fn change(

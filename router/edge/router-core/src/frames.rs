@@ -48,6 +48,7 @@ pub struct RedactedUser {
 #[derive(Serialize, ToSchema)]
 #[serde(tag = "t", rename_all = "lowercase")]
 pub enum ServerFrame<'a> {
+    /// The greeting, and the response to the client's `hello`. `s` is the edge's monotonic clock in milliseconds.
     Hello {
         node: u64,
         region: &'a str,
@@ -60,7 +61,8 @@ pub enum ServerFrame<'a> {
         /// The base URL for `/hls/`, or empty for this edge's own. Absent from releases without HLS.
         #[schema(required = false)]
         hls_base_url: &'a str,
-        /// Base URLs of up to three other edges with room, for failover.
+        /// Base URLs of up to three other edges with room, for failover. Empty if `auth.url` is set, because their
+        /// URLs are then internal.
         edges: Vec<String>,
         /// Whether this is a demo, whose nodes anyone may list. Absent from older releases.
         #[schema(required = false)]
@@ -69,6 +71,9 @@ pub enum ServerFrame<'a> {
         capabilities: &'static [&'static str],
         hears: &'static [&'static str],
     },
+    /// Replaces the client's state of an auction. Only the seller and operators can join a draft. One also follows a
+    /// `remove` event, unless there are newer events already. In state mode it replaces that event, which is then in
+    /// `recent`.
     Snap {
         a: &'a str,
         epoch: u64,
@@ -76,7 +81,8 @@ pub enum ServerFrame<'a> {
         auction: AuctionBody,
         recent: Vec<EventBody>,
     },
-    /// A show and its queue. Sent after `join`, and on each change.
+    /// A show and its queue. Sent after `join`, and on each change. A client with `deltas` gets one again if it is more
+    /// than 16 changes behind.
     Show {
         a: &'a str,
         show: &'a api::Show,
@@ -107,19 +113,13 @@ pub enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         show_title: Option<&'a str>,
     },
-    Resumed {
-        a: &'a str,
-        epoch: u64,
-        offset: u64,
-    },
-    Event {
-        a: &'a str,
-        event: EventBody,
-    },
-    Changed {
-        a: &'a str,
-        auction: AuctionBody,
-    },
+    /// The response to a `join` with `epoch` and `offset`, if the missed events follow.
+    Resumed { a: &'a str, epoch: u64, offset: u64 },
+    /// An auction's next event. In large rooms, events other than a close are delayed for up to 50 ms.
+    Event { a: &'a str, event: EventBody },
+    /// An auction that is not yet live was edited.
+    Changed { a: &'a str, auction: AuctionBody },
+    /// An auction's current price, in state mode or for a client that has fallen behind and is about to get a `snap`.
     State {
         a: &'a str,
         price: u64,
@@ -137,13 +137,17 @@ pub enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         events: Option<Vec<EventBody>>,
     },
-    /// State mode: everything that changed in a room since the previous batch.
+    /// State mode: everything that changed in a room since the previous batch. `snap`, `verdict`, `problem`, `pong`,
+    /// `terms`, `standing` and `ended` are never batched.
     Batch {
         a: &'a str,
         /// Server frames, to be handled in order.
         #[schema(value_type = Vec<Object>)]
         frames: Vec<&'a serde_json::value::RawValue>,
     },
+    /// The shard clock read `now` (± `err_ms`) when the edge's monotonic clock read `s`. `held` means that it is
+    /// stalled. Sent after `join`, every 2 s (30 s in state mode), and when the deadline changes or the clock stalls or
+    /// resumes.
     Clock {
         a: &'a str,
         now: u64,
@@ -156,6 +160,7 @@ pub enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         delay_ms: Option<u32>,
     },
+    /// The response to a `bid`: the shard's `verdict`, or a `problem` if the edge refused the bid or got no decision.
     Verdict {
         a: &'a str,
         id: &'a str,
@@ -164,33 +169,24 @@ pub enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         problem: Option<Problem>,
     },
-    Chat {
-        a: &'a str,
-        chat: ChatBody,
-    },
-    /// To the sender of a repeated chat message: the room has already received it.
-    Posted {
-        a: &'a str,
-        id: &'a str,
-    },
+    /// A chat message. From 200 viewers, a client gets a sample of 15 messages a second, plus its own, the seller's and
+    /// the moderators'.
+    Chat { a: &'a str, chat: ChatBody },
+    /// To the sender of a repeated chat message: it is among the room's last 200, and is not broadcast again.
+    Posted { a: &'a str, id: &'a str },
     /// The latest users whose chat messages or names must no longer be shown.
-    Redacted {
-        a: &'a str,
-        users: Vec<RedactedUser>,
-    },
+    Redacted { a: &'a str, users: Vec<RedactedUser> },
     /// A chat message was deleted.
-    Gone {
-        a: &'a str,
-        chat_epoch: u64,
-        cseq: u64,
-    },
-    /// The chat's moderation settings.
+    Gone { a: &'a str, chat_epoch: u64, cseq: u64 },
+    /// The chat's moderation settings. Sent after `join`, and on each change.
     #[serde(rename = "house")]
     ChatSettings {
         a: &'a str,
         #[serde(rename = "house")]
         settings: ChatSettingsBody,
     },
+    /// The size of the audience, in which a signed-in user counts once per edge. Sent at most once a second. A new
+    /// count can wait for the room's next frame, for 10 ms per viewer and at most 10 s.
     Counts {
         a: &'a str,
         viewers: u64,
@@ -203,7 +199,7 @@ pub enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         reserve_met: Option<bool>,
     },
-    /// Reaction totals across all viewers.
+    /// Reaction totals across all viewers, at most once a second. They restart after a failover.
     Felt {
         a: &'a str,
         heart: u64,
@@ -211,7 +207,7 @@ pub enum ServerFrame<'a> {
         fire: u64,
         wow: u64,
     },
-    /// Display names of registered users, by id.
+    /// Display names of the newest 64 accounts in the room, by id.
     Names {
         a: &'a str,
         names: std::collections::BTreeMap<&'a str, &'a str>,
@@ -224,12 +220,11 @@ pub enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         original_items: Option<Vec<MediaBody>>,
     },
-    /// A lot's shipping fees and commission. Sent after a `join` with `viewer_state`, and on each change.
-    Terms {
-        a: &'a str,
-        terms: SaleTerms,
-    },
-    /// The signed-in user's own position. Sent after a `join` with `viewer_state`, once the auction has opened.
+    /// A lot's shipping fees and commission. Sent after a `join` with `viewer_state`, and on each change. Until the
+    /// lot starts, they can be 10 s old.
+    Terms { a: &'a str, terms: SaleTerms },
+    /// The signed-in user's own position. Sent after a `join` with `viewer_state`, once the auction has opened, and
+    /// again after a new `snap` or a sign-in.
     Standing {
         a: &'a str,
         /// The user's id. A frame may still be on its way when a `hello` changes the user.
@@ -247,7 +242,7 @@ pub enum ServerFrame<'a> {
         clip: Option<ClipBody>,
         recordings: Vec<RecordingBody>,
     },
-    /// A transient notice for the signed-in user, after a `join` with `notices`.
+    /// A transient notice for the signed-in user, after a `join` with `notices`. Earlier events are not reported.
     Notice {
         a: &'a str,
         user: &'a str,
@@ -275,9 +270,11 @@ pub enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         a: Option<&'a str>,
         /// Opaque. If it equals that of the previous frame, even one from another edge, nothing has changed.
+        /// Absent when a followed seller goes live, which is not repeated after a reconnect.
         #[serde(skip_serializing_if = "Option::is_none")]
         version: Option<String>,
     },
+    /// The response to a `ping`. It echoes `c`, and `s` is the edge's monotonic clock when the ping arrived.
     Pong {
         #[schema(value_type = f64)]
         c: &'a serde_json::Number,
@@ -286,11 +283,14 @@ pub enum ServerFrame<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         reserve_ms: Option<u32>,
     },
+    /// The response to a `capture`, from which a viewer computes the latency of its video.
     Capture {
         media: &'a str,
         #[serde(skip_serializing_if = "Option::is_none")]
         line: Option<CaptureBody>,
     },
+    /// Reports an unparseable frame, a failed `join` or `watch` (with `a`), or a rejected chat message (with `a` and
+    /// `id`).
     Problem {
         problem: Problem,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -306,8 +306,11 @@ pub enum ServerFrame<'a> {
 pub struct CaptureBody {
     /// RTP timestamp of a frame captured at `s`.
     pub rtp: u32,
+    /// RTP ticks per second.
     pub rate: u32,
+    /// The edge's monotonic clock, in milliseconds.
     pub s: f64,
+    /// The frame's age at each node, origin first, including any lag of the seller's encoder.
     pub legs_ms: Vec<f64>,
     /// `true` while video is paused for lack of bandwidth and audio continues. Absent otherwise.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

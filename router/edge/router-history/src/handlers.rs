@@ -157,6 +157,9 @@ async fn apply_names_and_tombstones(
 }
 
 /// List an auction's full chat history.
+///
+/// The seller and staff also see removed messages, with `deleted_by`. The messages of an erased account have an empty
+/// `name`. Returns 503 while the edge cannot reach the shard that records removals.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/history", tag = "chat", params(("id" = String, Path), PageQuery),
     responses((status = 200, body = ChatHistoryPage), Problems<400, 404, 429, 503>))]
 pub async fn chat(
@@ -192,6 +195,8 @@ pub(crate) struct ModerationPage {
 }
 
 /// List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors.
+///
+/// Actions are listed under their deprecated `kind` names.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation-log", tag = "chat",
     params(("id" = String, Path), PageQuery),
     responses((status = 200, body = ModerationPage), Problems<400, 401, 403, 404, 503>))]

@@ -54,6 +54,8 @@ fn is_staff(user: &User) -> bool {
 
 /// Remove a user's messages so far from the chat of an auction or a show, and from its history. For its moderators.
 /// The seller's own request covers all of their chats.
+///
+/// Returns 422 if the user has no message in that chat and `at_ms` is missing.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/removals", tag = "chat",
     params(("id" = String, Path)), request_body = ChatRemovalRequest,
     responses((status = 200, body = ChatRemoval), Problems<401, 403, 404, 422, 429, 503>))]
@@ -79,6 +81,8 @@ pub(crate) async fn remove_in_chat(
 
 /// Remove a user's messages so far from every chat and its history. For moderators and operators. Recorded in the audit
 /// log.
+///
+/// It also covers the messages of the next 5 seconds.
 #[utoipa::path(post, path = "/api/v1/admin/chat/removals", tag = "chat", request_body = ChatRemovalRequest,
     responses((status = 200, body = ChatRemoval), Problems<401, 403, 422, 429, 503>))]
 pub(crate) async fn remove_everywhere(
@@ -110,6 +114,9 @@ pub(crate) struct ChatWipeRequest {
 }
 
 /// Delete a chat message and overwrite its stored text. For moderators and operators. Recorded in the audit log.
+///
+/// The message may already be deleted. Its text is overwritten in the chat's history, the sender's export and the
+/// moderation log, and deleted from Redis. Returns 503 while an archive is unavailable.
 #[utoipa::path(post, path = "/api/v1/admin/chat/wipes", tag = "chat", request_body = ChatWipeRequest,
     responses((status = 200, body = ChatRemoval), Problems<401, 403, 404, 409, 422, 429, 503>))]
 pub(crate) async fn wipe(

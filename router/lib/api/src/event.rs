@@ -62,7 +62,7 @@ pub struct Event<S = String> {
     /// When a pause ends automatically.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<u64>,
-    /// Length in ms of a timed pause, an extension or a clock stall, or the time that a `remove` added.
+    /// Length in ms of the pause before a `resume`, an extension or a clock stall, or the time that a `remove` added.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dms: Option<u64>,
     /// In a `close`, the outcome.

@@ -68,6 +68,9 @@ pub struct ExportState {
 }
 
 /// Export all data of the caller's account.
+///
+/// The response is streamed, and breaks off if a part cannot be read, so treat invalid JSON as a failure. `records` has
+/// its values as they are stored, so their fields can change between releases.
 #[utoipa::path(get, path = "/api/v1/me/export", tag = "export",
     responses((status = 200, body = ExportBody), Problems<401, 403, 503>))]
 pub async fn export(

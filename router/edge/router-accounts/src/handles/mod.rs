@@ -59,6 +59,9 @@ pub(crate) struct HandleBody {
 
 /// Claim a handle and release the previous one, which stays reserved for the caller for 180 days. Returns 409
 /// `handle_taken` if it is in use or reserved, and `handle_limit` for a sixth handle within 180 days.
+///
+/// The profile page is at `/u/{handle}`. A reserved handle leads nowhere. After an erasure, nobody can take the
+/// account's handles for 180 days.
 #[utoipa::path(put, path = "/api/v1/me/handle", tag = "handles", request_body = HandleRequest,
     responses((status = 200, body = profile::AccountBody), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn take(

@@ -27,6 +27,13 @@ pub(crate) struct BiddingRules {
 }
 
 /// Get the site's rules for bidders.
+///
+/// `card` needs a card processor. A site without an identity provider offers only `anyone`. Levels below
+/// `bidders.min_level` are left out.
+///
+/// The access token's `bidding` claim has the values `address`, `card`, `established` (exempt from the limit for new
+/// bidders) and `suspended`. A token without the claim counts as that of a new bidder with an empty wallet, and so may
+/// one that was issued while the bidder's shard was unreadable.
 #[utoipa::path(get, path = "/api/v1/bidding", tag = "bidders", responses((status = 200, body = BiddingRules)))]
 pub(crate) async fn rules(State(state): State<Arc<BiddersState>>) -> axum::Json<BiddingRules> {
     let bidder_levels = levels::offered(&state.auctions.options, &state.auctions.commerce);
@@ -129,6 +136,18 @@ impl BidderRecord {
 }
 
 /// Get the caller's paid orders and strikes.
+///
+/// An order counts as paid while the buyer has paid prices of at least 2% of its currency's limit for new bidders, less
+/// refunds. A lost chargeback undoes it. An order does not count if its seller shares a card with the buyer, or if its
+/// currency has no limit while others have one.
+///
+/// A chargeback earns no strike if any lot of that payment was unshipped after its deadline, had a banned seller, had a
+/// complaint that staff had not taken up, or had a refund that had not been sent. Its strike is removed if the bank
+/// changes its decision, or the seller is banned later.
+///
+/// A cancellation by the seller earns a strike only if the card was declined or removed. A cancellation by an operator
+/// earns none, nor does an unpaid second-chance offer, or a win that the site or the seller kept the buyer from paying.
+/// The lots of one order earn one strike together, but a lot that is won after that strike can earn another.
 #[utoipa::path(get, path = "/api/v1/me/bidding", tag = "bidders",
     responses((status = 200, body = BidderRecord), Problems<401, 403>))]
 pub(crate) async fn own_record(
@@ -154,6 +173,8 @@ pub(crate) async fn any_record(
 }
 
 /// Clear all strikes of an account or a guest. For moderators and operators. Recorded in the audit log.
+///
+/// Staff cannot clear their own strikes.
 #[utoipa::path(delete, path = "/api/v1/admin/bidders/{id}/strikes", tag = "bidders", params(("id" = String, Path)),
     responses((status = 200, body = BidderRecord), Problems<401, 403, 422>))]
 pub(crate) async fn clear_strikes(

@@ -52,6 +52,14 @@ pub(crate) async fn get(
 }
 
 /// Change a seller's lists in all of their shows and lots. The seller's moderators may change only the words.
+///
+/// The lists hold 500 barred users, 200 words and 20 moderators. A full list returns `limit`. The response comes once
+/// every room that has not closed has the change. It is safe to repeat the request, and after a 504 a change that was
+/// stored still reaches the remaining rooms. A removed entry can still refuse chat messages for 3 seconds.
+///
+/// Barring a user also dismisses them as a moderator. A dismissed moderator loses their rights in closed rooms too.
+/// Erasing an account ends its appointments, but not its bars. Entries that are added to a single room do not reach
+/// these lists, because a moderator of one show must not gain rights in the others.
 #[utoipa::path(post, path = "/api/v1/sellers/{id}/moderation", tag = "chat", params(("id" = String, Path)),
     request_body = ModerationListChange,
     responses((status = 200, body = SellerModeration), Problems<401, 403, 404, 409, 422, 429, 504>))]

@@ -117,6 +117,9 @@ pub(crate) async fn index(
 ///
 /// It is a keyframe as the seller sent it: a WebP image for VP8, and an MP4 of one frame for H.264 and VP9. Credentials
 /// are ignored.
+///
+/// AV1 has no preview, and returns 404. The caller does not count as a viewer. The origin takes a new frame at most
+/// every 15 s, and a CDN may cache the response for 5 s.
 #[utoipa::path(get, path = "/hls/{id}/preview", tag = "hls", params(("id" = String, Path)),
     responses((status = 200, content(("image/webp"), ("video/mp4"))), Problems<404, 409, 503>))]
 pub(crate) async fn preview(
@@ -135,6 +138,13 @@ pub(crate) async fn preview(
 /// Get a media playlist, an initialization segment, a segment or a part of a live stream.
 ///
 /// A blocking playlist reload, or a request for a hinted part, is held for up to 10 s.
+///
+/// Returns 400 if the `_HLS_` parameters are invalid or too far ahead. Other query parameters are ignored. Delta
+/// updates (`_HLS_skip`) and range requests are not supported. Playlists are compressed for a client that accepts gzip.
+///
+/// A file is `public` for its lifetime, except that a media playlist without `_HLS_msn` is `no-store`. A 404 for a
+/// missing publisher or an expired URL, and `unsupported_codec`, may be cached for a second. Other errors are
+/// `no-store`.
 #[utoipa::path(get, path = "/hls/{id}/{generation}/{file}", tag = "hls",
     params(("id" = String, Path), ("generation" = String, Path), ("file" = String, Path), ReloadQuery),
     responses((status = 200, content((String = "application/vnd.apple.mpegurl"), ("video/mp4"))),

@@ -55,6 +55,9 @@ impl Gallery {
 }
 
 /// List an item's images and videos. The seller also sees those that are not ready.
+///
+/// For anyone but the seller, the list may be a second old. A copy of a lot lists only its own media, not those that it
+/// shares.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/media", tag = "item_media", params(("id" = String, Path)),
     responses((status = 200, body = Gallery), Problems<404, 409>))]
 pub(crate) async fn list(
@@ -190,6 +193,9 @@ pub(crate) async fn cover(
 }
 
 /// Get a file of an image or video.
+///
+/// Each width of an image is available as `wWIDTH.webp` and `wWIDTH.avif`, and up to 960 pixels as `wWIDTH.jpg`. Files
+/// never change. Responses link to the same files under `/goods/`, which CDNs have already cached.
 #[utoipa::path(get, path = "/item-media/{id}/{media}/{file}", tag = "item_media",
     params(("id" = String, Path), ("media" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), Problems<403, 404, 416>))]

@@ -135,6 +135,12 @@ fn store_unavailable(why: object_store::Error) -> Problem {
 /// Start uploading an image (JPEG, PNG, GIF, WebP, HEIC, AVIF; 100 MB, 250 megapixels, 32,766 pixels a side) or a video
 /// (MP4, QuickTime, WebM, Matroska; 2 GB, 10 minutes, 8192x4352). For the seller. `Location` is the tus 1.0.0 upload
 /// URL. It fails with `upload_quota` if the file does not fit in the seller's quota.
+///
+/// An item has at most 24 images and videos. Images are scaled to fit 1920x16383. HDR gain maps, Dolby Vision metadata
+/// and audio in uncommon codecs are dropped.
+///
+/// If the server has lost an item's files, the next upload that becomes ready takes their place, preferably that of a
+/// lost file with the same name. A closed auction accepts one upload for each lost file.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/media", tag = "uploads",
     params(("id" = String, Path), ("upload-length" = u64, Header, minimum = 1, maximum = 2147483648_u64), ("upload-metadata" = Option<String>, Header)),
     responses((status = 201), Problems<400, 401, 403, 404, 409, 413>))]

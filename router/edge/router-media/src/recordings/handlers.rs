@@ -55,6 +55,9 @@ pub(crate) struct RecordingList {
 }
 
 /// List an auction's recordings, from its opening until shortly after its close. The seller sees them in full.
+///
+/// Recordings are served as HLS and MP4, and those of VP8 play only as MP4. The public list has an `ETag`, and a cache
+/// may keep it for a second.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/recordings", tag = "recordings", params(("id" = String, Path)),
     responses((status = 200, body = RecordingList), (status = 304), Problems<404, 503>))]
 pub(crate) async fn list(

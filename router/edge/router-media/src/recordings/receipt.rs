@@ -125,6 +125,9 @@ pub(super) fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Cli
 }
 
 /// Get the receipt of a sale, with its final bids and a clip of the close.
+///
+/// The clip runs from 10 s before the close to 3 s after it, and continues across a change of resolution or of tracks.
+/// The response has an `ETag`, and a cache may keep it for a second.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/receipt", tag = "receipt",
     params(("id" = String, Path), ReceiptQuery),
     responses((status = 200, body = ReceiptBody), (status = 304), Problems<404, 503>))]

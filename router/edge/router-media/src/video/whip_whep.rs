@@ -329,6 +329,9 @@ pub(crate) async fn publish(
 }
 
 /// Watch a stream (WHEP).
+///
+/// Returns 503 with `Retry-After` if all SFUs are full. Through one edge, an account may hold three sessions of the
+/// bidders' reserve, and the other viewers at one address eight. The seller is exempt from the reserve.
 #[utoipa::path(post, path = "/whep/{id}", tag = "media", params(("id" = String, Path), OfferQuery, ViewerQuery),
     request_body(content = String, content_type = "application/sdp"),
     responses((status = 201, body = String, content_type = "application/sdp"), Problems<409, 415, 503>))]

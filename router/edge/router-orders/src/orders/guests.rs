@@ -25,6 +25,14 @@ pub(crate) struct GuestClaim {
 }
 
 /// Move a guest's orders into the caller's account. Idempotent.
+///
+/// The account gets the guest's orders as buyer and seller, pre-bids, paid orders and strikes. Listings and shows still
+/// need the guest's token, which is revoked when the account is erased.
+///
+/// Bids in running auctions keep the guest's id, and the public history does not link the two ids. While the guest
+/// leads, the account cannot raise the guest's maximum. Its bids are rejected with `leading`, unless they reach the
+/// buy-now price or the lot is below its reserve. The guest's bids and wins do not count against the account's limit
+/// for new bidders.
 #[utoipa::path(post, path = "/api/v1/me/guests", tag = "orders", request_body = GuestClaim,
     responses((status = 204), Problems<401, 403, 409, 422>))]
 pub(crate) async fn claim(

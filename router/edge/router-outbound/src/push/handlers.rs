@@ -57,6 +57,17 @@ pub(crate) struct SubscribeRequest {
 }
 
 /// Subscribe this session to push notifications about the caller's auctions, until it logs out.
+///
+/// Create the subscription with `PushManager.subscribe`, with the key from `GET /api/v1/push` as
+/// `applicationServerKey`.
+///
+/// The encrypted payload (RFC 8291) is `{kind, auction, title, price, currency}` for the kinds `outbid`, `restored`
+/// (leading again after a removal), `soon`, `begun`, `won`, `offered` and `declined`. `message` and `delivered` have
+/// `{kind, auction, offer, title}`, and the start of a saved show is `live`. Any other activity has
+/// `{kind, title, heading: {en, ko}, path, tag}`, so a service worker can show a kind that it does not know.
+///
+/// A burst of bids produces one notification. A leader change can repeat a notification of the last 30 seconds, and a
+/// longer outage can lose one.
 #[utoipa::path(put, path = "/api/v1/me/push", tag = "push", request_body = SubscribeRequest,
     responses((status = 204), Problems<401, 403, 404, 422>))]
 pub(crate) async fn subscribe(

@@ -157,6 +157,12 @@ fn scan(catalog: &Catalog, params: &ShowSearchQuery) -> Matches {
 
 /// Search the live and upcoming shows, their queued lots, and descriptions. If nothing matches exactly, each word may
 /// have one typo. Results may be a few seconds old, and a CDN may cache them for another second.
+///
+/// `q` has the syntax of `/api/v1/search`, but descriptions are matched without typos or initial consonants. A show is
+/// listed once it has a start time or is live. Skipped lots, ended shows and guests' names are not found.
+///
+/// The search covers 1,000 shows, 10,000 of their queued lots, the descriptions of 2,000 active auctions, and the first
+/// 500 characters of each description. A queued lot's new description can take two minutes to appear.
 #[utoipa::path(get, path = "/api/v1/search/shows", tag = "search",
     params(ShowSearchQuery),
     responses((status = 200, body = ShowSearchResults), (status = 304), Problems<400, 429, 503>))]

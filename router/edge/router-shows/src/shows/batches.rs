@@ -45,6 +45,9 @@ pub(crate) struct BatchLot {
 }
 
 /// Add up to 50 drafts to a show's queue: all of them, or none. A draft that the show already has keeps its place.
+///
+/// A lot with `media_of` shares that lot's media while it has none of its own, also in a later show. A change of the
+/// original's media changes every copy.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lot-batches", tag = "shows",
     params(("id" = String, Path)), request_body = LotBatch,
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]

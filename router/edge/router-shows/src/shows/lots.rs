@@ -83,6 +83,9 @@ pub(crate) struct NewLot {
 }
 
 /// Add a draft to a show's queue. From then on only the show can start it.
+///
+/// Starting the draft directly then fails with `in_show`. A show has at most 1,000 lots, closed ones included
+/// (`show_full`). The lot's `number` is one more than the show's highest.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lots", tag = "shows", params(("id" = String, Path)), request_body = NewLot,
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn add(
@@ -194,6 +197,9 @@ pub(crate) struct LotLabel {
 }
 
 /// Set or clear the label of a waiting lot. Its pre-bids stand.
+///
+/// A label has up to 12 letters, digits, spaces and `- . / _`, and starts with a letter or digit. It fails with
+/// `label_taken` if another item of the show is called the same, ignoring case. The lot's order has it as `lot_label`.
 #[utoipa::path(put, path = "/api/v1/shows/{id}/lots/{lot}/label", tag = "shows", request_body = LotLabel,
     params(("id" = String, Path), ("lot" = String, Path)),
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
@@ -217,6 +223,8 @@ pub(crate) struct Relist {
 }
 
 /// Queue a closed lot's item again, as a new auction with the same terms. Each lot is relisted at most once.
+///
+/// The new lot keeps the number unless the item was sold. Its bidder level is raised to the show's.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/relist", tag = "shows", request_body = Relist,
     params(("id" = String, Path), ("lot" = String, Path)),
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
@@ -338,6 +346,11 @@ fn parse_after<'de, D: Deserializer<'de>>(from: D) -> Result<After, D::Error> {
 }
 
 /// Start the first queued lot. While a lot is running, a request with `after` is refused and one without does nothing.
+///
+/// If a later lot than `after` has started, the request succeeds and starts nothing. It fails with `lot_running` if the
+/// lot in `after` is still running, with `stale` if the show has not started that lot, with `queue_empty` if no lot is
+/// queued, and with `show_ended` after the end. An `Idempotency-Key` can replace `after`: a repeat with the same key
+/// starts nothing.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/next", tag = "shows", request_body = NextLot,
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422, 504>))]
@@ -355,6 +368,8 @@ pub(crate) async fn next(
 }
 
 /// Start a queued or skipped lot now, ahead of the queue. Does nothing if that lot has already started.
+///
+/// Fails with `lot_running` while another lot runs.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/start", tag = "shows",
     params(("id" = String, Path), ("lot" = String, Path)),
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 504>))]
@@ -369,6 +384,12 @@ pub(crate) async fn start(
 }
 
 /// Start a queued or skipped lot now, with another start price or duration. Does nothing if it has started with them.
+///
+/// An omitted field keeps its value, and so does the reserve. If the lot has pre-bids, a higher price is `invalid`
+/// whatever their amounts, so that the refusal reveals none. Otherwise they stand, and bid from the new price. A lot
+/// that has started with other terms returns `wrong_phase`.
+///
+/// If the request is interrupted, the lot may be waiting with its new terms, and a repeat starts it.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lots/{lot}/start-with", tag = "shows", request_body = OpeningTerms,
     params(("id" = String, Path), ("lot" = String, Path)),
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422, 504>))]

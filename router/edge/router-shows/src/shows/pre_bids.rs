@@ -43,6 +43,8 @@ pub(crate) struct PreBidCounts {
 }
 
 /// Count the pre-bids on a show's waiting lots. For the seller, who learns neither the bidders nor the amounts.
+///
+/// The show's index can lag briefly. The count for one `lot` is exact.
 #[utoipa::path(get, path = "/api/v1/shows/{id}/pre-bids", tag = "shows", params(("id" = String, Path), CountQuery),
     responses((status = 200, body = PreBidCounts), Problems<400, 401, 403, 404, 422, 429>))]
 pub(crate) async fn counts(

@@ -39,6 +39,8 @@ fn lots_schema() -> ArrayBuilder {
 }
 
 /// Remove up to 1,000 waiting lots from a show: all of them, or none if one has started.
+///
+/// The deletions of `delete_drafts` follow the removal, so repeat the request after a 504.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lot-removals", tag = "shows",
     params(("id" = String, Path)), request_body = LotRemoval,
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422, 504>))]

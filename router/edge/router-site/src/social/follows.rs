@@ -68,6 +68,10 @@ pub async fn followed_sellers(state: &Social, user: &Id) -> Result<Vec<FollowedS
 }
 
 /// Follow a seller, to be notified when they go live. A user can follow 500 sellers.
+///
+/// Followers get the push message `{kind: "live", show, title, seller}` and an entry in `/api/v1/me/notifications`,
+/// which has each seller's latest show. They are alerted at most once in 30 minutes for each seller. A show within that
+/// time only replaces the entry.
 #[utoipa::path(put, path = "/api/v1/me/following/{id}", tag = "follows", params(("id" = String, Path)),
     responses((status = 204), Problems<401, 403, 404, 422>))]
 pub(crate) async fn follow(

@@ -183,6 +183,8 @@ fn decode_problem(error: media_store::ProcessError) -> Problem {
 
 /// Set the caller's photo or banner from a JPEG, PNG, GIF or WebP image of up to 2 MiB. It is cropped around its
 /// center, and its metadata is removed.
+///
+/// An account can upload ten images at once, and then two a minute. They appear without review.
 #[utoipa::path(put, path = "/api/v1/me/images/{image}", tag = "profiles",
     params(("image" = String, Path, pattern = "^(photo|banner)$")),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),

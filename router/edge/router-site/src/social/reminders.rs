@@ -49,6 +49,13 @@ pub(crate) async fn list(
 
 /// Ask to be notified when a queued lot is next in its live show. A user has up to 200 reminders, and a further one
 /// replaces the oldest.
+///
+/// The reminder is also sent if the lot starts sooner. The user gets the push message
+/// `{kind: "reminder", show, auction, title}` and an entry in `/api/v1/me/notifications`. It is sent once, unless a
+/// node fails while sending it. It follows its lot through reordering and into another show.
+///
+/// Returns 409 once the lot has started, and 404 if no show has it in its queue. At the limit, reminders that were sent
+/// are replaced first.
 #[utoipa::path(put, path = "/api/v1/me/reminders/{id}", tag = "shows",
     params(("id" = String, Path)),
     responses((status = 204), Problems<401, 403, 404, 409, 503>))]

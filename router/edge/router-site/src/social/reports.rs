@@ -174,6 +174,11 @@ pub(crate) struct ReportRequest {
 }
 
 /// Report a user, auction or show to the staff. A repeat replaces the caller's earlier report.
+///
+/// All reports about one subject are collected in one open case, which keeps 20 reports and drops those of guests
+/// first. The queue holds 2,000 cases. An account can have opened 20 of them and a guest 5. Opening another returns 429
+/// until staff close one, but adding to an open case is always possible. Closed cases are kept forever, and erasing an
+/// account erases its notes in all cases.
 #[utoipa::path(post, path = "/api/v1/reports", tag = "reports", request_body = ReportRequest,
     responses((status = 204), Problems<401, 404, 409, 422>))]
 pub(crate) async fn create(

@@ -40,6 +40,10 @@ pub async fn of_user(cx: &Context, user: &Id) -> Result<Vec<SavedShowEntry>, Pro
 
 /// Save a show, to be notified when it starts, is rescheduled or is cancelled. A user has up to 100 saved shows, and a
 /// further one replaces the one with the earliest start.
+///
+/// Returns 409 once the show has started or ended. The notices are `show_started`, `show_canceled` and
+/// `show_rescheduled`. After a `show_rescheduled`, the next one waits for 15 minutes, which doubles each time up to 8
+/// hours.
 #[utoipa::path(put, path = "/api/v1/me/saved-shows/{id}", tag = "shows", params(("id" = String, Path)),
     responses((status = 204), Problems<401, 403, 404, 409, 503>))]
 pub(crate) async fn save(

@@ -81,7 +81,7 @@ pub struct ShardStatus {
     /// The applied log index of the responding node's replica, if it has one.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub applied: Option<u64>,
-    /// The backlogs that the responding node's replica saw at recent leader changes.
+    /// Up to 64 auctions whose command queue lagged at a recent leader change, as the responding node's replica saw.
     #[serde(default)]
     pub backlog: Vec<EpochBacklog>,
     /// Deprecated: use `backlog`.

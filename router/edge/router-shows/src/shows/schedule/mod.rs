@@ -39,6 +39,16 @@ async fn public_show(state: &ShowsState, id: &ShowId) -> Result<Show, Problem> {
 }
 
 /// Get a show's time zone, and whether it repeats.
+///
+/// A weekly show creates the next one when it goes live, or when it is missed: not live 12 hours after its start.
+/// Followers are told of the new show a day before it starts. Changing the upcoming show's start moves the series.
+///
+/// The local time stays the same across daylight saving changes. If the clocks skip 02:30, that week's show is at
+/// 03:30, and if they repeat it, at the first 02:30. The time zone database is part of the binary.
+///
+/// A series stops when the seller clears `repeats_weekly` or the start, or ends the upcoming show. It also stops after
+/// two consecutive missed shows, if the seller is banned, erased or no longer approved, or if they stay at the limit of
+/// open shows for a week.
 #[utoipa::path(get, path = "/api/v1/shows/{id}/schedule", tag = "shows", params(("id" = String, Path)),
     responses((status = 200, body = ShowSchedule), Problems<404>))]
 pub(crate) async fn get(
@@ -53,6 +63,9 @@ pub(crate) async fn get(
 }
 
 /// Get a show as an iCalendar event of one hour (RFC 5545). The response is 422 for an upcoming show without a start.
+///
+/// Its `UID` never changes and its `SEQUENCE` grows with each edit, so a calendar can recognize a second download as an
+/// update. A cancelled show has `STATUS:CANCELLED`.
 #[utoipa::path(get, path = "/api/v1/shows/{id}/calendar.ics", tag = "shows", params(("id" = String, Path)),
     responses((status = 200, body = String, content_type = "text/calendar"), Problems<404, 422>))]
 pub(crate) async fn calendar(
