@@ -2,6 +2,9 @@
 //!
 //! Each round runs a benchmark once against each binary. Which goes first alternates, so that a drift in the machine's
 //! speed cancels out. A ratio is the median of the rounds' ratios.
+//!
+//! The target is at most 1.05, or 1.1 for viewers. Repeat the comparison after a change of the release profile: a
+//! generic function that an unoptimised crate instantiates is not optimised either.
 
 use crate::setup::median;
 use anyhow::{Context as _, Result, ensure};

@@ -1,7 +1,25 @@
 //! Whether an old site is as fast as a new one: the same measurements on two aged sites of different sizes.
 //!
-//! The sites are filled through the public API alone, so `RUSHROOM_BIN` may be an earlier release.
-//! `chaos/bench/README.md` describes the method.
+//! The sites are filled through the public API alone, so `RUSHROOM_BIN` may be an earlier release. `history` describes
+//! their sales, and `targets` the figures of storage.
+//!
+//! | Figure | Definition |
+//! |---|---|
+//! | A request | Mean of up to 60 repeats of a line of `router/tests/growth/requests.txt`; searches miss the cache |
+//! | `idle_second` | One second without requests or open auctions |
+//! | `page_load`, `joins_per_s` | A closed loop of 32 clients that load a live lot's page as the regulars |
+//! | `finds_oldest_by_*` | Whether one search returns the site's first lot |
+//! | Bytes per account | Growth of one node with 2,000 more accounts |
+//! | Bytes per order or sale | Difference between the sites on one node, less that of their accounts |
+//! | `rebuild_extra_mib` | Peak resident memory of a start without the archive, less that of a normal start |
+//! | `reading_more` | Requests with a count that grows over 1.5 times, beyond the growth of their response |
+//!
+//! Each cost has CPU time, leader calls, records and archive rows, summed over the nodes. A count is `null` if the
+//! binary lacks its metric. The sites are measured minutes apart, and a change in the machine's speed moves the CPU
+//! ratios, so only counts are judged. Disk leaves out the WAL. Memory is the anonymous resident set after a start,
+//! which includes caches that a small site has not yet filled.
+//!
+//! `router/tests/growth` sends the same requests to an in-process edge, and bounds their counts.
 
 mod cache;
 mod cost;

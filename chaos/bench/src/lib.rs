@@ -154,7 +154,7 @@ enum Benchmark {
     /// Goodput, refusals and close lateness of CPU-limited nodes at a multiple of their peak. Needs root for cgroups.
     ///
     /// Each load gets a new cluster. A closed loop finds its peak, and an open loop then offers a multiple of it,
-    /// followed by 30% of it. A summary of each load goes to stderr. Exits with 1 if a target is missed.
+    /// followed by 60% of it. A summary of each load goes to stderr. Exits with 1 if a target is missed.
     Overload(OverloadOptions),
     /// Latency of auction, list and event reads at a fixed rate.
     Reads(ReadsOptions),

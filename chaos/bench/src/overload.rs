@@ -2,7 +2,16 @@
 //!
 //! A closed loop slows down with the server, so it finds the peak but cannot exceed it. The overload is an open loop
 //! (Schroeder et al., "Open Versus Closed: A Cautionary Tale", NSDI 2006), and latency counts from when an operation
-//! was due. `chaos/bench/README.md` describes the method.
+//! was due. `chaos/bench/README.md` lists the loads, the figures and their targets.
+//!
+//! Each load gets a new cluster with four shards and its data on tmpfs. Each node starts inside a cgroup with a CPU
+//! quota and a period of 10 ms, as in a container. After the overload, the load stays at 60% of the peak until 5 s
+//! after the overload's last client has stopped retrying. That takes up to five minutes with joins.
+//!
+//! Goodput leaves out the overload's first second, and counts any verdict of a bid. Near 400%, the load has not
+//! exceeded what the nodes can serve. One cheap kind of operation can keep the goodput of `drop` high while others
+//! starve, so each kind is also compared with its own peak. An operation is not sent if the generator has no socket
+//! left, or is 250 ms behind its schedule. Recovery is judged for each half second.
 
 mod health_checks;
 mod http;

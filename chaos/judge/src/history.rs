@@ -1,7 +1,8 @@
 //! The record types of `rushroom-history/1`, the history of a run under test.
 //!
-//! The format is JSON Lines and is specified in `chaos/judge/README.md`. Field names here are those of the format.
-//! Fields that do not apply are omitted, and readers ignore unknown ones.
+//! The format is JSON Lines. `chaos/judge/README.md` specifies it, and the child modules add the details of each
+//! workload. Field names here are those of the format. Fields that do not apply are omitted, and readers ignore unknown
+//! ones.
 
 mod disaster;
 mod files;

@@ -1,9 +1,10 @@
 //! A discrete-event model of a small auction service. It produces the history of a correct run, or of a run with one
 //! bug.
 //!
-//! It is written from `chaos/judge/README.md` alone. Each shard has a clock that stops during faults and stalls. A bid
-//! is evaluated on arrival, and its response and events take a few milliseconds. After an unknown outcome a client
-//! retries under a new process id with the same idempotency key. Viewers reconnect and resume.
+//! It is written from the history format (`chaos/judge/README.md` and `judge::history`), and not from the product. Each
+//! shard has a clock that stops during faults and stalls. A bid is evaluated on arrival, and its response and events
+//! take a few milliseconds. After an unknown outcome a client retries under a new process id with the same idempotency
+//! key. Viewers reconnect and resume.
 //!
 //! This file has the event loop, `clients` the workload, `service` the rules and the log, and `crowd` an overload.
 //! Each mutant is an `if` at the place where the real bug would be.

@@ -1,4 +1,8 @@
-// Measures the CPU time of the gateway and its child processes per stream (chaos/bench/README.md).
+// Measures the CPU time of the gateway and its child processes per stream. Run it with `make bench-gateway`.
+//
+// The stream is a test pattern in H.264 at 720p, 30 fps and 2.5 Mbit/s, with a tone in AAC. For copied streams, the
+// gateway of release 0.4.0 runs at the same time with the same ffmpeg, and the target is half of its CPU time. The low
+// layer is off in that comparison, because that release has none.
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -1,4 +1,5 @@
-// Measures how long after an encoder connects its video is live, or its problem is reported (chaos/bench/README.md).
+// Measures how long after an encoder connects its video is live, or its problem is reported. The targets are 2 s and 5
+// s, and include SRT's latency.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';

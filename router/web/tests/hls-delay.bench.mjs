@@ -2,6 +2,12 @@
 //
 //   one canvas --WHIP--> Rushroom --HLS--> hls.js
 //              --WHIP--> MediaMTX --HLS--> hls.js
+//
+// Both servers have 1 s parts. Two hls.js players with the room page's settings play at the same time, without a CDN.
+// They use the full build of hls.js, because MediaMTX serves audio as a separate rendition. The delay runs from drawing
+// a numbered frame to displaying it. A round starts new players, lets them settle, and takes the median.
+//
+// Rushroom holds back the three parts that Apple requires, and MediaMTX 2.5, so expect our delay to be longer.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

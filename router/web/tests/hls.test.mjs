@@ -1,5 +1,9 @@
 // Low-Latency HLS from a real cluster through Varnish, played by hls.js in the room page and by gohlslib.
 // HLS_VIEWERS is the size of the synthetic crowd: 200 by default, 2000 for the benchmark.
+//
+// The ratio of origin requests compares that crowd with 20 viewers, in steady playback of the lowest rendition. Joining
+// is counted separately, because a viewer's first media playlist is not cached. A machine that is too slow for the
+// crowd fails the run, because its viewers fall behind the playlist.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import * as b from './lib/browser.mjs';

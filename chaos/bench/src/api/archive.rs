@@ -10,6 +10,10 @@
 //! 5. Page through all auctions, and through the closed ones. Each must appear exactly once.
 //!
 //! With `--services` the archive is the Cassandra that `.ci/full` started. Otherwise each node has its own.
+//!
+//! The target is a p99 of 20 ms at 1,000 reads a second. With Cassandra, that needs a quiet host and a long warm-up,
+//! such as `--warm 900`. Events are archived after their auction's close, so the catch-up in step 4 writes every bid of
+//! the run, and not only those of the outage.
 
 use crate::{
     resource_usage::{StealMonitor, is_undisturbed, round1},

@@ -2,6 +2,9 @@
 //!
 //! Viewers replay the room page's traffic. The compared interval runs from the auction's start until after its close.
 //! Page loads are reported separately and per second, because a large audience takes longer to arrive.
+//!
+//! A run gives a ratio only if every viewer has the result and the `ended` frame 20 s after the close. Without that
+//! frame, each viewer makes two HTTP requests. On a slow machine, lower `--viewers`.
 
 use super::{AUCTION, AudienceCluster, SOCKETS_PER_PROCESS, fleet::Fleet, round2, viewers::Protocol};
 use anyhow::{Context as _, Result, ensure};

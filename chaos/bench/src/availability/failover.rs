@@ -13,6 +13,9 @@
 //!
 //! `breakdown` splits each failover into detection, election and the start of the leader epoch. `bid_trace` checks the
 //! shard clock across it. Bidding time lost or gained beyond G5 fails the benchmark.
+//!
+//! With 128 shards on a small machine, many shards need a second campaign, and their share varies widely between runs.
+//! A single pair of runs therefore cannot compare two versions.
 
 mod bid_trace;
 mod breakdown;

@@ -3,6 +3,9 @@
 //! Each auction is created, started, sold after two bids and reported paid. One in ten also has a viewer and a chat
 //! message. At each checkpoint the load stops, and memory is read once every auction is cold and its room has closed.
 //! The growth per auction is the slope between the last two checkpoints, so the caches must be full by the first of them.
+//!
+//! The default 256 clients can saturate the CPUs and cause leader changes; `--clients` lowers their number. A leader
+//! change can lose a chat message, so the viewer resends it, and `chats_resent` counts that.
 
 use crate::{
     resource_usage,

@@ -1,4 +1,6 @@
 //! The cache of filled sites. Measurements run on a copy, so a cached site never changes.
+//!
+//! A site is kept for a week in `target/aged-sites`, by binary, size and seed.
 
 use super::{
     fill::{Contents, fill},

@@ -1,5 +1,7 @@
 //! Plays a year's sales through the API. The nodes restart for each month with their wall clocks set back, so orders
 //! complete, are paid out and lose their addresses as they would over a real year.
+//!
+//! The nodes last stop ten seconds after a snapshot of each shard, so a start has no log to replay.
 
 use super::{
     history::{self, BEST_BUYER, LARGE_SELLER, MONTHS, SELLERS, Sale},

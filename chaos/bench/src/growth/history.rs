@@ -1,4 +1,10 @@
 //! The seeded plan of a year's sales: who sells what to whom, and when.
+//!
+//! A seed determines the sales, half with English titles and half with Korean ones. Each is paid and shipped. One of 20
+//! sellers makes a tenth of them, and those deliveries stay unconfirmed. 100 regulars buy five lots in nine, and there
+//! is an occasional buyer for every five sales. Each buyer follows a seller, and half subscribe to push notifications
+//! at a loopback endpoint. Members who never buy bring the accounts to one for two sales. Lots have one bid, and no
+//! media or chat.
 
 use client::SeededRng;
 

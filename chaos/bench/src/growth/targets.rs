@@ -1,4 +1,22 @@
 //! The storage targets: starts, quiet hours and restores must cost what changed, and not all of history.
+//!
+//! `--release-binary` and `--earlier-binary` name the builds for the relative targets. Each fills its own larger site.
+//!
+//! | Figure | Definition | Target |
+//! |---|---|---|
+//! | `start_cpu_ms`, `start_read_kb` | From the spawn until idle; mean of three copies | 1.5 times the smaller site |
+//! | `idle_memory_mib` | Anonymous resident set after that start | 1.3 times |
+//! | `quiet_hour_written_kb` | All that the nodes write, with the WAL and the archive, less the backup | 1.5 times |
+//! | `quiet_hour_backup_kb` | Growth of an encrypted continuous backup in a directory | 1.5 times |
+//! | `restore_node_peak_mib`, `restore_cli_peak_mib` | Peak resident sets | 1.5 times |
+//! | `restore_cpu_us_per_order` | The command, and the nodes until they are idle | 0.2 of the release |
+//! | `bid_cpu_us` | 8,000 bids over HTTP on 16 lots | 1.05 of the earlier build |
+//! | `sale_cpu_us` | 400 sales after a start, until their jobs have finished | 1.05 |
+//! | `scrubbed_sale_cpu_us` | The same, until the next scrub round has stored them | 1.05 |
+//!
+//! Bytes are `rchar` and `wchar` of `/proc/PID/io`. They include cached reads, the log and HTTP responses, but not the
+//! mapped files of the search index. The restored backup has a fresh checkpoint; `chaos bench restore` measures the
+//! replay of a log.
 
 mod backup;
 mod quiet_hour;

@@ -1,4 +1,8 @@
 //! Why a request failed, and when a client repeats it.
+//!
+//! As on the page, a refused request waits as long as it is told, and one that times out is tried up to four times.
+//! With `--no-retries`, either failure ends the operation. The exception is a sale that has been listed, whose parties
+//! would not walk away after a refusal.
 
 use std::time::Duration;
 use tokio::time;

@@ -3,6 +3,10 @@
 //! One cluster with encrypted continuous backup sells auctions up to each size, and notes the moment. It is then killed,
 //! and each moment is restored into a new cluster. The only snapshots are those of the empty shards, so every restore
 //! replays the whole log, which is the slowest case.
+//!
+//! The time includes the command's `admin check`, but not the rebuild of the other replicas, nor the reading of later
+//! erasures. The shards serve long before the command ends: most of the rest is the scan of all sales that precedes the
+//! check. The sales saturate the nodes, so lower `--clients` on a slow machine.
 
 use super::{round2, wait_until_backed_up};
 use crate::{

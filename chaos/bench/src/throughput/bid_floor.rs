@@ -4,6 +4,8 @@
 //!   client --> edge --> leader --> two followers      Each is a thread with blocking sockets. The leader and the
 //!                                                     followers fsync the message, concurrently.
 //! ```
+//!
+//! The floor waits for all three fsyncs, whereas a bid needs two.
 
 use anyhow::Result;
 use hdrhistogram::Histogram;

@@ -4,6 +4,9 @@
 //! two sockets, with its own auction and one bid in flight. Clients are spread over all shards and edges. They share
 //! the machine with the cluster, so the results include node and client CPU time per accepted bid, and the background
 //! load.
+//!
+//! Much of a bid's CPU time is the cost of each log entry, so fewer shards, which put more bids in an entry, are
+//! faster. Run it with and without `CHAOS_TLS=1` for the cost of mutual TLS.
 
 use super::bid_floor;
 use crate::{

@@ -2,6 +2,9 @@
 //!
 //! The number of sales is fixed, so that two builds do the same work. Each client has its own seller and buyer. Counts
 //! come from the nodes' metrics, and are `null` for a build that lacks the metric.
+//!
+//! The load is repeated after the nodes have restarted and taken snapshots. The counts include about one tick entry per
+//! sale, which depends on the elapsed time.
 
 mod cost;
 mod distance;

@@ -19,7 +19,7 @@ pub(crate) struct LinksOptions {
     /// Run only this server.
     #[arg(long, value_parser = ["rushroom", "livekit"])]
     only: Option<String>,
-    /// Run only these cases, separated by commas. chaos/bench/README.md lists them.
+    /// Run only these cases, separated by commas. router/web/tests/links/cases.mjs lists them.
     #[arg(long, value_name = "NAMES")]
     cases: Option<String>,
     /// Seconds to measure each impaired link.

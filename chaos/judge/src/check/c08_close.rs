@@ -16,6 +16,9 @@
 //!
 //! Outages, stalls and leader changes only stop the clock, so this bound has no exceptions. A close is early if anyone
 //! observes it (in an event, snapshot or response) more than 20 ms before the bound. C9 allows the same 20 ms.
+//!
+//! With a `round_trip_ms` of R above 10, let Q = min(R + R/8 + 5, 400). C8 and C9 then add min(3Q + 300, 1000) + 2Q to
+//! `eps_ms`, and C8 allows another 2Q for delivery.
 
 use super::{
     CheckResult, c09_clock,

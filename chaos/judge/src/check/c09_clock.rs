@@ -14,6 +14,8 @@
 //!
 //! Let A(t) be the total length of faults and stalls up to t, plus eps for each that has begun. The fall from i to j is
 //! too large iff (lo_i + A(inv_i)) - (hi_j + A(ret_j)) > eps, so a running maximum checks all pairs in one pass.
+//!
+//! The result is unknown unless an auction accepted bids both before and after each `maintenance` period.
 
 use super::{
     CheckResult,

@@ -1,7 +1,16 @@
 //! C13: coverage. A run that exercised too little is inconclusive.
 //!
-//! `chaos/judge/README.md` lists the minimums. The `smoke` profile is exempt from the counts, but still needs an
-//! accepted bid, an operation during a fault, mostly definite responses and an effect of each required fault.
+//! A run is *unknown* if it lacks its `end` record or a replica's log, has no accepted bid, has more than 20% `unk`
+//! results, or a required fault never took effect. It needs an operation during a fault, unless it has `regions` and no
+//! faults. Unless its profile is `smoke`, it also needs:
+//!
+//! - 1,000 accepted bids on 20 auctions, one of which gets 30% of the bids;
+//! - 10 installed faults of each type, overlapping 5% of operations;
+//! - 3 viewers per auction that each reconnect twice;
+//! - 200 definite responses a second before the first fault;
+//! - a failed canary.
+//!
+//! All plans in `chaos/plans` use the `smoke` profile. The share of `unk` results leaves out refused connections.
 
 use super::CheckResult;
 use crate::index::{HistoryIndex, Op};

@@ -3,6 +3,23 @@
 //! Writes and restored states are both described by *facts*: `KIND SUBJECT` or `KIND SUBJECT DETAIL`, such as
 //! `shipped card-7`. A fact that is true stays true, so a restored state is right if it has exactly the facts whose
 //! writes precede its restore point.
+//!
+//! The bids among the `inv` records count as writes too.
+//!
+//! | Fact | Subject | Detail | Cause |
+//! |---|---|---|---|
+//! | `created` | Auction | | |
+//! | `opened` | Auction | | `created` |
+//! | `bid` | Auction | Command id | `opened` |
+//! | `closed` | Auction | Winner and price, or `unsold` | `opened` |
+//! | `ordered`, `result` (in its show) | Auction | The same | `closed` |
+//! | `checked_out`, `paid` | Auction | | `ordered` |
+//! | `shipped`, `delivered` | Auction | | `paid`, `shipped` |
+//! | `queued`, `started` | Auction | Show | `created`, `queued` |
+//! | `show`, `ended` | Show | | |
+//! | `photo`, `photo_ready` | Auction | Photo id | `created` |
+//! | `account`, `banned`, `erased` | Account | | |
+//! | `audit` | The account that an audit entry names | | `account` |
 
 use super::Nanos;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,17 @@
 //! Records of an overload: its phases, the requests of the crowd that causes it, and the closes of quiet auctions.
+//!
+//! A crowd sends each request once, on auctions that have no other records.
+//!
+//! | `st` of a `crowd` record | Meaning |
+//! |---|---|
+//! | `ok`, `rejected` | Served: it succeeded, or it was a bid that got a negative verdict |
+//! | `busy` | Refused with that code |
+//! | `unk` | Any other error, or no response within 5 s; `code` says which |
+//! | `unsent` | The harness had too many requests in flight, or was over 250 ms behind its schedule |
+//!
+//! A `quiet_close` has one viewer at each node, and `seen - due` is a lower bound on its lateness in wall time.
+//!
+//! The other clients record an HTTP bid or read that was refused as `busy` as a `fail`, so C4 also checks those bids.
 
 use super::Nanos;
 use serde::{Deserialize, Serialize};

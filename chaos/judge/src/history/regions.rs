@@ -1,4 +1,14 @@
 //! Records of a run whose nodes are in distant regions.
+//!
+//! Clients reach every edge without delay. A bidder uses only the edge of its `region`, but video clients and event
+//! viewers move to other regions when they reconnect.
+//!
+//! During the quiet period, the harness calls `fdatasync` every 20 ms on a file in the run's directory. `slow_fsyncs`
+//! lists the calls that took at least 100 ms, each with `t` and `until`.
+//!
+//! Each `last_bid` is the only valid bid of its moment on an auction with a soft close, so it is accepted exactly if it
+//! arrives in time. `shown_ms` is what the countdown displayed, and `margin_ms` is the shard time from its arrival to
+//! the deadline. These auctions have no other records.
 
 use super::Nanos;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,8 @@
 // The benchmark's cases. Each impairs the link of one `side`, and `recovers` also times the return of the top layer.
 // `clean` replaces parts of `CLEAN` before and after the impairment.
+//
+// In the trunk cases, the viewer's namespace also has an edge and SFU of a second region. The link then carries the
+// trunk and the gRPC calls of the viewer's bids. LiveKit has no such case.
 
 export const CLEAN = { kbps: 8_000, rtt_ms: 50, loss: 0 };
 const OUTAGE = { shape: { loss: 1 }, outageSeconds: 5, recovers: true };

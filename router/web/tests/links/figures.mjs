@@ -1,4 +1,21 @@
 // Computes the figures from a viewer's recording (probe.mjs). Pure. A span is `{ from, to }`, in milliseconds.
+//
+// | Figure, after `CASE_` or `livekit_CASE_` | Meaning |
+// |---|---|
+// | `frozen_or_paused_percent` | Time in long gaps between frames, including a gap still open at the end |
+// | `paused_percent` | The part of it in which the server had told the page that video is paused |
+// | `frozen_percent` | The rest of it |
+// | `chromium_frozen_percent` | Chromium's `totalFreezesDuration`, which omits an open gap |
+// | `concealed_percent` | Concealed audio samples, plus the time in which no audio played |
+// | `sent_ratio` | IP bytes offered to the bottleneck after its first 3 s, relative to its rate |
+// | `bid_ratio` | Median time from a bid to its verdict, relative to the control |
+// | `top_layer_back_s` | Time from restoring the link until the top layer starts 2 s without a freeze, over WebRTC |
+// | `top_layer_percent`, `hls_percent` | Time on the top layer, and on the HLS fallback, whose frames count as video |
+// | `idle_percent` | The machine's idle CPU time |
+//
+// As in WebRTC's statistics, a gap is long at three times the usual frame interval, and at least 150 ms above it. The
+// usual interval is the median of the last 30, and 500 ms is always long. So a stream without its upper temporal layers
+// is not frozen, but a slide show is.
 
 /** WebRTC's threshold for a freeze grows with the frame interval. Without a limit, a slide show would never count. */
 const MAX_THRESHOLD_MS = 500;

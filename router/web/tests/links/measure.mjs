@@ -1,4 +1,9 @@
 // Runs one case for a viewer who has joined: warm-up, control, impairment and recovery.
+//
+// The warm-up waits up to 30 s for the top layer, and the recovery up to 20 s. An outage takes the first 5 s of the
+// impairment. The figures include the moment at which the link changes: a queue that narrows overflows before any
+// feedback arrives. A case fails if its control has no video, audio or verdict. That ends the run for Rushroom, and is
+// reported as `failed` for LiveKit.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CLEAN } from './cases.mjs';

@@ -1,4 +1,7 @@
 // The sources: small, noisy frames that cost little CPU but fill their bitrates, and a synthetic voice.
+//
+// One layer is pre-encoded H.264 at 30 fps, with a keyframe every 2 s. Three layers come from Chromium's fake camera at
+// 20 fps, in each client's default codec: H.264 for Rushroom and VP8 for LiveKit.
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

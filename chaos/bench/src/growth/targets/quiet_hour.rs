@@ -2,6 +2,9 @@
 //!
 //! No setting makes scrub rounds more frequent than every 30 minutes, but a node runs one a minute after its start. The
 //! half day is therefore played within that minute, with the other intervals shortened to fit.
+//!
+//! The figure lacks most of an idle hour's empty backup segments, whose size does not depend on history. It also lacks
+//! its share of the weekly verification, which reads everything.
 
 use super::{backup::BackupDir, usage::Usage};
 use crate::growth::{cache::CachedSite, fill::sell_all, history, user::User};

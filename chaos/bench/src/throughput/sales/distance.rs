@@ -1,6 +1,9 @@
 //! The latency of a checkout of ten lots and of the seller's confirmation, when the nodes are far apart.
 //!
 //! Each node is reached through a TCP proxy that delays both directions. Clients are next to their node.
+//!
+//! The result is the median of nine orders. The checkout is sent 2 s after the last close, or at once. In the second
+//! case, its first attempt does not find the last lot, so it waits for the handover and runs again.
 
 use super::{
     cost::rounded,

@@ -4,6 +4,13 @@
 //!   cost:      publisher alone (3 s) --> all viewers join --> settle (2 s) --> measured time
 //!   playback:  8 timed joins (10 s) --> 32 more viewers join --> settle (2 s) --> measured time with 2% loss
 //! ```
+//!
+//! The publisher sends a keyframe every 2 s, and on request at most every 300 ms. The timed joins are 1.25 s apart,
+//! which spreads them evenly over the GOP.
+//!
+//! A run in which a viewer cannot join or is disconnected counts in `failed`. A viewer that receives less than 90% of
+//! the frames without simulated loss counts in `starved_viewers`. The report omits the frozen time, because these
+//! viewers have no jitter buffer. `chaos bench links` measures it in a browser.
 
 use super::{
     FanoutOptions, Measurement,

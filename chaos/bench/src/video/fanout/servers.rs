@@ -6,6 +6,10 @@
 //! ```
 //!
 //! A baseline prints `ready PORT PID` once it is listening. The PID is that of the process to measure.
+//!
+//! LiveKit, MediaMTX and Janus are behind a signalling adapter in `chaos/peers`. Its CPU time and memory are not
+//! counted, but its delay is part of the time to the first frame. So is LiveKit's wait for a subscription, which it
+//! polls every 50 ms.
 
 use crate::setup::{open_auction, start_cluster};
 use anyhow::{Context as _, Result, bail, ensure};

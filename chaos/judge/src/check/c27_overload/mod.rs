@@ -10,17 +10,9 @@
 //! - The close of an auction without bids reaches its first viewer at most 250 ms late.
 //! - From 3 s after the load ends, 95% of the requests are served within 1 s.
 //!
-//! A refusal must never have an effect. The limits on time apply only to what does not overlap a fault, because a
-//! failover stalls clocks and loses requests at any load. C8, C9 and C12 bound those.
-//!
-//! The first two rules always apply. The others leave out whatever overlaps a fault or the 3 s after it.
-//!
-//! - A `busy` or `rejected` write was not applied, and an `ok` write was.
-//! - Every quiet close reaches a viewer.
-//! - A quiet close is at most 250 ms late, and a shard's clock stalls for at most 250 ms in all.
-//! - Requests are served at half of `peak_per_s` or more.
-//! - 95% of the sent requests are served, or refused as `busy` within 2 s.
-//! - From 3 s after the overload, 95% of them are served within 1 s.
+//! A refused or rejected write must never have an effect, an acknowledged one must, and every quiet close must reach a
+//! viewer. The limits on time leave out whatever overlaps a fault or the 3 s after it, because a failover stalls clocks
+//! and loses requests at any load. C8, C9 and C12 bound those.
 //!
 //! C27 is *unknown* unless the crowd sent twice the peak, a write was refused, a quiet auction closed during the
 //! overload, and requests were sent after the recovery.

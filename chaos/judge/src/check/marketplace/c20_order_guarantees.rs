@@ -1,6 +1,13 @@
 //! C20: an order's actions are atomic, idempotent and serialized, and its sale, ledger and webhooks agree with it.
 //!
 //! These are G13 to G16. The harness writes their records only from cluster version 6 on.
+//!
+//! - An action is refused only in a race, even when it is repeated after the next step. Exactly one side wins a race.
+//! - Each lot has one distinct `hook` id for an acknowledged action, and none for a refused one.
+//! - The lots of a parcel have the same status in each response, and no later response shows an earlier status.
+//! - Each sale has exactly one order, with its buyer and price, and each order has a sale.
+//! - Each ledger entry sums to zero. The balances equal the sum of the entries, and also the amounts that the orders
+//!   imply.
 
 use crate::{
     check::CheckResult,

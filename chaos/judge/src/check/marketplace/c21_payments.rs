@@ -7,6 +7,27 @@
 //!
 //! A sale that a disaster has interrupted may have refunds and payouts that its order has lost. C22 checks that it is
 //! not charged twice. It is left out here, and so are the provider's records for its seller's ledger.
+//!
+//! The rules:
+//!
+//! - A sale has at most one charge, and each charge has a sale. A sale without a charge was cancelled.
+//! - The provider has made exactly the acknowledged refunds. A lost chargeback replaces those that it overtook.
+//! - A charge has at most one payout, to its seller. After reversals, the seller keeps the total less refunds,
+//!   commission and repaid debt, or nothing if the sale has ended. What they keep of a `withdrawn` payout is their
+//!   debt.
+//! - With `has_batches`, a charge has no payout. A seller's batches leave nothing in their balance, and never exceed
+//!   what their sales earned before refunds.
+//! - The order shows the same refunds, payout and chargeback, and has no unfinished transfer.
+//! - Each seller's balances equal the sum of the entries, and also the amounts that the provider's books imply.
+//!   Together they equal the provider's balance, and reconciliation reports no difference.
+//! - Until the operator acts, no `held` sale is paid out, and a seller's refunds and payouts never exceed their
+//!   charges. This is checked after each of the provider's transactions, leaving out fees, chargebacks and Dashboard
+//!   refunds.
+//! - An `unpayable` sale is not charged. Only a failed card or a lost chargeback earns a strike.
+//!
+//! C21 is *unknown* with fewer sales or kills than `card_plan` requires, or if one of its `faults` never happened. It
+//! also needs an unpaid sale, a payout, a partial and a full refund, a won and a lost chargeback, a reversal unless it
+//! has batches, and each of the plan's `schemes`.
 
 mod books;
 

@@ -7,6 +7,24 @@
 //!
 //! A write takes effect between its request and its acknowledgement. Comparing those two times with the restore point
 //! therefore needs no knowledge of the cluster's own timestamps.
+//!
+//! The rules for each restore:
+//!
+//! - The latest restore point is at most 10 s before the destruction. An earlier one is the requested one, and its open
+//!   auctions are paused.
+//! - A write that was acknowledged over 100 ms before the restore point is there, and one that began over 100 ms after
+//!   it is not. Each auction's last bid has the hash that clients saw.
+//! - `photo_ready` and `audit` may be missing for the last 10 s. `banned` and `erased` are there whenever they
+//!   happened, except in the last 10 s before the destruction.
+//! - Each fact has its cause, with the same detail. A show has started each of its opened lots, and runs at most one.
+//! - Every ready photo opens, and every `cmd` succeeds.
+//! - The restore's `admin check` finds nothing. It may only complete the creation of an auction or a show that was in
+//!   flight at the restore point, by listing it in its seller's account.
+//!
+//! Over the whole run, no amount is charged twice, the provider sees no idempotency key with two requests, and a
+//! webhook id has one type and `data`. Bids are accepted in the second half of each `hang-backup`. C22 is *unknown*
+//! without both restores, bids in the last 10 s, a ban and an erasure after the earlier point, and each main kind of
+//! write.
 
 use crate::{
     check::{CheckResult, ms},

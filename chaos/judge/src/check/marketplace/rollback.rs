@@ -2,6 +2,11 @@
 //!
 //! A restore rolls the cluster back to its restore point, and C22 checks that rollback. The checkers that compare
 //! responses with the final state must not count it as a loss. To them, the cluster was down from the restore point on.
+//!
+//! A `nem` of type `destroy` lasts until the first restore has been read. Except for C1, C12, C13, C19 and C22, the
+//! checkers let it begin 100 ms before the restore point. They ignore the `ret`, `evt`, `held`, `behind` and `act`
+//! records and the opening `sub` records from then until the first `restore` record. Their final logs and books are
+//! those of the restored cluster.
 
 use crate::{
     history::{History, Located, Nanos, RESTORE_TOLERANCE, Record},

@@ -5,6 +5,9 @@
 //!
 //! The result is also unknown unless the time without slow fsyncs is as long as planned, and every region followed the
 //! show's clock and video through its own nodes for the whole period.
+//!
+//! A slow fsync counts as a fault from its start until 500 ms after its end. A region must not go 10 s without a
+//! `clock` frame or video.
 
 use super::super::{CheckResult, ms};
 use crate::{

@@ -3,6 +3,8 @@
 //! Those are one from the bidder's region to the home region and, with region survival, one from there to the nearest
 //! other region. The median latency of the quiet period's accepted bids may exceed their sum by half the shortest round
 //! trip, so no additional trip fits. A median below the sum shows that the network was not as configured.
+//!
+//! The result is then unknown, as it is for a region with fewer than 10 bids.
 
 use super::{
     super::{CheckResult, ms},

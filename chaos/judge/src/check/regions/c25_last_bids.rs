@@ -3,6 +3,8 @@
 //! Only an accepted bid counts. A rejection as too low may come from a cached price, and so does not prove that the bid
 //! arrived in time. A bid that the harness sent late is judged too, but one that it sent early is not. With packet loss
 //! the share is only measured, because no countdown can allow for a retransmission.
+//!
+//! The result is unknown if a region sent fewer than `last_bids`.
 
 use super::{super::CheckResult, median};
 use crate::{

@@ -4,6 +4,8 @@
 //! every viewer has a frame newer than all that it had. Both count from the start of the fault, and ignore the first
 //! round trip after it took hold, in which packets from the lost region can still arrive. C3 checks that no
 //! acknowledged bid is lost.
+//!
+//! The limits are `rto_max_ms` and `frozen_max_ms`.
 
 use super::{
     super::{CheckResult, ms},

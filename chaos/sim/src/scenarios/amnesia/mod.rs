@@ -14,6 +14,20 @@
 //! | S13 | a replica whose committed entries are contradicted stops, and keeps them | G27 |
 //! | S14 | the shard waits for the only intact copy, and every replica ends with every acknowledged bid | G28 |
 //! | S15 | a node id has one process, and an address has one node | G28 |
+//!
+//! | Seed | Case |
+//! |---|---|
+//! | 1 | A rolled-back disk |
+//! | 2 | The same, but the operator stops the wait: the returning node must stop and keep its entries |
+//! | 3 | A clone of a running node, which must be refused |
+//! | 4 | A clone of a frozen node, which takes its place: the original must stop when it resumes |
+//! | 5 | A deposed leader, which was only partitioned, meets the rolled-back node |
+//! | 6 | An empty disk |
+//! | 7, 8 | After a clean stop, the last WAL sector is zeroed or gives EIO |
+//! | 9 | A new node at a dead node's address |
+//!
+//! The simulator does not run the `node` crate, so it gives an empty disk to a node that reports corrupt data. The
+//! chaos plans cover the real rebuild.
 
 mod trio;
 

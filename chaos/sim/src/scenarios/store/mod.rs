@@ -11,6 +11,10 @@
 //! | K7 | the run had merges, trees of three levels, block transfers, scrub rounds and each fault |
 //! | K8 | bids continue beside damage on one node and another fault on a second, and the nodes report just that |
 //! | S2 | all replicas have the same digest |
+//!
+//! Packs, caches and intervals are small, so that a short run meets K7. Blocking work runs inline, so a slow read
+//! delays that work's result, and cannot show a lock that is held meanwhile. The full disk spares the WAL, and a sync
+//! of one directory makes all directories durable.
 
 mod damage;
 mod faults;

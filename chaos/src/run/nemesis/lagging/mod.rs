@@ -2,6 +2,9 @@
 //!
 //! The third node is away while the other two could form a quorum, and then returns. C3 finds the bids that such a
 //! quorum has lost, and C2 the replicas that disagree.
+//!
+//! Node 3 is killed and misses the bids of `for_ms`. Then the fault strikes, and node 1 is killed with its disk intact.
+//! Node 3 restarts, and node 1 returns after another `for_ms`. All three must recover without an operator (C32).
 
 mod impostor;
 mod sector;

@@ -1,4 +1,7 @@
 //! Converts the sales that cluster versions 4 and 5 stored into lines of an order. No I/O.
+//!
+//! A migrated order has no commission. An offer that a second-chance offer had replaced cannot be migrated, because
+//! those versions overwrote it.
 
 use super::formats::Fulfillment;
 use marketplace::order::{Order as StoredOrder, OrderStatus as Stage};

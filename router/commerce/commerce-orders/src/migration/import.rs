@@ -2,6 +2,10 @@
 //! has lost. They may have been paid, so they get no deadline and send no webhook.
 //!
 //! The sales of one show are imported in one commit, so that lots which were checked out together stay together.
+//!
+//! Cluster versions 4 and 5 store an order's state in the auction's shard, and its checkout in the seller's partition.
+//! The outbox marker freezes both. The scan that finds the sales is in `restores`, because it also follows a restore,
+//! while the site may be open. A request for an order that the scan has not reached imports that order first.
 
 use super::{
     convert::{self, StoredSale},

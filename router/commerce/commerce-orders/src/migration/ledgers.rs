@@ -1,6 +1,9 @@
 //! Raises every order to the format of cluster version 7, which moves its ledger to that version's accounts.
 //!
 //! Any change of an order does the same, so this only completes the books. Each shard's leader walks its sellers.
+//!
+//! The order's position then follows the new rules, so the difference that is posted reveals earlier losses as debts.
+//! Each charge is read once for its fee, after the site has opened. Earlier lots keep their terms.
 
 use crate::{guests::RescanClaims, records::sortable, restores::outages::AwaitsShards, store};
 use auction::Id;

@@ -3,6 +3,8 @@
 //! That version kept an outbox record for each auction. An edge set a watch in it before each command, and the shard's
 //! leader later derived the events from the auction's state. A watched auction can therefore owe events that are not
 //! queued yet. The jobs commit with the record's deletion, so each delivery is converted once.
+//!
+//! A job keeps its delivery's id, body, attempts and due time. A node without `webhooks.endpoints` converts nothing.
 
 use super::{
     formats::Fulfillment,

@@ -1,4 +1,8 @@
 //! The money workload on a site that pays sellers from their balance, with limits that a few lots reach.
+//!
+//! The policy applies from the start, is introduced while orders are open, or crosses a restore. The processor is slow,
+//! empties the sellers' accounts daily, finishes or fails batches late, leaves refunds pending, and turns a lost
+//! chargeback into a win. The operator follows reconciliation's advice, and neither advances a refund nor pays by hand.
 
 mod advice;
 mod destinations;
