@@ -354,7 +354,7 @@ fn the_moderation_lists_of_an_erased_seller_are_reported_and_deleted() {
 
 #[test]
 fn every_code_is_documented() {
-    let page = include_str!("../../../../../docs/operations/consistency-check.md");
+    let page = include_str!("../../../../../docs/operations/cluster.md");
     for code in Code::ALL {
         assert!(page.contains(&format!("| `{}` |", code.as_str())), "{code:?}");
     }
