@@ -47,7 +47,8 @@ pub(crate) struct CommissionInvoice {
     /// Absent if the seller had given no identity, or once that of an erased account has been deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     customer: Option<LegalDetails>,
-    /// The charges, and then the credits for refunds.
+    /// The charges, and then the credits for the month's refunds. Tax is rounded for each lot, so a line's tax can
+    /// differ slightly from its rate times its net amount.
     lines: Vec<TaxLine>,
     #[schema(value_type = i64)]
     net: i128,

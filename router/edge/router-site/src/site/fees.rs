@@ -44,7 +44,8 @@ pub struct SiteCurrencyFees {
     #[serde(default)]
     #[schema(maximum = 1_000_000_000)]
     processing_fixed: u64,
-    /// The highest shipping fee of a lot. `null` is no cap, and 0 makes shipping free.
+    /// The highest shipping fee of a lot. `null` is no cap, and 0 makes shipping free. A seller can save a higher rate,
+    /// and their lots then charge the cap.
     #[schema(maximum = 1_000_000_000)]
     max_shipping: Option<u64>,
 }

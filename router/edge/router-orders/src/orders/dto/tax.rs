@@ -5,7 +5,8 @@ use router_core::viewer_state::TaxLiability;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// Whether an order's tax is known. Only a `calculated` order can be paid.
+/// Whether an order's tax is known. Only a `calculated` order can be paid. While it is `pending`, a payment gets 503
+/// and can be retried. A checkout's quote has no added tax yet.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum OrderTaxStatus {

@@ -27,6 +27,9 @@ use std::sync::Arc;
 
 /// Export the orders that match a search as CSV, without addresses. For operators and auditors. Recorded in the audit
 /// log. If a read fails, the response is aborted instead of truncated.
+///
+/// Each row ends with the order's refunds, processing fee and payout, and Stripe's ids of its charge, transfers and
+/// refunds.
 #[utoipa::path(get, path = "/api/v1/admin/orders.csv", tag = "orders", params(OrderSearchQuery),
     responses((status = 200, body = String, content_type = "text/csv"), Problems<400, 401, 403, 503>))]
 pub(crate) async fn orders_csv(

@@ -45,7 +45,8 @@ const TIME_SLACK_MS: u64 = 600_000;
 #[into_params(parameter_in = Query)]
 pub(crate) struct OrderSearchQuery {
     /// Words that must all occur in the order's number, title, auction id, tracking number, or its parties' names and
-    /// ids. Case and hyphens are ignored.
+    /// ids. Case and hyphens are ignored. A number in a title or name matches only whole, and a fragment of an id or a
+    /// tracking number needs four characters if it has a digit.
     #[param(max_length = 100)]
     q: Option<String>,
     /// `q` is a whole order number or tracking number, so skip the scan for other matches. Returns up to 100 orders.
@@ -65,7 +66,8 @@ pub(crate) struct OrderSearchQuery {
     buyer: Option<String>,
     /// The auction closed at or after this time, in Unix milliseconds.
     from_ms: Option<u64>,
-    /// The auction closed before this time.
+    /// The auction closed before this time, not counting its clock stalls. Without `seller` or `buyer`, the search can
+    /// miss an order whose auction, because of a stall, closed more than 10 minutes after this time.
     to_ms: Option<u64>,
 }
 

@@ -190,7 +190,8 @@ pub(crate) struct IdentityDecision {
     /// The revision that you checked: that of `latest` or of `in_force`. Any other is `stale`.
     #[schema(maximum = 9_007_199_254_740_991_u64)]
     revision: u64,
-    /// `false` rejects it, or revokes its verification.
+    /// `false` rejects it, or revokes its verification. Its details then leave lots within a minute, though their
+    /// buyers still see them, and only a verified identity is accepted or disclosed.
     verified: bool,
     /// Shown to the seller.
     #[serde(default)]
