@@ -5,6 +5,9 @@
 //! openraft is given the longest lease that can occur, and this module ends that lease when the real one has expired.
 //! openraft cannot resume a lease within a term, so this module also rejects the votes.
 //!
+//! One rule keeps the long lease: a leader that has lost its quorum rejects votes until it ends. That delays an
+//! election only if it needs the vote of a leader that receives requests but cannot send any.
+//!
 //! Safety does not depend on any of this, because there are no lease reads. A wrong guess costs one election.
 
 use super::Group;

@@ -5,7 +5,8 @@
 //!            \______ one GSO batch ___/   \_ the next ...     only its last datagram may be shorter
 //! ```
 //!
-//! A packet is written and encrypted in this buffer, so it is copied once and needs no allocation.
+//! A packet is written and encrypted in this buffer, so it is copied once and needs no allocation. `sendmmsg`
+//! measured no better than one GSO call per viewer.
 
 use crate::metrics;
 use crate::net::path::Path;

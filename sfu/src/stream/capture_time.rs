@@ -9,6 +9,9 @@
 //! A mapping is expressed in this node's media clock. A relay shifts its parent's mapping by the offset between their
 //! clocks, which it measures with NTP-style requests over the trunk. The mapping travels with one cumulative delay per
 //! node on the path: the moving average of the time from capture until a frame is complete there.
+//!
+//! The web app takes its glass-to-glass delay from this mapping, because a browser's own `captureTime` is unusable
+//! behind an SFU.
 
 use crate::metrics::{self, DelayLeg};
 use crate::stream::{LiveStream, MediaClock, Track};

@@ -3,6 +3,9 @@
 //! B-trees keyed by id cost a third of `apply`, because each comparison follows a pointer. Here a lookup is one hash
 //! (`StableHasher`, unseeded so that replicas and builds agree) and one or two reads. Iteration order is arbitrary, so
 //! callers must sort (`ShardSnapshot::sort`). Hashes are stored beside the values, so resizing never dereferences them.
+//!
+//! A secret hash key would have to be replicated, so there is none. Crafted command ids can therefore collide, and slow
+//! down the auction that they target, within the limits of `state::idempotency`.
 
 use crate::hash::stable::StableHasher;
 use hashbrown::HashTable;

@@ -7,6 +7,9 @@
 //! Nothing on a disk can prove that it is not an old snapshot, so every restart takes this path. It follows the recovery
 //! protocol of Viewstamped Replication, except that unconfirmed replicas respond too. A cluster therefore recovers from
 //! a power cut of all nodes, once all voters are back. `evidence` decides, and `group::participation` enforces.
+//!
+//! A boot counter in shard 0 would not replace this. It misses a snapshot that was taken since the last start, and a
+//! lagging peer has not seen it.
 
 mod evidence;
 mod given_up;

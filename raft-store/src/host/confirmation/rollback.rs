@@ -3,6 +3,9 @@
 //! Confirmation makes such a start safe whether or not it is detected. A shorter log alone proves nothing, because the
 //! replica may have lagged. So each node's heartbeats say how far its WAL is synced, and its peers return the last such
 //! mark with their positions. They store the marks, which covers a restart of all nodes.
+//!
+//! The marks are stored once a second, without an fsync. If all nodes restart, a rollback that the stored marks have
+//! missed too goes unreported.
 
 use crate::{
     host::{Host, HostInner},

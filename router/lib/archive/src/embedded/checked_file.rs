@@ -1,5 +1,6 @@
 //! A redb storage backend that verifies every block it reads. redb checks its own checksums only in a full scan, and a
-//! write gives a corrupt page a valid one.
+//! write gives a corrupt page a valid one. A checksum on each row would miss a corrupt key or branch that hides the
+//! row.
 //!
 //! The checksums are in a second file, eight bytes for each block, so the database stays a plain redb file. They are
 //! never fsynced. A mismatch can therefore also follow a power failure, or a write by an older release. It only makes
