@@ -8,6 +8,19 @@
 //! No client, with or without a key, may disturb another seller's stream. `admission` bounds the clients that have not
 //! shown a key, and `server` bounds the streams and gives each its own task. The gateway is an ordinary client of the
 //! cluster, also when it runs inside a node.
+//!
+//! Streams share no buffer. The memory ceiling in `docs/operations/video.md` is the sum of these limits and some
+//! smaller ones: 44 MiB for a stream, and 75 MiB for a transcoder, which may run two layers.
+//!
+//! | Buffer | Limit | Beyond it |
+//! |---|---|---|
+//! | A frame that is being received | 4 MiB | RTMP disconnects; SRT drops the frame |
+//! | Received frames that are being processed | 8 MiB | Reads pause |
+//! | The current GOP | 10 MiB | A new transcoder waits for a keyframe |
+//! | Packets that wait for the SFU | About 11 MiB | The WHIP session restarts |
+//! | Packets kept for retransmission | About 4 MiB | The oldest are dropped |
+//! | The audio ffmpeg's queues | 5 MiB | The process restarts |
+//! | Each video ffmpeg's queues | 37 MiB | The process restarts |
 
 mod admission;
 mod cluster;
