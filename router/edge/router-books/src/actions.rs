@@ -30,12 +30,20 @@ use utoipa::ToSchema;
 
 const MAX_REASON_CHARS: usize = 200;
 
-/// `hold` stops all payouts, and `release` resumes them, even during a ban. `end_delay` ends the delay for new sellers,
-/// for the lots that open afterwards. `adjust` credits or charges the seller. `commission_paid` and `debt_paid` record
-/// what the seller has paid the operator outside the payment provider.
-/// A large credit waits in `pending_credits`: `approve_credit` posts it, and `cancel_credit` drops it. Its author can
-/// approve it only from its `due_ms`. `refund_unshipped` refunds every paid lot that has not shipped.
-/// `paid_by_hand` records what the operator has paid the seller outside the provider.
+/// What to do with the balance.
+///
+/// - `hold`: stops all payouts. Charges and refunds continue.
+/// - `release`: ends the hold, lets a banned seller be paid, and resumes batches after a failure or a reversal.
+/// - `end_delay`: ends the delay for new sellers and the wait for the withdrawal period, for the lots that open
+///   afterwards. Repeat it if withdrawals were off at the time.
+/// - `refund_unshipped`: refunds in the background every paid lot that is neither shipped nor settled, except the
+///   operator's own and those with an open chargeback.
+/// - `adjust`: credits or charges the seller.
+/// - `commission_paid`, `debt_paid`: record what the seller has paid the operator outside the payment provider.
+/// - `paid_by_hand`: records a payout outside the provider, of at most what a batch could send, or the return of
+///   overpaid commission. Use `hold` first.
+/// - `approve_credit`, `cancel_credit`: post or drop a large credit, which waits in `pending_credits`. A positive
+///   `adjust` and `debt_paid` are credits. Its author can approve one only from its `due_ms`.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum BalanceActionName {
@@ -150,6 +158,9 @@ async fn check_currency(state: &BooksState, seller: &Id, code: &str) -> Result<(
 /// Hold or release a seller's payouts, end their delay as a new seller, adjust their balance, or record what they have
 /// paid. For operators, except on their own balance. An action with an amount needs an `Idempotency-Key`. Recorded in
 /// the audit log.
+///
+/// A balance remembers the keys of its last 64 actions, and the same key with another change fails with 422. API tokens
+/// cannot take these actions.
 #[utoipa::path(post, path = "/api/v1/admin/users/{id}/balance/actions", tag = "balances", request_body = BalanceAction,
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = SellerBalance), Problems<401, 403, 404, 422, 503>))]

@@ -123,6 +123,7 @@ pub(crate) struct PayoutSchedule {
     /// How long it stays there.
     reserve_ms: u64,
     /// The least time between two batches. Available money waits at most this long.
+    /// The exception is less than about 0.50 US dollars, which waits for 30 intervals, up to a month.
     batch_interval_ms: u64,
 }
 

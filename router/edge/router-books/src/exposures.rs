@@ -55,7 +55,8 @@ pub(crate) struct Exposure {
     is_staff_limit: bool,
     /// What was paid and can no longer be taken back.
     settled_volume: u64,
-    /// Whether a charge or a payout waits for this limit, or a seller's charges are close to waiting.
+    /// Whether a charge or a payout waits for this limit, or a seller's `amount` exceeds `limit` or three quarters of
+    /// `charge_limit`. A held or banned seller needs a review only while a charge waits.
     needs_review: bool,
     /// The total of the lots that are not charged because of this limit.
     held_charges: u64,
@@ -70,6 +71,19 @@ pub(crate) struct Exposure {
 }
 
 /// What a person must do for an amount. Later releases may add values.
+///
+/// - `approve_credit`: it is a large credit.
+/// - `review_limit`: it exceeds an exposure limit.
+/// - `add_account`: its seller has no payout account in their own name, or has erased theirs.
+/// - `fix_refusal`: the provider refuses its payout.
+/// - `release_returned`: it has come back from the provider or the bank.
+/// - `pay_by_hand`: it is owed to a seller, and no batch will send it.
+/// - `finish_refund`: its refund needs an operator. The seller's balance lists the lots.
+/// - `release_hold`: its seller is held or banned.
+/// - `decide_dispute`: it is disputed.
+/// - `confirm_delivery`: its lot was settled unshipped.
+///
+/// The last three are not counted in the staff's queue.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum WaitingStep {

@@ -37,7 +37,9 @@ pub(crate) struct BalancePayout {
     amount: u64,
     /// The part of it that has been reversed at the provider.
     reversed: u64,
-    /// `requested`, `accepted`, `paid`, `failed` (also after `paid`) or `by_hand`. Later releases may add values.
+    /// `requested` (it leaves the list if it is refused or withdrawn), `accepted` (the provider will finish it later),
+    /// `paid`, `failed` (also after `paid`; its money is back in the balance) or `by_hand` (paid outside the provider).
+    /// Later releases may add values.
     status: &'static str,
     /// Unix milliseconds.
     created_ms: u64,

@@ -269,6 +269,9 @@ pub(crate) struct UnsubscribeQuery {
 }
 
 /// Turn off one topic, or all e-mail, for an address (RFC 8058). It needs no sign-in, and ignores the body.
+///
+/// This is the `List-Unsubscribe` URL of every e-mail except the verification code. It works until an address is
+/// verified again or replaced.
 #[utoipa::path(post, path = "/api/v1/email/unsubscribe", tag = "inbox", params(UnsubscribeQuery),
     responses((status = 204), Problems<400, 404, 429>))]
 pub(crate) async fn unsubscribe(

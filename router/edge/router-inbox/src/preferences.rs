@@ -12,6 +12,11 @@ use utoipa::{
 };
 
 /// How the user is told of one topic. A channel that cannot be chosen is `null`. In a change, it stays as it is.
+///
+/// The topics are `payments` (what the user owes, and second-chance offers), `purchases` (receipts, shipments, refunds
+/// and returns), `sales`, `messages`, `disputes`, `bids`, `reminders` (of saved shows), `following` and `staff`. Every
+/// channel is on by default, except push for `sales`, and e-mail for `reminders` and `following`. `bids` has no e-mail.
+/// A change of the bank account is sent on every channel, and the receipt of a withdrawal is always e-mailed.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TopicChannels {

@@ -8,7 +8,13 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 /// How far a withdrawal has come. `canceled` (before shipping) and `accepted` have ended the sale, and the order's
-/// `state` follows the refund. After `lapsed`, `retracted`, `rejected` and `settled`, the sale stands.
+/// `state` follows the refund. The sale stands after `lapsed` (the lot was not sent in time), `retracted` (the buyer
+/// keeps it), `rejected` (by staff) and `settled` (the buyer has accepted a partial refund).
+///
+/// An unsent return becomes `contested` instead of `lapsed` if staff recorded it, or if its seller was banned or had no
+/// return address. It is never refunded by default: it lapses at the next deadline, and its dispute stays open. A buyer
+/// cannot withdraw the dispute of a contested return. A chargeback suspends the deadline, and replaces the refund if it
+/// is lost.
 #[derive(Clone, Copy, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum WithdrawalStage {
@@ -49,6 +55,11 @@ pub(crate) struct WithdrawableLot {
 }
 
 /// What a withdrawal from the lots of a parcel would refund. For the buyer and operators, while one is possible.
+///
+/// The parcel's base fee moves to a lot that the buyer keeps. It moves only between paid lots whose money the seller
+/// has not yet earned, never from a partly refunded one, and not while a refund is offered or staff or a bank must
+/// decide. Otherwise each lot is refunded what it was charged. If the fee is refunded, the parcel's unpaid lots return
+/// to checkout. The seller's processing fee is not returned.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct WithdrawalQuote {
     lots: Vec<WithdrawableLot>,

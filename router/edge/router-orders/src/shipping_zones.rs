@@ -30,6 +30,7 @@ pub(crate) struct ShippingZone {
     /// ISO 3166-1 alpha-2 codes. Empty for the rest of the world.
     countries: Vec<String>,
     /// Limits a zone of one country to the postal codes that start with one of these. Each has 1 to 5 letters or digits.
+    /// A British one is a whole area or district, so `PA2` does not cover `PA20`.
     #[serde(default)]
     postal_prefixes: Vec<String>,
     /// The fee for a parcel's first lot.

@@ -34,6 +34,10 @@ pub(crate) async fn get(
 
 /// Replace the site's settings for shipping by destination. Lots that have opened keep their rates. For operators.
 /// Recorded in the audit log.
+///
+/// An excluded country also applies to open lots and unpaid orders: bids, checkouts, address corrections and payments
+/// for it are refused, and no saved card is charged. A buyer whose order ends unpaid for that reason earns no strike.
+/// The site's cap on shipping applies to every fee, including its surcharge.
 #[utoipa::path(put, path = "/api/v1/admin/site/shipping", tag = "site", request_body = SiteShipping,
     responses((status = 200, body = SiteShipping), Problems<401, 403, 409, 422>))]
 pub(crate) async fn put(

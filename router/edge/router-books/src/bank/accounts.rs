@@ -50,6 +50,13 @@ pub(crate) async fn of_user(
 
 /// Set the caller's bank account. The payment provider checks its holder if it can. A change delays the next payout
 /// and notifies the seller. Recorded in the audit log.
+///
+/// Only the seller's own access token can set it. A first account is delayed too if the seller already has a ledger or
+/// an account at Stripe. The holder must be the legal name or the representative in the seller's identity, and an
+/// account that no longer matches is not paid. A 422 names the wrong field, and never the real holder.
+///
+/// A seller has five attempts and then one a minute, and an IP address has 20 a minute. PortOne is asked about at most
+/// 20 accounts a day for each seller.
 #[utoipa::path(put, path = "/api/v1/me/bank-account", tag = "balances", request_body = NewBankAccount,
     responses((status = 200, body = BankAccountSettings), Problems<401, 403, 409, 422, 503>))]
 pub(crate) async fn put(

@@ -58,6 +58,11 @@ impl DownloadQuery {
 
 /// Download a bank file as CSV, with full account numbers. Refused once the file has a result. For operators. Recorded
 /// in the audit log.
+///
+/// The layout `korean` has Hana Bank's order: the bank, the account, the amount, the holder and three memos. `shinhan`
+/// has the holder before the amount. `english` has `bank_code`, `account_number`, `amount`, `currency`, `holder` and
+/// `reference`. Each memo holds the reference. A name that CP949 lacks is an error in that encoding, and a name that a
+/// spreadsheet would evaluate starts with an apostrophe.
 #[utoipa::path(get, path = "/api/v1/admin/bank-files/{id}/transfers.csv", tag = "balances",
     params(("id" = String, Path), DownloadQuery),
     responses((status = 200, body = String, content_type = "text/csv"), Problems<400, 401, 403, 404, 409, 422, 503>))]

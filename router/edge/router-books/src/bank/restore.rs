@@ -43,6 +43,10 @@ pub(crate) async fn recover(
 
 /// Confirm that every file which went to the bank has been recovered, which allows exports again. For operators.
 /// Recorded in the audit log.
+///
+/// The next export repeats the notice and the delay for a bank account that may have been in its delay at the restore
+/// point, or whose successor is in a file. Payouts through the provider resume within an hour. A drill or a paused
+/// cluster cannot confirm, export or download.
 #[utoipa::path(post, path = "/api/v1/admin/bank-restore/confirm", tag = "balances",
     request_body = BankRestoreConfirmation,
     responses((status = 204, description = "Exports are allowed."), Problems<401, 403, 409, 422, 503>))]

@@ -22,6 +22,9 @@ const MAX_REASON_CHARS: usize = 200;
 
 /// Record the results of transfers, all or nothing. It is safe to repeat. For operators, who cannot mark a transfer to
 /// themselves as failed. Recorded in the audit log.
+///
+/// A failure cannot be undone. Its amount returns to the seller's balance, and is exported again once they enter
+/// another account or staff release their payouts. After failures at two accounts, only a release does that.
 #[utoipa::path(post, path = "/api/v1/admin/bank-files/{id}/results", tag = "balances", request_body = BankResults,
     params(("id" = String, Path)),
     responses((status = 200, body = BankFile), Problems<401, 403, 404, 409, 413, 422, 503>))]

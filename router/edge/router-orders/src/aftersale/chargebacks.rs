@@ -100,6 +100,11 @@ pub(crate) struct ChargebackStatement {
 }
 
 /// Set the seller's statement about a chargeback. It is refused once the evidence is being submitted.
+///
+/// The evidence also has the lots with their refunds and dates, links to the bid log and the receipt, the address, the
+/// tracking numbers, and the newest 100 messages or 18 kB, without photos. The site submits nothing if an operator has
+/// responded in the provider's dashboard. Nor does it contest a buyer who has got nothing for the charge: no refund was
+/// sent, and each lot is unshipped or awaits its full refund.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/chargebacks/statement", tag = "after_sale",
     request_body = ChargebackStatement, params(("id" = String, Path), OfferQuery),
     responses((status = 204), Problems<400, 401, 403, 404, 409, 422, 429, 503>))]

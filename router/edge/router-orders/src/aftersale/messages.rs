@@ -127,6 +127,10 @@ pub(crate) struct NewOrderMessage {
 
 /// Send a message about an order. With an `Idempotency-Key`, a repeat returns the original message. Once a lot has
 /// several offers, the seller and operators must name one.
+///
+/// A user can send 20 messages a minute over all orders (429). A thread takes 200 messages (`limit`) and 12 photos each
+/// from the buyer, the seller and staff, and remembers its last 32 keys. If a photo is refused, nothing is sent.
+/// Notifications name the lot, and never include the text.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/messages", tag = "after_sale",
     request_body = NewOrderMessage, params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = OrderMessage), Problems<400, 401, 404, 409, 413, 422, 429, 503>))]
@@ -169,6 +173,10 @@ pub(crate) struct NewOrderProblem {
 
 /// Report a problem with an order. One commit opens a dispute, which holds the payout, and adds the description to the
 /// thread. With an `Idempotency-Key`, a repeat changes nothing, even after the dispute has ended.
+///
+/// If one of the lots cannot be disputed, nothing changes. If a lot is already disputed, the description is still
+/// added. A report counts as a message, so a party who has reached that limit must send the action `open_dispute`
+/// instead.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/problems", tag = "after_sale",
     request_body = NewOrderProblem, params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = OrderMessage), Problems<400, 401, 404, 409, 413, 422, 429, 503>))]

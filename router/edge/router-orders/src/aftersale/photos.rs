@@ -55,6 +55,9 @@ pub(super) async fn convert(uploads: Vec<String>) -> Result<Vec<Photo>, Problem>
 
 /// Get a photo of an order's messages. For its buyer, its seller and operators, whose reads are recorded in the audit
 /// log.
+///
+/// Photos are re-encoded as WebP of at most 1,600 pixels a side and 128 KiB, which removes metadata such as a GPS
+/// position. They have no public URL, and are erased with the thread.
 #[utoipa::path(get, path = "/api/v1/orders/{id}/photos/{photo}", tag = "after_sale",
     params(("id" = String, Path), ("photo" = u32, Path), OfferQuery),
     responses((status = 200, content_type = "image/webp"), Problems<400, 401, 404, 409, 429, 503>))]

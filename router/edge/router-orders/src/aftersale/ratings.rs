@@ -42,7 +42,16 @@ pub struct EncodedReputation {
     recent: PublicJson,
 }
 
-/// A seller's totals.
+/// A seller's totals. Every rating is shown on its order, but not every one counts here:
+///
+/// - Each buyer counts once, with their latest rating. An account, the guests that it has claimed and the accounts with
+///   the same card are one buyer.
+/// - Each card counts once, and a card that the seller has saved does not count.
+/// - An order's prices must reach 2% of its currency's limit for new bidders, which is 20 US dollars by default. A site
+///   without any limits has no minimum.
+/// - If the buyer has got back more than half of the prices, or has won a chargeback, only 1 or 2 stars count.
+///
+/// If a rating stops counting or is removed, the buyer's previous one takes its place.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SellerReputation {
     /// Lots that are paid and not refunded in full.
@@ -138,6 +147,10 @@ pub(crate) struct NewRating {
 
 /// Rate an order that is delivered, refunded, or undelivered 14 days after its payment, or change the rating within 30
 /// days. For the buyer. The lots of one order share a rating.
+///
+/// A rating is public with its lot. It does not name the buyer, but the auction's result names its winner. A seller
+/// cannot rate their own sale. A lot that the buyer withdrew before shipping cannot be rated, unless the seller missed
+/// the deadline to ship or refund.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/rating", tag = "after_sale",
     request_body = NewRating, params(("id" = String, Path), OfferQuery),
     responses((status = 200, body = OrderRating), Problems<400, 401, 403, 404, 409, 422, 503>))]

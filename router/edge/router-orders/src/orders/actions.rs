@@ -70,13 +70,15 @@ pub(crate) enum FulfillmentAction {
         #[schema(max_items = 100)]
         lots: Option<Vec<String>>,
     },
-    /// The order has arrived. A held payment is paid out: at once if an operator confirms, or the buyer of an
-    /// established seller, and otherwise after a waiting period.
+    /// The order has arrived. A held payment is paid out after the lot's waiting period, which can be longer if only
+    /// the seller confirms.
     ConfirmDelivery {},
     /// Cancels this lot. If it is paid, a refund is due, which the payment provider makes by itself. A buyer can
     /// cancel a paid lot only after its `ship_by_ms`, or while the seller is banned.
     Cancel {},
-    /// The buyer or an operator corrects the address of a paid parcel that has not shipped.
+    /// The buyer or an operator corrects the address of a paid parcel that has not shipped. The buyer's correction is
+    /// refused if shipping there costs more, and a lower fee is not refunded. An operator can give any address that the
+    /// lots ship to, at no further charge.
     CorrectAddress { address: Box<ShippingAddress> },
     /// The seller or an operator refunds this lot in full, even after its delivery. The seller's also settles a
     /// dispute that a party has opened.
@@ -147,7 +149,7 @@ pub(crate) enum FulfillmentAction {
         #[schema(max_items = 100)]
         lots: Vec<String>,
     },
-    /// Asks an operator to decide.
+    /// Asks an operator to decide. An operator's own also suspends the deadline of a contested return.
     OpenDispute {},
     /// An operator decides a dispute, or the buyer withdraws it.
     ResolveDispute {
@@ -272,6 +274,18 @@ impl OrdersState {
 
 /// Advance an order: pay, report or confirm a payment, ship, confirm delivery, cancel, refund or dispute. It is atomic
 /// over all lots that it concerns. With an `Idempotency-Key`, a repeat changes nothing even after other actions.
+///
+/// An order remembers the keys of its last 32 changes. A request that repeats the caller, lot, action and key of one of
+/// them only returns the order, even if its other fields differ. The same key with another action is a new request.
+///
+/// An operator who is the lot's seller or one of its buyers, also through a claimed guest, gets 403 for staff actions.
+/// As its seller they can still resolve a dispute with a refund, which sends them no money. The response to an operator
+/// omits the address.
+///
+/// A provider makes at most ten partial refunds of a lot. A seller's refund of a sale that is older than the risk
+/// window fails with 409 if advancing it would exceed their exposure limit. An operator can still make it.
+///
+/// Only an operator can end a dispute that an operator or a bank's fraud warning has opened.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/actions", tag = "orders", request_body = FulfillmentAction,
     params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = OrderPage), Problems<400, 401, 402, 403, 404, 409, 422>))]
@@ -310,6 +324,10 @@ pub(crate) struct ExternalPayment {
 }
 
 /// Mark an order and its combined lots as paid. For operators. Idempotent, and recorded in the audit log.
+///
+/// It fails if `amount` differs from `amount_due`, or if the order was paid under another reference. A 404 has the code
+/// `not_found` if the auction does not exist, and `not_sold` if it has no order. On a site that pays by bank file, an
+/// operator cannot mark their own sale.
 #[utoipa::path(post, path = "/api/v1/admin/orders/{id}/mark-paid", tag = "orders", params(("id" = String, Path)), request_body = ExternalPayment,
     responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn mark_paid(
@@ -359,6 +377,11 @@ pub(crate) struct ExternalRefund {
 
 /// Record a full or partial refund of a lot that was marked as paid. It moves no money. For operators. Idempotent, and
 /// recorded in the audit log.
+///
+/// An `amount` of all that is left (`total` less `refunded`) makes the lot `refunded`, also from `refund_due` or
+/// `disputed`. A smaller one is a partial refund, of which a lot takes ten. The request fails with `stale` for a larger
+/// amount, for a partial refund in `refund_due`, and for another amount under a known `reference`. A lot that was paid
+/// directly or by card gets `wrong_phase`.
 #[utoipa::path(post, path = "/api/v1/admin/orders/{id}/mark-refunded", tag = "orders", params(("id" = String, Path)),
     request_body = ExternalRefund, responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 422, 503>))]
 pub(crate) async fn mark_refunded(

@@ -122,6 +122,10 @@ pub(crate) enum PayoutStatus {
 }
 
 /// What the seller gets from the payment provider for a lot.
+///
+/// A lot that opened with a `payout_schedule` is paid from the seller's balance. It counts as paid out once paid
+/// batches cover its earnings less its reserve, or a debt has taken them, and stays so if a batch fails afterwards. Any
+/// other lot has a payout of its own, which only its `transfers` list, and which a refund reverses.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct OrderPayout {
     pub(super) status: PayoutStatus,
@@ -238,6 +242,8 @@ pub(crate) struct OrderProgress {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) refund_offer: Option<u64>,
     /// While a refund is unfinished: the Unix time at which it is sent at the latest, whatever the seller's balance.
+    /// A lot with a payout of its own has none once its charge is older than the risk window. Its refund then waits for
+    /// the payout's reversal, a repayment or an operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) refund_by_ms: Option<u64>,
     /// Oldest first. A buyer sees only the refunds.
@@ -451,7 +457,9 @@ pub struct OrderDetails {
     pub(super) payout: Option<OrderPayout>,
     /// 1 for the winner, and one more for each second-chance offer.
     pub offer: u32,
-    /// The payment deadline.
+    /// The payment deadline. After a rejected payment, the buyer has at least another hour. Where buyers usually pay on
+    /// one page after the show, as with PortOne, each win moves the earlier unpaid ones to its own deadline, by at most
+    /// 12 hours and without an event.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub due_ms: Option<u64>,
     /// The auctions that were checked out together, including this one.
@@ -534,7 +542,8 @@ pub(crate) struct OrderPage {
     pub(super) charge: Option<OrderCharge>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) withdrawal_quote: Option<WithdrawalQuote>,
-    /// Where to send the lot, while its return is open and if the seller has given an address.
+    /// Where to send the lot, while its return is open: the seller's `return_address`, or else the trader's address
+    /// that the lot showed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) return_address: Option<String>,
     /// Who sells the lot, if the site collects identities and the seller has given one.

@@ -17,6 +17,12 @@ use router_core::{
 use std::sync::Arc;
 
 /// Export all of the caller's sales as CSV. If a read fails, the response is aborted instead of truncated.
+///
+/// Amounts are in major units, and times in UTC. `refunded` is all that the buyer was granted back. `payout` is what
+/// the provider pays for the lot, after refunds, the commission and the processing fee, and before any debt.
+///
+/// An apostrophe precedes text that a spreadsheet would evaluate or convert, such as `=1+1` or `04524`. Some programs
+/// show it, so prefer the workbook for spreadsheets and labels.
 #[utoipa::path(get, path = "/api/v1/me/sales.csv", tag = "orders",
     responses((status = 200, body = String, content_type = "text/csv"), Problems<401, 503>))]
 pub(crate) async fn sales_csv(
@@ -28,6 +34,8 @@ pub(crate) async fn sales_csv(
 
 /// Export all of the caller's sales as an Excel workbook, with the same columns as the CSV. Text stays text, amounts
 /// are numbers and times are dates in UTC. If a read fails, the response is aborted.
+///
+/// It holds up to 1,048,575 sales. It is tested with openpyxl, but not with Excel.
 #[utoipa::path(get, path = "/api/v1/me/sales.xlsx", tag = "orders",
     responses((status = 200, body = Vec<u8>, content_type = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"),
         Problems<401, 503>))]

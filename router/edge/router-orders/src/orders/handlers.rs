@@ -41,6 +41,19 @@ pub(crate) async fn order(
 }
 
 /// Advance an order: pay, decline, offer, settle or refund.
+///
+/// This older API has no addresses or shipping, and new clients need it only for the step `due`. It works on the same
+/// orders as `/api/v1/orders/{id}/actions`. The steps change the `stage` as follows:
+///
+/// - `pay`: from `open` to `held`, also before checkout. It includes the base shipping fee.
+/// - `decline`, and `end` once the order is overdue: from `open` to `free`.
+/// - `settle`: from `held` to `settled`. Unless the lot has shipped, its payout needs the buyer's confirmation.
+/// - `release`: from `held` to `free`.
+/// - `offer`: from `free`, or `open` and overdue, to `open`. The price must reach the reserve.
+///
+/// With direct payments, `held` after `pay` means only that the buyer reports having paid, so the seller must confirm
+/// receipt before shipping. The action `report_payment` leaves the stage `open`, and must be confirmed or rejected
+/// before `decline`, `end` or `offer`.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/order", tag = "orders",
     params(("id" = String, Path)), request_body = api::OrderAction,
     responses((status = 200, body = api::Order), Problems<401, 402, 403, 404, 409, 422>))]

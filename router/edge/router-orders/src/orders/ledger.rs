@@ -38,10 +38,28 @@ pub(crate) struct LedgerQuery {
 /// An amount in one account, in minor units. Debits are positive and credits negative.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct LedgerPosting {
-    /// `receivable`, `escrow`, `seller_cash`, `sales`, `shipping`, `commission`, `commission_owed`, `refunds`,
-    /// `refunds_owed`, `debt`, `chargebacks`, `fees`, `adjustments`, `tax_collected` or `tax_withheld`. Operators and
-    /// auditors also see `provider_balance`, `provider_fees`, `provider_funds`, `tax_owed`, `provider_tax` and
-    /// `outside_tax`. Later releases may add values.
+    /// The account. Later releases may add values.
+    ///
+    /// - `receivable`: what buyers still owe.
+    /// - `escrow`: what the payment provider or the operator holds.
+    /// - `seller_cash`: what the seller has received, directly or as payouts.
+    /// - `sales`, `shipping`: the prices and shipping fees of the lots that were not cancelled unpaid.
+    /// - `commission`, `commission_owed`: the operator's share of paid sales, and the part not yet collected.
+    /// - `refunds`, `refunds_owed`: what buyers were granted back, and the part not yet returned.
+    /// - `debt`: negative for what the seller owes the operator, and positive for a credit, such as unsent earnings.
+    /// - `chargebacks`: what banks have taken back, beyond `refunds`.
+    /// - `fees`: the seller's processing and dispute fees.
+    /// - `adjustments`: what staff have charged or credited.
+    /// - `tax_collected`: the tax that buyers have paid on top of prices and shipping fees.
+    /// - `tax_withheld`: the site's tax on sales and commission, which it collects through `commission_owed`.
+    ///
+    /// Only operators and auditors see these:
+    ///
+    /// - `provider_balance`: the operator's balance at the provider that comes from this seller.
+    /// - `provider_fees`: the provider's fees.
+    /// - `provider_funds`: the counterpart of those two accounts.
+    /// - `tax_owed`: what the site owes tax authorities.
+    /// - `provider_tax`, `outside_tax`: the parts of it that were paid through and outside the provider.
     #[schema(value_type = String)]
     account: Account,
     #[schema(value_type = i64)]

@@ -87,6 +87,9 @@ pub(crate) struct NewOffer {
 }
 
 /// Offer the lot to the next bidder, as a new order. For the seller and operators. Idempotent.
+///
+/// A price below the reserve needs `below_reserve`. Bidders whom the seller has barred from all their lots get no
+/// offer.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/offers", tag = "orders", params(("id" = String, Path)),
     request_body = NewOffer,
     responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 422, 503>))]

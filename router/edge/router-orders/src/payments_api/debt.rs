@@ -36,6 +36,10 @@ pub(crate) struct DebtPaymentPage {
 }
 
 /// Create a page on which the caller pays their whole debt in one currency. A repeat returns the page that is open.
+///
+/// The page closes after an hour, or when the debt changes. Anything beyond the debt is refunded to the card. The
+/// request fails with 409 if there is no debt, the provider cannot charge that amount, the fees would exceed the
+/// seller's limit, or an earlier such payment was charged back. The seller then pays the staff, who record `debt_paid`.
 #[utoipa::path(post, path = "/api/v1/me/debt-payment", tag = "payments", request_body = DebtPaymentRequest,
     responses((status = 200, body = DebtPaymentPage), Problems<401, 403, 409, 422, 429, 503>))]
 pub(crate) async fn start(

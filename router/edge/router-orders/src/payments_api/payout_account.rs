@@ -88,6 +88,10 @@ pub(crate) struct OnboardingRequest {
 
 /// Create a page of the payment provider on which the caller completes their payout account. For sellers, and for
 /// former sellers who have an account.
+///
+/// A country that cannot be paid, or a missing `email` that the provider requires, gets 422. If the provider refuses
+/// because of the site's own account, the response is 503, and the node logs the reason. The rate limits are those of a
+/// card setup.
 #[utoipa::path(post, path = "/api/v1/me/payout-account/onboarding", tag = "payments", request_body = OnboardingRequest,
     responses((status = 200, body = ProviderPage), Problems<401, 403, 409, 422, 429, 503>))]
 pub(crate) async fn start_onboarding(
@@ -187,6 +191,9 @@ pub(crate) struct PayoutAccountReset {
 
 /// Make the site forget a seller's payout account, so that they can create another, as in another country. Their
 /// payouts wait for the new one. For operators. Idempotent, and recorded in the audit log.
+///
+/// It fails with 409 if the seller has another account by then. They need the seller role to create a new one. The old
+/// account stays at the provider with its balance, from which earlier payouts can still be reversed.
 #[utoipa::path(post, path = "/api/v1/admin/users/{id}/payout-account/reset", tag = "payments",
     params(("id" = String, Path)), request_body = PayoutAccountReset,
     responses((status = 204), Problems<401, 403, 404, 409, 422, 503>))]

@@ -56,6 +56,8 @@ pub(crate) struct PaymentSettings {
     /// The operator's share of each price, in hundredths of a percent.
     commission_bps: u32,
     /// The currencies that lots may use, if the card processor limits them.
+    /// A lot in another currency gets 422, as does a `start_price` below the processor's smallest charge, and any price
+    /// or shipping fee above its largest.
     #[serde(skip_serializing_if = "Option::is_none")]
     currencies: Option<Vec<String>>,
     /// The countries in which sellers can have a payout account, as ISO 3166-1 alpha-2 codes, if they are known.

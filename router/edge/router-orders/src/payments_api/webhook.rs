@@ -23,6 +23,10 @@ use utoipa::ToSchema;
 const MAX_EVENT_BYTES: usize = 256 * 1024;
 
 /// Receive an event from Stripe. Its signature authenticates it. Stripe retries after any response but 204.
+///
+/// An event only schedules a read of the object that it names, so events may be repeated, late or out of order. The
+/// response is 400 for an invalid signature, timestamp or body, 404 if the site does not use Stripe, and 413 above 256
+/// KiB.
 #[utoipa::path(post, path = "/api/v1/payments/stripe/webhook", tag = "payments",
     params(("Stripe-Signature" = String, Header)), request_body(content = Object, content_type = "application/json"),
     responses((status = 204), Problems<400, 404, 413, 503>))]
@@ -105,6 +109,10 @@ fn form_token_user(state: &PaymentsState, headers: &HeaderMap, form: &str) -> Op
 }
 
 /// Get one of the caller's open forms at a provider that does not host its own pages.
+///
+/// With such a provider, the `url` of a card setup or a payment is `/payments/{provider}/forms/{form}` on this site.
+/// That page gets the form, runs the provider's script, and posts the result. A form that has ended or is another
+/// user's gets 404.
 #[utoipa::path(get, path = "/api/v1/payments/{provider}/forms/{form}", tag = "payments",
     params(("provider" = String, Path), ("form" = String, Path)),
     responses((status = 200, body = ProviderFormPage), Problems<401, 404, 429, 503>))]
@@ -144,6 +152,12 @@ pub(crate) struct ProviderForm {
 }
 
 /// Finish a card setup, a payment or an onboarding at a provider that does not host its own pages.
+///
+/// After 204, go to the form's `return_path`. After 404, the page has been paid or closed, so read the order. A 422 has
+/// the provider's reason, and the user may try again. After 503 or 504 the outcome is unknown, so repeat the request.
+/// PortOne may take over a minute to respond.
+///
+/// Money that arrives for a closed page, or with another amount, pays for nothing and is refunded in full.
 #[utoipa::path(post, path = "/api/v1/payments/{provider}/forms", tag = "payments",
     params(("provider" = String, Path)), request_body = ProviderForm,
     responses((status = 204), Problems<400, 401, 404, 409, 422, 429, 503>))]

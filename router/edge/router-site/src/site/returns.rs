@@ -105,6 +105,9 @@ pub(crate) async fn get(
 
 /// Replace the rules for withdrawals and returns. Lots that have opened keep their terms. For operators. Recorded in
 /// the audit log.
+///
+/// The buyer's two periods last 24 hours longer than their days, so that they include the last day in every time zone.
+/// If the seller confirms the delivery, the withdrawal period starts no earlier than `transit_days` after shipping.
 #[utoipa::path(put, path = "/api/v1/admin/site/returns", tag = "site", request_body = SiteReturns,
     responses((status = 200, body = SiteReturns), Problems<401, 403, 409, 422>))]
 pub(crate) async fn put(

@@ -50,6 +50,11 @@ pub(crate) struct ParcelReceipt {
 }
 
 /// Get the receipt that has an order's charge. For its buyer, its seller and operators.
+///
+/// A show charges a saved card for each win, so a receipt waits for the buyer's further wins. The buyer gets its notice
+/// when a parcel ships, 30 minutes after the latest charge, or two hours after the first, whichever comes first. A sale
+/// outside a show does not wait. A later charge starts another receipt. The web app has a printable one at
+/// `/receipts/{id}`.
 #[utoipa::path(get, path = "/api/v1/orders/{id}/receipt", tag = "orders", params(("id" = String, Path), OfferQuery),
     responses((status = 200, body = ParcelReceipt), Problems<400, 401, 404, 409, 503>))]
 pub(crate) async fn get(
