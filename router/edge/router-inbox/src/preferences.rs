@@ -17,6 +17,7 @@ use utoipa::{
 /// and returns), `sales`, `messages`, `disputes`, `bids`, `reminders` (of saved shows), `following` and `staff`. Every
 /// channel is on by default, except push for `sales`, and e-mail for `reminders` and `following`. `bids` has no e-mail.
 /// A change of the bank account is sent on every channel, and the receipt of a withdrawal is always e-mailed.
+/// The kinds `won`, `payment_confirmed`, `sold` and `paid_out` are never e-mailed.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TopicChannels {

@@ -177,6 +177,9 @@ pub(crate) struct NewOrderProblem {
 /// If one of the lots cannot be disputed, nothing changes. If a lot is already disputed, the description is still
 /// added. A report counts as a message, so a party who has reached that limit must send the action `open_dispute`
 /// instead.
+///
+/// A buyer can also report that a confirmed refund of a direct payment never arrived. The seller cannot close that
+/// dispute, and deciding it moves no money.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/problems", tag = "after_sale",
     request_body = NewOrderProblem, params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = OrderMessage), Problems<400, 401, 404, 409, 413, 422, 429, 503>))]

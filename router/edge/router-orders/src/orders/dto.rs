@@ -85,6 +85,10 @@ mirror_enum! {
 
 mirror_enum! {
     /// The state of a dispute that the buyer has opened with their bank. `lost`: the bank has returned the money.
+    ///
+    /// A bank can change `lost` to `won`. The lot then returns to its earlier state, and the history has
+    /// `sale_restored`. A refund that had been granted is still made, and a lot that was offered to another bidder
+    /// meanwhile is disputed.
     ChargebackStatus from Chargeback { Open, Won, Lost }
 }
 
@@ -166,6 +170,9 @@ pub(crate) enum PayoutHold {
 /// Why an unpaid order should not be paid now. `seller_account`: the seller cannot receive payouts yet, and the buyer
 /// is not charged until they can. `earlier_charge`: the buyer paid for this lot before a restore.
 /// `seller_limit` and `buyer_limit`: the charge would exceed that party's exposure limit, and waits for a review.
+///
+/// During `buyer_limit`, the buyer cannot bid on lots with a bidder level, and cancelling the win earns the usual
+/// strike.
 #[derive(Clone, Copy, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum PaymentHold {
