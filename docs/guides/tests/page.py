@@ -68,7 +68,23 @@ def blocks(markdown: str) -> Iterator[tuple[int, list[str], str]]:
 
 
 def parse(markdown: str) -> list[Step]:
-    """Returns a page's steps in order."""
+    """Returns a guide's steps in order."""
+    steps = parse_steps(markdown)
+    if not any(isinstance(step, Command) for step in steps):
+        raise PageError(1, "the page has no commands")
+    return steps
+
+
+def shared_files(markdown: str) -> list[Step]:
+    """Returns the files of the guides' index, which a reader saves before line 1 of any guide."""
+    steps = parse_steps(markdown)
+    for step in steps:
+        if isinstance(step, Command):
+            raise PageError(step.line, "commands do not run from the index; put them in a guide or a shared file")
+    return [replace(step, line=0) for step in steps]
+
+
+def parse_steps(markdown: str) -> list[Step]:
     steps: list[Step] = []
     for line, info, text in blocks(markdown):
         match info:
@@ -87,6 +103,4 @@ def parse(markdown: str) -> list[Step]:
                 pass
             case _:
                 raise PageError(line, f"unknown kind of block: {' '.join(info)}")
-    if not any(isinstance(step, Command) for step in steps):
-        raise PageError(1, "the page has no commands")
     return steps

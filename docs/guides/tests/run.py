@@ -14,7 +14,8 @@ import page
 import runner
 
 OUT = Path(os.environ.get("OUT", runner.REPO / "out")).resolve()
-GUIDES = {path.stem: path for path in sorted(runner.REPO.glob("docs/guides/*.md")) if path.name != "README.md"}
+INDEX = runner.REPO / "docs/guides/README.md"
+GUIDES = {path.stem: path for path in sorted(INDEX.parent.glob("*.md")) if path != INDEX}
 
 
 class Guide(unittest.TestCase):
@@ -45,7 +46,8 @@ class Guide(unittest.TestCase):
         with tempfile.TemporaryDirectory() as programs:
             Path(programs, "rushroom").symlink_to(self.binary)
             variables |= {"PATH": f"{programs}:{variables['PATH']}", "REPO": str(runner.REPO), "OUT": str(OUT)}
-            runner.run(page.parse(self.path.read_text()), directory, variables)
+            steps = page.shared_files(INDEX.read_text()) + page.parse(self.path.read_text())
+            runner.run(steps, directory, variables)
         # A killed node may still be completing a write.
         shutil.rmtree(directory, ignore_errors=True)
 

@@ -16,9 +16,9 @@ def block(info, text):
 
 
 class Running(unittest.TestCase):
-    def run_page(self, markdown, **options):
+    def run_page(self, markdown, index="", **options):
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        runner.run(page.parse(markdown), directory, dict(os.environ), **options)
+        runner.run(page.shared_files(index) + page.parse(markdown), directory, dict(os.environ), **options)
         return directory
 
     def test_blocks_share_a_shell_and_files_are_appended(self):
@@ -36,6 +36,13 @@ class Running(unittest.TestCase):
             block("sh", "echo run >>order") + block("text file=in", "install") + block("sh install", "cat in >>order")
         )
         self.assertEqual((directory / "order").read_text(), "install\nrun\n")
+
+    def test_shared_files_are_written_once_before_any_command(self):
+        index = "\n" * 10 + block("sh file=shared.sh", "echo shared >>order")
+        for info in ("sh", "sh install"):
+            with self.subTest(info):
+                directory = self.run_page(block(info, "source shared.sh") + block("sh", "source shared.sh"), index)
+                self.assertEqual((directory / "order").read_text(), "shared\nshared\n")
 
     def test_a_failure_names_its_block(self):
         for script in ("false\ntrue", "false | cat", "false && true", "x=$(false; true)", "echo $unset", "exit 0", "("):
@@ -69,6 +76,12 @@ class Parsing(unittest.TestCase):
         ):
             with self.subTest(markdown), self.assertRaises(page.PageError):
                 page.parse(block("sh", "true") + markdown)
+
+    def test_a_guide_needs_commands_and_the_index_may_have_none(self):
+        with self.assertRaises(page.PageError):
+            page.parse(block("sh file=shared.sh", "true"))
+        with self.assertRaises(page.PageError):
+            page.shared_files(block("sh", "true"))
 
 
 class Matching(unittest.TestCase):
