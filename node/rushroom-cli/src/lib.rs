@@ -206,7 +206,7 @@ fn dispatch(commit: &str, web_app: WebApp) -> Result<ExitCode> {
         Command::Config { command } => match command {
             ConfigCommand::Check(settings) => check_config(&settings),
             ConfigCommand::Default => print_stdout(&config::default_file()),
-            ConfigCommand::Doc => print_stdout(&config::reference_table()),
+            ConfigCommand::Doc => print_stdout(&config::reference_page()),
         },
     }
 }

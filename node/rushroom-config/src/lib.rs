@@ -28,7 +28,7 @@ pub use address::{host, is_wildcard};
 pub use derived::StoreLocation;
 pub use keys::{Config, KEYS};
 pub use preflight::preflight;
-pub use render::{default_file, reference_table, settings_file};
+pub use render::{default_file, reference_page, settings_file};
 pub use resolve::Source;
 pub use source::{Environment, Flags, TomlFile};
 pub use update::Update;

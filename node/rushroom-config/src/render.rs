@@ -1,7 +1,11 @@
 //! Writes configuration files and the configuration reference from the table of settings.
 
+mod reference;
+
+pub use reference::reference_page;
+
+use super::KEYS;
 use super::value::TomlType;
-use super::{KEYS, resolve};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -66,38 +70,6 @@ pub fn default_file() -> String {
         };
         let comment = if key.is_adaptive() { "# " } else { "" };
         let _ = write!(out, "# {}{unit}\n{comment}{name} = {value}\n", key.help());
-    }
-    out
-}
-
-/// The output of `config doc`: a Markdown table of all settings.
-pub fn reference_table() -> String {
-    let mut out = String::from("| Key | Variable | Type | Default | Description |\n|---|---|---|---|---|\n");
-    for key in KEYS {
-        let unit = if key.unit.is_empty() {
-            String::new()
-        } else {
-            format!(" ({})", key.unit)
-        };
-        let variable = resolve::variable(key.name);
-        let aliases = match key.aliases {
-            [] => String::new(),
-            aliases => format!(" Deprecated alias: `{}`.", aliases.join("`, `")),
-        };
-        let file = key.file_key().map_or_else(String::new, |name| {
-            format!(
-                " To read it from a file, set `{name}` (`{}`).",
-                resolve::variable(&name)
-            )
-        });
-        let _ = writeln!(
-            out,
-            "| `{}` | `{variable}` | {}{unit} | `{}` | {}{file}{aliases} |",
-            key.name,
-            key.type_name,
-            key.default_text().replace('\n', ","),
-            key.help()
-        );
     }
     out
 }

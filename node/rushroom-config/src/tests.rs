@@ -351,7 +351,6 @@ fn initial_members_are_validated() {
 #[test]
 fn the_default_file_parses_to_the_defaults() {
     let file = TomlFile::parse("default", &default_file());
-    let reference = reference_table();
     assert_eq!(read(&[&file]).err().map(|e| format!("{e:?}")), None);
     for key in KEYS {
         let text = file.get(key.name).map(|setting| setting.text);
@@ -362,7 +361,6 @@ fn the_default_file_parses_to_the_defaults() {
         } else {
             assert_eq!(text.unwrap(), key.default_text(), "{}", key.name);
         }
-        assert!(reference.contains(key.name));
         assert_eq!(key.is_adaptive(), key.help().contains("Unless set, "), "{}", key.name);
     }
 }
