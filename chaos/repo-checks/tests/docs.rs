@@ -65,6 +65,19 @@ fn every_relative_link_resolves() {
     assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
 }
 
+/// Alerts, error messages and comments name pages by their path in the repository.
+#[test]
+fn every_page_that_the_code_names_exists() {
+    let pattern = "docs/[a-z0-9/-]+[.]md(#[a-z0-9-]+)?";
+    let search = ["grep", "-IoE", pattern, "--", ":!*.md", ":!node/compat/released"];
+    let found = stdout(Command::new("git").args(search));
+    let references: Vec<(&str, &str)> = found.lines().filter_map(|line| line.split_once(':')).collect();
+    assert!(references.len() > 100, "only {} were found", references.len());
+    let readme = root().join("README.md");
+    let broken: Vec<_> = references.iter().filter(|(_, link)| !resolves(&readme, link)).collect();
+    assert!(broken.is_empty(), "no such pages or sections: {broken:#?}");
+}
+
 #[test]
 fn source_paths_in_the_architecture_page_exist() {
     let text = prose(&root().join("docs/architecture.md")).join("\n");

@@ -1,5 +1,5 @@
 //! Low-Latency HLS (draft-pantos-hls-rfc8216bis), packaged on demand and in memory at a stream's origin. The design is
-//! in `docs/design/hls.md`.
+//! in `docs/design/media.md`.
 //!
 //! ```text
 //!   Tap --packets--> TrackReader --frames--> Layers, AudioTrack --> Cutter --parts--> Window <--requests-- HlsOrigin

@@ -98,7 +98,7 @@ sfu:
   tolerations: []
   podAnnotations: {}
 
-# Accepts RTMP and SRT encoders (docs/operations/encoders.md). It needs the sandbox, and must reach the SFUs by UDP.
+# Accepts RTMP and SRT encoders (docs/operations/video.md). It needs the sandbox, and must reach the SFUs by UDP.
 gateway:
   enabled: false
   # Required if enabled: the public name of its Service. It gives the defaults of media.rtmp_url and media.srt_url.

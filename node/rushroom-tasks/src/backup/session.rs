@@ -1,4 +1,4 @@
-//! Decides which history the cluster writes to (`docs/design/backup.md`).
+//! Decides which history the cluster writes to (`docs/design/storage.md`).
 //!
 //! Each step first stores an object under a new random name, and then changes the cluster map. A crash in between leaves
 //! an object that nothing refers to. Raft decides races within a cluster, so the store needs no conditional write.

@@ -1,4 +1,4 @@
-//! Treats a rollback of all disks as a restore. Only the backup can reveal one (`docs/design/backup.md`).
+//! Treats a rollback of all disks as a restore. Only the backup can reveal one (`docs/design/storage.md`).
 //!
 //! ```text
 //!   start: unverified --a running node is in the session, and the local replicas continue the store--> verified

@@ -1,5 +1,5 @@
 //! The consistency check: audits the invariants that span partitions, and repairs what it safely can. See
-//! `docs/operations/consistency-check.md`.
+//! `docs/operations/cluster.md#consistency-check`.
 //!
 //! It makes one pass over the shards for each kind of object. All progress is in a [`Cursor`] of bounded size, so any
 //! node can continue, and a failed step can be repeated.

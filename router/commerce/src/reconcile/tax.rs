@@ -18,7 +18,7 @@ use commerce_types::{
 use order_model::{Order, PaymentIndex};
 use serde::{Deserialize, Serialize};
 
-const RUNBOOK: &str = "See docs/operations/stripe-tax.md#repairs.";
+const RUNBOOK: &str = "See docs/operations/tax.md#repairs.";
 
 /// A payment that the tax service must have. It may have been made outside the processor.
 #[derive(Serialize, Deserialize)]

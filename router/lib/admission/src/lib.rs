@@ -1,4 +1,4 @@
-//! Admission control for a node's requests, forwarded calls and jobs (`docs/design/overload.md`).
+//! Admission control for a node's requests, forwarded calls and jobs (`docs/design/edge.md`).
 //!
 //! ```text
 //!   HTTP request, WebSocket join, job --> local gate  --.   their slots are adjusted to keep

@@ -1,4 +1,4 @@
-//! Decides whether a node may act on the outside world (`docs/design/backup.md`).
+//! Decides whether a node may act on the outside world (`docs/design/storage.md`).
 //!
 //! A restored copy has its source's settings, and so its payment account, webhook receivers and stores. Each client of
 //! such a service holds an [`Egress`], and checks it at the one place where it sends a request. The result comes

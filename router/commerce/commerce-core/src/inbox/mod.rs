@@ -1,4 +1,4 @@
-//! The delivery of notices, and each user's inbox of them, in that user's partition. See `docs/design/inbox.md`.
+//! The delivery of notices, and each user's inbox of them, in that user's partition. See `docs/design/commerce.md`.
 //!
 //! An activity commits with its cause: directly if that is in the same partition ([`add`]), and otherwise as a job
 //! ([`emit`]). An entry is named by its activity's id, which makes a repeated job harmless.

@@ -1,4 +1,4 @@
-//! What follows a sale: an order's message thread, its disputes and its rating. See `docs/api/after-sale.md`.
+//! What follows a sale: an order's message thread, its disputes and its rating. See `docs/api/orders.md`.
 //!
 //! Everything is in the seller's partition, so it commits together with the order. Jobs maintain two indexes elsewhere:
 //! the staff's queue of disputes, and each user's list of unread threads. The records that a commit of the order

@@ -1,4 +1,4 @@
-//! Serves Low-Latency HLS (`docs/design/hls.md`) from a stream's origin, to players or to a CDN.
+//! Serves Low-Latency HLS (`docs/design/media.md`) from a stream's origin, to players or to a CDN.
 //!
 //! No request is authenticated, so every response may be shared, and only public streams are served. There is no rate
 //! limit per address, because a CDN sends everything from a few. The `cache` bounds the work instead, and one

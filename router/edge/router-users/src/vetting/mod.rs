@@ -1,4 +1,4 @@
-//! The edge's part in deciding who may bid. The shard enforces it (`auction::Vetting`), see `docs/api/bidders.md`.
+//! The edge's part in deciding who may bid. The shard enforces it (`auction::Vetting`), see `docs/api/auctions.md`.
 //!
 //! - `levels` turns a seller's choice and the operator's policy into a lot's terms.
 //! - `standing` summarizes a bidder's wallet and history for their access token.

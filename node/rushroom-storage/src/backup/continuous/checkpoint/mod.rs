@@ -1,4 +1,4 @@
-//! Checkpoints: snapshots that share their unchanged blocks with the previous one (`docs/design/backup.md`).
+//! Checkpoints: snapshots that share their unchanged blocks with the previous one (`docs/design/storage.md`).
 //!
 //! ```text
 //!   URL/continuous/CLUSTER/snapshots/…/TIME-INDEX/upload-…          a `Marker`, written first and deleted last

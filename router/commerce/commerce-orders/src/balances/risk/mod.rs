@@ -1,4 +1,4 @@
-//! What each seller and each buyer could cost the operator, and the limit on that. See `docs/operations/risk.md`.
+//! What each seller and each buyer could cost the operator, and the limit on that. See `docs/operations/balances.md`.
 //!
 //! Whatever raises a user's exposure checks the limit in the same commit, in that user's partition. Concurrent requests
 //! and a slow provider therefore cannot exceed it.
