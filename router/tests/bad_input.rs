@@ -240,6 +240,35 @@ async fn definitions_over_http() {
 }
 
 #[tokio::test]
+async fn a_refusal_names_its_field_and_the_limit_that_was_exceeded() {
+    let s = fixture().await;
+    let long = |chars: usize| "가".repeat(chars);
+    let (auctions, shows) = ("/api/v1/auctions", "/api/v1/shows");
+    #[rustfmt::skip]
+    let table = [
+        (auctions, wrong("title", json!(long(121))), "title", Some(120)),
+        (auctions, wrong("title", json!("")), "title", None),
+        (auctions, wrong("description", json!(long(4_001))), "description", Some(4_000)),
+        (auctions, wrong("duration_ms", json!(2_592_000_001_u64)), "duration_ms", Some(2_592_000_000)),
+        (auctions, wrong("duration_ms", json!(0)), "duration_ms", None),
+        (auctions, wrong("increments", json!([])), "increments", None),
+        (auctions, wrong("buy_now", json!(0)), "buy_now", None),
+        (auctions, wrong("reserve", json!(u64::MAX)), "reserve", Some(1_000_000_000_000_000)),
+        (shows, json!({"title": long(121)}), "title", Some(120)),
+        (shows, json!({"title": "Vases", "description": long(1_001)}), "description", Some(1_000)),
+    ];
+    for (path, body, field, limit) in table {
+        let (_, problem) = s.kit.call(Method::POST, path, Some(&s.seller), body).await;
+        let named = (problem["field"].as_str(), problem["limit"].as_u64());
+        assert_eq!(named, (Some(field), limit), "{path}: {problem}");
+    }
+
+    let guest = json!({"name": long(41)});
+    let (_, problem) = s.kit.call(Method::POST, "/api/v1/auth/guest", None, guest).await;
+    assert_eq!((&problem["field"], &problem["limit"]), (&json!("name"), &json!(40)));
+}
+
+#[tokio::test]
 async fn others_may_not_touch_an_auction() {
     let s = fixture().await;
     let (bidder, stranger) = (&s.bidder, s.kit.guest("seller").await);

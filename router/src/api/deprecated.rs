@@ -4,7 +4,7 @@
 //! document as deprecated. The types themselves accept old names with `serde(alias)` and send both with
 //! `with_standard_names!`.
 
-use router_core::http::renamed_routes::ROUTES;
+use router_core::http::{renamed_routes::ROUTES, renamed_variants::VARIANTS};
 use serde_json::{Value, json};
 
 /// Schema, standard name and old name of each response field and optional request field.
@@ -34,16 +34,6 @@ const REQUIRED_FIELDS: &[(&str, &str, &str)] = &[
     ("BidderStatusRequest", "status", "standing"),
     ("PushRequest", "refresh_token", "key"),
     ("RefreshRequest", "refresh_token", "key"),
-];
-
-/// Schema, tag field, standard value and old value of each renamed variant of a request.
-const TAGS: &[(&str, &str, &str, &str)] = &[
-    ("ClientFrame", "t", "latency", "seen"),
-    ("MapChange", "kind", "clear_override", "lift"),
-    ("MapChange", "kind", "resume_rebalance", "go"),
-    ("ModerationAction", "kind", "ban_word", "word"),
-    ("ModerationAction", "kind", "moderator", "host"),
-    ("ModerationAction", "kind", "mute", "quiet"),
 ];
 
 /// Standard and old schema names. They are not on the wire, but generated clients name their types after them.
@@ -122,7 +112,7 @@ pub(super) fn document_schemas(schemas: &mut Value) {
         variants.extend(old_variants);
         schemas[schema] = json!({"description": schemas[schema]["description"], "oneOf": variants});
     }
-    for (schema, tag, new, old) in TAGS {
+    for (schema, tag, new, old) in VARIANTS {
         for variant in objects(&mut schemas[schema]) {
             let field = variant.pointer_mut(&format!("/properties/{tag}"));
             if let Some(field) = field.filter(|field| field["enum"][0] == *new || field["enum"][0] == *old) {
@@ -198,7 +188,7 @@ mod tests {
             let has_field = |name: &str| text.contains(&format!("\"{name}\":{{"));
             assert!(has_field(new) && has_field(old), "{schema}.{new}");
         }
-        for (schema, _, new, old) in TAGS {
+        for (schema, _, new, old) in VARIANTS {
             let values = json!([new, old]).to_string();
             assert!(schemas[schema].to_string().contains(&values), "{schema}: {new}");
         }

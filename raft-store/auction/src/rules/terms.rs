@@ -6,6 +6,7 @@
 use super::{RULES_V3, reserve::Reserve, vetting::Vetting};
 use crate::money::{Currency, MONEY_MAX, Money};
 use alloc::{string::String, vec, vec::Vec};
+use core::ops::RangeInclusive;
 
 /// The item, its seller and the terms. Editable only before the auction goes live.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -91,6 +92,8 @@ pub struct ValidationError {
     pub field: &'static str,
     /// The constraint that the field violates.
     pub constraint: &'static str,
+    /// The largest valid value or length, if the field exceeds it.
+    pub limit: Option<u64>,
 }
 
 /// Maximum length of a title, in characters.
@@ -100,23 +103,33 @@ pub const DESCRIPTION_MAX: usize = 4_000;
 /// Maximum number of rows in the increment table.
 pub const INCREMENTS_MAX: usize = 32;
 /// Allowed initial bidding time: one second to thirty days.
-pub const DURATION_MS: core::ops::RangeInclusive<u64> = 1_000..=2_592_000_000;
+pub const DURATION_MS: RangeInclusive<u64> = 1_000..=2_592_000_000;
 /// Maximum time that one `Extend` adds.
 pub const EXTEND_MS_MAX: u64 = 86_400_000;
 /// Allowed length of a timed pause. A shorter one would end before viewers saw it.
-pub const PAUSE_MS: core::ops::RangeInclusive<u64> = 1_000..=86_400_000;
+pub const PAUSE_MS: RangeInclusive<u64> = 1_000..=86_400_000;
 /// Maximum length of a cancellation reason, in characters.
 pub const REASON_MAX: usize = 300;
 
-fn require(field: &'static str, is_valid: bool, require: &'static str) -> Result<(), ValidationError> {
+fn require(field: &'static str, is_valid: bool, constraint: &'static str) -> Result<(), ValidationError> {
     if is_valid {
-        Ok(())
-    } else {
-        Err(ValidationError {
-            field,
-            constraint: require,
-        })
+        return Ok(());
     }
+    Err(ValidationError {
+        field,
+        constraint,
+        limit: None,
+    })
+}
+
+fn require_within(
+    field: &'static str,
+    value: u64,
+    range: RangeInclusive<u64>,
+    constraint: &'static str,
+) -> Result<(), ValidationError> {
+    let limit = Some(*range.end()).filter(|max| value > *max);
+    require(field, range.contains(&value), constraint).map_err(|error| ValidationError { limit, ..error })
 }
 
 impl Definition {
@@ -133,19 +146,18 @@ impl Definition {
     pub fn validate(&self) -> Result<(), ValidationError> {
         let one_line = |text: &str| !text.chars().any(char::is_control);
         let text = |text: &str| !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
-        let title = self.title.chars().count();
-        require(
-            "title",
-            (1..=TITLE_MAX).contains(&title) && one_line(&self.title),
-            "one line of 1 to 120 characters",
-        )?;
+        let title = self.title.chars().count() as u64;
+        require_within("title", title, 1..=TITLE_MAX as u64, "1 to 120 characters")?;
+        require("title", one_line(&self.title), "one line, without control characters")?;
         require("title", !self.title.trim().is_empty(), "not only spaces")?;
-        let description = self.description.chars().count();
-        require(
+        let description = self.description.chars().count() as u64;
+        require_within(
             "description",
-            description <= DESCRIPTION_MAX && text(&self.description),
+            description,
+            0..=DESCRIPTION_MAX as u64,
             "at most 4,000 characters",
         )?;
+        require("description", text(&self.description), "no control characters")?;
         self.terms.validate()
     }
 }
@@ -177,55 +189,57 @@ impl Terms {
     pub fn validate(&self) -> Result<(), ValidationError> {
         let upper = self.currency.0.iter().all(u8::is_ascii_uppercase);
         require("currency", upper, "three capital letters (ISO 4217)")?;
-        require("start_price", self.start_price <= MONEY_MAX, "at most 10^15")?;
+        require_within("start_price", self.start_price, 0..=MONEY_MAX, "at most 10^15")?;
         self.validate_increments()?;
-        require(
-            "reserve",
-            self.reserve.is_none_or(|r| r.amount <= MONEY_MAX),
-            "at most 10^15",
-        )?;
-        let floor = self
-            .start_price
-            .max(self.reserve.map_or(1, |reserve| reserve.amount))
-            .max(1);
-        require(
-            "buy_now",
-            self.buy_now.is_none_or(|now| (floor..=MONEY_MAX).contains(&now)),
-            "at least the start price and the reserve, at most 10^15",
-        )?;
-        require(
+        let reserve = self.reserve.map_or(0, |reserve| reserve.amount);
+        require_within("reserve", reserve, 0..=MONEY_MAX, "at most 10^15")?;
+        if let Some(buy_now) = self.buy_now {
+            let floor = self.start_price.max(reserve).max(1);
+            require_within(
+                "buy_now",
+                buy_now,
+                floor..=MONEY_MAX,
+                "at least the start price and the reserve, at most 10^15",
+            )?;
+        }
+        require_within(
             "duration_ms",
-            DURATION_MS.contains(&self.duration_ms),
+            self.duration_ms,
+            DURATION_MS,
             "one second to thirty days",
         )?;
         if let Some(rush) = self.time.rush {
-            require("rush.cut_ppm_max", rush.cut_ppm_max <= 900_000, "at most 900,000")?;
-            require(
+            require_within("rush.cut_ppm_max", rush.cut_ppm_max, 0..=900_000, "at most 900,000")?;
+            require_within(
                 "rush.cut_per_raise_ppm",
-                rush.cut_per_raise_ppm <= 1_000_000_000,
+                rush.cut_per_raise_ppm,
+                0..=1_000_000_000,
                 "at most 1,000,000,000",
             )?;
-            require(
+            require_within(
                 "rush.floor_ms",
-                (3_000..=86_400_000).contains(&rush.floor_ms),
+                rush.floor_ms,
+                3_000..=86_400_000,
                 "three seconds to a day",
             )?;
         }
         if let Some(soft) = self.time.soft_close {
-            require(
+            require_within(
                 "soft_close.window_ms",
-                (1_000..=3_600_000).contains(&soft.window_ms),
+                soft.window_ms,
+                1_000..=3_600_000,
                 "one second to an hour",
             )?;
-            let reset = soft.window_ms..=3_600_000;
-            require(
+            require_within(
                 "soft_close.reset_to_ms",
-                reset.contains(&soft.reset_to_ms),
+                soft.reset_to_ms,
+                soft.window_ms..=3_600_000,
                 "from window_ms to an hour",
             )?;
-            require(
+            require_within(
                 "soft_close.extensions_max",
-                (1..=10_000).contains(&soft.extensions_max),
+                soft.extensions_max.into(),
+                1..=10_000,
                 "1 to 10,000",
             )?;
         }
@@ -235,7 +249,12 @@ impl Terms {
     /// Rows must ascend from 0, and `p + increment(p)` must never decrease, or a higher price could allow a lower bid.
     fn validate_increments(&self) -> Result<(), ValidationError> {
         let rows = &self.increments;
-        require("increments", (1..=INCREMENTS_MAX).contains(&rows.len()), "1 to 32 rows")?;
+        require_within(
+            "increments",
+            rows.len() as u64,
+            1..=INCREMENTS_MAX as u64,
+            "1 to 32 rows",
+        )?;
         require(
             "increments",
             rows.first().is_some_and(|row| row.0 == 0),

@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use marketplace::account::Account;
 use router_auth::{
     refresh_token::RefreshToken,
-    text::{CleanText, generated_name},
+    text::{CleanText, TextError, generated_name},
 };
 use router_core::http::problem::{EdgeCode, Problem};
 use router_ephemeral::chat::{
@@ -30,8 +30,13 @@ impl NamePolicy {
 
     /// Normalizes and checks a name that the user typed.
     pub fn chosen(&self, name: &str) -> Result<CleanText, Problem> {
-        let name = CleanText::new(name).checked(NAME_MAX);
-        let name = name.map_err(|cause| Problem::reason(Reason::Invalid).with_field("name", cause))?;
+        let name = CleanText::new(name).checked(NAME_MAX).map_err(|cause| {
+            let problem = Problem::reason(Reason::Invalid).with_field("name", cause);
+            match cause {
+                TextError::TooLong(limit) => problem.with_limit(limit),
+                TextError::Empty | TextError::Control => problem,
+            }
+        })?;
         if self.0.refuses_name(&BTreeSet::new(), &name) {
             return Err(Problem::edge(EdgeCode::BannedName));
         }

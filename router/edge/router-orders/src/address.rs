@@ -5,7 +5,10 @@
 
 use commerce::{orders::model::Address, shipping::Destination};
 use phonenumber::{country, metadata::DATABASE};
-use router_core::util::text::{checked_line, normalize_code};
+use router_core::{
+    http::{problem::Problem, text},
+    util::text::{checked_line, normalize_code},
+};
 use serde::{Deserialize, Serialize};
 use std::{fmt, ops::RangeInclusive};
 use utoipa::ToSchema;
@@ -114,20 +117,18 @@ pub(crate) fn destination(country: &str, text: &str) -> Result<Destination, Stri
     Ok(Destination::new(&country, &code))
 }
 
-/// The first invalid field of an address.
-#[derive(Debug, PartialEq, Eq)]
-pub struct InvalidAddress {
-    pub field: &'static str,
-    pub cause: String,
-}
-
 impl ShippingAddress {
     /// Normalizes and validates every field. It can block for a moment to load and compile phone number patterns.
-    pub fn validated(&self) -> Result<ShippingAddress, InvalidAddress> {
-        let invalid = |field| move |cause| InvalidAddress { field, cause };
+    pub fn validated(&self) -> Result<ShippingAddress, Problem> {
+        let invalid = |field: &'static str| move |cause: String| text::invalid(&format!("address.{field}"), &cause);
         // Cells that are pasted from a spreadsheet are separated by tabs.
-        let line = |field, text: &str, max_chars, is_required| {
-            checked_line(&text.replace('\t', " "), max_chars, is_required).map_err(invalid(field))
+        let line = |field: &str, typed: &str, max_chars, is_required| {
+            text::text_line(
+                &format!("address.{field}"),
+                &typed.replace('\t', " "),
+                max_chars,
+                is_required,
+            )
         };
         let country = parse_country(&self.country).map_err(invalid("country"))?;
         let is_in = |countries: &[&str]| countries.contains(&country.as_str());
@@ -267,7 +268,8 @@ mod tests {
                 region: region.into(),
                 ..ShippingAddress::default()
             };
-            let field = address.validated().err().map(|invalid| invalid.field);
+            let field = address.validated().err().and_then(|problem| problem.field);
+            let field = field.as_deref().map(|path| path.trim_start_matches("address."));
             assert_eq!(field, expected, "{country} {postal_code}");
         }
     }

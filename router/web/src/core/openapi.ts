@@ -128,6 +128,13 @@ export interface paths {
         /**
          * Import the bank's result file, all or nothing, or preview it with `dry_run`. It is safe to repeat. For operators.
          *     Recorded in the audit log.
+         * @description The file is delimited text in UTF-8, UTF-16 or CP949, with at most 2,000 rows and 100 columns. The delimiter is a
+         *     comma, semicolon, tab or `|`, or is named by `sep=`. The header needs a status, an amount and a memo with the
+         *     reference, under any common English or Korean name. Titles, totals and footnotes are skipped.
+         *
+         *     An account column is checked if there is one, as far as its digits are not masked or rounded. A reference that is
+         *     cut off after the file's id is completed from the account and the amount, if only one transfer fits. A transfer that
+         *     is pending or absent stays open.
          */
         post: operations["postAdminBankFileImport"];
         delete?: never;
@@ -148,6 +155,8 @@ export interface paths {
         /**
          * Record the results of transfers, all or nothing. It is safe to repeat. For operators, who cannot mark a transfer to
          *     themselves as failed. Recorded in the audit log.
+         * @description A failure cannot be undone. Its amount returns to the seller's balance, and is exported again once they enter
+         *     another account or staff release their payouts. After failures at two accounts, only a release does that.
          */
         post: operations["postAdminBankFileResults"];
         delete?: never;
@@ -166,6 +175,10 @@ export interface paths {
         /**
          * Download a bank file as CSV, with full account numbers. Refused once the file has a result. For operators. Recorded
          *     in the audit log.
+         * @description The layout `korean` has Hana Bank's order: the bank, the account, the amount, the holder and three memos. `shinhan`
+         *     has the holder before the amount. `english` has `bank_code`, `account_number`, `amount`, `currency`, `holder` and
+         *     `reference`. Each memo holds the reference. A name that CP949 lacks is an error in that encoding, and a name that a
+         *     spreadsheet would evaluate starts with an apostrophe.
          */
         get: operations["getAdminBankFileTransfersCsv"];
         put?: never;
@@ -205,6 +218,9 @@ export interface paths {
         /**
          * Confirm that every file which went to the bank has been recovered, which allows exports again. For operators.
          *     Recorded in the audit log.
+         * @description The next export repeats the notice and the delay for a bank account that may have been in its delay at the restore
+         *     point, or whose successor is in a file. Payouts through the provider resume within an hour. A drill or a paused
+         *     cluster cannot confirm, export or download.
          */
         post: operations["postAdminBankRestoreConfirm"];
         delete?: never;
@@ -260,7 +276,10 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Clear all strikes of an account or a guest. For moderators and operators. Recorded in the audit log. */
+        /**
+         * Clear all strikes of an account or a guest. For moderators and operators. Recorded in the audit log.
+         * @description Staff cannot clear their own strikes.
+         */
         delete: operations["deleteAdminBidderStrikes"];
         options?: never;
         head?: never;
@@ -296,6 +315,7 @@ export interface paths {
         /**
          * Remove a user's messages so far from every chat and its history. For moderators and operators. Recorded in the audit
          *     log.
+         * @description It also covers the messages of the next 5 seconds.
          */
         post: operations["postAdminChatRemovals"];
         delete?: never;
@@ -313,7 +333,11 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Delete a chat message and overwrite its stored text. For moderators and operators. Recorded in the audit log. */
+        /**
+         * Delete a chat message and overwrite its stored text. For moderators and operators. Recorded in the audit log.
+         * @description The message may already be deleted. Its text is overwritten in the chat's history, the sender's export and the
+         *     moderation log, and deleted from Redis. Returns 503 while an archive is unavailable.
+         */
         post: operations["postAdminChatWipes"];
         delete?: never;
         options?: never;
@@ -495,7 +519,12 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Ban a guest from the whole site. For moderators and operators. Recorded in the audit log. */
+        /**
+         * Ban a guest from the whole site. For moderators and operators. Recorded in the audit log.
+         * @description The ban applies at once in every active auction and show. Each edge polls the list of bans every 10 seconds, and
+         *     then rejects the guest's token with 401. The list holds 5,000 guests. The guest's chat messages stay unless they are
+         *     removed too.
+         */
         put: operations["putAdminGuestBan"];
         post?: never;
         /** Lift a guest's ban. For moderators and operators. Recorded in the audit log. */
@@ -658,6 +687,8 @@ export interface paths {
         /**
          * Export the orders that match a search as CSV, without addresses. For operators and auditors. Recorded in the audit
          *     log. If a read fails, the response is aborted instead of truncated.
+         * @description Each row ends with the order's refunds, processing fee and payout, and Stripe's ids of its charge, transfers and
+         *     refunds.
          */
         get: operations["getAdminOrdersCsv"];
         put?: never;
@@ -694,7 +725,12 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Mark an order and its combined lots as paid. For operators. Idempotent, and recorded in the audit log. */
+        /**
+         * Mark an order and its combined lots as paid. For operators. Idempotent, and recorded in the audit log.
+         * @description It fails if `amount` differs from `amount_due`, or if the order was paid under another reference. A 404 has the code
+         *     `not_found` if the auction does not exist, and `not_sold` if it has no order. On a site that pays by bank file, an
+         *     operator cannot mark their own sale.
+         */
         post: operations["postAdminOrderMarkPaid"];
         delete?: never;
         options?: never;
@@ -714,6 +750,10 @@ export interface paths {
         /**
          * Record a full or partial refund of a lot that was marked as paid. It moves no money. For operators. Idempotent, and
          *     recorded in the audit log.
+         * @description An `amount` of all that is left (`total` less `refunded`) makes the lot `refunded`, also from `refund_due` or
+         *     `disputed`. A smaller one is a partial refund, of which a lot takes ten. The request fails with `stale` for a larger
+         *     amount, for a partial refund in `refund_due`, and for another amount under a known `reference`. A lot that was paid
+         *     directly or by card gets `wrong_phase`.
          */
         post: operations["postAdminOrderMarkRefunded"];
         delete?: never;
@@ -1240,6 +1280,8 @@ export interface paths {
         /**
          * Replace the rules for withdrawals and returns. Lots that have opened keep their terms. For operators. Recorded in
          *     the audit log.
+         * @description The buyer's two periods last 24 hours longer than their days, so that they include the last day in every time zone.
+         *     If the seller confirms the delivery, the withdrawal period starts no earlier than `transit_days` after shipping.
          */
         put: operations["putAdminSiteReturns"];
         post?: never;
@@ -1261,6 +1303,9 @@ export interface paths {
         /**
          * Replace the site's settings for shipping by destination. Lots that have opened keep their rates. For operators.
          *     Recorded in the audit log.
+         * @description An excluded country also applies to open lots and unpaid orders: bids, checkouts, address corrections and payments
+         *     for it are refused, and no saved card is charged. A buyer whose order ends unpaid for that reason earns no strike.
+         *     The site's cap on shipping applies to every fee, including its surcharge.
          */
         put: operations["putAdminSiteShipping"];
         post?: never;
@@ -1461,7 +1506,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Search the accounts. For operators and auditors. An account of release 0.1.0 is found from its next sign-in. */
+        /**
+         * Search the accounts. For operators and auditors. An account of release 0.1.0 is found from its next sign-in.
+         * @description An account is known from its latest sign-in, with the e-mail address that the identity provider reported. `prefix`
+         *     matches at the first eight words, so `bri` finds Ann O'Brien. It considers up to 200 accounts that have the text's
+         *     longest word.
+         */
         get: operations["getAdminUsers"];
         put?: never;
         post?: never;
@@ -1502,6 +1552,8 @@ export interface paths {
          * Hold or release a seller's payouts, end their delay as a new seller, adjust their balance, or record what they have
          *     paid. For operators, except on their own balance. An action with an amount needs an `Idempotency-Key`. Recorded in
          *     the audit log.
+         * @description A balance remembers the keys of its last 64 actions, and the same key with another change fails with 422. API tokens
+         *     cannot take these actions.
          */
         post: operations["postAdminUserBalanceActions"];
         delete?: never;
@@ -1627,6 +1679,8 @@ export interface paths {
         /**
          * Make the site forget a seller's payout account, so that they can create another, as in another country. Their
          *     payouts wait for the new one. For operators. Idempotent, and recorded in the audit log.
+         * @description It fails with 409 if the seller has another account by then. They need the seller role to create a new one. The old
+         *     account stays at the provider with its balance, from which earlier payouts can still be reversed.
          */
         post: operations["postAdminUserPayoutAccountReset"];
         delete?: never;
@@ -1736,7 +1790,16 @@ export interface paths {
         /** List auctions: live first, then scheduled, then closed. */
         get: operations["getAuctions"];
         put?: never;
-        /** Create a draft auction. */
+        /**
+         * Create a draft auction.
+         * @description A new auction needs a current ISO 4217 code. A stored one keeps its code, also when it is edited.
+         *
+         *     `bidder_level` sets `guests`, so `"guests": true` with a level other than `anyone` fails with 422. So does a level
+         *     below `bidders.min_level`. If that minimum is above `anyone`, a lot without a level gets it, whatever its `guests`
+         *     says. The minimum and the limit for new bidders are applied when a lot is created, edited or relisted.
+         *
+         *     A user without a home shard gets an id on the shard of their account. A relisted lot does not inherit `shard`.
+         */
         post: operations["postAuctions"];
         delete?: never;
         options?: never;
@@ -1753,10 +1816,17 @@ export interface paths {
         };
         /** Get an auction. */
         get: operations["getAuction"];
-        /** Replace the definition of an auction that is not yet live. */
+        /**
+         * Replace the definition of an auction that is not yet live.
+         * @description Name the version to replace in `If-Match`, which also accepts a weak ETag, or in `version`. If the auction has
+         *     changed since, the response is `stale`, with 412 or 409 respectively. A request with neither fails with 428.
+         */
         put: operations["putAuction"];
         post?: never;
-        /** Delete a draft with its images and videos. Returns 404 if it does not exist or is already deleted. */
+        /**
+         * Delete a draft with its images and videos. Returns 404 if it does not exist or is already deleted.
+         * @description Fails with `media_in_use` while a copy of the draft shows its media.
+         */
         delete: operations["deleteAuction"];
         options?: never;
         head?: never;
@@ -1792,7 +1862,11 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Approve or ban a bidder. Earlier bids stay valid. */
+        /**
+         * Approve or ban a bidder. Earlier bids stay valid.
+         * @description Approving a bidder lifts their limit for new bidders on this lot. It also lets a user on the seller's `barred` list
+         *     bid in a running auction, though not chat. The seller cannot lift a ban that staff set, or one for a shared card.
+         */
         put: operations["putAuctionBidder"];
         post?: never;
         delete?: never;
@@ -1816,6 +1890,9 @@ export interface paths {
          * @description If that would take a new bidder over their limit, their bids are removed too.
          *     For the seller and operators. Rejected with `stale` if the user does not lead, and with `wrong_phase` if they are
          *     not barred.
+         *
+         *     While an operator has paused the auction, the seller's request is rejected with `frozen`. A retry with the same
+         *     `Idempotency-Key` removes nothing more.
          */
         delete: operations["deleteAuctionBidderBids"];
         options?: never;
@@ -1832,7 +1909,12 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Place a bid. Repeating the idempotency key returns the same verdict. */
+        /**
+         * Place a bid. Repeating the idempotency key returns the same verdict.
+         * @description A new bidder reaches their limit also with 200 unpaid wins, or with open bids on 100 lots, of any amount. A rejected
+         *     bid or a withdrawn pre-bid can count against the limit for 30 seconds. A payment that is only reported frees
+         *     nothing.
+         */
         post: operations["postAuctionBids"];
         delete?: never;
         options?: never;
@@ -1884,6 +1966,7 @@ export interface paths {
         /**
          * Deprecated: use `/api/v1/auctions/{id}/chat/moderation-log`.
          * @deprecated
+         * @description Actions are listed under their deprecated `kind` names.
          */
         get: operations["getAuctionChatDeeds"];
         put?: never;
@@ -1901,7 +1984,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List an auction's full chat history. */
+        /**
+         * List an auction's full chat history.
+         * @description The seller and staff also see removed messages, with `deleted_by`. The messages of an erased account have an empty
+         *     `name`. Returns 503 while the edge cannot reach the shard that records removals.
+         */
         get: operations["getAuctionChatHistory"];
         put?: never;
         post?: never;
@@ -1921,7 +2008,22 @@ export interface paths {
         /** Get a chat's moderation settings, including banned words and muted users. For its moderators. */
         get: operations["getAuctionChatModeration"];
         put?: never;
-        /** Moderate an auction's chat. All viewers receive the resulting settings. */
+        /**
+         * Moderate an auction's chat. All viewers receive the resulting settings.
+         * @description A chat has at most 200 banned words and 20 moderators, whom only the seller and operators appoint. A pinned text has
+         *     at most 300 characters.
+         *
+         *     Banned words apply to messages and to their senders' names, except for the seller and the moderators. Matching
+         *     ignores case, width and separators, and recognizes look-alikes such as `sp4m`. An ASCII word matches only whole, and
+         *     a Korean word of several syllables also inside another. Banning a word renames nobody.
+         *
+         *     Chat stays open for `raft.cold_after_ms` after the close, but its settings can no longer change. Once it has closed,
+         *     only the seller, the moderators on the seller's list and staff can delete messages.
+         *
+         *     `delete` returns 404 `no_line` if the message is not found or is already removed. With `at_ms` it succeeds even if
+         *     the message is not found, which covers one that viewers saw just before a leader crashed. A pin of the message goes
+         *     with it.
+         */
         post: operations["postAuctionChatModeration"];
         delete?: never;
         options?: never;
@@ -1936,7 +2038,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors. */
+        /**
+         * List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors.
+         * @description Actions are listed under their deprecated `kind` names.
+         */
         get: operations["getAuctionChatModerationLog"];
         put?: never;
         post?: never;
@@ -1962,6 +2067,19 @@ export interface paths {
         /**
          * Deprecated: use `/api/v1/auctions/{id}/chat/moderation`.
          * @deprecated
+         * @description A chat has at most 200 banned words and 20 moderators, whom only the seller and operators appoint. A pinned text has
+         *     at most 300 characters.
+         *
+         *     Banned words apply to messages and to their senders' names, except for the seller and the moderators. Matching
+         *     ignores case, width and separators, and recognizes look-alikes such as `sp4m`. An ASCII word matches only whole, and
+         *     a Korean word of several syllables also inside another. Banning a word renames nobody.
+         *
+         *     Chat stays open for `raft.cold_after_ms` after the close, but its settings can no longer change. Once it has closed,
+         *     only the seller, the moderators on the seller's list and staff can delete messages.
+         *
+         *     `delete` returns 404 `no_line` if the message is not found or is already removed. With `at_ms` it succeeds even if
+         *     the message is not found, which covers one that viewers saw just before a leader crashed. A pin of the message goes
+         *     with it.
          */
         post: operations["postAuctionChatOrders"];
         delete?: never;
@@ -1982,6 +2100,7 @@ export interface paths {
         /**
          * Remove a user's messages so far from the chat of an auction or a show, and from its history. For its moderators.
          *     The seller's own request covers all of their chats.
+         * @description Returns 422 if the user has no message in that chat and `at_ms` is missing.
          */
         post: operations["postAuctionChatRemovals"];
         delete?: never;
@@ -2050,7 +2169,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Extend the deadline. */
+        /**
+         * Extend the deadline.
+         * @description One request adds at most a day.
+         */
         post: operations["postAuctionExtend"];
         delete?: never;
         options?: never;
@@ -2068,6 +2190,8 @@ export interface paths {
         /**
          * Deprecated: use `/api/v1/auctions/{id}/media`.
          * @deprecated
+         * @description For anyone but the seller, the list may be a second old. A copy of a lot lists only its own media, not those that it
+         *     shares.
          */
         get: operations["getAuctionGoods"];
         /**
@@ -2078,6 +2202,11 @@ export interface paths {
         /**
          * Deprecated: use `/api/v1/auctions/{id}/media`.
          * @deprecated
+         * @description An item has at most 24 images and videos. Images are scaled to fit 1920x16383. HDR gain maps, Dolby Vision metadata
+         *     and audio in uncommon codecs are dropped.
+         *
+         *     If the server has lost an item's files, the next upload that becomes ready takes their place, preferably that of a
+         *     lost file with the same name. A closed auction accepts one upload for each lost file.
          */
         post: operations["postAuctionGoods"];
         delete?: never;
@@ -2113,7 +2242,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List an item's images and videos. The seller also sees those that are not ready. */
+        /**
+         * List an item's images and videos. The seller also sees those that are not ready.
+         * @description For anyone but the seller, the list may be a second old. A copy of a lot lists only its own media, not those that it
+         *     shares.
+         */
         get: operations["getAuctionMedia"];
         /** Reorder an item's images and videos. For the seller. */
         put: operations["putAuctionMedia"];
@@ -2121,6 +2254,11 @@ export interface paths {
          * Start uploading an image (JPEG, PNG, GIF, WebP, HEIC, AVIF; 100 MB, 250 megapixels, 32,766 pixels a side) or a video
          *     (MP4, QuickTime, WebM, Matroska; 2 GB, 10 minutes, 8192x4352). For the seller. `Location` is the tus 1.0.0 upload
          *     URL. It fails with `upload_quota` if the file does not fit in the seller's quota.
+         * @description An item has at most 24 images and videos. Images are scaled to fit 1920x16383. HDR gain maps, Dolby Vision metadata
+         *     and audio in uncommon codecs are dropped.
+         *
+         *     If the server has lost an item's files, the next upload that becomes ready takes their place, preferably that of a
+         *     lost file with the same name. A closed auction accepts one upload for each lost file.
          */
         post: operations["postAuctionMedia"];
         delete?: never;
@@ -2156,7 +2294,21 @@ export interface paths {
         /** Get an auction's order. For its buyer, its seller and operators. */
         get: operations["getAuctionOrder"];
         put?: never;
-        /** Advance an order: pay, decline, offer, settle or refund. */
+        /**
+         * Advance an order: pay, decline, offer, settle or refund.
+         * @description This older API has no addresses or shipping, and new clients need it only for the step `due`. It works on the same
+         *     orders as `/api/v1/orders/{id}/actions`. The steps change the `stage` as follows:
+         *
+         *     - `pay`: from `open` to `held`, also before checkout. It includes the base shipping fee.
+         *     - `decline`, and `end` once the order is overdue: from `open` to `free`.
+         *     - `settle`: from `held` to `settled`. Unless the lot has shipped, its payout needs the buyer's confirmation.
+         *     - `release`: from `held` to `free`.
+         *     - `offer`: from `free`, or `open` and overdue, to `open`. The price must reach the reserve.
+         *
+         *     With direct payments, `held` after `pay` means only that the buyer reports having paid, so the seller must confirm
+         *     receipt before shipping. The action `report_payment` leaves the stage `open`, and must be confirmed or rejected
+         *     before `decline`, `end` or `offer`.
+         */
         post: operations["postAuctionOrder"];
         delete?: never;
         options?: never;
@@ -2207,7 +2359,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get the receipt of a sale, with its final bids and a clip of the close. */
+        /**
+         * Get the receipt of a sale, with its final bids and a clip of the close.
+         * @description The clip runs from 10 s before the close to 3 s after it, and continues across a change of resolution or of tracks.
+         *     The response has an `ETag`, and a cache may keep it for a second.
+         */
         get: operations["getAuctionReceipt"];
         put?: never;
         post?: never;
@@ -2224,7 +2380,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List an auction's recordings, from its opening until shortly after its close. The seller sees them in full. */
+        /**
+         * List an auction's recordings, from its opening until shortly after its close. The seller sees them in full.
+         * @description Recordings are served as HLS and MP4, and those of VP8 play only as MP4. The public list has an `ETag`, and a cache
+         *     may keep it for a second.
+         */
         get: operations["getAuctionRecordings"];
         put?: never;
         post?: never;
@@ -2433,7 +2593,13 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Issue a guest token. A request with a valid guest token renews it for the same guest. */
+        /**
+         * Issue a guest token. A request with a valid guest token renews it for the same guest.
+         * @description The role `seller` needs `auth.guest_sellers`. A guest who gives no name gets a generated one, such as `Otter482135`.
+         *
+         *     The guest's id starts with `guest-` and holds 14 characters of the name, or 20 ASCII letters and digits. Viewers who
+         *     have seen none of the guest's chat messages see a longer name shortened.
+         */
         post: operations["postAuthGuest"];
         delete?: never;
         options?: never;
@@ -2522,7 +2688,15 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get the site's rules for bidders. */
+        /**
+         * Get the site's rules for bidders.
+         * @description `card` needs a card processor. A site without an identity provider offers only `anyone`. Levels below
+         *     `bidders.min_level` are left out.
+         *
+         *     The access token's `bidding` claim has the values `address`, `card`, `established` (exempt from the limit for new
+         *     bidders) and `suspended`. A token without the claim counts as that of a new bidder with an empty wallet, and so may
+         *     one that was issued while the bidder's shard was unreadable.
+         */
         get: operations["getBidding"];
         put?: never;
         post?: never;
@@ -2579,7 +2753,11 @@ export interface paths {
         /** Redirect (303) to the page with the unsubscribe button. It changes nothing, because mail scanners follow links. */
         get: operations["getEmailUnsubscribe"];
         put?: never;
-        /** Turn off one topic, or all e-mail, for an address (RFC 8058). It needs no sign-in, and ignores the body. */
+        /**
+         * Turn off one topic, or all e-mail, for an address (RFC 8058). It needs no sign-in, and ignores the body.
+         * @description This is the `List-Unsubscribe` URL of every e-mail except the verification code. It works until an address is
+         *     verified again or replaced.
+         */
         post: operations["postEmailUnsubscribe"];
         delete?: never;
         options?: never;
@@ -2681,7 +2859,13 @@ export interface paths {
         };
         /** Get the caller's account. */
         get: operations["getMe"];
-        /** Change the caller's display name. Existing tokens keep the old name until they expire. */
+        /**
+         * Change the caller's display name. Existing tokens keep the old name until they expire.
+         * @description A name has 1 to 40 characters and is not unique. Direction marks and invisible characters are removed. A name with
+         *     nothing visible, or with a control character, is `invalid`, and one with a word of `chat.banned_words` is
+         *     `banned_name`. A new account starts with its name at the provider, or with a generated one if that is empty or has a
+         *     banned word.
+         */
         put: operations["putMe"];
         post?: never;
         /**
@@ -2703,7 +2887,16 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the caller's activities, newest first. An inbox keeps 200 to 300 of them. */
+        /**
+         * List the caller's activities, newest first. An inbox keeps 200 to 300 of them.
+         * @description Nobody is notified of their own action on an order, and an activity never holds a message's text, a name or an
+         *     address. An order has one entry for its wins, one for its messages, and one for the payments that its seller must
+         *     act on. A newer one replaces it, under a new number. An account that claims a guest gets the guest's unread and
+         *     later activities.
+         *
+         *     Being outbid, the start of a lot and a followed seller going live reach open pages and devices, but are neither
+         *     listed nor e-mailed.
+         */
         get: operations["getMeActivity"];
         put?: never;
         post?: never;
@@ -2754,7 +2947,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the caller's auctions. */
+        /**
+         * List the caller's auctions.
+         * @description Only the last 500 are listed. `what=bought` uses the index of purchases instead, which gets a lot moments after its
+         *     close or offer. `/api/v1/me/history` has no such limit.
+         */
         get: operations["getMeAuctions"];
         put?: never;
         post?: never;
@@ -2793,6 +2990,12 @@ export interface paths {
         /**
          * Set the caller's bank account. The payment provider checks its holder if it can. A change delays the next payout
          *     and notifies the seller. Recorded in the audit log.
+         * @description Only the seller's own access token can set it. A first account is delayed too if the seller already has a ledger or
+         *     an account at Stripe. The holder must be the legal name or the representative in the seller's identity, and an
+         *     account that no longer matches is not paid. A 422 names the wrong field, and never the real holder.
+         *
+         *     A seller has five attempts and then one a minute, and an IP address has 20 a minute. PortOne is asked about at most
+         *     20 accounts a day for each seller.
          */
         put: operations["putMeBankAccount"];
         post?: never;
@@ -2809,7 +3012,20 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get the caller's paid orders and strikes. */
+        /**
+         * Get the caller's paid orders and strikes.
+         * @description An order counts as paid while the buyer has paid prices of at least 2% of its currency's limit for new bidders, less
+         *     refunds. A lost chargeback undoes it. An order does not count if its seller shares a card with the buyer, or if its
+         *     currency has no limit while others have one.
+         *
+         *     A chargeback earns no strike if any lot of that payment was unshipped after its deadline, had a banned seller, had a
+         *     complaint that staff had not taken up, or had a refund that had not been sent. Its strike is removed if the bank
+         *     changes its decision, or the seller is banned later.
+         *
+         *     A cancellation by the seller earns a strike only if the card was declined or removed. A cancellation by an operator
+         *     earns none, nor does an unpaid second-chance offer, or a win that the site or the seller kept the buyer from paying.
+         *     The lots of one order earn one strike together, but a lot that is won after that strike can earn another.
+         */
         get: operations["getMeBidding"];
         put?: never;
         post?: never;
@@ -2846,7 +3062,12 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Create a page on which the caller pays their whole debt in one currency. A repeat returns the page that is open. */
+        /**
+         * Create a page on which the caller pays their whole debt in one currency. A repeat returns the page that is open.
+         * @description The page closes after an hour, or when the debt changes. Anything beyond the debt is refunded to the card. The
+         *     request fails with 409 if there is no debt, the provider cannot charge that amount, the fees would exceed the
+         *     seller's limit, or an earlier such payment was charged back. The seller then pays the staff, who record `debt_paid`.
+         */
         post: operations["postMeDebtPayment"];
         delete?: never;
         options?: never;
@@ -2930,7 +3151,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Export all data of the caller's account. */
+        /**
+         * Export all data of the caller's account.
+         * @description The response is streamed, and breaks off if a part cannot be read, so treat invalid JSON as a failure. `records` has
+         *     its values as they are stored, so their fields can change between releases.
+         */
         get: operations["getMeExport"];
         put?: never;
         post?: never;
@@ -2965,7 +3190,12 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Follow a seller, to be notified when they go live. A user can follow 500 sellers. */
+        /**
+         * Follow a seller, to be notified when they go live. A user can follow 500 sellers.
+         * @description Followers get the push message `{kind: "live", show, title, seller}` and an entry in `/api/v1/me/notifications`,
+         *     which has each seller's latest show. They are alerted at most once in 30 minutes for each seller. A show within that
+         *     time only replaces the entry.
+         */
         put: operations["putMeFollowing"];
         post?: never;
         /** Stop following a seller. */
@@ -2984,7 +3214,16 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Move a guest's orders into the caller's account. Idempotent. */
+        /**
+         * Move a guest's orders into the caller's account. Idempotent.
+         * @description The account gets the guest's orders as buyer and seller, pre-bids, paid orders and strikes. Listings and shows still
+         *     need the guest's token, which is revoked when the account is erased.
+         *
+         *     Bids in running auctions keep the guest's id, and the public history does not link the two ids. While the guest
+         *     leads, the account cannot raise the guest's maximum. Its bids are rejected with `leading`, unless they reach the
+         *     buy-now price or the lot is below its reserve. The guest's bids and wins do not count against the account's limit
+         *     for new bidders.
+         */
         post: operations["postMeGuests"];
         delete?: never;
         options?: never;
@@ -3003,6 +3242,8 @@ export interface paths {
         /**
          * Claim a handle and release the previous one, which stays reserved for the caller for 180 days. Returns 409
          *     `handle_taken` if it is in use or reserved, and `handle_limit` for a sixth handle within 180 days.
+         * @description The profile page is at `/u/{handle}`. A reserved handle leads nowhere. After an erasure, nobody can take the
+         *     account's handles for 180 days.
          */
         put: operations["putMeHandle"];
         post?: never;
@@ -3041,6 +3282,7 @@ export interface paths {
         /**
          * Link an identity to the caller's account. Returns `identity_taken` if the identity has its own account with
          *     activity.
+         * @description An account can have eight identities. Activity means auctions, bids or roles.
          */
         post: operations["postMeIdentities"];
         delete?: never;
@@ -3100,6 +3342,7 @@ export interface paths {
         /**
          * Set the caller's photo or banner from a JPEG, PNG, GIF or WebP image of up to 2 MiB. It is cropped around its
          *     center, and its metadata is removed.
+         * @description An account can upload ten images at once, and then two a minute. They appear without review.
          */
         put: operations["putMeImage"];
         post?: never;
@@ -3216,6 +3459,9 @@ export interface paths {
         /**
          * Create a page of the payment provider on which the caller completes their payout account. For sellers, and for
          *     former sellers who have an account.
+         * @description A country that cannot be paid, or a missing `email` that the provider requires, gets 422. If the provider refuses
+         *     because of the site's own account, the response is 503, and the node logs the reason. The rate limits are those of a
+         *     card setup.
          */
         post: operations["postMePayoutAccountOnboarding"];
         delete?: never;
@@ -3283,7 +3529,19 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Subscribe this session to push notifications about the caller's auctions, until it logs out. */
+        /**
+         * Subscribe this session to push notifications about the caller's auctions, until it logs out.
+         * @description Create the subscription with `PushManager.subscribe`, with the key from `GET /api/v1/push` as
+         *     `applicationServerKey`.
+         *
+         *     The encrypted payload (RFC 8291) is `{kind, auction, title, price, currency}` for the kinds `outbid`, `restored`
+         *     (leading again after a removal), `soon`, `begun`, `won`, `offered` and `declined`. `message` and `delivered` have
+         *     `{kind, auction, offer, title}`, and the start of a saved show is `live`. Any other activity has
+         *     `{kind, title, heading: {en, ko}, path, tag}`, so a service worker can show a kind that it does not know.
+         *
+         *     A burst of bids produces one notification. A leader change can repeat a notification of the last 30 seconds, and a
+         *     longer outage can lose one.
+         */
         put: operations["putMePush"];
         post?: never;
         delete?: never;
@@ -3320,6 +3578,12 @@ export interface paths {
         /**
          * Ask to be notified when a queued lot is next in its live show. A user has up to 200 reminders, and a further one
          *     replaces the oldest.
+         * @description The reminder is also sent if the lot starts sooner. The user gets the push message
+         *     `{kind: "reminder", show, auction, title}` and an entry in `/api/v1/me/notifications`. It is sent once, unless a
+         *     node fails while sending it. It follows its lot through reordering and into another show.
+         *
+         *     Returns 409 once the lot has started, and 404 if no show has it in its queue. At the limit, reminders that were sent
+         *     are replaced first.
          */
         put: operations["putMeReminder"];
         post?: never;
@@ -3354,7 +3618,14 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Export all of the caller's sales as CSV. If a read fails, the response is aborted instead of truncated. */
+        /**
+         * Export all of the caller's sales as CSV. If a read fails, the response is aborted instead of truncated.
+         * @description Amounts are in major units, and times in UTC. `refunded` is all that the buyer was granted back. `payout` is what
+         *     the provider pays for the lot, after refunds, the commission and the processing fee, and before any debt.
+         *
+         *     An apostrophe precedes text that a spreadsheet would evaluate or convert, such as `=1+1` or `04524`. Some programs
+         *     show it, so prefer the workbook for spreadsheets and labels.
+         */
         get: operations["getMeSalesCsv"];
         put?: never;
         post?: never;
@@ -3374,6 +3645,7 @@ export interface paths {
         /**
          * Export all of the caller's sales as an Excel workbook, with the same columns as the CSV. Text stays text, amounts
          *     are numbers and times are dates in UTC. If a read fails, the response is aborted.
+         * @description It holds up to 1,048,575 sales. It is tested with openpyxl, but not with Excel.
          */
         get: operations["getMeSalesXlsx"];
         put?: never;
@@ -3395,6 +3667,9 @@ export interface paths {
         /**
          * Save a show, to be notified when it starts, is rescheduled or is cancelled. A user has up to 100 saved shows, and a
          *     further one replaces the one with the earliest start.
+         * @description Returns 409 once the show has started or ended. The notices are `show_started`, `show_canceled` and
+         *     `show_rescheduled`. After a `show_rescheduled`, the next one waits for 15 minutes, which doubles each time up to 8
+         *     hours.
          */
         put: operations["putMeSavedShow"];
         post?: never;
@@ -3617,6 +3892,17 @@ export interface paths {
         /**
          * Advance an order: pay, report or confirm a payment, ship, confirm delivery, cancel, refund or dispute. It is atomic
          *     over all lots that it concerns. With an `Idempotency-Key`, a repeat changes nothing even after other actions.
+         * @description An order remembers the keys of its last 32 changes. A request that repeats the caller, lot, action and key of one of
+         *     them only returns the order, even if its other fields differ. The same key with another action is a new request.
+         *
+         *     An operator who is the lot's seller or one of its buyers, also through a claimed guest, gets 403 for staff actions.
+         *     As its seller they can still resolve a dispute with a refund, which sends them no money. The response to an operator
+         *     omits the address.
+         *
+         *     A provider makes at most ten partial refunds of a lot. A seller's refund of a sale that is older than the risk
+         *     window fails with 409 if advancing it would exceed their exposure limit. An operator can still make it.
+         *
+         *     Only an operator can end a dispute that an operator or a bank's fraud warning has opened.
          */
         post: operations["postOrderActions"];
         delete?: never;
@@ -3667,7 +3953,13 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Set the seller's statement about a chargeback. It is refused once the evidence is being submitted. */
+        /**
+         * Set the seller's statement about a chargeback. It is refused once the evidence is being submitted.
+         * @description The evidence also has the lots with their refunds and dates, links to the bid log and the receipt, the address, the
+         *     tracking numbers, and the newest 100 messages or 18 kB, without photos. The site submits nothing if an operator has
+         *     responded in the provider's dashboard. Nor does it contest a buyer who has got nothing for the charge: no refund was
+         *     sent, and each lot is unshipped or awaits its full refund.
+         */
         put: operations["putOrderChargebacksStatement"];
         post?: never;
         delete?: never;
@@ -3723,6 +4015,9 @@ export interface paths {
         /**
          * Send a message about an order. With an `Idempotency-Key`, a repeat returns the original message. Once a lot has
          *     several offers, the seller and operators must name one.
+         * @description A user can send 20 messages a minute over all orders (429). A thread takes 200 messages (`limit`) and 12 photos each
+         *     from the buyer, the seller and staff, and remembers its last 32 keys. If a photo is refused, nothing is sent.
+         *     Notifications name the lot, and never include the text.
          */
         post: operations["postOrderMessages"];
         delete?: never;
@@ -3757,7 +4052,11 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Offer the lot to the next bidder, as a new order. For the seller and operators. Idempotent. */
+        /**
+         * Offer the lot to the next bidder, as a new order. For the seller and operators. Idempotent.
+         * @description A price below the reserve needs `below_reserve`. Bidders whom the seller has barred from all their lots get no
+         *     offer.
+         */
         post: operations["postOrderOffers"];
         delete?: never;
         options?: never;
@@ -3792,6 +4091,8 @@ export interface paths {
         /**
          * Get a photo of an order's messages. For its buyer, its seller and operators, whose reads are recorded in the audit
          *     log.
+         * @description Photos are re-encoded as WebP of at most 1,600 pixels a side and 128 KiB, which removes metadata such as a GPS
+         *     position. They have no public URL, and are erased with the thread.
          */
         get: operations["getOrderPhoto"];
         put?: never;
@@ -3814,6 +4115,12 @@ export interface paths {
         /**
          * Report a problem with an order. One commit opens a dispute, which holds the payout, and adds the description to the
          *     thread. With an `Idempotency-Key`, a repeat changes nothing, even after the dispute has ended.
+         * @description If one of the lots cannot be disputed, nothing changes. If a lot is already disputed, the description is still
+         *     added. A report counts as a message, so a party who has reached that limit must send the action `open_dispute`
+         *     instead.
+         *
+         *     A buyer can also report that a confirmed refund of a direct payment never arrived. The seller cannot close that
+         *     dispute, and deciding it moves no money.
          */
         post: operations["postOrderProblems"];
         delete?: never;
@@ -3850,6 +4157,9 @@ export interface paths {
         /**
          * Rate an order that is delivered, refunded, or undelivered 14 days after its payment, or change the rating within 30
          *     days. For the buyer. The lots of one order share a rating.
+         * @description A rating is public with its lot. It does not name the buyer, but the auction's result names its winner. A seller
+         *     cannot rate their own sale. A lot that the buyer withdrew before shipping cannot be rated, unless the seller missed
+         *     the deadline to ship or refund.
          */
         put: operations["putOrderRating"];
         post?: never;
@@ -3866,7 +4176,13 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get the receipt that has an order's charge. For its buyer, its seller and operators. */
+        /**
+         * Get the receipt that has an order's charge. For its buyer, its seller and operators.
+         * @description A show charges a saved card for each win, so a receipt waits for the buyer's further wins. The buyer gets its notice
+         *     when a parcel ships, 30 minutes after the latest charge, or two hours after the first, whichever comes first. A sale
+         *     outside a show does not wait. A later charge starts another receipt. The web app has a printable one at
+         *     `/receipts/{id}`.
+         */
         get: operations["getOrderReceipt"];
         put?: never;
         post?: never;
@@ -3902,7 +4218,12 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Receive an event from Stripe. Its signature authenticates it. Stripe retries after any response but 204. */
+        /**
+         * Receive an event from Stripe. Its signature authenticates it. Stripe retries after any response but 204.
+         * @description An event only schedules a read of the object that it names, so events may be repeated, late or out of order. The
+         *     response is 400 for an invalid signature, timestamp or body, 404 if the site does not use Stripe, and 413 above 256
+         *     KiB.
+         */
         post: operations["postPaymentsStripeWebhook"];
         delete?: never;
         options?: never;
@@ -3919,7 +4240,14 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Finish a card setup, a payment or an onboarding at a provider that does not host its own pages. */
+        /**
+         * Finish a card setup, a payment or an onboarding at a provider that does not host its own pages.
+         * @description After 204, go to the form's `return_path`. After 404, the page has been paid or closed, so read the order. A 422 has
+         *     the provider's reason, and the user may try again. After 503 or 504 the outcome is unknown, so repeat the request.
+         *     PortOne may take over a minute to respond.
+         *
+         *     Money that arrives for a closed page, or with another amount, pays for nothing and is refunded in full.
+         */
         post: operations["postPaymentForms"];
         delete?: never;
         options?: never;
@@ -3934,7 +4262,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get one of the caller's open forms at a provider that does not host its own pages. */
+        /**
+         * Get one of the caller's open forms at a provider that does not host its own pages.
+         * @description With such a provider, the `url` of a card setup or a payment is `/payments/{provider}/forms/{form}` on this site.
+         *     That page gets the form, runs the provider's script, and posts the result. A form that has ended or is another
+         *     user's gets 404.
+         */
         get: operations["getPaymentForm"];
         put?: never;
         post?: never;
@@ -4041,7 +4374,13 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Report a user, auction or show to the staff. A repeat replaces the caller's earlier report. */
+        /**
+         * Report a user, auction or show to the staff. A repeat replaces the caller's earlier report.
+         * @description All reports about one subject are collected in one open case, which keeps 20 reports and drops those of guests
+         *     first. The queue holds 2,000 cases. An account can have opened 20 of them and a guest 5. Opening another returns 429
+         *     until staff close one, but adding to an open case is always possible. Closed cases are kept forever, and erasing an
+         *     account erases its notes in all cases.
+         */
         post: operations["postReports"];
         delete?: never;
         options?: never;
@@ -4056,7 +4395,19 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Search auctions, newest first. All filters must match. */
+        /**
+         * Search auctions, newest first. All filters must match.
+         * @description Every word of `q` must match the start of a word. Spacing, punctuation, case, width, accents and Korean particles
+         *     are ignored, and an English word also matches its singular or plural. A number matches only whole, so `jordan 1`
+         *     does not find "Jordan 13". Commas group digits, and a code of six digits or more may be written in groups.
+         *
+         *     Korean, Chinese, Japanese and Thai match anywhere in a word. A Korean word may split into parts of two or more
+         *     syllables, and an initial consonant stands for its syllable. Hiragana and katakana match each other.
+         *
+         *     A typo is one wrong, missing, added or swapped letter or jamo, in a word of at least four letters or five jamo that
+         *     has no digits. A query matches at most 16 sellers, each while a sale is among their last 500 auctions. A page may be
+         *     short or empty and still have a `next`.
+         */
         get: operations["getSearch"];
         put?: never;
         post?: never;
@@ -4076,6 +4427,11 @@ export interface paths {
         /**
          * Search the live and upcoming shows, their queued lots, and descriptions. If nothing matches exactly, each word may
          *     have one typo. Results may be a few seconds old, and a CDN may cache them for another second.
+         * @description `q` has the syntax of `/api/v1/search`, but descriptions are matched without typos or initial consonants. A show is
+         *     listed once it has a start time or is live. Skipped lots, ended shows and guests' names are not found.
+         *
+         *     The search covers 1,000 shows, 10,000 of their queued lots, the descriptions of 2,000 active auctions, and the first
+         *     500 characters of each description. A queued lot's new description can take two minutes to appear.
          */
         get: operations["getSearchShows"];
         put?: never;
@@ -4181,7 +4537,16 @@ export interface paths {
         /** Get a seller's barred users, banned words and moderators. For the seller and those moderators. */
         get: operations["getSellerModeration"];
         put?: never;
-        /** Change a seller's lists in all of their shows and lots. The seller's moderators may change only the words. */
+        /**
+         * Change a seller's lists in all of their shows and lots. The seller's moderators may change only the words.
+         * @description The lists hold 500 barred users, 200 words and 20 moderators. A full list returns `limit`. The response comes once
+         *     every room that has not closed has the change. It is safe to repeat the request, and after a 504 a change that was
+         *     stored still reaches the remaining rooms. A removed entry can still refuse chat messages for 3 seconds.
+         *
+         *     Barring a user also dismisses them as a moderator. A dismissed moderator loses their rights in closed rooms too.
+         *     Erasing an account ends its appointments, but not its bars. Entries that are added to a single room do not reach
+         *     these lists, because a moderator of one show must not gain rights in the others.
+         */
         post: operations["postSellerModeration"];
         delete?: never;
         options?: never;
@@ -4233,7 +4598,15 @@ export interface paths {
         /** List a seller's latest 50 shows, newest first. Most lots lack their `cover` and `winner_name`. */
         get: operations["getShows"];
         put?: never;
-        /** Create a show. Its lobby is open at once to anyone who has the link. */
+        /**
+         * Create a show. Its lobby is open at once to anyone who has the link.
+         * @description A seller can have 20 shows that have not ended (`too_many_shows`). A repeat with the same `Idempotency-Key` returns
+         *     the first show, even then. The cover is the first image that is uploaded to `/api/v1/auctions/{id}/media` with the
+         *     show's id, or else that of a lot.
+         *
+         *     Followers learn of a scheduled show by a `show_scheduled` notice, at most one in 20 hours for each seller. They are
+         *     not told of a cancellation.
+         */
         post: operations["postShows"];
         delete?: never;
         options?: never;
@@ -4250,7 +4623,10 @@ export interface paths {
         };
         /** Get a show with its lots. */
         get: operations["getShow"];
-        /** Replace a show's title, description, announced start and bidder level, and its category if one is given. */
+        /**
+         * Replace a show's title, description, announced start and bidder level, and its category if one is given.
+         * @description A new `bidder_level` does not change the lots in the queue. It applies to lots that are added or relisted later.
+         */
         put: operations["putShow"];
         post?: never;
         delete?: never;
@@ -4283,7 +4659,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get a show as an iCalendar event of one hour (RFC 5545). The response is 422 for an upcoming show without a start. */
+        /**
+         * Get a show as an iCalendar event of one hour (RFC 5545). The response is 422 for an upcoming show without a start.
+         * @description Its `UID` never changes and its `SEQUENCE` grows with each edit, so a calendar can recognize a second download as an
+         *     update. A cancelled show has `STATUS:CANCELLED`.
+         */
         get: operations["getShowCalendarIcs"];
         put?: never;
         post?: never;
@@ -4374,7 +4754,11 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Add up to 50 drafts to a show's queue: all of them, or none. A draft that the show already has keeps its place. */
+        /**
+         * Add up to 50 drafts to a show's queue: all of them, or none. A draft that the show already has keeps its place.
+         * @description A lot with `media_of` shares that lot's media while it has none of its own, also in a later show. A change of the
+         *     original's media changes every copy.
+         */
         post: operations["postShowLotBatches"];
         delete?: never;
         options?: never;
@@ -4391,7 +4775,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Remove up to 1,000 waiting lots from a show: all of them, or none if one has started. */
+        /**
+         * Remove up to 1,000 waiting lots from a show: all of them, or none if one has started.
+         * @description The deletions of `delete_drafts` follow the removal, so repeat the request after a 504.
+         */
         post: operations["postShowLotRemovals"];
         delete?: never;
         options?: never;
@@ -4409,7 +4796,11 @@ export interface paths {
         get?: never;
         /** Reorder a show's queue. */
         put: operations["putShowLots"];
-        /** Add a draft to a show's queue. From then on only the show can start it. */
+        /**
+         * Add a draft to a show's queue. From then on only the show can start it.
+         * @description Starting the draft directly then fails with `in_show`. A show has at most 1,000 lots, closed ones included
+         *     (`show_full`). The lot's `number` is one more than the show's highest.
+         */
         post: operations["postShowLots"];
         delete?: never;
         options?: never;
@@ -4443,7 +4834,11 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Set or clear the label of a waiting lot. Its pre-bids stand. */
+        /**
+         * Set or clear the label of a waiting lot. Its pre-bids stand.
+         * @description A label has up to 12 letters, digits, spaces and `- . / _`, and starts with a letter or digit. It fails with
+         *     `label_taken` if another item of the show is called the same, ignoring case. The lot's order has it as `lot_label`.
+         */
         put: operations["putShowLotLabel"];
         post?: never;
         delete?: never;
@@ -4461,7 +4856,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Queue a closed lot's item again, as a new auction with the same terms. Each lot is relisted at most once. */
+        /**
+         * Queue a closed lot's item again, as a new auction with the same terms. Each lot is relisted at most once.
+         * @description The new lot keeps the number unless the item was sold. Its bidder level is raised to the show's.
+         */
         post: operations["postShowLotRelist"];
         delete?: never;
         options?: never;
@@ -4512,7 +4910,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Start a queued or skipped lot now, ahead of the queue. Does nothing if that lot has already started. */
+        /**
+         * Start a queued or skipped lot now, ahead of the queue. Does nothing if that lot has already started.
+         * @description Fails with `lot_running` while another lot runs.
+         */
         post: operations["postShowLotStart"];
         delete?: never;
         options?: never;
@@ -4529,7 +4930,14 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Start a queued or skipped lot now, with another start price or duration. Does nothing if it has started with them. */
+        /**
+         * Start a queued or skipped lot now, with another start price or duration. Does nothing if it has started with them.
+         * @description An omitted field keeps its value, and so does the reserve. If the lot has pre-bids, a higher price is `invalid`
+         *     whatever their amounts, so that the refusal reveals none. Otherwise they stand, and bid from the new price. A lot
+         *     that has started with other terms returns `wrong_phase`.
+         *
+         *     If the request is interrupted, the lot may be waiting with its new terms, and a repeat starts it.
+         */
         post: operations["postShowLotStartWith"];
         delete?: never;
         options?: never;
@@ -4546,7 +4954,13 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Start the first queued lot. While a lot is running, a request with `after` is refused and one without does nothing. */
+        /**
+         * Start the first queued lot. While a lot is running, a request with `after` is refused and one without does nothing.
+         * @description If a later lot than `after` has started, the request succeeds and starts nothing. It fails with `lot_running` if the
+         *     lot in `after` is still running, with `stale` if the show has not started that lot, with `queue_empty` if no lot is
+         *     queued, and with `show_ended` after the end. An `Idempotency-Key` can replace `after`: a repeat with the same key
+         *     starts nothing.
+         */
         post: operations["postShowNext"];
         delete?: never;
         options?: never;
@@ -4561,7 +4975,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Count the pre-bids on a show's waiting lots. For the seller, who learns neither the bidders nor the amounts. */
+        /**
+         * Count the pre-bids on a show's waiting lots. For the seller, who learns neither the bidders nor the amounts.
+         * @description The show's index can lag briefly. The count for one `lot` is exact.
+         */
         get: operations["getShowPreBids"];
         put?: never;
         post?: never;
@@ -4600,6 +5017,12 @@ export interface paths {
         /**
          * Rehearse a show. Returns its open rehearsal, or else a new one with copies of the first 50 queued lots. A rehearsal
          *     is a show that only its link leads to, and in which nothing is sold.
+         * @description The copies share the originals' media, numbers and labels, and have no reserve or bidder level. To add a lot, create
+         *     its draft with `rehearsal` set to this id. A rehearsal takes up to 100 such drafts.
+         *
+         *     It counts as one of the seller's open shows, and in operational metrics. It ends with the real show, or after 12
+         *     idle hours, which deletes its remaining drafts. Ids that start with `rehearsal-zq7x-` are reserved for rehearsals
+         *     and their lots.
          */
         post: operations["postShowRehearsal"];
         delete?: never;
@@ -4615,7 +5038,18 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get a show's time zone, and whether it repeats. */
+        /**
+         * Get a show's time zone, and whether it repeats.
+         * @description A weekly show creates the next one when it goes live, or when it is missed: not live 12 hours after its start.
+         *     Followers are told of the new show a day before it starts. Changing the upcoming show's start moves the series.
+         *
+         *     The local time stays the same across daylight saving changes. If the clocks skip 02:30, that week's show is at
+         *     03:30, and if they repeat it, at the first 02:30. The time zone database is part of the binary.
+         *
+         *     A series stops when the seller clears `repeats_weekly` or the start, or ends the upcoming show. It also stops after
+         *     two consecutive missed shows, if the seller is banned, erased or no longer approved, or if they stay at the limit of
+         *     open shows for a week.
+         */
         get: operations["getShowSchedule"];
         put?: never;
         post?: never;
@@ -4848,7 +5282,13 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Start a login. Redirects (303) to the provider, which redirects back to `/auth/{provider}/callback`. */
+        /**
+         * Start a login. Redirects (303) to the provider, which redirects back to `/auth/{provider}/callback`.
+         * @description `back` is the path on this site to return to. `link` is a ticket from `/api/v1/me/identities/ticket`.
+         *
+         *     A browser remembers up to ten logins for a week, so each tab returns to its own page. A user who spends over ten
+         *     minutes at the provider is redirected through it once more. A link is never restarted, and needs a new ticket.
+         */
         get: operations["getAuth"];
         put?: never;
         post?: never;
@@ -4870,6 +5310,12 @@ export interface paths {
          *     `#linked=PROOF` for `/api/v1/me/identities`, or `#sign-in-failed=CODE`. An expired or used login is sent through
          *     the provider once more.
          *     With `errors=detailed`, a banned user gets `#banned=TOKEN`, which can only read, export and delete their account.
+         * @description `CODE` is `denied` (the user cancelled, or the provider refused them), `provider` (it is down, or sent an invalid
+         *     response) or `unproven` (the response belongs to no login of this browser).
+         *
+         *     `errors=detailed` adds `blocked` (the account is banned and erased), `expired` (the login expired twice in a row, or
+         *     a link has expired or is complete), `misconfigured` (the site's client secret, scopes, algorithms or clock are
+         *     wrong) and `unavailable` (the cluster could not store the session).
          */
         get: operations["getAuthCallback"];
         put?: never;
@@ -4930,6 +5376,8 @@ export interface paths {
         /**
          * Deprecated: use `/item-media/{id}/{media}/{file}`.
          * @deprecated
+         * @description Each width of an image is available as `wWIDTH.webp` and `wWIDTH.avif`, and up to 960 pixels as `wWIDTH.jpg`. Files
+         *     never change. Responses link to the same files under `/goods/`, which CDNs have already cached.
          */
         get: operations["getGood"];
         put?: never;
@@ -4972,6 +5420,9 @@ export interface paths {
          * Get a recent frame of a show's or an auction's live stream, normally at most 40 s old.
          * @description It is a keyframe as the seller sent it: a WebP image for VP8, and an MP4 of one frame for H.264 and VP9. Credentials
          *     are ignored.
+         *
+         *     AV1 has no preview, and returns 404. The caller does not count as a viewer. The origin takes a new frame at most
+         *     every 15 s, and a CDN may cache the response for 5 s.
          */
         get: operations["getHlsPreview"];
         put?: never;
@@ -4992,6 +5443,13 @@ export interface paths {
         /**
          * Get a media playlist, an initialization segment, a segment or a part of a live stream.
          * @description A blocking playlist reload, or a request for a hinted part, is held for up to 10 s.
+         *
+         *     Returns 400 if the `_HLS_` parameters are invalid or too far ahead. Other query parameters are ignored. Delta
+         *     updates (`_HLS_skip`) and range requests are not supported. Playlists are compressed for a client that accepts gzip.
+         *
+         *     A file is `public` for its lifetime, except that a media playlist without `_HLS_msn` is `no-store`. A 404 for a
+         *     missing publisher or an expired URL, and `unsupported_codec`, may be cached for a second. Other errors are
+         *     `no-store`.
          */
         get: operations["getHls"];
         put?: never;
@@ -5043,7 +5501,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get a file of an image or video. */
+        /**
+         * Get a file of an image or video.
+         * @description Each width of an image is available as `wWIDTH.webp` and `wWIDTH.avif`, and up to 960 pixels as `wWIDTH.jpg`. Files
+         *     never change. Responses link to the same files under `/goods/`, which CDNs have already cached.
+         */
         get: operations["getItemMedia"];
         put?: never;
         post?: never;
@@ -5099,7 +5561,11 @@ export interface paths {
         /** Check the WHEP endpoint. It has no representation. */
         get: operations["getWhep"];
         put?: never;
-        /** Watch a stream (WHEP). */
+        /**
+         * Watch a stream (WHEP).
+         * @description Returns 503 with `Retry-After` if all SFUs are full. Through one edge, an account may hold three sessions of the
+         *     bidders' reserve, and the other viewers at one address eight. The seller is exempt from the reserve.
+         */
         post: operations["postWhep"];
         delete?: never;
         options?: never;
@@ -6265,12 +6731,20 @@ export interface components {
             reason: string;
         };
         /**
-         * @description `hold` stops all payouts, and `release` resumes them, even during a ban. `end_delay` ends the delay for new sellers,
-         *     for the lots that open afterwards. `adjust` credits or charges the seller. `commission_paid` and `debt_paid` record
-         *     what the seller has paid the operator outside the payment provider.
-         *     A large credit waits in `pending_credits`: `approve_credit` posts it, and `cancel_credit` drops it. Its author can
-         *     approve it only from its `due_ms`. `refund_unshipped` refunds every paid lot that has not shipped.
-         *     `paid_by_hand` records what the operator has paid the seller outside the provider.
+         * @description What to do with the balance.
+         *
+         *     - `hold`: stops all payouts. Charges and refunds continue.
+         *     - `release`: ends the hold, lets a banned seller be paid, and resumes batches after a failure or a reversal.
+         *     - `end_delay`: ends the delay for new sellers and the wait for the withdrawal period, for the lots that open
+         *       afterwards. Repeat it if withdrawals were off at the time.
+         *     - `refund_unshipped`: refunds in the background every paid lot that is neither shipped nor settled, except the
+         *       operator's own and those with an open chargeback.
+         *     - `adjust`: credits or charges the seller.
+         *     - `commission_paid`, `debt_paid`: record what the seller has paid the operator outside the payment provider.
+         *     - `paid_by_hand`: records a payout outside the provider, of at most what a batch could send, or the return of
+         *       overpaid commission. Use `hold` first.
+         *     - `approve_credit`, `cancel_credit`: post or drop a large credit, which waits in `pending_credits`. A positive
+         *       `adjust` and `debt_paid` are credits. Its author can approve one only from its `due_ms`.
          * @enum {string}
          */
         BalanceActionName: "hold" | "release" | "end_delay" | "approve_credit" | "cancel_credit" | "refund_unshipped" | "adjust" | "commission_paid" | "debt_paid" | "paid_by_hand";
@@ -6313,7 +6787,11 @@ export interface components {
              * @description The part of it that has been reversed at the provider.
              */
             reversed: number;
-            /** @description `requested`, `accepted`, `paid`, `failed` (also after `paid`) or `by_hand`. Later releases may add values. */
+            /**
+             * @description `requested` (it leaves the list if it is refused or withdrawn), `accepted` (the provider will finish it later),
+             *     `paid`, `failed` (also after `paid`; its money is back in the balance) or `by_hand` (paid outside the provider).
+             *     Later releases may add values.
+             */
             status: string;
         };
         /** @description A page of a seller's payouts. */
@@ -6715,17 +7193,24 @@ export interface components {
         };
         /** @description Maps a viewer's RTP timestamps to capture time. */
         Capture: {
+            /** @description The frame's age at each node, origin first, including any lag of the seller's encoder. */
             legs_ms: number[];
             /** @description `true` while video is paused for lack of bandwidth and audio continues. Absent otherwise. */
             paused?: boolean;
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description RTP ticks per second.
+             */
             rate: number;
             /**
              * Format: int32
              * @description RTP timestamp of a frame captured at `s`.
              */
             rtp: number;
-            /** Format: double */
+            /**
+             * Format: double
+             * @description The edge's monotonic clock, in milliseconds.
+             */
             s: number;
         };
         /** @description A request for a page that saves a card. */
@@ -6800,6 +7285,10 @@ export interface components {
         };
         /**
          * @description The state of a dispute that the buyer has opened with their bank. `lost`: the bank has returned the money.
+         *
+         *     A bank can change `lost` to `won`. The lot then returns to its earlier state, and the history has
+         *     `sale_restored`. A refund that had been granted is still made, and a lot that was offered to another bidder
+         *     meanwhile is disputed.
          * @enum {string}
          */
         ChargebackStatus: "open" | "won" | "lost";
@@ -7247,7 +7736,10 @@ export interface components {
             /** @description `YYYY-MM-DD`. */
             issued_on: string;
             issuer: components["schemas"]["LegalDetails"];
-            /** @description The charges, and then the credits for refunds. */
+            /**
+             * @description The charges, and then the credits for the month's refunds. Tax is rounded for each lot, so a line's tax can
+             *     differ slightly from its rate times its net amount.
+             */
             lines: components["schemas"]["TaxLine"][];
             /** @description Such as `2026-11`. */
             month: string;
@@ -7609,7 +8101,7 @@ export interface components {
             digest?: string | null;
             /**
              * Format: int64
-             * @description Length in ms of a timed pause, an extension or a clock stall, or the time that a `remove` added.
+             * @description Length in ms of the pause before a `resume`, an extension or a clock stall, or the time that a `remove` added.
              */
             dms?: number | null;
             /**
@@ -7725,7 +8217,10 @@ export interface components {
              *     only beyond the allowance for fees.
              */
             limit: number;
-            /** @description Whether a charge or a payout waits for this limit, or a seller's charges are close to waiting. */
+            /**
+             * @description Whether a charge or a payout waits for this limit, or a seller's `amount` exceeds `limit` or three quarters of
+             *     `charge_limit`. A held or banned seller needs a review only while a charge waits.
+             */
             needs_review: boolean;
             /**
              * Format: int64
@@ -8016,6 +8511,8 @@ export interface components {
         Gallery: {
             /** @description In display order. */
             items: components["schemas"]["ItemMedia"][];
+            /** @description When its seller lists a copy of a lot that has no `items`, those of its original. */
+            original_items?: components["schemas"]["ItemMedia"][] | null;
         };
         /** @description A display order. */
         GalleryOrder: {
@@ -8153,7 +8650,10 @@ export interface components {
              * @description The revision that you checked: that of `latest` or of `in_force`. Any other is `stale`.
              */
             revision: number;
-            /** @description `false` rejects it, or revokes its verification. */
+            /**
+             * @description `false` rejects it, or revokes its verification. Its details then leave lots within a minute, though their
+             *     buyers still see them, and only a verified identity is accepted or disclosed.
+             */
             verified: boolean;
         };
         /**
@@ -8485,10 +8985,28 @@ export interface components {
         /** @description An amount in one account, in minor units. Debits are positive and credits negative. */
         LedgerPosting: {
             /**
-             * @description `receivable`, `escrow`, `seller_cash`, `sales`, `shipping`, `commission`, `commission_owed`, `refunds`,
-             *     `refunds_owed`, `debt`, `chargebacks`, `fees`, `adjustments`, `tax_collected` or `tax_withheld`. Operators and
-             *     auditors also see `provider_balance`, `provider_fees`, `provider_funds`, `tax_owed`, `provider_tax` and
-             *     `outside_tax`. Later releases may add values.
+             * @description The account. Later releases may add values.
+             *
+             *     - `receivable`: what buyers still owe.
+             *     - `escrow`: what the payment provider or the operator holds.
+             *     - `seller_cash`: what the seller has received, directly or as payouts.
+             *     - `sales`, `shipping`: the prices and shipping fees of the lots that were not cancelled unpaid.
+             *     - `commission`, `commission_owed`: the operator's share of paid sales, and the part not yet collected.
+             *     - `refunds`, `refunds_owed`: what buyers were granted back, and the part not yet returned.
+             *     - `debt`: negative for what the seller owes the operator, and positive for a credit, such as unsent earnings.
+             *     - `chargebacks`: what banks have taken back, beyond `refunds`.
+             *     - `fees`: the seller's processing and dispute fees.
+             *     - `adjustments`: what staff have charged or credited.
+             *     - `tax_collected`: the tax that buyers have paid on top of prices and shipping fees.
+             *     - `tax_withheld`: the site's tax on sales and commission, which it collects through `commission_owed`.
+             *
+             *     Only operators and auditors see these:
+             *
+             *     - `provider_balance`: the operator's balance at the provider that comes from this seller.
+             *     - `provider_fees`: the provider's fees.
+             *     - `provider_funds`: the counterpart of those two accounts.
+             *     - `tax_owed`: what the site owes tax authorities.
+             *     - `provider_tax`, `outside_tax`: the parts of it that were paid through and outside the provider.
              */
             account: string;
             /** Format: int64 */
@@ -9628,7 +10146,9 @@ export interface components {
             delivered_ms?: number | null;
             /**
              * Format: int64
-             * @description The payment deadline.
+             * @description The payment deadline. After a rejected payment, the buyer has at least another hour. Where buyers usually pay on
+             *     one page after the show, as with PortOne, each win moves the earlier unpaid ones to its own deadline, by at most
+             *     12 hours and without an event.
              */
             due_ms?: number | null;
             /** @description The seller's own lot number, which people see instead of `lot_number`. */
@@ -9860,7 +10380,10 @@ export interface components {
             /** @description How to pay the seller, while a direct payment is due. */
             payment_instructions?: string | null;
             payment_mode: components["schemas"]["PaymentMode"];
-            /** @description Where to send the lot, while its return is open and if the seller has given an address. */
+            /**
+             * @description Where to send the lot, while its return is open: the seller's `return_address`, or else the trader's address
+             *     that the lot showed.
+             */
             return_address?: string | null;
             /** @description `false` if the seller is banned and must not be paid. */
             seller_active: boolean;
@@ -9873,7 +10396,13 @@ export interface components {
             /** @description Empty if the account was erased. */
             name: string;
         };
-        /** @description What the seller gets from the payment provider for a lot. */
+        /**
+         * @description What the seller gets from the payment provider for a lot.
+         *
+         *     A lot that opened with a `payout_schedule` is paid from the seller's balance. It counts as paid out once paid
+         *     batches cover its earnings less its reserve, or a debt has taken them, and stays so if a batch fails afterwards. Any
+         *     other lot has a payout of its own, which only its `transfers` list, and which a refund reverses.
+         */
         OrderPayout: {
             /**
              * Format: int64
@@ -9933,6 +10462,8 @@ export interface components {
             /**
              * Format: int64
              * @description While a refund is unfinished: the Unix time at which it is sent at the latest, whatever the seller's balance.
+             *     A lot with a payout of its own has none once its charge is older than the risk window. Its refund then waits for
+             *     the payout's reversal, a repayment or an operator.
              */
             refund_by_ms?: number | null;
             /**
@@ -10026,7 +10557,8 @@ export interface components {
             status: components["schemas"]["OrderTaxStatus"];
         };
         /**
-         * @description Whether an order's tax is known. Only a `calculated` order can be paid.
+         * @description Whether an order's tax is known. Only a `calculated` order can be paid. While it is `pending`, a payment gets 503
+         *     and can be retried. A checkout's quote has no added tax yet.
          * @enum {string}
          */
         OrderTaxStatus: "needs_address" | "pending" | "address_refused" | "calculated";
@@ -10293,6 +10825,9 @@ export interface components {
          * @description Why an unpaid order should not be paid now. `seller_account`: the seller cannot receive payouts yet, and the buyer
          *     is not charged until they can. `earlier_charge`: the buyer paid for this lot before a restore.
          *     `seller_limit` and `buyer_limit`: the charge would exceed that party's exposure limit, and waits for a review.
+         *
+         *     During `buyer_limit`, the buyer cannot bid on lots with a bidder level, and cancelling the win earns the usual
+         *     strike.
          * @enum {string}
          */
         PaymentHold: "seller_account" | "earlier_charge" | "seller_limit" | "buyer_limit";
@@ -10313,7 +10848,11 @@ export interface components {
              * @description The operator's share of each price, in hundredths of a percent.
              */
             commission_bps: number;
-            /** @description The currencies that lots may use, if the card processor limits them. */
+            /**
+             * @description The currencies that lots may use, if the card processor limits them.
+             *     A lot in another currency gets 422, as does a `start_price` below the processor's smallest charge, and any price
+             *     or shipping fee above its largest.
+             */
             currencies?: string[] | null;
             /** @description The countries in which sellers can have a payout account, as ISO 3166-1 alpha-2 codes, if they are known. */
             payout_countries?: string[] | null;
@@ -10390,6 +10929,7 @@ export interface components {
             /**
              * Format: int64
              * @description The least time between two batches. Available money waits at most this long.
+             *     The exception is less than about 0.50 US dollars, which waits for 30 intervals, up to a month.
              */
             batch_interval_ms: number;
             /**
@@ -11927,7 +12467,18 @@ export interface components {
             /** @description At most 20 of those that count, newest first. */
             items: components["schemas"]["OrderRating"][];
         };
-        /** @description A seller's totals. */
+        /**
+         * @description A seller's totals. Every rating is shown on its order, but not every one counts here:
+         *
+         *     - Each buyer counts once, with their latest rating. An account, the guests that it has claimed and the accounts with
+         *       the same card are one buyer.
+         *     - Each card counts once, and a card that the seller has saved does not count.
+         *     - An order's prices must reach 2% of its currency's limit for new bidders, which is 20 US dollars by default. A site
+         *       without any limits has no minimum.
+         *     - If the buyer has got back more than half of the prices, or has won a chargeback, only 1 or 2 stars count.
+         *
+         *     If a rating stops counting or is removed, the buyer's previous one takes its place.
+         */
         SellerReputation: {
             /**
              * Format: double
@@ -12009,7 +12560,10 @@ export interface components {
             capabilities?: string[];
             /** @description Whether this is a demo, whose nodes anyone may list. Absent from older releases. */
             demo?: boolean;
-            /** @description Base URLs of up to three other edges with room, for failover. */
+            /**
+             * @description Base URLs of up to three other edges with room, for failover. Empty if `auth.url` is set, because their
+             *     URLs are then internal.
+             */
             edges: string[];
             /**
              * @deprecated
@@ -12255,7 +12809,10 @@ export interface components {
             a?: string | null;
             /** @enum {string} */
             t: "invalidate";
-            /** @description Opaque. If it equals that of the previous frame, even one from another edge, nothing has changed. */
+            /**
+             * @description Opaque. If it equals that of the previous frame, even one from another edge, nothing has changed.
+             *     Absent when a followed seller goes live, which is not repeated after a reconnect.
+             */
             version?: string | null;
             /** @description `order`, `bidders`, `me`, `inbox` or `staff`. For `summary`, a followed seller has gone live. */
             what: string;
@@ -12407,7 +12964,7 @@ export interface components {
              * @description The number of live auctions.
              */
             auctions_live: number;
-            /** @description The backlogs that the responding node's replica saw at recent leader changes. */
+            /** @description Up to 64 auctions whose command queue lagged at a recent leader change, as the responding node's replica saw. */
             backlog?: components["schemas"]["EpochBacklog"][];
             /**
              * @deprecated
@@ -12533,7 +13090,10 @@ export interface components {
              * @description The fee for a parcel's first lot.
              */
             fee: number;
-            /** @description Limits a zone of one country to the postal codes that start with one of these. Each has 1 to 5 letters or digits. */
+            /**
+             * @description Limits a zone of one country to the postal codes that start with one of these. Each has 1 to 5 letters or digits.
+             *     A British one is a whole area or district, so `PA2` does not cover `PA20`.
+             */
             postal_prefixes?: string[];
         };
         /** @description A show and its lots. The show's id also addresses its stream and its chat. */
@@ -12710,7 +13270,8 @@ export interface components {
             currency: string;
             /**
              * Format: int64
-             * @description The highest shipping fee of a lot. `null` is no cap, and 0 makes shipping free.
+             * @description The highest shipping fee of a lot. `null` is no cap, and 0 makes shipping free. A seller can save a higher rate,
+             *     and their lots then charge the cap.
              */
             max_shipping?: number | null;
             /**
@@ -13379,7 +13940,15 @@ export interface components {
              */
             tax_owed: number;
         };
-        /** @description How the user is told of one topic. A channel that cannot be chosen is `null`. In a change, it stays as it is. */
+        /**
+         * @description How the user is told of one topic. A channel that cannot be chosen is `null`. In a change, it stays as it is.
+         *
+         *     The topics are `payments` (what the user owes, and second-chance offers), `purchases` (receipts, shipments, refunds
+         *     and returns), `sales`, `messages`, `disputes`, `bids`, `reminders` (of saved shows), `following` and `staff`. Every
+         *     channel is on by default, except push for `sales`, and e-mail for `reminders` and `following`. `bids` has no e-mail.
+         *     A change of the bank account is sent on every channel, and the receipt of a withdrawal is always e-mailed.
+         *     The kinds `won`, `payment_confirmed`, `sold` and `paid_out` are never e-mailed.
+         */
         TopicChannels: {
             email?: boolean | null;
             /** @description Badges and banners. If it is off, activities are listed as read. */
@@ -13573,6 +14142,19 @@ export interface components {
         };
         /**
          * @description What a person must do for an amount. Later releases may add values.
+         *
+         *     - `approve_credit`: it is a large credit.
+         *     - `review_limit`: it exceeds an exposure limit.
+         *     - `add_account`: its seller has no payout account in their own name, or has erased theirs.
+         *     - `fix_refusal`: the provider refuses its payout.
+         *     - `release_returned`: it has come back from the provider or the bank.
+         *     - `pay_by_hand`: it is owed to a seller, and no batch will send it.
+         *     - `finish_refund`: its refund needs an operator. The seller's balance lists the lots.
+         *     - `release_hold`: its seller is held or banned.
+         *     - `decide_dispute`: it is disputed.
+         *     - `confirm_delivery`: its lot was settled unshipped.
+         *
+         *     The last three are not counted in the staff's queue.
          * @enum {string}
          */
         WaitingStep: "approve_credit" | "review_limit" | "release_hold" | "add_account" | "fix_refusal" | "release_returned" | "decide_dispute" | "confirm_delivery" | "pay_by_hand" | "finish_refund";
@@ -13641,7 +14223,14 @@ export interface components {
             refund: number;
             title: string;
         };
-        /** @description What a withdrawal from the lots of a parcel would refund. For the buyer and operators, while one is possible. */
+        /**
+         * @description What a withdrawal from the lots of a parcel would refund. For the buyer and operators, while one is possible.
+         *
+         *     The parcel's base fee moves to a lot that the buyer keeps. It moves only between paid lots whose money the seller
+         *     has not yet earned, never from a partly refunded one, and not while a refund is offered or staff or a bank must
+         *     decide. Otherwise each lot is refunded what it was charged. If the fee is refunded, the parcel's unpaid lots return
+         *     to checkout. The seller's processing fee is not returned.
+         */
         WithdrawalQuote: {
             lots: components["schemas"]["WithdrawableLot"][];
             /**
@@ -13654,7 +14243,13 @@ export interface components {
         };
         /**
          * @description How far a withdrawal has come. `canceled` (before shipping) and `accepted` have ended the sale, and the order's
-         *     `state` follows the refund. After `lapsed`, `retracted`, `rejected` and `settled`, the sale stands.
+         *     `state` follows the refund. The sale stands after `lapsed` (the lot was not sent in time), `retracted` (the buyer
+         *     keeps it), `rejected` (by staff) and `settled` (the buyer has accepted a partial refund).
+         *
+         *     An unsent return becomes `contested` instead of `lapsed` if staff recorded it, or if its seller was banned or had no
+         *     return address. It is never refunded by default: it lapses at the next deadline, and its dispute stays open. A buyer
+         *     cannot withdraw the dispute of a contested return. A chargeback suspends the deadline, and replaces the refund if it
+         *     is lost.
          * @enum {string}
          */
         WithdrawalStage: "canceled" | "requested" | "shipped" | "received" | "contested" | "accepted" | "lapsed" | "retracted" | "rejected" | "settled";
@@ -16082,7 +16677,8 @@ export interface operations {
                 cursor?: string;
                 /**
                  * @description Words that must all occur in the order's number, title, auction id, tracking number, or its parties' names and
-                 *     ids. Case and hyphens are ignored.
+                 *     ids. Case and hyphens are ignored. A number in a title or name matches only whole, and a fragment of an id or a
+                 *     tracking number needs four characters if it has a digit.
                  */
                 q?: string;
                 /**
@@ -16103,7 +16699,10 @@ export interface operations {
                 buyer?: string;
                 /** @description The auction closed at or after this time, in Unix milliseconds. */
                 from_ms?: number;
-                /** @description The auction closed before this time. */
+                /**
+                 * @description The auction closed before this time, not counting its clock stalls. Without `seller` or `buyer`, the search can
+                 *     miss an order whose auction, because of a stall, closed more than 10 minutes after this time.
+                 */
                 to_ms?: number;
             };
             header?: never;
@@ -16173,7 +16772,8 @@ export interface operations {
             query?: {
                 /**
                  * @description Words that must all occur in the order's number, title, auction id, tracking number, or its parties' names and
-                 *     ids. Case and hyphens are ignored.
+                 *     ids. Case and hyphens are ignored. A number in a title or name matches only whole, and a fragment of an id or a
+                 *     tracking number needs four characters if it has a digit.
                  */
                 q?: string;
                 /**
@@ -16194,7 +16794,10 @@ export interface operations {
                 buyer?: string;
                 /** @description The auction closed at or after this time, in Unix milliseconds. */
                 from_ms?: number;
-                /** @description The auction closed before this time. */
+                /**
+                 * @description The auction closed before this time, not counting its clock stalls. Without `seller` or `buyer`, the search can
+                 *     miss an order whose auction, because of a stall, closed more than 10 minutes after this time.
+                 */
                 to_ms?: number;
             };
             header?: never;
@@ -16264,7 +16867,8 @@ export interface operations {
             query?: {
                 /**
                  * @description Words that must all occur in the order's number, title, auction id, tracking number, or its parties' names and
-                 *     ids. Case and hyphens are ignored.
+                 *     ids. Case and hyphens are ignored. A number in a title or name matches only whole, and a fragment of an id or a
+                 *     tracking number needs four characters if it has a digit.
                  */
                 q?: string;
                 /**
@@ -16285,7 +16889,10 @@ export interface operations {
                 buyer?: string;
                 /** @description The auction closed at or after this time, in Unix milliseconds. */
                 from_ms?: number;
-                /** @description The auction closed before this time. */
+                /**
+                 * @description The auction closed before this time, not counting its clock stalls. Without `seller` or `buyer`, the search can
+                 *     miss an order whose auction, because of a stall, closed more than 10 minutes after this time.
+                 */
                 to_ms?: number;
             };
             header?: never;

@@ -7,6 +7,7 @@ pub mod problem;
 pub mod public_json;
 pub mod range;
 pub mod renamed_routes;
+pub mod renamed_variants;
 pub mod route_table;
 pub mod static_files;
 pub mod text;

@@ -6,7 +6,9 @@
 mod codes;
 mod responses;
 
+use super::renamed_variants;
 use crate::dto::VerdictBody;
+use auction::rules::terms::ValidationError;
 use auction::{Reason, Verdict};
 use axum::{
     body::Body,
@@ -192,7 +194,9 @@ impl Problem {
         let out_of_range = error.to_string().starts_with("number out of range");
         match error.classify() {
             _ if out_of_range => Problem::reason(Reason::Invalid).with_detail(error.to_string()),
-            serde_json::error::Category::Data => Problem::reason(Reason::Invalid).with_detail(error.to_string()),
+            serde_json::error::Category::Data => {
+                Problem::reason(Reason::Invalid).with_detail(renamed_variants::without_old_values(error.to_string()))
+            }
             _ => Problem::edge(EdgeCode::BadRequest).with_detail(error.to_string()),
         }
     }
@@ -205,6 +209,15 @@ impl From<&Verdict> for Problem {
         Problem {
             verdict: Some(Box::new(verdict.into())),
             ..Problem::reason(reason)
+        }
+    }
+}
+
+impl From<ValidationError> for Problem {
+    fn from(error: ValidationError) -> Problem {
+        Problem {
+            limit: error.limit.map(Box::new),
+            ..Problem::reason(Reason::Invalid).with_field(error.field, error.constraint)
         }
     }
 }

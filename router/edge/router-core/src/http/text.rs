@@ -8,9 +8,10 @@ pub fn invalid(field: &str, cause: &str) -> Problem {
     Problem::reason(Reason::Invalid).with_field(field, cause)
 }
 
-fn invalid_text(field: &str, cause: &str, text: &str, max_chars: usize) -> Problem {
+/// Refuses a text, and names the limit if the text exceeds it.
+pub fn invalid_text(field: &str, cause: &str, text: &str, max_chars: usize) -> Problem {
     let problem = invalid(field, cause);
-    if text.trim().chars().count() > max_chars {
+    if text.chars().count() > max_chars {
         return problem.with_limit(max_chars);
     }
     problem
@@ -18,12 +19,12 @@ fn invalid_text(field: &str, cause: &str, text: &str, max_chars: usize) -> Probl
 
 /// Trims and validates text that may have several lines.
 pub fn text_block(field: &str, text: &str, max_chars: usize) -> Result<String, Problem> {
-    checked_block(text, max_chars).map_err(|cause| invalid_text(field, &cause, text, max_chars))
+    checked_block(text, max_chars).map_err(|cause| invalid_text(field, &cause, text.trim(), max_chars))
 }
 
 /// Trims and validates one line of text.
 pub fn text_line(field: &str, text: &str, max_chars: usize, is_required: bool) -> Result<String, Problem> {
-    checked_line(text, max_chars, is_required).map_err(|cause| invalid_text(field, &cause, text, max_chars))
+    checked_line(text, max_chars, is_required).map_err(|cause| invalid_text(field, &cause, text.trim(), max_chars))
 }
 
 #[cfg(test)]

@@ -158,6 +158,9 @@ impl TryFrom<Map<String, Value>> for StatusBody {
 }
 
 /// Approve or ban a bidder. Earlier bids stay valid.
+///
+/// Approving a bidder lifts their limit for new bidders on this lot. It also lets a user on the seller's `barred` list
+/// bid in a running auction, though not chat. The seller cannot lift a ban that staff set, or one for a shared card.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}/bidders/{who}", tag = "bidders", request_body = StatusRequest,
     params(("id" = String, Path), ("who" = String, Path)),
     responses((status = 200, body = BiddersBody), Problems<401, 403, 404, 409, 422, 429>))]
@@ -174,8 +177,7 @@ pub async fn set_status(
         StatusRequest::Admitted { up_to } => Some(ApprovalStatus::Approved {
             up_to: match up_to {
                 None => MONEY_MAX,
-                Some(Amount::Valid(up_to)) => up_to,
-                Some(Amount::TooBig) => return Err(Problem::reason(Reason::TooBig)),
+                Some(up_to) => super::commands::money("up_to", up_to)?,
             },
         }),
         StatusRequest::Barred {} => Some(ApprovalStatus::Banned { staff: false }),
@@ -200,6 +202,9 @@ pub async fn set_status(
 /// If that would take a new bidder over their limit, their bids are removed too.
 /// For the seller and operators. Rejected with `stale` if the user does not lead, and with `wrong_phase` if they are
 /// not barred.
+///
+/// While an operator has paused the auction, the seller's request is rejected with `frozen`. A retry with the same
+/// `Idempotency-Key` removes nothing more.
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}/bidders/{who}/bids", tag = "bidders",
     params(("id" = String, Path), ("who" = String, Path)),
     responses((status = 200, body = AuctionBody), Problems<401, 403, 404, 409, 422, 429>))]

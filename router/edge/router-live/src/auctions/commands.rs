@@ -47,10 +47,13 @@ pub(crate) struct AuctionEdit {
     auction: AuctionInput,
 }
 
-fn money(amount: Amount) -> Result<Money, Problem> {
+pub(super) fn money(field: &str, amount: Amount) -> Result<Money, Problem> {
     match amount {
         Amount::Valid(amount) => Ok(amount),
-        Amount::TooBig => Err(Problem::reason(Reason::TooBig)),
+        Amount::TooBig => Err(Problem {
+            limit: Some(Box::new(MONEY_MAX)),
+            ..Problem::reason(Reason::TooBig).with_field(field, "at most 10^15")
+        }),
     }
 }
 
@@ -137,6 +140,14 @@ pub fn require_seller(user: &User) -> Result<(), Problem> {
 }
 
 /// Create a draft auction.
+///
+/// A new auction needs a current ISO 4217 code. A stored one keeps its code, also when it is edited.
+///
+/// `bidder_level` sets `guests`, so `"guests": true` with a level other than `anyone` fails with 422. So does a level
+/// below `bidders.min_level`. If that minimum is above `anyone`, a lot without a level gets it, whatever its `guests`
+/// says. The minimum and the limit for new bidders are applied when a lot is created, edited or relisted.
+///
+/// A user without a home shard gets an id on the shard of their account. A relisted lot does not inherit `shard`.
 #[utoipa::path(post, path = "/api/v1/auctions", tag = "auctions", request_body = AuctionInput, params(ShardQuery),
     responses((status = 201, body = AuctionBody), Problems<400, 401, 403, 409, 422>))]
 pub(crate) async fn create(
@@ -174,6 +185,9 @@ pub(crate) async fn create(
 }
 
 /// Replace the definition of an auction that is not yet live.
+///
+/// Name the version to replace in `If-Match`, which also accepts a weak ETag, or in `version`. If the auction has
+/// changed since, the response is `stale`, with 412 or 409 respectively. A request with neither fails with 428.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}", tag = "auctions", request_body = AuctionEdit,
     params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
     responses((status = 200, body = AuctionBody), Problems<401, 409, 412, 428>))]
@@ -218,6 +232,8 @@ fn as_precondition_failure(tag: Option<u32>, problem: Problem) -> Problem {
 }
 
 /// Delete a draft with its images and videos. Returns 404 if it does not exist or is already deleted.
+///
+/// Fails with `media_in_use` while a copy of the draft shows its media.
 #[utoipa::path(delete, path = "/api/v1/auctions/{id}", tag = "auctions",
     params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
     responses((status = 204), Problems<401, 403, 404, 409, 412>))]
@@ -358,6 +374,8 @@ pub(crate) struct ExtendInput {
 }
 
 /// Extend the deadline.
+///
+/// One request adds at most a day.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/extend", tag = "auctions",
     params(("id" = String, Path)), request_body = ExtendInput,
     responses((status = 200, body = AuctionBody), Problems<401, 409>))]
@@ -409,6 +427,10 @@ pub(crate) struct BidInput {
 }
 
 /// Place a bid. Repeating the idempotency key returns the same verdict.
+///
+/// A new bidder reaches their limit also with 200 unpaid wins, or with open bids on 100 lots, of any amount. A rejected
+/// bid or a withdrawn pre-bid can count against the limit for 30 seconds. A payment that is only reported frees
+/// nothing.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/bids", tag = "auctions", request_body = BidInput,
     params(("id" = String, Path), ("Idempotency-Key" = String, Header)),
     responses((status = 200, body = VerdictBody), Problems<401, 403, 404, 409, 422, 429, 504>))]
@@ -422,7 +444,7 @@ pub(crate) async fn bid(
 ) -> Result<axum::Json<VerdictBody>, Problem> {
     let missing = || Problem::edge(EdgeCode::BadRequest).with_detail("Idempotency-Key is required");
     let id = Some(key.ok_or_else(missing)?);
-    let amount = money(input.amount)?;
+    let amount = money("amount", input.amount)?;
     debug_assert!(amount <= MONEY_MAX);
     state.limits.check_bid(&actor.id)?;
     let command = Command {

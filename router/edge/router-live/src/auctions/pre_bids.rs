@@ -74,9 +74,7 @@ pub(crate) async fn place(
     IdempotencyKey(key): IdempotencyKey,
     Json(input): Json<NewPreBid>,
 ) -> Result<axum::Json<PreBidBody>, Problem> {
-    let Amount::Valid(maximum) = input.amount else {
-        return Err(Problem::reason(Reason::TooBig));
-    };
+    let maximum = super::commands::money("amount", input.amount)?;
     state.limits.check_command(&user)?;
     let view = state.routes.read(&auction, Freshness::Linearizable).await?;
     let show = Box::pin(check_show(&state, &view, &user.id)).await?;

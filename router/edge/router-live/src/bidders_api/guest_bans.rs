@@ -12,10 +12,10 @@ use router_core::{
     http::{
         Json,
         problem::{Problem, Problems},
-        text::invalid,
+        text::{invalid, text_line},
     },
     sentence,
-    util::{ids::is_guest, polling::next_poll, text::checked_line},
+    util::{ids::is_guest, polling::next_poll},
 };
 use router_users::revocations::{PlannedRevocation, Reach};
 use serde::Deserialize;
@@ -37,6 +37,10 @@ pub(crate) struct GuestBan {
 }
 
 /// Ban a guest from the whole site. For moderators and operators. Recorded in the audit log.
+///
+/// The ban applies at once in every active auction and show. Each edge polls the list of bans every 10 seconds, and
+/// then rejects the guest's token with 401. The list holds 5,000 guests. The guest's chat messages stay unless they are
+/// removed too.
 #[utoipa::path(put, path = "/api/v1/admin/guests/{id}/ban", tag = "bidders", request_body = GuestBan,
     params(("id" = String, Path, pattern = "^guest-[A-Za-z0-9_-]{1,58}$")),
     responses((status = 200, body = BidderRecord), Problems<401, 403, 409, 422>))]
@@ -75,8 +79,8 @@ async fn set_ban(
             "must be a guest; ban an account with PUT /api/v1/admin/users/{id}",
         ));
     }
-    let reason = reason.map(|reason| checked_line(reason, MAX_REASON_CHARS, false));
-    let reason = reason.transpose().map_err(|why| invalid("reason", &why))?;
+    let reason = reason.map(|reason| text_line("reason", reason, MAX_REASON_CHARS, false));
+    let reason = reason.transpose()?;
     let is_banned = reason.is_some();
     let token_ttl_ms = is_banned.then_some(auctions.options.token_ttl_ms);
     let what = sentence!("{} user {}", if is_banned { "Banned" } else { "Unbanned" }, guest);

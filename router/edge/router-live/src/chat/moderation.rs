@@ -63,7 +63,9 @@ fn to_command(
             enabled: is,
         }),
         api::ModerationAction::Pin { text } if text.chars().count() > TEXT_MAX => {
-            return Err(Problem::reason(Reason::Invalid).with_field("text", "at most 300 characters"));
+            return Err(Problem::reason(Reason::Invalid)
+                .with_field("text", "at most 300 characters")
+                .with_limit(TEXT_MAX));
         }
         api::ModerationAction::Pin { text } => rule(ModerationAction::Pin {
             text: router_auth::text::CleanText::new(&text).into_string(),
@@ -105,6 +107,20 @@ pub struct ModerationQuery {
 }
 
 /// Moderate an auction's chat. All viewers receive the resulting settings.
+///
+/// A chat has at most 200 banned words and 20 moderators, whom only the seller and operators appoint. A pinned text has
+/// at most 300 characters.
+///
+/// Banned words apply to messages and to their senders' names, except for the seller and the moderators. Matching
+/// ignores case, width and separators, and recognizes look-alikes such as `sp4m`. An ASCII word matches only whole, and
+/// a Korean word of several syllables also inside another. Banning a word renames nobody.
+///
+/// Chat stays open for `raft.cold_after_ms` after the close, but its settings can no longer change. Once it has closed,
+/// only the seller, the moderators on the seller's list and staff can delete messages.
+///
+/// `delete` returns 404 `no_line` if the message is not found or is already removed. With `at_ms` it succeeds even if
+/// the message is not found, which covers one that viewers saw just before a leader crashed. A pin of the message goes
+/// with it.
 #[utoipa::path(post, path = "/api/v1/auctions/{id}/chat/moderation", tag = "chat",
     params(("id" = String, Path), ModerationQuery), request_body = api::ModerationAction,
     responses((status = 200, body = ChatSettingsBody), Problems<400, 401, 403, 404, 422, 429>))]

@@ -94,8 +94,7 @@ pub(crate) struct Checkout {
 
 pub(super) async fn validated_address(address: ShippingAddress) -> Result<Address, Problem> {
     match erased::spawn_blocking(move || address.validated()).await {
-        Ok(Ok(validated)) => Ok(validated.into()),
-        Ok(Err(error)) => Err(invalid(&format!("address.{}", error.field), &error.cause)),
+        Ok(validated) => validated.map(Address::from),
         Err(_) => Err(invalid("address", "cannot be parsed")),
     }
 }

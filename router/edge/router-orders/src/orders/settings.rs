@@ -16,7 +16,7 @@ use router_core::{
     http::{
         Json, Peer,
         problem::{EdgeCode, Problem, Problems},
-        text::{invalid, text_block},
+        text::{invalid, invalid_text, text_block},
     },
     util::currency::is_iso_4217,
 };
@@ -166,7 +166,12 @@ impl SellerSettings {
         let text = &self.payment_instructions;
         if text.chars().count() > MAX_INSTRUCTION_CHARS || text.chars().any(|c| c.is_control() && !c.is_whitespace()) {
             let cause = format!("at most {MAX_INSTRUCTION_CHARS} characters, without control characters");
-            return Err(invalid("payment_instructions", &cause));
+            return Err(invalid_text(
+                "payment_instructions",
+                &cause,
+                text,
+                MAX_INSTRUCTION_CHARS,
+            ));
         }
         Ok(())
     }

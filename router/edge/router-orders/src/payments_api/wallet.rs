@@ -72,7 +72,7 @@ pub(crate) async fn put_address(
 ) -> WalletResponse {
     state.admit(&user)?;
     let address = match erased::spawn_blocking(move || address.validated()).await {
-        Ok(validated) => validated.map_err(|error| invalid(&format!("address.{}", error.field), &error.cause))?,
+        Ok(validated) => validated?,
         Err(_) => return Err(invalid("address", "cannot be parsed")),
     };
     let wallet = wallets::set_address(&state.commerce, &user.id, Some(address.into())).await?;

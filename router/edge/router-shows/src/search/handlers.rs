@@ -132,6 +132,17 @@ fn bad_request(field: &str, why: &str) -> Problem {
 }
 
 /// Search auctions, newest first. All filters must match.
+///
+/// Every word of `q` must match the start of a word. Spacing, punctuation, case, width, accents and Korean particles
+/// are ignored, and an English word also matches its singular or plural. A number matches only whole, so `jordan 1`
+/// does not find "Jordan 13". Commas group digits, and a code of six digits or more may be written in groups.
+///
+/// Korean, Chinese, Japanese and Thai match anywhere in a word. A Korean word may split into parts of two or more
+/// syllables, and an initial consonant stands for its syllable. Hiragana and katakana match each other.
+///
+/// A typo is one wrong, missing, added or swapped letter or jamo, in a word of at least four letters or five jamo that
+/// has no digits. A query matches at most 16 sellers, each while a sale is among their last 500 auctions. A page may be
+/// short or empty and still have a `next`.
 #[utoipa::path(get, path = "/api/v1/search", tag = "search", params(SearchQuery),
     responses((status = 200, body = SearchPage), Problems<400, 429, 503>))]
 pub(crate) async fn search(
@@ -143,7 +154,7 @@ pub(crate) async fn search(
     let params = query(params)?;
     state.limits.check_read(peer, user.as_ref())?;
     if params.q.as_ref().is_some_and(|q| q.chars().count() > MAX_QUERY_CHARS) {
-        return Err(bad_request("q", "at most 100 characters"));
+        return Err(bad_request("q", "at most 100 characters").with_limit(MAX_QUERY_CHARS));
     }
     if params
         .state

@@ -16,6 +16,7 @@ use router_core::{
         AuctionPath, IdempotencyKey, Json, Peer,
         problem::{EdgeCode, Problem, Problems},
         query,
+        text::invalid_text,
     },
     util::time::wall_ms,
 };
@@ -83,14 +84,19 @@ impl ShowInput {
 
     fn details(self, state: &ShowsState) -> Result<ShowDetails, Problem> {
         self.check_schedule()?;
-        let invalid = |field: &str, why: &str| Err(Problem::reason(Reason::Invalid).with_field(field, why));
         let (title, description) = (self.title, self.description);
         if title.trim().is_empty() || title.chars().count() > TITLE_MAX || title.contains(char::is_control) {
-            return invalid("title", "one line of 1 to 120 characters");
+            return Err(invalid_text(
+                "title",
+                "one line of 1 to 120 characters",
+                &title,
+                TITLE_MAX,
+            ));
         }
         let is_forbidden = |c: char| c.is_control() && c != '\n' && c != '\t';
         if description.chars().count() > DESCRIPTION_MAX || description.contains(is_forbidden) {
-            return invalid("description", "at most 1,000 characters, without control characters");
+            let cause = "at most 1,000 characters, without control characters";
+            return Err(invalid_text("description", cause, &description, DESCRIPTION_MAX));
         }
         self.start_at_ms.map(check_start_time).transpose()?;
         if let Some(level) = self.bidder_level {
@@ -117,6 +123,13 @@ async fn check_category(state: &ShowsState, details: &ShowDetails, current: Opti
 }
 
 /// Create a show. Its lobby is open at once to anyone who has the link.
+///
+/// A seller can have 20 shows that have not ended (`too_many_shows`). A repeat with the same `Idempotency-Key` returns
+/// the first show, even then. The cover is the first image that is uploaded to `/api/v1/auctions/{id}/media` with the
+/// show's id, or else that of a lot.
+///
+/// Followers learn of a scheduled show by a `show_scheduled` notice, at most one in 20 hours for each seller. They are
+/// not told of a cancellation.
 #[utoipa::path(post, path = "/api/v1/shows", tag = "shows", request_body = ShowInput,
     params(("Idempotency-Key" = Option<String>, Header), ShardQuery),
     responses((status = 201, body = api::Show), Problems<400, 401, 403, 409, 422>))]
@@ -209,6 +222,8 @@ pub(crate) async fn list(
 }
 
 /// Replace a show's title, description, announced start and bidder level, and its category if one is given.
+///
+/// A new `bidder_level` does not change the lots in the queue. It applies to lots that are added or relisted later.
 #[utoipa::path(put, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)), request_body = ShowInput,
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn edit(
@@ -259,6 +274,13 @@ pub(crate) async fn end(
 
 /// Rehearse a show. Returns its open rehearsal, or else a new one with copies of the first 50 queued lots. A rehearsal
 /// is a show that only its link leads to, and in which nothing is sold.
+///
+/// The copies share the originals' media, numbers and labels, and have no reserve or bidder level. To add a lot, create
+/// its draft with `rehearsal` set to this id. A rehearsal takes up to 100 such drafts.
+///
+/// It counts as one of the seller's open shows, and in operational metrics. It ends with the real show, or after 12
+/// idle hours, which deletes its remaining drafts. Ids that start with `rehearsal-zq7x-` are reserved for rehearsals
+/// and their lots.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/rehearsal", tag = "shows", params(("id" = String, Path)),
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409>))]
 pub(crate) async fn rehearse(

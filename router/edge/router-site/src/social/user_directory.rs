@@ -18,6 +18,7 @@ use router_auth::AuthUser;
 use router_core::http::{
     problem::{Problem, Problems},
     query,
+    text::invalid_text,
 };
 use router_users::account_store::handles;
 use serde::{Deserialize, Serialize};
@@ -103,6 +104,10 @@ pub(crate) struct UserMatches {
 }
 
 /// Search the accounts. For operators and auditors. An account of release 0.1.0 is found from its next sign-in.
+///
+/// An account is known from its latest sign-in, with the e-mail address that the identity provider reported. `prefix`
+/// matches at the first eight words, so `bri` finds Ann O'Brien. It considers up to 200 accounts that have the text's
+/// longest word.
 #[utoipa::path(get, path = "/api/v1/admin/users", tag = "user_directory", params(UserQuery),
     responses((status = 200, body = UserMatches), Problems<400, 401, 403, 422, 503>))]
 pub(crate) async fn search(
@@ -116,7 +121,7 @@ pub(crate) async fn search(
     }
     let UserQuery { q: text, exact, prefix } = query(params)?;
     if !(2..=EMAIL_MAX).contains(&text.chars().count()) {
-        return Err(Problem::reason(Reason::Invalid).with_field("q", "2 to 254 characters"));
+        return Err(invalid_text("q", "2 to 254 characters", &text, EMAIL_MAX));
     }
     let folded = fold(text.trim());
     let is_exact = exact == Some(true);

@@ -72,7 +72,7 @@ pub(crate) struct AuctionInput {
 
 /// The random salt keeps the reserve's published commitment from revealing the amount.
 fn salted_reserve(amount: Amount) -> Result<Reserve, Problem> {
-    let (amount, salt) = (money(amount)?, rand::random());
+    let (amount, salt) = (money("reserve", amount)?, rand::random());
     Ok(Reserve { amount, salt })
 }
 
@@ -84,11 +84,11 @@ impl AuctionInput {
             id.map(|id| Id::parse(&id).ok_or_else(|| invalid("relist_of", "must be an auction id")))
                 .transpose()
         };
-        let start_price = money(self.start_price)?;
+        let start_price = money("start_price", self.start_price)?;
         let increments = match self.increments {
             Some(rows) => rows
                 .into_iter()
-                .map(|(from, step)| Ok((money(from)?, money(step)?)))
+                .map(|(from, step)| Ok((money("increments", from)?, money("increments", step)?)))
                 .collect::<Result<_, Problem>>()?,
             None => vec![(0, step_for(start_price))],
         };
@@ -117,7 +117,7 @@ impl AuctionInput {
                 },
                 guests: self.guests,
                 pause_without_stream: self.pause_without_stream,
-                buy_now: self.buy_now.map(money).transpose()?,
+                buy_now: self.buy_now.map(|amount| money("buy_now", amount)).transpose()?,
                 approval: self.approval,
                 vetting: None,
             },
@@ -171,6 +171,7 @@ pub(super) async fn to_definition(
         );
     }
     let mut definition = input.definition(user)?;
+    definition.validate()?;
     levels::apply(&state.options, &state.commerce, level, &mut definition.terms)?;
     check_currency(state, definition.terms.currency, edited).await?;
     commerce_core::chargeable::check_terms(&state.commerce, &definition.terms)?;

@@ -33,7 +33,9 @@ impl OpeningTerms {
     fn change(&self, view: &AuctionView) -> Result<Option<Definition>, Problem> {
         let mut definition = view.definition.clone();
         let terms = &mut definition.terms;
-        terms.start_price = self.start_price.map_or(Ok(terms.start_price), money)?;
+        if let Some(amount) = self.start_price {
+            terms.start_price = money("start_price", amount)?;
+        }
         terms.duration_ms = self.duration_ms.unwrap_or(terms.duration_ms);
         Ok((definition != view.definition).then_some(definition))
     }
@@ -64,9 +66,7 @@ impl OpeningTerms {
         if view.phase != Phase::Draft {
             return Err(Problem::reason(Reason::WrongPhase).with_detail("the lot has started with other terms"));
         }
-        definition
-            .validate()
-            .map_err(|error| invalid(error.field, error.constraint))?;
+        definition.validate()?;
         commerce_core::chargeable::check_terms(&state.commerce, &definition.terms)?;
         let is_raise = definition.terms.start_price > view.definition.terms.start_price;
         let action = Action::SetOpeningTerms {
