@@ -177,7 +177,12 @@ pub(crate) fn check_out(
         .filter(|(at, _)| before.lines[**at].is_payable());
     let due: Money = payable.map(|(at, (fee, _))| before.lines[*at].price + *fee).sum();
     if total.is_some_and(|quoted| due != quoted) {
-        return Err(Error::Stale(format!("total: the total is now {due}")));
+        let hint = if lots.is_empty() && before.lines.len() > lines.len() {
+            "; a quote covers all the lots of a parcel, so send their ids in `lots`"
+        } else {
+            ""
+        };
+        return Err(Error::Stale(format!("total: the total is now {due}{hint}")));
     }
     let parcel = parcel_for(&mut draft.order, &lines);
     draft.order.parcels[parcel].address = Some(address.clone());

@@ -35,6 +35,23 @@ fn a_confirmation_fails_if_the_amount_has_risen() {
 }
 
 #[test]
+fn a_checkout_with_the_total_of_a_parcel_but_no_lots_is_told_to_name_them() {
+    let mut shop = Shop::new(2, PaymentMode::Direct);
+    let with_total = |others: &[usize]| Action::Checkout {
+        address: address("Main Street 1"),
+        lots: others.iter().copied().map(lot).collect(),
+        total: Some(23_500),
+        guest_name: String::new(),
+    };
+    let refusal = shop.act(Buyer, 0, with_total(&[])).unwrap_err();
+    assert!(
+        matches!(&refusal, Error::Stale(why) if why.contains("`lots`")),
+        "{refusal}"
+    );
+    shop.ok(Buyer, 0, with_total(&[0, 1]));
+}
+
+#[test]
 fn an_external_payment_includes_shipping_and_is_accepted_once() {
     let mut shop = Shop::new(1, PaymentMode::Direct);
     assert!(matches!(
