@@ -100,6 +100,17 @@ pub(super) async fn validated_address(address: ShippingAddress) -> Result<Addres
 }
 
 /// Check out an order: set its address and shipping fee. For its buyer, who may repeat it until payment.
+///
+/// A 422 names the first invalid field of the address, or says that a lot does not ship there or that the site excludes
+/// the country.
+///
+/// A win is checked out at the close with the buyer's saved address. It waits for this request instead if the lot does
+/// not ship there, or if the buyer has moved, and not to the lot's cheapest area. A buyer has moved if their saved
+/// destination changed later than 15 minutes before the lot's opening or first pre-bid. Such an order keeps its
+/// deadline, and counts as a failed charge if the buyer has a saved card.
+///
+/// If a payment was recorded before the checkout, the buyer can give any address that the lot ships to, and owes
+/// nothing more.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/checkout", tag = "orders", request_body = Checkout,
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
     responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 422>))]

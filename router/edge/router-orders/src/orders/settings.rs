@@ -193,6 +193,10 @@ pub(crate) async fn get_settings(
 
 /// Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid. A
 /// rate above the site's cap is stored, and `capped_shipping` has what buyers pay.
+///
+/// A seller has at most 20 zones, with 100 countries and prefixes in all. A zone replaces the standard rate for lots in
+/// its currency. After a pre-bid, the seller can neither raise a fee of that lot nor drop a destination, but a copy of
+/// the lot is not bound.
 #[utoipa::path(put, path = "/api/v1/me/seller-settings", tag = "orders", request_body = SellerSettings,
     responses((status = 200, body = SellerSettings), Problems<401, 403, 422>))]
 pub(crate) async fn put_settings(

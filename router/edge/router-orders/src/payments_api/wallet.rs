@@ -51,6 +51,10 @@ impl From<Wallet> for WalletBody {
 }
 
 /// Get the caller's wallet. It includes a card that was just saved on the provider's page.
+///
+/// If the provider takes more than four seconds to return that card, the response has the wallet as it was.
+///
+/// Deleting the account deletes the wallet at once, and the provider's record of the buyer ten minutes later.
 #[utoipa::path(get, path = "/api/v1/me/wallet", tag = "payments",
     responses((status = 200, body = WalletBody), Problems<401, 403>))]
 pub(crate) async fn get(State(state): State<Arc<PaymentsState>>, AuthUser(user): AuthUser) -> WalletResponse {
@@ -92,6 +96,8 @@ pub(crate) async fn delete_address(
 }
 
 /// Remove the caller's saved card. A charge that has started still uses it.
+///
+/// The card is detached at the provider after ten minutes, or once the buyer has no such charge left.
 #[utoipa::path(delete, path = "/api/v1/me/wallet/card", tag = "payments",
     responses((status = 200, body = WalletBody), Problems<401, 403, 503>))]
 pub(crate) async fn delete_card(State(state): State<Arc<PaymentsState>>, AuthUser(user): AuthUser) -> WalletResponse {
@@ -110,6 +116,13 @@ pub(crate) struct CardSetupRequest {
 }
 
 /// Create a page of the payment provider on which the caller saves a card. It replaces the saved one.
+///
+/// A page saves its card only if it is one of the last three, no later page has saved one, and the card has not been
+/// removed since. `return_path` is percent-encoded, has at most 512 bytes, and may have a query but no fragment. A site
+/// whose `saves_cards` is false returns 409.
+///
+/// A setup page lets its holder test stolen cards, so the rate limits are fixed. Card setups and onboarding links are
+/// limited to 10 at once and then one a minute for an account, and to 30 a minute for an IP address.
 #[utoipa::path(post, path = "/api/v1/me/wallet/card-setup", tag = "payments", request_body = CardSetupRequest,
     responses((status = 200, body = ProviderPage), Problems<401, 403, 409, 422, 429, 503>))]
 pub(crate) async fn start_card_setup(
