@@ -62,6 +62,16 @@ pub async fn party_ids(cx: &Context, user: &Id) -> Result<Vec<Id>> {
     Ok(ids)
 }
 
+/// A user's own id, and those of the guests that they have claimed. Unlike [`party_ids`], it includes a claimed guest.
+#[erased::boxed]
+pub async fn own_ids(cx: &Context, user: &Id) -> Result<Vec<Id>> {
+    if is_registered(user) {
+        party_ids(cx, user).await
+    } else {
+        Ok(vec![user.clone()])
+    }
+}
+
 /// The bidder, followed by every other id of the same person.
 #[erased::boxed]
 pub async fn same_person(cx: &Context, bidder: &Id) -> Result<Vec<Id>> {

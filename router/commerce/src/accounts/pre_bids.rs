@@ -1,9 +1,12 @@
 //! Finds a user's pre-bids, and removes them when the user is erased or may no longer bid.
 
 use super::read_auctions;
-use auction::{ApprovalStatus, AuctionId, AuctionView, Id, Phase};
+use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
-    bidders::{card_links::linked_accounts, history::BidderHistory, reviews, unpaid_wins::UnpaidWins},
+    bidders::{
+        card_links::linked_accounts, history::BidderHistory, reservations::new_bidder_limit, reviews,
+        unpaid_wins::UnpaidWins,
+    },
     context::Context,
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
 };
@@ -98,18 +101,11 @@ async fn review_person(cx: &Context, user: &Id, is_payment_due: bool) -> Result<
             continue;
         }
         for view in pre_bid_auctions(cx, bidder).await? {
-            if view.definition.terms.vetting.is_some() && (is_suspended || has_limit(&view, bidder)) {
+            let has_limit = new_bidder_limit(&view, bidder).is_some();
+            if view.definition.terms.vetting.is_some() && (is_suspended || has_limit) {
                 pre_bids::discard_of(cx, &view.id, std::slice::from_ref(bidder)).await?;
             }
         }
     }
     Ok(())
-}
-
-/// Whether a lot applies the limit for new bidders to this bidder. The seller's approval replaces it.
-fn has_limit(view: &AuctionView, bidder: &Id) -> bool {
-    let (mut statuses, vetting) = (view.bidders.iter(), view.definition.terms.vetting);
-    let is_approved =
-        statuses.any(|(user, status)| user == bidder && matches!(status, ApprovalStatus::Approved { .. }));
-    !is_approved && vetting.is_some_and(|vetting| vetting.new_bidder_limit.is_some())
 }

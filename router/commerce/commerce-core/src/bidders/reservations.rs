@@ -15,7 +15,7 @@ use crate::{
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
-use auction::{AuctionId, AuctionView, Currency, Id, Money, Outcome, Phase};
+use auction::{ApprovalStatus, AuctionId, AuctionView, Currency, Id, Money, Outcome, Phase};
 use commerce_types::error::Result;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,14 @@ const PRUNE_INTERVAL_MS: u64 = 3_600_000;
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<Reservations>().job::<PruneReservations>();
     registry.operation::<ReserveBid>().operation::<CorrectReservations>();
+}
+
+/// The limit that a lot applies to a bidder while they are new. The seller's approval replaces it.
+#[must_use]
+pub fn new_bidder_limit(lot: &AuctionView, bidder: &Id) -> Option<Money> {
+    let mut statuses = lot.bidders.iter();
+    let is_approved = statuses.any(|(who, status)| who == bidder && matches!(status, ApprovalStatus::Approved { .. }));
+    lot.definition.terms.vetting?.new_bidder_limit.filter(|_| !is_approved)
 }
 
 /// The most that a bidder's bids on one lot can cost them.

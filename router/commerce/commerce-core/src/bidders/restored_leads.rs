@@ -4,13 +4,13 @@
 
 use super::{
     history::BidderHistory,
-    reservations::{Reservation, ReserveBid},
+    reservations::{Reservation, ReserveBid, new_bidder_limit},
 };
-use crate::{context::Context, guest_owner::party_ids, ports::Consistency};
-use auction::{Action, ApprovalStatus, AuctionId, AuctionView, Command, Id, Phase, Reason};
+use crate::{context::Context, guest_owner::own_ids, ports::Consistency};
+use auction::{Action, AuctionId, AuctionView, Command, Id, Phase, Reason};
 use commerce_types::{
     error::{Error, Result},
-    ids::{is_registered, is_rehearsal, system_actor},
+    ids::{is_rehearsal, system_actor},
 };
 
 /// Removes the bids of each leader in turn until one stays within their limit, and returns the lot.
@@ -44,21 +44,13 @@ pub fn removal(auction: &AuctionId, bidder: Id) -> Command {
 }
 
 async fn reserve_lead(cx: &Context, view: &AuctionView, leader: &Id) -> Result<bool> {
-    let terms = &view.definition.terms;
-    let limit = terms.vetting.and_then(|vetting| vetting.new_bidder_limit);
-    let Some(limit) = limit.filter(|limit| view.price <= *limit) else {
+    let Some(limit) = new_bidder_limit(view, leader).filter(|limit| view.price <= *limit) else {
         return Ok(true);
     };
-    let mut statuses = view.bidders.iter();
-    let is_approved = statuses.any(|(who, status)| who == leader && matches!(status, ApprovalStatus::Approved { .. }));
-    if is_approved || is_rehearsal(&view.id) || cx.options.new_bidder_limits.is_empty() {
+    if is_rehearsal(&view.id) || cx.options.new_bidder_limits.is_empty() {
         return Ok(true);
     }
-    let ids = match is_registered(leader) {
-        true => party_ids(cx, leader).await?,
-        false => vec![leader.clone()],
-    };
-    let history = BidderHistory::of(cx, &ids).await?;
+    let history = BidderHistory::of(cx, &own_ids(cx, leader).await?).await?;
     if history.is_established(leader, cx.options.established_orders) {
         return Ok(true);
     }
@@ -66,7 +58,7 @@ async fn reserve_lead(cx: &Context, view: &AuctionView, leader: &Id) -> Result<b
         bidder: leader.clone(),
         bid: Reservation {
             auction: view.id.clone(),
-            currency: terms.currency,
+            currency: view.definition.terms.currency,
             amount: view.price,
             in_flight_until_ms: 0,
         },

@@ -6,6 +6,7 @@ use axum::extract::{Path, State};
 use commerce_core::{
     bidders::{guest_bans, history},
     context::Context,
+    guest_owner::own_ids,
 };
 use router_auth::AuthUser;
 use router_core::{
@@ -183,7 +184,7 @@ pub(crate) async fn clear_strikes(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<BidderRecord>, Problem> {
     let (bidder, cx) = (state.authorize_staff(&user, &id)?, &state.auctions.commerce);
-    let ids = standing::own_ids(cx, &bidder).await?;
+    let ids = own_ids(cx, &bidder).await?;
     let what = sentence!("Cleared the strikes of user {}", bidder);
     let entry = state.auctions.audit.begin(&user, what, None).await?;
     entry.finish(history::clear_strikes(cx, &user.id, &ids).await).await?;

@@ -13,13 +13,16 @@ mod total_limit;
 
 use auction::{Currency, Id};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use commerce_core::jobs::stored_failures;
 use reqwest::Method;
-use router::{BidderPolicy, Options};
+use router::{BidderPolicy, Options, ports::Records as _};
 use router_testkit::{
     harness::{TestEdge, TestUser, item, options, send_json},
     shop::Shop,
+    wait::wait_up_to,
 };
 use serde_json::{Value, json};
+use std::time::Duration;
 
 const LIMIT: u64 = 50_000;
 
@@ -129,8 +132,8 @@ async fn a_restored_lead_must_fit_its_bidders_limit() {
     assert_eq!(jar["price"], 20_000, "{jar}");
 }
 
-#[tokio::test]
-async fn a_lead_that_an_erasure_restores_must_fit_its_bidders_limit() {
+/// Erases the leader of the paused lot `jar`. The runner-up, who is returned, has used up her limit on another lot.
+async fn erase_the_leader() -> (Shop, TestUser) {
     let shop = shop().await;
     let [ann, bob, eve] = ["ann", "bob", "eve"].map(|name| shop.edge.member(name));
     for id in ["jar", "cup"] {
@@ -149,8 +152,32 @@ async fn a_lead_that_an_erasure_restores_must_fit_its_bidders_limit() {
             .await;
     }
     shop.erase(&eve).await;
+    (shop, ann)
+}
+
+#[tokio::test]
+async fn a_lead_that_an_erasure_restores_must_fit_its_bidders_limit() {
+    let (shop, _) = erase_the_leader().await;
     shop.skip(60_000).await;
     assert_eq!(shop.edge.fake.view("jar").unwrap().price, 20_000);
+}
+
+#[tokio::test]
+async fn a_restored_lead_is_checked_although_the_erasure_fails_after_the_removal() {
+    let (shop, ann) = erase_the_leader().await;
+    let fake = &shop.edge.fake;
+    fake.block_partition(Some(&ann.id));
+    fake.skip_wall_time(60_000);
+    let is_interrupted = async || {
+        let mut jobs = fake.led_records("job");
+        jobs.retain(|job| job.name.contains("bidder.remove_bids") && stored_failures(job) > 0);
+        // On a slow machine, the job may have finished before the partition was blocked.
+        !jobs.is_empty() || fake.view("jar").unwrap().price == 20_000
+    };
+    wait_up_to(Duration::from_secs(120), "the check fails", is_interrupted).await;
+    fake.block_partition(None);
+    shop.skip(60_000).await;
+    assert_eq!(fake.view("jar").unwrap().price, 20_000);
 }
 
 #[tokio::test]

@@ -1,20 +1,10 @@
 //! A bidder's standing, which is read when an access token is issued and travels in it.
 
 use auction::{Id, standing};
-use commerce_core::{bidders::history::BidderHistory, context::Context, guest_owner::party_ids, site, wallet::Wallet};
+use commerce_core::{bidders::history::BidderHistory, context::Context, guest_owner::own_ids, site, wallet::Wallet};
 use commerce_types::{error::Error, shipping::Destination};
-use router_core::{options::Options, util::ids::is_registered};
+use router_core::options::Options;
 use std::time::Duration;
-
-/// A user's own id, and those of the guests that they have claimed.
-#[erased::boxed]
-pub async fn own_ids(cx: &Context, user: &Id) -> Result<Vec<Id>, Error> {
-    if is_registered(user) {
-        party_ids(cx, user).await
-    } else {
-        Ok(vec![user.clone()])
-    }
-}
 
 /// A user's paid orders and strikes.
 #[erased::boxed]
