@@ -1,6 +1,6 @@
 //! A removed message and an erased name reach no viewer, although the leader and the archives still have copies.
 
-use archive::{Archive, Cursor, Record};
+use archive::{Archive, Cursor, Outbox, Record};
 use auction::{Action, AuctionId, Id, Reason, Rights};
 use futures_util::{
     StreamExt,
@@ -485,15 +485,38 @@ async fn a_wipe_with_an_inexact_time_finds_its_message() {
 }
 
 #[tokio::test]
-async fn a_repeated_wipe_overwrites_a_text_that_reached_the_archive_late() {
+async fn a_wipe_overwrites_a_text_that_reaches_the_archive_late() {
     let site = Site::new().await;
     let moderator = site.edge.staff("mo", Rights::MODERATOR);
     let wipe = json!({"room": "tea", "chat_epoch": 1, "cseq": 4, "at_ms": 4});
-    assert_eq!(site.post(&moderator, WIPES, wipe.clone()).await, 200);
+    assert_eq!(site.post(&moderator, WIPES, wipe).await, 200);
     archive_messages(&site.archive, "tea", &[message(4, "bob", "address")]).await;
     assert_served(&site.edge, "tea", "text", &["address", "spam", "last"]).await;
-    assert_eq!(site.post(&moderator, WIPES, wipe).await, 200);
     wait_until_wiped(&site.archive, "said/m-bob").await;
+}
+
+#[tokio::test]
+async fn an_old_wipe_overwrites_a_text_that_a_restarted_node_uploads() {
+    let site = Site::new().await;
+    let wipe = json!({"target": {"text": ["tea", [1, 4], 1_004]}, "by": "mo", "until_ms": 2_000});
+    let fake = site.edge.fake.clone();
+    fake.put_record("chat_tombstone_log", "token-revocations", "0", &wipe);
+    let journal = Outbox::start(site.archive.clone(), &site.home.path().join("notes"), 9).unwrap();
+    let late = message(4, "bob", "address");
+    journal.push(own_chat_message(&id("tea"), &late).unwrap());
+    journal.push(chat_message(&id("tea"), &late, None));
+    let wire = |ports| Ports {
+        chats: site.copies.clone(),
+        archive: Some(site.archive.clone()),
+        journal: journal.clone(),
+        ..ports
+    };
+    let mut options = options();
+    options.intervals.revocations_poll_ms = 20;
+    let _restarted = TestEdge::over(fake, options, wire).await;
+    journal.flushed().await;
+    wait_until_wiped(&site.archive, "said/m-bob").await;
+    assert!(has_address(&site.archive, "said/m-eve").await, "another message");
 }
 
 #[tokio::test]

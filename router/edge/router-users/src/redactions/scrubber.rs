@@ -2,9 +2,12 @@
 //!
 //! Every node does so for every tombstone, and again at each start. That covers a node that was down, without a cursor.
 //! It also does so after its chat logs were salvaged.
+//!
+//! A wipe that found no message has nothing to overwrite it with. The message may still be in a node's outbox, so each
+//! node looks for it until its own outbox is empty, and repeats the wipe if it appears.
 
 use super::{
-    archived::ListRange,
+    archived::{self, ListRange},
     service::Redactions,
     tombstones::{LOG_LEN, Target, Tombstone, WIPE_PREFIX},
 };
@@ -13,6 +16,7 @@ use archive::Archive;
 use auction::{AuctionId, Id};
 use commerce_core::records::Page;
 use commerce_types::error::Result;
+use futures_util::FutureExt as _;
 use router_core::{
     ports::{ChatCache, ChatMessage},
     records::OwnChatRecord,
@@ -23,10 +27,12 @@ use std::{
     sync::{Arc, Weak},
     time::Duration,
 };
-use tokio::sync::watch;
+use tokio::{sync::watch, time::timeout};
 
 const PAGE_SIZE: usize = 100;
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Another node's archive that hangs must not stop the other wipes.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a tombstone is applied repeatedly, because copies of its messages may still be queued.
 const SETTLE_MS: u64 = 30_000;
 /// After this time, every chat in Redis has expired or was filtered by a leader that wrote to it.
@@ -66,7 +72,9 @@ pub async fn scrub(redactions: Weak<Redactions>, cache: Option<Arc<dyn ChatCache
         }
         for tombstone in std::mem::take(&mut pending) {
             let is_settled = wall_ms() > tombstone.until_ms + SETTLE_MS;
-            if stores.apply(&tombstone).await.is_none() || !is_settled {
+            let is_applied = stores.apply(&tombstone).await.is_some();
+            let repeated = timeout(SEARCH_TIMEOUT, stores.repeat_missed_wipe(&tombstone)).await;
+            if !is_applied || repeated != Ok(Some(())) || !is_settled {
                 pending.push(tombstone);
             }
         }
@@ -137,6 +145,34 @@ impl Stores {
             cache.scrub(&room).await?;
         }
         Some(())
+    }
+
+    /// Repeats a wipe that found no message. `None` if a store is unavailable, or the message may still arrive.
+    async fn repeat_missed_wipe(&self, tombstone: &Tombstone) -> Option<()> {
+        let (Target::Text(room, position, shown_ms), []) = (&tombstone.target, &tombstone.blanks[..]) else {
+            return Some(());
+        };
+        let redactions = &self.redactions;
+        // Read before the search, so that an upload between the two is not missed.
+        let mut is_final = redactions.journal.flushed().now_or_never().is_some();
+        // The moderator's time may be inexact.
+        for at_ms in [Some(*shown_ms), None] {
+            let found = archived::messages(redactions, room, at_ms).await;
+            is_final &= found.is_complete;
+            let mut covered = found.items.iter().filter(|message| message.at_ms <= tombstone.until_ms);
+            let Some(message) = covered.find(|message| (message.chat_epoch, message.cseq) == *position) else {
+                continue;
+            };
+            // The log must stay in the order of time.
+            let until_ms = tombstone.until_ms.max(wall_ms());
+            let target = Target::Text(room.clone(), *position, message.at_ms);
+            let repeat = Tombstone {
+                blanks: archived::blanks(redactions, room, message, &tombstone.by).await?,
+                ..Tombstone::new(target, &tombstone.by, until_ms)
+            };
+            return redactions.append(repeat).await.ok().map(drop);
+        }
+        is_final.then_some(())
     }
 
     /// The chats in which this node's archive has messages of a user.
