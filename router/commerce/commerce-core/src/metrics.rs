@@ -28,7 +28,7 @@ metric_table::declare! {
 }
 
 /// The queues whose jobs call the payment provider.
-const PAYMENT_QUEUES: [&str; 4] = ["charges", "tax", "transfers", "processor"];
+pub(crate) const PAYMENT_QUEUES: [&str; 4] = ["charges", "tax", "transfers", "processor"];
 
 /// Exports series at zero, so that an alert on a counter's increase catches the first increment.
 pub fn initialize() {

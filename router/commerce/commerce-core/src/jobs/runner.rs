@@ -3,8 +3,8 @@
 //! It keeps no durable state. What is due is read from the local replicas each time a job is written, a job finishes,
 //! leadership changes or the earliest timer fires, so a new leader simply carries on.
 
-use super::{JobAttempt, JobBody, JobOutcome};
-use crate::{context::Context, ports::Consistency, records::write};
+use super::{JobAttempt, JobBody, JobOutcome, stored_failures};
+use crate::{context::Context, metrics::PAYMENT_QUEUES, ports::Consistency, records::write};
 use admission::{Class, Controller};
 use auction::Id;
 use commerce_types::{
@@ -13,7 +13,7 @@ use commerce_types::{
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
 use marketplace::{
-    outbox::{AUCTION_QUEUE, JOB_KIND, SHOW_PUBLISH_QUEUE, SHOW_STEP_QUEUE, due_and_body, queue_and_type},
+    outbox::{AUCTION_QUEUE, JOB_KIND, MARKER_KIND, SHOW_PUBLISH_QUEUE, SHOW_STEP_QUEUE, due_and_body, queue_and_type},
     record::{Change, Record},
 };
 use parking_lot::Mutex;
@@ -59,6 +59,8 @@ pub struct JobRunner {
     handlers: BTreeMap<&'static str, JobHandler>,
     /// For each job that keeps failing on this node: when its next attempt is overdue, which means that it has moved.
     failing: Mutex<BTreeMap<JobId, u64>>,
+    /// The shards that this node led when the failing jobs were last counted.
+    counted_shards: Mutex<BTreeSet<Id>>,
 }
 
 impl JobRunner {
@@ -68,17 +70,53 @@ impl JobRunner {
             cx,
             handlers,
             failing: Mutex::default(),
+            counted_shards: Mutex::default(),
         })
     }
 
     /// The number of jobs that keep failing on this node, by queue.
     pub fn failing(&self) -> BTreeMap<String, usize> {
+        self.recount_after_leader_change();
         let (mut failing, now_ms, mut counts) = (self.failing.lock(), self.cx.now_ms(), BTreeMap::new());
         failing.retain(|_, overdue_ms| *overdue_ms > now_ms);
         for (_, name) in failing.keys() {
             *counts.entry(queue_and_type(name).0.to_owned()).or_default() += 1;
         }
         counts
+    }
+
+    /// Forgets the failing jobs of lost shards, and counts the blocked payment jobs of gained ones, whose next attempt
+    /// can be hours away. In other queues, a stored job does not show whether its failure was reported.
+    fn recount_after_leader_change(&self) {
+        let cluster = &self.cx.ports.cluster;
+        let markers = cluster.led_records(MARKER_KIND);
+        let shards: BTreeSet<Id> = markers.into_iter().map(|marker| marker.partition).collect();
+        let mut counted_shards = self.counted_shards.lock();
+        if *counted_shards == shards {
+            return;
+        }
+        *counted_shards = shards;
+        // An error's backoff, with its jitter, ends before this.
+        let backoff_end_ms = self.cx.now_ms() + 2 * MAX_RETRY_MS;
+        let mut failing = self.failing.lock();
+        let before = std::mem::take(&mut *failing);
+        for job in cluster.led_records(JOB_KIND) {
+            let due_ms = due_and_body(&job.value).0;
+            let is_payment = PAYMENT_QUEUES.contains(&queue_and_type(&job.name).0);
+            let is_blocked = is_payment && due_ms > backoff_end_ms && stored_failures(&job) > 0;
+            let id = (job.partition, job.name);
+            if let Some(overdue_ms) = before.get(&id) {
+                failing.insert(id, *overdue_ms);
+            } else if is_blocked {
+                failing.insert(id, self.overdue_ms(due_ms));
+            }
+        }
+    }
+
+    /// When an attempt that is due at `due_ms` should have ended. One that waits for a slow provider must not clear the
+    /// alert.
+    fn overdue_ms(&self, due_ms: u64) -> u64 {
+        due_ms + MAX_RETRY_MS + extra_call_time(self.cx.ports.payments.as_ref()).as_secs() * 1_000
     }
 
     /// Runs jobs until the future is dropped, which also cancels those in progress.
@@ -171,14 +209,7 @@ impl JobRunner {
     fn report(&self, job: &Record, due_ms: u64, error: &str) -> JobOutcome {
         let (partition, name) = (&job.partition, &job.name);
         let id = (partition.clone(), name.clone());
-        // An attempt that waits for a slow provider must not clear the alert.
-        let extra_ms = extra_call_time(self.cx.ports.payments.as_ref()).as_secs() * 1_000;
-        if self
-            .failing
-            .lock()
-            .insert(id, due_ms + MAX_RETRY_MS + extra_ms)
-            .is_none()
-        {
+        if self.failing.lock().insert(id, self.overdue_ms(due_ms)).is_none() {
             tracing::warn!(%partition, job = name, error, "a job keeps failing; will retry");
         } else {
             tracing::debug!(%partition, job = name, error, "a job failed; will retry");

@@ -3,10 +3,12 @@
 use super::*;
 use crate::{
     context::Operation,
+    records::write,
     registry::Registry,
     testing::{CommitFault, MemoryCluster},
 };
 use commerce_types::ids::fixed_id;
+use marketplace::outbox::MARKER_KIND;
 use std::{cell::RefCell, sync::Arc, time::Duration};
 use tokio::{task::JoinHandle, time::sleep};
 
@@ -142,6 +144,33 @@ async fn a_job_survives_failures_a_lost_outcome_and_its_runner() {
     start(&cluster);
     assert_eq!(started_within(60_000).await, [3]);
     assert!(cluster.records(JOB_KIND).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_blocked_payment_job_is_counted_by_the_node_that_leads_its_shard() {
+    let cx = MemoryCluster::new().context();
+    let runner = JobRunner::new(cx.clone(), Registry::default().jobs);
+    assert!(runner.failing().is_empty());
+
+    // The node gains a shard, with the jobs that its previous leader has left.
+    let shard = fixed_id("ann");
+    let next_hour_ms = cx.now_ms() + 3_600_000;
+    let blocked = retry_write(&job("transfers", 1), 1, next_hour_ms).unwrap();
+    let blocked_name = blocked.name.clone();
+    let waiting = retry_write(&job("transfers", 2), 0, next_hour_ms).unwrap();
+    let failed_once = retry_write(&job("transfers", 3), 1, cx.now_ms() + 100).unwrap();
+    let unreported = retry_write(&job("webhooks", 4), 1, next_hour_ms).unwrap();
+    let marker = write(MARKER_KIND, "", None, Change::Put(b"{}"[..].into()));
+    let gained = vec![marker, blocked, waiting, failed_once, unreported];
+    assert!(cx.records.commit(&shard, gained).await.unwrap());
+    assert_eq!(Vec::from_iter(runner.failing()), [("transfers".to_owned(), 1)]);
+
+    let lost = vec![
+        write(MARKER_KIND, "", None, Change::Delete),
+        write(JOB_KIND, &blocked_name, None, Change::Delete),
+    ];
+    assert!(cx.records.commit(&shard, lost).await.unwrap());
+    assert!(runner.failing().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
