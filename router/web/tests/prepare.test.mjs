@@ -173,6 +173,16 @@ test('lots are made from photos, and a duplicate runs as numbered lots with its 
   await b.shot(page, 'prepare-en-1280', { fullPage: true });
   await page.click(`${b.at('moderators')} .chip`);
   await page.waitForSelector(`${b.at('moderators')} .chip`, { state: 'detached' });
+
+  const edge = act.node(cluster, 1);
+  const copy = lots[3].auction;
+  await cluster.api(edge, `/api/v1/shows/${show}/lots/${copy}`, {
+    method: 'DELETE',
+    headers: await act.asSeller(seller),
+  });
+  await page.goto(`${cluster.base(edge)}/studio/${copy}`);
+  await page.waitForSelector(`.desk-next img.cover[src*="/${lots[0].auction}/"]`);
+  await b.shot(page, 'copy-outside-show-en-1280');
   assert.deepEqual(seller.errors, []);
   await seller.context.close();
 });

@@ -146,6 +146,11 @@ export const removeBids = (id: string, who: string) => ask('delete', '/api/v1/au
 
 /** Sellers see what isn't ready, too. */
 export const listGoods = async (id: string, hat?: Hat, signal?: AbortSignal) => (await ask('get', '/api/v1/auctions/{id}/media', { at: { id }, signal, ...(hat && { hat }) })).items;
+/** What represents a seller's lot: its own media, or else those of the lot of which it is a copy. */
+export async function listShownMedia(id: string, signal: AbortSignal) {
+  const gallery = await ask('get', '/api/v1/auctions/{id}/media', { at: { id }, signal, hat: 'seller' });
+  return gallery.original_items ?? gallery.items;
+}
 export const arrangeGoods = async (id: string, ids: string[]) => (await ask('put', '/api/v1/auctions/{id}/media', { at: { id }, body: { ids }, hat: 'seller' })).items;
 export const dropGood = async (id: string, good: string) => (await ask('delete', '/api/v1/auctions/{id}/media/{media}', { at: { id, media: good }, hat: 'seller' })).items;
 

@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { hue } from '../core/names';
 import type { Good } from '../core/types';
-import { listGoods } from '../net/api';
+import { listShownMedia } from '../net/api';
 import { Photo } from './icons';
 
 /** Wide enough for a card. */
@@ -20,7 +20,7 @@ export function Cover({ id, draft = false, known }: { id: string; draft?: boolea
   useEffect(() => {
     if (!draft) return;
     const abort = new AbortController();
-    listGoods(id, 'seller', abort.signal).then((goods) => setOwn(coverOf(goods)), () => undefined);
+    listShownMedia(id, abort.signal).then((goods) => setOwn(coverOf(goods)), () => undefined);
     return () => abort.abort();
   }, [id, draft]);
   const src = draft ? own : known === undefined ? `/item-media/${id}/cover` : (known ?? undefined);

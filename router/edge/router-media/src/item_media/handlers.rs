@@ -16,6 +16,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use commerce_shows::media_source;
 use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
 use router_auth::{AuthUser, Caller, visibility::read_visible};
 use router_core::{
@@ -30,7 +31,7 @@ use router_core::{
     util::time::wall_ms,
 };
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;
 
 const ONE_YEAR_S: u64 = 31_536_000;
@@ -44,13 +45,22 @@ const FALLBACK_CACHE: &str = "public, max-age=3600";
 pub(crate) struct Gallery {
     /// In display order.
     items: Vec<MediaBody>,
+    /// When its seller lists a copy of a lot that has no `items`, those of its original.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    original_items: Option<Vec<MediaBody>>,
 }
 
 impl Gallery {
+    fn of(items: Vec<MediaBody>) -> axum::Json<Gallery> {
+        axum::Json(Gallery {
+            items,
+            original_items: None,
+        })
+    }
+
     /// The seller's view, which includes what is not ready.
     fn own(state: &ItemMediaState, auction: &Id, media: &[ItemMedia]) -> axum::Json<Gallery> {
-        let items = gallery::bodies(state, auction, media, true);
-        axum::Json(Gallery { items })
+        Gallery::of(gallery::bodies(state, auction, media, true))
     }
 }
 
@@ -69,11 +79,17 @@ pub(crate) async fn list(
     // Sellers must see their own changes, so they bypass the cache.
     if user.is_some_and(|user| user.id == seller) {
         let media = worker::read_gallery(&state, &auction).await?;
-        return Ok(Gallery::own(&state, &auction, &media));
+        let mut own = Gallery::own(&state, &auction, &media);
+        if own.items.is_empty()
+            && let Some(original) = media_source(&state.commerce, &auction).await?
+        {
+            own.original_items = Some(gallery::public(&state, &original, Duration::ZERO).await?);
+        }
+        return Ok(own);
     }
     let max_age = state.options.public_cache_ttl();
     let items = gallery::public(&state, &auction, max_age).await?;
-    Ok(axum::Json(Gallery { items }))
+    Ok(Gallery::of(items))
 }
 
 /// A display order.

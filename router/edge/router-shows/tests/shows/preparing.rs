@@ -49,6 +49,25 @@ async fn cover_path(kit: &TestEdge, auction: &str) -> String {
 }
 
 #[tokio::test]
+async fn a_seller_sees_the_shared_photos_of_a_draft_that_has_left_its_show() {
+    let show = with_drafts(&[], &["a", "copy"]).await;
+    let (kit, seller) = (&show.kit, &show.seller);
+    let media = async || kit.ok(Method::GET, "auctions/copy/media", seller, json!({})).await;
+    kit.fake.media.add_ready("a", &seller.id, "photo");
+    assert_eq!(media().await, json!({"items": []}));
+
+    let lots = json!([{"auction": "a"}, {"auction": "copy", "media_of": "a"}]);
+    show.post("/lot-batches", json!({"lots": lots})).await;
+    show.call(Method::DELETE, "/lots/copy", json!({})).await;
+    let shared = media().await;
+    assert_eq!(shared["items"], json!([]));
+    assert_eq!(shared["original_items"][0]["at"], "/goods/a/photo");
+
+    kit.fake.media.add_ready("copy", &seller.id, "own");
+    assert_eq!(media().await.get("original_items"), None);
+}
+
+#[tokio::test]
 async fn a_copy_keeps_its_cover_outside_its_show() {
     let mut show = with_drafts(&[], &["a", "b", "own", "left"]).await;
     show.kit.fake.media.add_ready("a", &show.seller.id, "photo");

@@ -4,7 +4,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../../core/routes';
 import type { Auction } from '../../core/types';
 import { t, when } from '../../i18n';
-import { command, deleteAuction, listGoods, schedule } from '../../net/api';
+import { command, deleteAuction, listShownMedia, schedule } from '../../net/api';
 import { showOfLot } from '../../net/studio';
 import type { Broadcaster } from '../../net/whip';
 import Missing from '../../pages/missing';
@@ -144,7 +144,7 @@ function BeforeStart({
   const [dialog, setDialog] = useState<'edit' | 'schedule' | 'delete' | undefined>(undefined);
   const action = useAction();
   const { id, start_at_ms: startAtMs } = auction;
-  const { data: media = [] } = usePolling(COVER_POLL_MS, (signal) => listGoods(id, 'seller', signal), [id]);
+  const { data: media = [] } = usePolling(COVER_POLL_MS, (signal) => listShownMedia(id, signal), [id]);
   const close = () => setDialog(undefined);
   const remove = async () => {
     close();
