@@ -115,6 +115,31 @@ async fn a_second_device_learns_of_a_show_that_the_shared_summary_lacks() {
 }
 
 #[tokio::test]
+async fn a_page_that_reconnects_learns_of_a_show_that_went_live_meanwhile() {
+    let kit = TestEdge::new().await;
+    let seller = kit.guest("seller").await;
+    let ann = kit.member("ann");
+    store_follow(&kit, &ann.id, &seller);
+    let mut socket = watch(&kit, &ann).await;
+    assert_eq!(next(&mut socket).await["live"], json!([]));
+    drop(socket);
+    kit.fake.wait_until_unwatched().await;
+    go_live(&kit, &seller, "tea").await;
+    kit.fake.finish_jobs().await;
+
+    // The edge's cache may predate the show, in which case the page is told to fetch its notifications.
+    let mut socket = watch(&kit, &ann).await;
+    loop {
+        let frame = socket.until(&["summary", "invalidate"]).await;
+        if frame["t"] == "invalidate" || frame["summary"]["live"][0]["title"] == "tea" {
+            break;
+        }
+    }
+    let notifications = kit.ok(Method::GET, "me/notifications", &ann, json!({})).await;
+    assert_eq!(notifications["items"][0]["title"], "tea");
+}
+
+#[tokio::test]
 async fn pre_bidders_share_one_watch_of_a_draft_and_learn_of_its_start() {
     let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;
