@@ -235,8 +235,9 @@ fn mode(state: &RunState, url: &str) -> Option<Hold> {
         ),
         ClusterMode::Waiting => Hold::new(
             HoldKind::AwaitingRestore,
-            "this cluster is empty but backup.url holds a site, so it takes no users until that is restored, with \
-             --drill to rehearse. `rushroom admin cluster start-fresh` begins an empty site instead",
+            "this cluster is empty but backup.url holds a site, so it takes no users until that is restored. Add \
+             --identity FILE if the backup is encrypted, --pause to keep its auctions from running, or --drill to \
+             rehearse. `rushroom admin cluster start-fresh` begins an empty site instead",
             &restore,
         ),
         ClusterMode::Restoring => Hold::new(

@@ -74,6 +74,8 @@ async fn assert_a_partial_restore_misleads_no_other(node: &Node, url: &str, key_
     assert_eq!(wait_until_backed_up(node, url).await["empty"], false);
     let planned = admin_json(node, &[&restore[..], &[second, "--dry-run"]].concat());
     assert!(planned["backup"].as_str().unwrap().contains(old), "{planned}");
+    let (_, _, stderr) = run_admin(node, &[&restore[..], &[second, "--dry-run"]].concat());
+    assert!(stderr.contains("own continuous backup is left out"), "{stderr}");
     let (code, _, stderr) = run_admin(node, &[&restore[..], &[second, "--force", "why not"]].concat());
     assert!(code == 1 && stderr.contains("[backup_ambiguous]"), "{stderr}");
 }

@@ -441,7 +441,7 @@ impl AdminSession<'_> {
                 last_line = line;
             }
             if Instant::now() > deadline {
-                print_stderr("timed out waiting; the moves continue in the background (see `plan show`)");
+                print_stderr("timed out waiting; the change continues in the background (see `plan show`)");
                 return Ok(ExitCode::from(EXIT_WAIT_TIMEOUT));
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -190,7 +190,10 @@ pub(crate) async fn run(client: &NodeClient, command: &ModeCommand, args: &Admin
     }
     let after = client.overview().await?.map;
     if wanted != ModeChange::StartFresh && after.run_state == placement::RunState::default() {
-        print_stderr("next: to see the charges made after the restored moment, run `admin payments reconcile`");
+        print_stderr("next: with a card processor, run `admin payments reconcile` to find the charges that were lost");
+    }
+    if before.run_state.is_paused && !after.run_state.is_paused {
+        print_stderr("next: auctions that a restore paused stay paused until their seller or an operator resumes each");
     }
     let state = report(&after);
     print_stdout(&match args.json {

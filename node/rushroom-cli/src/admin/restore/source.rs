@@ -80,6 +80,12 @@ impl Catalog {
             self.check_shard_count(manifest.shards)?;
             return Ok(Source::Manual(BTreeMap::from([(shard, (name.clone(), manifest))])));
         }
+        if request.cluster.is_none() && request.force.is_none() && self.target_has_data() {
+            print_stderr(
+                "note: without --force, this cluster's own continuous backup is left out. To rewind the cluster, or to \
+                 preview that with --dry-run, add --force REASON",
+            );
+        }
         let source = match request.cluster {
             Some(named) => self.find_named(named, request.at)?,
             // Without --force the shards are empty, and so is the target's own backup of them.
@@ -91,6 +97,14 @@ impl Catalog {
             self.check_is_latest(&source)?;
         }
         Ok(source)
+    }
+
+    fn target_has_data(&self) -> bool {
+        let mut own = self
+            .clusters
+            .iter()
+            .filter(|survey| survey.store.cluster == self.target);
+        own.any(|survey| survey.has_data_since_ms.is_some())
     }
 
     /// A time that the named history lacks may be in one that it continues.
