@@ -22,7 +22,7 @@ use commerce_core::{
 use commerce_types::{error::Result, ids::ShowId};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The delay of the review that covers a crash during a request. It must exceed the time that a command can be in flight.
 const FALLBACK_DELAY_MS: u64 = 60_000;
@@ -193,12 +193,13 @@ pub async fn withdraw(cx: &Context, bidder: &Id, auction: &AuctionId) -> Result<
     cx.ports.cluster.submit(command).await.map(drop)
 }
 
-/// The lots in a show's index. They may no longer wait, or have pre-bids.
+/// The number of pre-bids by lot. It can include lots that no longer wait.
 #[erased::boxed]
-pub async fn indexed_lots(cx: &Context, show: &ShowId) -> Result<Vec<AuctionId>> {
+pub async fn counts(cx: &Context, show: &ShowId) -> Result<BTreeMap<AuctionId, usize>> {
     let all = Page::first(usize::MAX);
-    let lots = cx.records.list::<LotPreBidders>(show.as_id(), all).await?;
-    Ok(lots.iter().filter_map(|lot| Id::parse(&lot.name)).collect())
+    let lots = cx.records.list::<LotPreBidders>(show.as_id(), all).await?.into_iter();
+    let counts = lots.filter_map(|lot| Some((Id::parse(&lot.name)?, lot.value.bidders.len())));
+    Ok(counts.collect())
 }
 
 /// Indexes a pre-bid that the lot has accepted.
@@ -401,8 +402,8 @@ impl RunJob for SweepPreBids {
         let Some(id) = ShowId::parse(attempt.partition) else {
             return Ok(JobOutcome::Done);
         };
-        let (show, indexed) = tokio::try_join!(find(cx, &id), indexed_lots(cx, &id))?;
-        for auction in &indexed {
+        let (show, counts) = tokio::try_join!(find(cx, &id), counts(cx, &id))?;
+        for auction in counts.keys() {
             let lot = show.as_ref().and_then(|show| show.value.lot(auction));
             if !lot.is_some_and(Lot::is_waiting) {
                 cx.call(&UpdatePreBidders::review(&id, auction, 0)).await?;

@@ -19,9 +19,8 @@ const PROMPT_RESPONSE_MS: u64 = 1_000;
 const RESPONSES_MIN: u8 = 3;
 /// The most that a pause between packets counts for, so that a network outage is not blamed on the encoder.
 const PAUSE_MAX_MS: u64 = 500;
-/// The largest payload that fits the minimum IPv6 MTU with the IPv6, UDP and RTP headers, the TWCC and playout delay
-/// extensions, the RTX header and the SRTP tag.
-const PAYLOAD_MAX: usize = 1_280 - 40 - 8 - 12 - 12 - 2 - 16;
+/// The largest payload that fits the minimum IPv6 MTU behind the IPv6, UDP, RTP and RTX headers and the SRTP tag.
+const PAYLOAD_MAX: usize = 1_280 - 40 - 8 - 12 - 2 - 16;
 
 /// What is known about a publisher's video encoder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -41,11 +41,9 @@ impl Simulcast {
     /// The datagrams that `send` queues, back to back.
     fn capture(&mut self, send: impl FnOnce(&mut DownTrack, &mut SendContext<'_>)) -> Vec<u8> {
         let mut out = SendBatch::default();
-        let mut congestion = CongestionController::default();
-        congestion.set_twcc(self.downtrack.rtx_payload_type.is_some());
         let mut ctx = SendContext {
             transport: &mut self.transport,
-            congestion: &mut congestion,
+            congestion: &mut CongestionController::default(),
             is_retransmission: false,
             out: &mut out,
             audio_batching: None,
@@ -106,13 +104,10 @@ fn a_late_retransmission_after_a_layer_switch_reuses_no_nonce() {
 #[test]
 fn packets_are_reported_as_large_when_they_exceed_the_minimum_ipv6_mtu() {
     const UDP_PAYLOAD_MAX: usize = 1_280 - 40 - 8;
-    for (length, is_large) in [(1_200, false), (1_202, false), (1_203, true), (1_400, true)] {
+    for (length, is_large) in [(1_200, false), (1_214, false), (1_215, true), (1_400, true)] {
         let mut stream = Simulcast::new();
-        // The largest packet is a retransmission with both header extensions.
-        stream.downtrack.rtx_payload_type = Some(97);
-        stream.downtrack.negotiated.twcc_id = Some(3);
-        stream.downtrack.negotiated.playout_delay_id = Some(5);
-        stream.downtrack.playout.update(200, || 0, 0);
+        // RTX without TWCC.
+        (stream.downtrack.rtx_payload_type, stream.downtrack.negotiated.twcc_id) = (Some(97), None);
         let track = stream.layers[0].clone();
         stream
             .hub

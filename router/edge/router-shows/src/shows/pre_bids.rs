@@ -60,21 +60,19 @@ pub(crate) async fn counts(
     if show.seller != user.id && !user.rights.has(Rights::OPERATOR) {
         return Err(Problem::reason(Reason::Auth).with_detail("only the show's seller can count its pre-bids"));
     }
-    let mut lots = match query(params)?.lot {
-        Some(lot) => vec![auction_id("lot", &lot)?],
-        None => pre_bids::indexed_lots(cx, &id).await?,
-    };
-    lots.retain(|lot| show.lot(lot).is_some_and(Lot::is_waiting));
-    // Only the auctions know which pre-bids a ban or a restore has dropped.
-    let mut counts = BTreeMap::new();
-    for batch in lots.chunks(BATCH_SIZE) {
-        let reads: Vec<_> = batch.iter().map(|lot| cx.ports.cluster.pre_bidders(lot)).collect();
-        for (lot, bidders) in batch.iter().zip(try_join_all(reads).await?) {
-            if !bidders.is_empty() {
-                counts.insert(String::from(lot), bidders.len() as u64);
-            }
+    let mut counts = match query(params)?.lot {
+        Some(lot) => {
+            let lot = auction_id("lot", &lot)?;
+            let count = cx.ports.cluster.pre_bidders(&lot).await?.len();
+            BTreeMap::from([(lot, count)])
         }
-    }
+        None => pre_bids::counts(cx, &id).await?,
+    };
+    counts.retain(|lot, count| *count > 0 && show.lot(lot).is_some_and(Lot::is_waiting));
+    let counts = counts
+        .iter()
+        .map(|(lot, count)| (String::from(lot), *count as u64))
+        .collect();
     Ok(axum::Json(PreBidCounts { counts }))
 }
 

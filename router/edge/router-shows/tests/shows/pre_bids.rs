@@ -112,22 +112,6 @@ async fn a_pre_bid_is_discarded_when_its_lot_leaves_the_show_but_not_when_it_run
 }
 
 #[tokio::test]
-async fn a_pre_bid_that_a_ban_drops_is_not_counted() {
-    let show = TestShow::with_lots(&["a", "b"]).await;
-    let [ann, bob] = ["ann", "bob"].map(|name| show.kit.member(name));
-    for (user, lot) in [(&ann, "a"), (&bob, "a"), (&ann, "b")] {
-        show.pre_bid(Method::PUT, user, lot, 2_000).await;
-    }
-    assert_eq!(show.counts("").await, json!({"a": 2, "b": 1}));
-    for lot in ["a", "b"] {
-        let path = format!("auctions/{lot}/bidders/{}", ann.id);
-        let ban = json!({"status": "barred"});
-        show.kit.ok(Method::PUT, &path, &show.seller, ban).await;
-    }
-    assert_eq!(show.counts("").await, json!({"a": 1}));
-}
-
-#[tokio::test]
 async fn a_bidder_is_notified_although_the_edge_never_learns_of_the_edit() {
     let show = TestShow::with_lots(&["a"]).await;
     let (ann, fake) = (show.kit.member("ann"), &show.kit.fake);

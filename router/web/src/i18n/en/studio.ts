@@ -205,7 +205,7 @@ export const studio = {
   'studio.warning.long_keyframe_interval':
     'New viewers wait several seconds for video, because your encoder rarely sends keyframes. Set the keyframe interval to 1 second and restart the stream.',
   'studio.warning.large_packets':
-    'Viewers on some mobile networks and VPNs get no video, because your encoder sends large packets. Set its packet size (MTU) to 1200 bytes or less and restart the stream. If it has no such setting, use RTMP.',
+    'Viewers on some mobile networks and VPNs get no video, because your encoder sends large packets. Set its packet size (MTU) to 1200 bytes or less and restart the stream.',
   'studio.warning.unsupported_audio':
     'Viewers hear no sound, because your encoder’s audio codec is not supported. Set the audio codec to Opus and restart the stream.',
   'studio.warning.codec_unfit_for_hls':

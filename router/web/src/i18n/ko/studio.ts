@@ -205,7 +205,7 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.warning.long_keyframe_interval':
     '키프레임 간격이 길어 새 시청자가 영상을 몇 초씩 기다려요. 키프레임 간격을 1초로 설정하고 방송을 다시 시작해 주세요.',
   'studio.warning.large_packets':
-    '인코더가 보내는 패킷이 너무 커서 일부 모바일 네트워크나 VPN에서는 영상이 나오지 않아요. 패킷 크기(MTU)를 1200바이트 이하로 설정하고 방송을 다시 시작해 주세요. 이 설정이 없으면 RTMP를 사용해 주세요.',
+    '인코더가 보내는 패킷이 너무 커서 일부 모바일 네트워크나 VPN에서는 영상이 나오지 않아요. 패킷 크기(MTU)를 1200바이트 이하로 설정하고 방송을 다시 시작해 주세요.',
   'studio.warning.unsupported_audio':
     '지원하지 않는 오디오 코덱이라 시청자에게 소리가 들리지 않아요. 오디오 코덱을 Opus로 설정하고 방송을 다시 시작해 주세요.',
   'studio.warning.codec_unfit_for_hls':
