@@ -114,7 +114,9 @@ pub fn holds(map: &ClusterMap, context: &HoldContext<'_>) -> Vec<Hold> {
     holds.extend(state.is_migrating.then(|| upgrading(context)));
     holds.extend(offline_shards(map, url));
     holds.extend(mode(state, url));
-    let is_unverified = state.is_unverified && state.mode == ClusterMode::Live && !state.is_migrating;
+    // A node without a map waits for its peers, not for the backup.
+    let is_open = map.epoch > 0 && state.mode == ClusterMode::Live && !state.is_migrating;
+    let is_unverified = state.is_unverified && is_open;
     holds.extend(is_unverified.then(backup_unchecked));
     holds.extend(state.newer_history.map(ClusterId).map(rolled_back));
     if state.is_paused {
@@ -313,8 +315,9 @@ mod tests {
     #[test]
     fn simultaneous_holds_each_have_their_own_exit() {
         let mut map = ClusterMap::default();
-        assert!(exits(&map, &HoldContext::default()).is_empty());
         map.run_state.is_unverified = true;
+        assert!(exits(&map, &HoldContext::default()).is_empty());
+        map.epoch = 1;
         map.run_state.is_paused = true;
         map.run_state.newer_history = Some(7);
         map.rebalance.paused = true;
