@@ -3748,6 +3748,9 @@ export interface paths {
         /**
          * Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid. A
          *     rate above the site's cap is stored, and `capped_shipping` has what buyers pay.
+         * @description A seller has at most 20 zones, with 100 countries and prefixes in all. A zone replaces the standard rate for lots in
+         *     its currency. After a pre-bid, the seller can neither raise a fee of that lot nor drop a destination, but a copy of
+         *     the lot is not bound.
          */
         put: operations["putMeSellerSettings"];
         post?: never;
@@ -3781,7 +3784,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get the caller's wallet. It includes a card that was just saved on the provider's page. */
+        /**
+         * Get the caller's wallet. It includes a card that was just saved on the provider's page.
+         * @description If the provider takes more than four seconds to return that card, the response has the wallet as it was.
+         *
+         *     Deleting the account deletes the wallet at once, and the provider's record of the buyer ten minutes later.
+         */
         get: operations["getMeWallet"];
         put?: never;
         post?: never;
@@ -3819,7 +3827,10 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Remove the caller's saved card. A charge that has started still uses it. */
+        /**
+         * Remove the caller's saved card. A charge that has started still uses it.
+         * @description The card is detached at the provider after ten minutes, or once the buyer has no such charge left.
+         */
         delete: operations["deleteMeWalletCard"];
         options?: never;
         head?: never;
@@ -3835,7 +3846,15 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Create a page of the payment provider on which the caller saves a card. It replaces the saved one. */
+        /**
+         * Create a page of the payment provider on which the caller saves a card. It replaces the saved one.
+         * @description A page saves its card only if it is one of the last three, no later page has saved one, and the card has not been
+         *     removed since. `return_path` is percent-encoded, has at most 512 bytes, and may have a query but no fragment. A site
+         *     whose `saves_cards` is false returns 409.
+         *
+         *     A setup page lets its holder test stolen cards, so the rate limits are fixed. Card setups and onboarding links are
+         *     limited to 10 at once and then one a minute for an account, and to 30 a minute for an IP address.
+         */
         post: operations["postMeWalletCardSetup"];
         delete?: never;
         options?: never;
@@ -3976,7 +3995,19 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Check out an order: set its address and shipping fee. For its buyer, who may repeat it until payment. */
+        /**
+         * Check out an order: set its address and shipping fee. For its buyer, who may repeat it until payment.
+         * @description A 422 names the first invalid field of the address, or says that a lot does not ship there or that the site excludes
+         *     the country.
+         *
+         *     A win is checked out at the close with the buyer's saved address. It waits for this request instead if the lot does
+         *     not ship there, or if the buyer has moved, and not to the lot's cheapest area. A buyer has moved if their saved
+         *     destination changed later than 15 minutes before the lot's opening or first pre-bid. Such an order keeps its
+         *     deadline, and counts as a failed charge if the buyer has a saved card.
+         *
+         *     If a payment was recorded before the checkout, the buyer can give any address that the lot ships to, and owes
+         *     nothing more.
+         */
         put: operations["putOrderCheckout"];
         post?: never;
         delete?: never;
