@@ -69,6 +69,8 @@ pub(crate) fn initialize() {
     counter!(PARENT_FAILOVERS).increment(0);
     counter!(VIDEO_PAUSES).increment(0);
     gauge!(PAUSED_VIEWERS).increment(0.0);
+    // No child is known yet, so this series has no label and stays at zero.
+    gauge!(TRUNK_LIMITED).set(0.0);
     viewers(0.0);
     publishers(0.0);
     hls_streams(0.0);
