@@ -28,6 +28,12 @@ const groups = [
   { name: 'log', test: /\/src\/ui\/log\.tsx$/ },
   // What the room shares with the live studio. A group includes its modules' imports.
   { name: 'live', test: /\/src\/(net\/(mediasession|network|wakelock)|core\/stats|state\/(show|saleterms|sheets)|ui\/(admission|chat|countdown|link|room\/(terms|viewport)))\.tsx?$/ },
+  // The seller's editors, which the live studio loads at once. Their imports stay out, because shoppers need some.
+  {
+    name: 'editors',
+    test: /\/src\/(core\/lotedits|ui\/studio\/(addlot|desk|editors|lots\/\w+|queue|rehearsal|repeat|unpaid))\.tsx?$/,
+    includeDependenciesRecursively: false,
+  },
 ];
 
 export default defineConfig({
