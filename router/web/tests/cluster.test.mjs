@@ -235,15 +235,12 @@ test('a room fails over to a node that joined after it loaded', real, async () =
   await act.start(seller);
   await act.enter(cluster, bidder, node(1), auction, 'Mina');
   const added = Math.max(...cluster.nodes().map(({ id }) => id)) + 1;
-  const learned = bidder.page.waitForResponse(async (response) => response.url().endsWith('/api/v1/cluster')
-    && response.ok() && (await response.json()).nodes.some(({ id, http }) => id === added && http), { timeout: 120_000 });
   await ops.openConsole(seller.page, cluster.base(node(1)));
   await seller.page.click('[data-action=add]');
   await ops.waitForNode(seller.page, added);
-  await learned;
   await seller.context.close();
 
-  // The page tries the nodes in turn, and the demo restarts each one that is stopped.
+  // The page hears of the new node at its next connection. It tries the nodes in turn, and the demo restarts each one.
   const link = b.at('link');
   const current = async () => Number(await bidder.page.getAttribute(link, 'data-node'));
   for (let stops = 0; stops < 3 && await current() !== added; stops += 1) {

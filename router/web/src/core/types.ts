@@ -44,27 +44,6 @@ export type Order = Schemas['Order'];
 export type Mine = Schemas['Mine'];
 export type Account = Schemas['Account'];
 
-export interface ClusterNode { id: number; zone: string; region: string; http: string; alive: boolean; weight: number }
-export interface ClusterShard {
-  id: number;
-  leader?: number | null;
-  term?: number | null;
-  replicas: number[];
-  auctions_live: number;
-  now?: number | null;
-  held_total_ms?: number | null;
-  role?: string | null;
-  applied?: number | null;
-}
-export interface Cluster {
-  me: number;
-  demo: boolean;
-  epoch: number;
-  nodes: ClusterNode[];
-  shards: ClusterShard[];
-  streams: { auction: string; node: number; viewers: number }[];
-}
-
 /** What the server sends over the WebSocket. */
 export type ServerMessage = Schemas['ServerFrame'];
 

@@ -1,7 +1,7 @@
 /** The HTTP calls of this site's own page: as whoever is signed in, at whichever edge answers (`client.ts`). */
 import { computed, signal as createSignal } from '@preact/signals';
 import type { paths } from '../core/openapi';
-import type { Auction, Cluster, Problem } from '../core/types';
+import type { Auction, Problem } from '../core/types';
 import { type Body, client, Refused } from './client';
 import { elsewhere, origin } from './origins';
 import { type Hat, lapsed, ready, session, signedIn } from './session';
@@ -172,8 +172,6 @@ export async function listMine(what?: Which, signal?: AbortSignal) {
 }
 export const watchAuction = (id: string, watching: boolean) => ask('put', '/api/v1/me/auctions/{id}', { at: { id }, body: { watching }, hat: 'bidder' });
 
-/** Its shape is the node's own affair, and not described. */
-export const getCluster = async (signal?: AbortSignal) => (await ask('get', '/api/v1/cluster', { signal, hat: 'bidder' })) as Cluster;
 /** What the node that serves this page misses, though it is ready or not. */
 export const getMissing = async (): Promise<string[]> => {
   const said = (await (await fetch(`${origin()}/readyz`)).json()) as { reasons: string[]; warnings: string[] };

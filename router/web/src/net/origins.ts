@@ -34,6 +34,11 @@ export function learn(addresses: string[]): void {
   current = Math.max(0, list.indexOf(now));
 }
 
+/** Adds nodes after the known ones, so that a failover tries each in its turn. */
+export function learnMore(addresses: string[]): void {
+  learn([...list, ...addresses]);
+}
+
 /** On to the next edge. */
 export function elsewhere(): void {
   current = (current + 1) % list.length;
@@ -45,7 +50,7 @@ export function socketAddress(): string {
 
 /** Goes on at an edge that a full one suggested. */
 export function moveTo(address: string): void {
-  learn([...list, address]);
+  learnMore([address]);
   const index = list.indexOf(address.replace(/\/$/, ''));
   if (index >= 0) current = index;
 }

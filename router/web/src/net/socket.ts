@@ -17,9 +17,8 @@ import { advised, BUSY_PATIENCE_MS, busyDelayMs, comeBack, type Return } from '.
 import { OffsetEstimator } from '../core/clock';
 import { type Heartbeat, isUnanswered, nextBeat } from '../core/heartbeat';
 import type { Problem, ServerMessage } from '../core/types';
-import { getCluster } from './api';
 import { retryAfterMs, sleep } from './busy';
-import { elsewhere, learn, moveTo, origin, socketAddress } from './origins';
+import { elsewhere, learnMore, moveTo, origin, socketAddress } from './origins';
 import { hasAccount, type Hat, lapsed, session } from './session';
 
 /** `busy`: the edge is up, but has refused the connection for now. */
@@ -42,7 +41,6 @@ export interface Subscriber {
 
 /** How often the heartbeat is checked. */
 const BEAT_MS = 120;
-const NODES_MS = 10_000;
 /** A probe makes the connection urgent for this long. */
 const PROBE_MS = 5_000;
 const OPEN_MS = 4_000;
@@ -109,8 +107,6 @@ export class Connection {
   #pingTimer = 0;
   #retryTimer = 0;
   #ended = false;
-  #isDemo = false;
-  #askedForNodesAt: number | undefined;
   #unwatch: () => void;
 
   constructor(hat: Hat) {
@@ -260,13 +256,6 @@ export class Connection {
     };
   }
 
-  /** A demo's nodes have an address each, which the page needs to fail over. More may join at any time. */
-  #learnDemoNodes(): void {
-    if (this.#askedForNodesAt !== undefined && !(this.#isDemo && performance.now() - this.#askedForNodesAt > NODES_MS)) return;
-    this.#askedForNodesAt = performance.now();
-    void getCluster().then((cluster) => learn(cluster.nodes.map((n) => n.http))).catch(() => undefined);
-  }
-
   #hello(token: string): void {
     this.send({ t: 'hello', token });
   }
@@ -286,12 +275,11 @@ export class Connection {
       this.reserveMs = message.reserve_ms ?? 0;
       this.clock.sample(message.c, heardAt, message.s);
       this.rtt.value = this.clock.best(heardAt)?.rttMs;
-      if (this.#isDemo) this.#learnDemoNodes();
     } else if (message.t === 'hello') {
       this.node.value = { node: message.node, region: message.region };
       this.#hasHello = true;
-      this.#isDemo = Boolean(message.demo);
-      if (this.#isDemo) this.#learnDemoNodes();
+      // A demo's nodes have an address each, which the page needs to fail over.
+      if (message.demo) learnMore(message.edges);
       this.hlsBaseUrl = message.hls_base_url ?? '';
       this.#unixOffsetMs = message.unix_ms === undefined ? undefined : message.unix_ms - message.s;
     }
@@ -382,7 +370,6 @@ export class Connection {
       this.link.value = 'stopped';
       return;
     }
-    this.#learnDemoNodes();
     if (next.signOut) lapsed(this.#hat);
     if (next.elsewhere) elsewhere();
     this.#retry(next.afterMs, 'retrying');

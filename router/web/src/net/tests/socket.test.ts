@@ -3,7 +3,6 @@ import { signal } from '@preact/signals';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { connect, type Subscriber } from '../socket';
 
-vi.mock('../api', () => ({ getCluster: () => Promise.reject(new Error('no demo')) }));
 vi.mock('../origins', () => ({ origin: () => 'http://edge', socketAddress: () => 'ws://edge/ws' }));
 vi.mock('../session', () => ({ session: () => signal(undefined), hasAccount: signal(true) }));
 
