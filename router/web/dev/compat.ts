@@ -8,8 +8,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, relative } from 'node:path';
 import type { Identifier as Feature, SimpleSupportStatement } from '@mdn/browser-compat-data';
-import { type Node, SyntaxKind } from 'typescript/unstable/ast';
-import { API, type Checker, type Symbol as TsSymbol } from 'typescript/unstable/sync';
+import { type Node, SyntaxKind } from 'typescript/ast';
+import { API, type Checker, type Symbol as TsSymbol } from 'typescript/sync';
 
 /** A BCD key, and the file that uses the feature. */
 export type Use = [key: string, file: string];
@@ -92,7 +92,7 @@ function destructured(checker: Checker, pattern: Node): string[] {
 export function scriptUses(root: string): Use[] {
   const api = new API({ cwd: root });
   try {
-    const [{ program, checker }] = api.updateSnapshot({ openProjects: [join(root, 'tsconfig.json')] }).getProjects();
+    const [{ program, checker }] = api.createSnapshot({ openProjects: [join(root, 'tsconfig.json')] }).getProjects();
     const paths = program
       .getSourceFileNames()
       .filter((path) => /^src\/(?!.*tests\/|core\/openapi)/.test(relative(root, path)));

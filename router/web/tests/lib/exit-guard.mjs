@@ -1,7 +1,7 @@
 // Ends a test file that is still running long after its last test. Load it with `node --import`.
 //
 // If an `after` hook throws, the rest of it is skipped, and an open browser then keeps the process alive for ever.
-// `--test-force-exit` would also end it, but truncates the JUnit report in Node 20.
+// `--test-force-exit` would also end it, but can truncate the JUnit report.
 import { after } from 'node:test';
 
 const TEARDOWN_LIMIT_MS = Number(process.env.TEARDOWN_LIMIT_MS ?? 120_000);
