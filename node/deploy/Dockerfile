@@ -1,14 +1,14 @@
 # Build from the root of the repository:
 #   docker build -f node/deploy/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) -t rushroom .
 
-FROM node:22-bookworm-slim AS web
+FROM node:26-bookworm-slim AS web
 WORKDIR /web
 COPY router/web/.npmrc router/web/package.json router/web/package-lock.json ./
 RUN npm ci --ignore-scripts
 COPY router/web ./
 RUN npm exec --no -- vite build
 
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-bookworm AS build
 WORKDIR /src
 COPY . .
 COPY --from=web /web/dist /web

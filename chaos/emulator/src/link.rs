@@ -9,7 +9,7 @@
 
 use rand_xoshiro::{
     SplitMix64,
-    rand_core::{RngCore, SeedableRng},
+    rand_core::{Rng as _, SeedableRng as _},
 };
 use std::time::Duration;
 

@@ -37,7 +37,7 @@ pub(super) async fn bids(api: &Api, name: &str, bidders: usize) -> Result<Load> 
         let (api, name) = (api.with_token(&session.token), name.to_owned());
         tasks.spawn(async move {
             let mut amount = 100;
-            for k in 0_u64.. {
+            for k in 0..=u64::MAX {
                 match api.bid(&id, amount, &format!("{name}-{n}-{k}")).await {
                     Ok(verdict) => amount = amount.max(verdict.price) + 1,
                     // Others have probably raised the price meanwhile.
@@ -57,7 +57,7 @@ pub(super) async fn drafts(api: &Api, name: &str, sellers: usize) -> Result<Load
         let session = api.guest(&format!("d{n}"), Role::Seller).await?;
         let (api, name) = (api.with_token(&session.token), name.to_owned());
         tasks.spawn(async move {
-            for k in 0_u64.. {
+            for k in 0..=u64::MAX {
                 let draft = NewAuction {
                     description: Some("a very long story ".repeat(200)),
                     ..auction(&format!("{name}-draft-{n}-{k}"), 3_600_000)
@@ -78,7 +78,7 @@ pub(super) async fn closes(api: &Api, name: &str, sellers: usize) -> Result<Load
         let session = api.guest(&format!("s{n}"), Role::Seller).await?;
         let (api, name) = (api.with_token(&session.token), name.to_owned());
         tasks.spawn(async move {
-            for k in 0_u64.. {
+            for k in 0..=u64::MAX {
                 let id = format!("{name}-{n}-{k}");
                 if api.create(&auction(&id, 1_000)).await.is_ok() {
                     let _ = api.start(&id).await;

@@ -2,7 +2,7 @@
 
 use rand_xoshiro::{
     SplitMix64,
-    rand_core::{RngCore, SeedableRng},
+    rand_core::{Rng as _, SeedableRng as _},
 };
 
 /// `SplitMix64` with modulo reduction, so that a seed gives the same schedule in every version.

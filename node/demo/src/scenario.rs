@@ -86,7 +86,7 @@ pub(crate) async fn run(clients: ClientFactory, sellers: Sellers, seed: u64, bot
 /// Runs numbered rounds forever.
 async fn repeat<F: Future<Output = Result<()>>>(series: &str, round: impl Fn(u64) -> F) {
     let mut failures = 0;
-    for n in 0_u64.. {
+    for n in 0..=u64::MAX {
         let pause = match round(n).await {
             Ok(()) => {
                 failures = 0;

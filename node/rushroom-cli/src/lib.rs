@@ -151,7 +151,6 @@ struct ConfigArgs {
 }
 
 /// Runs the command line. `commit` is the source revision that `--version` reports, and a node serves `web_app`.
-#[must_use]
 pub fn run(commit: &str, web_app: WebApp) -> ExitCode {
     gateway::run_srt_receiver_if_requested();
     dispatch(commit, web_app).unwrap_or_else(|error| {
@@ -167,7 +166,7 @@ fn dispatch(commit: &str, web_app: WebApp) -> Result<ExitCode> {
         app::survive_hangup()?;
     }
     // HTTP clients take their crypto provider from the process. An error means that one is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let long_version: &'static str = version::long(commit).leak();
     let matches = Cli::command().long_version(long_version).get_matches();
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -339,11 +338,16 @@ fn read_text(path: &std::path::Path) -> Result<String> {
     text.map_err(anyhow::Error::msg).with_context(context)
 }
 
-/// Prints to stdout. A broken pipe is not an error.
+/// Prints the final output of a command that has succeeded.
 pub(crate) fn print_stdout(text: &str) -> Result<ExitCode> {
+    write_stdout(text).map(|()| ExitCode::SUCCESS)
+}
+
+/// Writes to stdout. A broken pipe is not an error.
+pub(crate) fn write_stdout(text: &str) -> Result<()> {
     match std::io::stdout().write_all(text.as_bytes()) {
         Err(e) if e.kind() != std::io::ErrorKind::BrokenPipe => Err(e).context("writing to stdout"),
-        _ => Ok(ExitCode::SUCCESS),
+        _ => Ok(()),
     }
 }
 

@@ -88,7 +88,7 @@ impl LoadedCerts {
             return false;
         };
         let at = unix_time().min(Duration::from_secs(not_after.max(0).cast_unsigned()));
-        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms;
         let at = UnixTime::since_unix_epoch(at);
         verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, &[], at, algorithms.all).is_ok()
     }
@@ -129,7 +129,7 @@ fn configs(
     chain: &[CertificateDer<'static>],
     key: PrivateKeyDer<'static>,
 ) -> Result<(ServerConfig, ClientConfig), TlsError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let to_tls_error = |error: rustls::Error| match error {
         rustls::Error::InconsistentKeys(_) => TlsError::new(
             "tls_key_mismatch",

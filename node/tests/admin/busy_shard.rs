@@ -38,7 +38,7 @@ async fn a_drain_and_a_rolling_restart_finish_during_back_to_back_auctions() {
     let seller = api.with_token(&api.guest("seller", Role::Seller).await.unwrap().token);
     start_auction(&seller, 0).await;
     let auctions = tokio::spawn(async move {
-        for n in 1.. {
+        for n in 1..=usize::MAX {
             tokio::time::sleep(Duration::from_secs(1)).await;
             start_auction(&seller, n).await;
         }

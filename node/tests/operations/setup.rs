@@ -109,6 +109,7 @@ fn a_refused_init_names_the_cause_and_writes_nothing() {
 }
 
 #[test]
+#[expect(deprecated, reason = "backups are encrypted to X25519 keys")]
 fn init_warns_of_data_with_one_copy() {
     let (dir, key) = (
         tempfile::tempdir().unwrap(),

@@ -81,6 +81,7 @@ async fn assert_a_partial_restore_misleads_no_other(node: &Node, url: &str, key_
 }
 
 /// The URL, the file with the secret key, and the nodes' config.
+#[expect(deprecated, reason = "backups are encrypted to X25519 keys")]
 fn encrypted_backup_in(dir: &Path) -> (String, String, String) {
     let (key, dir) = (age::x25519::Identity::generate(), dir.display());
     let (url, key_file) = (format!("file://{dir}/backup"), format!("{dir}/key"));

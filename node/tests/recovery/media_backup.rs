@@ -35,6 +35,7 @@ fn lose_item_media(home: &std::path::Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[expect(deprecated, reason = "backups are encrypted to X25519 keys")]
 async fn lost_photos_are_replaced_or_restored_from_s3() {
     let home = tempfile::tempdir().unwrap();
     let (s3, key, identity) = (

@@ -39,7 +39,7 @@ impl HybridClock {
         };
         let previous = self
             .0
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |latest| Some(next(latest)));
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, |latest| Some(next(latest)));
         next(previous.unwrap_or_else(|latest| latest))
     }
 }

@@ -174,7 +174,7 @@ pub(crate) struct Group {
 /// Why a group failed to open.
 pub(crate) enum GroupOpenError {
     /// The replica is corrupt and stays closed until it is rebuilt from its peers. Carries its recovered WAL state.
-    Corrupt(String, Option<RecoveredLog>),
+    Corrupt(String, Option<Box<RecoveredLog>>),
     /// A fatal error for the whole node.
     Fatal(String),
 }
@@ -432,7 +432,7 @@ fn classify_start_error(
     match replica.damage.outcome() {
         Some(DamageOutcome::Replace(reason)) => {
             let closed_log = log.to_recovered(id).mark_corrupt(&reason);
-            GroupOpenError::Corrupt(reason, Some(closed_log))
+            GroupOpenError::Corrupt(reason, Some(Box::new(closed_log)))
         }
         Some(DamageOutcome::Reopen) | None => GroupOpenError::Fatal(error.to_string()),
     }

@@ -139,7 +139,7 @@ async fn open_assigned(
             inner
                 .closed_logs
                 .lock()
-                .extend(closed_log.map(|closed_log| (shard.0, closed_log)));
+                .extend(closed_log.map(|closed_log| (shard.0, *closed_log)));
             // A replica that was being reopened is still listed.
             unlist_replica(inner, shard);
         }

@@ -54,7 +54,7 @@ impl WalMarks {
     /// Skips a record that fails its checksum, because the file is never synced and a power loss may tear it.
     pub(crate) fn decode(bytes: &[u8]) -> WalMarks {
         let mut marks = WalMarks::default();
-        for record in bytes.chunks_exact(RECORD_LEN) {
+        for record in bytes.as_chunks::<RECORD_LEN>().0 {
             let (fields, checksum) = record.as_chunks::<8>();
             if let [node, incarnation, meta_replica, batch] = *fields
                 && checksum == crc32c::crc32c(fields.as_flattened()).to_le_bytes()

@@ -126,7 +126,6 @@ impl BackupFile {
     }
 
     /// Streams the backup. Each chunk but the last has `chunk_bytes`.
-    #[must_use]
     pub fn chunks(&self, chunk_bytes: usize) -> BoxStream<'static, io::Result<Bytes>> {
         let reader = self.reader(self.encoding == Encoding::ZstdAsPlain);
         let next = move |(reader, left): (io::Result<BoxReader>, u64)| {

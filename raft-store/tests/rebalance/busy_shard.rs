@@ -10,7 +10,7 @@ const AUCTION_MS: u64 = 10_000;
 
 /// Starts overlapping short auctions until it is dropped.
 async fn run_auctions(cluster: &TestCluster) {
-    for n in 1.. {
+    for n in 1..=u32::MAX {
         open_auction(cluster, &format!("lot-{n}"), AUCTION_MS).await;
         tokio::time::sleep(Duration::from_millis(250)).await;
     }

@@ -13,7 +13,7 @@ const TARGET_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Writes records whenever `host` leads. Unlike bids, record writes are not paused during a transfer.
 async fn write_records(host: Host, partition: String) {
-    for n in 0_u64.. {
+    for n in 0..=u64::MAX {
         let write = RecordWrite {
             kind: "note".into(),
             name: "latest".into(),

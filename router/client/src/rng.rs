@@ -2,7 +2,7 @@
 
 use rand_xoshiro::{
     SplitMix64,
-    rand_core::{RngCore, SeedableRng},
+    rand_core::{Rng as _, SeedableRng as _},
 };
 
 /// The amount by which `SplitMix64` advances its state.

@@ -60,7 +60,7 @@ fn prebuilt(dist: PathBuf) -> Result<PathBuf> {
 fn build(work_dir: &Path) -> Result<PathBuf> {
     for tool in ["node", "npm"] {
         Command::new(tool).arg("--version").output().map_err(|error| {
-            format!("`{tool}` cannot be run ({error}). Install Node.js 20.19 or later with npm, and put it on PATH.")
+            format!("`{tool}` cannot be run ({error}). Install Node.js 26 or later with npm, and put it on PATH.")
         })?;
     }
     fs::create_dir_all(work_dir)?;

@@ -291,7 +291,7 @@ impl Upstream {
         let has_it = reply
             .stream
             .is_some_and(|stream| live.is_some_and(|live| live.number == stream.number));
-        self.set_standby(Some(peer.node).filter(|_| has_it));
+        self.set_standby(has_it.then_some(peer.node));
     }
 
     fn set_standby(&self, standby: Option<u64>) {

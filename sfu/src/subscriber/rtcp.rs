@@ -31,7 +31,7 @@ pub(crate) struct NackList<'a>(&'a [u8]);
 impl NackList<'_> {
     /// The requested sequence numbers.
     pub(crate) fn numbers(self) -> impl Iterator<Item = u16> {
-        self.0.chunks_exact(4).flat_map(|entry| {
+        self.0.as_chunks::<4>().0.iter().flat_map(|entry| {
             let first = u16::from_be_bytes([entry[0], entry[1]]);
             let mask = u16::from_be_bytes([entry[2], entry[3]]);
             let following = (0..16u16).filter(move |bit| mask & (1 << bit) != 0);
@@ -54,7 +54,7 @@ fn reception_reports(packet: &[u8]) -> impl Iterator<Item = RtcpMessage<'_>> {
         201 => packet.get(8..),
         _ => None,
     };
-    let blocks = blocks.unwrap_or(&[]).chunks_exact(24);
+    let blocks = blocks.unwrap_or(&[]).as_chunks::<24>().0.iter();
     blocks.take(usize::from(packet[0] & 0x1f)).filter_map(|block| {
         Some(RtcpMessage::ReceptionReport {
             ssrc: u32_at(block, 0)?,

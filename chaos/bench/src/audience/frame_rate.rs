@@ -60,7 +60,7 @@ pub(super) async fn run() -> Result<Value> {
 /// Sends messages just under the per-user rate limit, from `first` on.
 async fn chat(socket: Socket, first: Instant) {
     let mut ticks = time::interval_at(first, SEND_INTERVAL);
-    for n in 0u64.. {
+    for n in 0..=u64::MAX {
         ticks.tick().await;
         let text = format!("Could you show the base again? ({n})");
         socket.chat(AUCTION, &format!("m{n}"), &text).await;

@@ -68,7 +68,7 @@ const QUANTILES: [(&str, f64); 2] = [("p50", 0.5), ("p99", 0.99)];
 /// Starts uploads and sign-ins, so that the services which bids do not need are in use.
 async fn background_client(api: Api, http: reqwest::Client, auction: String, token: String) {
     let mut ticker = interval(BACKGROUND_INTERVAL);
-    for n in 0.. {
+    for n in 0..=usize::MAX {
         ticker.tick().await;
         let node = &api.nodes()[n % api.nodes().len()];
         let upload = http

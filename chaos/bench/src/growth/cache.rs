@@ -83,9 +83,8 @@ impl CachedSite {
 }
 
 fn site_name(options: &SiteOptions, binary: &Path) -> Result<String> {
-    let mut file = fs::File::open(binary).with_context(|| format!("opening {}", binary.display()))?;
-    let mut hash = Sha256::new_with_prefix(SOURCES.concat());
-    std::io::copy(&mut file, &mut hash)?;
+    let program = fs::read(binary).with_context(|| format!("reading {}", binary.display()))?;
+    let hash = Sha256::new_with_prefix(SOURCES.concat()).chain_update(program);
     let build = u64::from_be_bytes(hash.finalize()[..8].try_into()?);
     let SiteOptions { sales, seed, nodes, .. } = options;
     Ok(format!("{build:016x}-sales{sales}-seed{seed}-nodes{nodes}"))

@@ -90,7 +90,7 @@ pub fn check_sps(input: &[u8]) -> bool {
         return false;
     };
     let exp_golomb = |value: u32| format!("{}{:b}", "0".repeat((value + 1).ilog2() as usize), value + 1);
-    let offsets = offsets.chunks_exact(3).take(255);
+    let offsets = offsets.as_chunks::<3>().0.iter().take(255);
     // Baseline profile, parameter set 0, and picture order count type 1.
     let mut bits = format!(
         "{:08b}{flags:08b}{level:08b}11010011{}",

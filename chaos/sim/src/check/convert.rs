@@ -17,7 +17,7 @@ pub(crate) fn verdict_completion(verdict: &Verdict) -> Completion {
         ph: Some(verdict.phase.as_str().into()),
         ct: Some(verdict.shard_time.0),
         dl: verdict.ends_at.map(|stamp| stamp.0),
-        h: Some(hex::encode(verdict.hash)).filter(|_| verdict.hash != chain::genesis()),
+        h: (verdict.hash != chain::genesis()).then(|| hex::encode(verdict.hash)),
         dup: verdict.duplicate,
         code: verdict.outcome.err().map(|reason| reason.code().into()),
         ..Completion::default()

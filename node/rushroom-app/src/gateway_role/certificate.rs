@@ -33,7 +33,7 @@ async fn keep_reloading(certificate: Arc<HttpsCertificate>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustls::crypto::ring::default_provider;
+    use rustls::crypto::aws_lc_rs::default_provider;
     use rustls::pki_types::CertificateDer;
     use rustls::{ClientConfig, ClientConnection, RootCertStore, server::Acceptor};
 

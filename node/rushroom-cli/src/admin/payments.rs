@@ -1,7 +1,7 @@
 //! `rushroom admin payments`: compares the orders with the card processor.
 
 use super::client::{NodeClient, RequestError};
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, print_stdout, write_stdout};
 use anyhow::Result;
 use clap::Subcommand;
 use proto::cluster::v1 as pb;
@@ -137,7 +137,7 @@ pub(super) async fn run(client: &NodeClient, command: &PaymentsCommand, as_json:
             true => format!("{}\n", finding_json(finding)),
             false => format!("{}\n", finding_text(finding)),
         };
-        print_stdout(&findings(&page).map(line).collect::<String>())?;
+        write_stdout(&findings(&page).map(line).collect::<String>())?;
         totals.add(&page);
         request.cursor = page.next;
         if request.cursor.is_none() {

@@ -12,7 +12,7 @@
 use super::args::{AdminArgs, RollingRestartArgs};
 use super::client::NodeClient;
 use super::output::{print_rejection_json, refusal_line};
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, write_stdout};
 use anyhow::{Context as _, Result};
 use placement::{ChangeRejection, NodeId, NodeState, ShardId};
 use proto::cluster::v1 as pb;
@@ -69,7 +69,7 @@ pub(crate) async fn run(client: &NodeClient, options: &RollingRestartArgs, args:
     }
     if args.json {
         let done: Vec<u64> = done.iter().map(|node: &NodeId| node.0).collect();
-        print_stdout(&format!("{:#}\n", json!({"restarted": done, "stopped": stopped})))?;
+        write_stdout(&format!("{:#}\n", json!({"restarted": done, "stopped": stopped})))?;
     }
     Ok(if stopped.is_none() {
         ExitCode::SUCCESS

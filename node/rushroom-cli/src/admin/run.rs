@@ -9,7 +9,7 @@ use super::args::{
 use super::client::{NodeClient, RequestError};
 use super::output::{self, print_json, print_rejection_json, progress_bar, refusal_line};
 use super::{backup, check, payments, regions, restore, rolling_restart, stop_waiting, tables, token, webhooks};
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, print_stdout, write_stdout};
 use anyhow::Result;
 use placement::{Constraint, MapChange, NodeId, Override, PlacementRules, ShardId, explain};
 use proto::cluster::v1 as pb;
@@ -255,7 +255,7 @@ impl AdminSession<'_> {
                 let overview = self.client.overview().await?;
                 let is_idle = overview.map.rebalance.moves.is_empty() && overview.blocked.is_empty();
                 if !self.args.json && !is_idle {
-                    print_stdout(&(tables::moves(&overview) + "\n"))?;
+                    write_stdout(&(tables::moves(&overview) + "\n"))?;
                 }
                 self.change(MapChange::Rebalance, &flags).await
             }
@@ -402,13 +402,13 @@ impl AdminSession<'_> {
         if let Some(refused) = &reply.refused {
             return self.report_refusal(rejection::decode(refused));
         }
-        self.print(&responses::change(&reply, flags.dry_run), || {
+        let code = self.print(&responses::change(&reply, flags.dry_run), || {
             tables::change(&reply, flags.dry_run)
         })?;
         if flags.wait && !flags.dry_run {
             return self.wait(flags, &change, &reply).await;
         }
-        Ok(ExitCode::SUCCESS)
+        Ok(code)
     }
 
     /// Waits until no moves remain and only active nodes lead shards, after a new region policy from their home

@@ -6,7 +6,7 @@
 
 use super::files;
 use super::inventory::{Host, Https, Inventory};
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, print_stdout, write_stdout};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use placement::{NodeId, NodeState};
 use proto::cluster::v1::{
@@ -105,7 +105,7 @@ impl Renewal {
             }
             let (gone, current): (Vec<&Host>, Vec<&Host>) = hosts.iter().partition(|host| is_gone(NodeId(host.id)));
             for host in gone {
-                print_stdout(&format!("node {}: decommissioned\n", host.id))?;
+                write_stdout(&format!("node {}: decommissioned\n", host.id))?;
             }
             return Ok(current);
         }

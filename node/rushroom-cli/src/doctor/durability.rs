@@ -42,6 +42,7 @@ mod tests {
     use rushroom_config::{Flags, read};
 
     #[test]
+    #[expect(deprecated, reason = "backups are encrypted to X25519 keys")]
     fn each_missing_safeguard_is_named() {
         let key = format!("backup.recipients={}", age::x25519::Identity::generate().to_public());
         let secret = format!("cluster.secret={}", hex::encode(rand::random::<[u8; 32]>()));

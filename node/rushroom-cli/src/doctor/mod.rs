@@ -14,7 +14,7 @@ mod peers;
 mod ports;
 mod services;
 
-use super::{ConfigArgs, print_stdout, read_config, runtime};
+use super::{ConfigArgs, read_config, runtime, write_stdout};
 use anyhow::Result;
 use rushroom_config as config;
 use rushroom_config::Config;
@@ -130,7 +130,7 @@ fn print_findings(findings: &[Finding], json: bool) -> Result<ExitCode> {
     } else {
         report(findings)
     };
-    print_stdout(&report)?;
+    write_stdout(&report)?;
     Ok(if has_failed {
         ExitCode::FAILURE
     } else {

@@ -3,7 +3,7 @@
 //! It is part of this binary so that it measures the shipped code. `chaos bench wal` interleaves repeated runs and
 //! compares their medians.
 
-use crate::print_stdout;
+use crate::write_stdout;
 use anyhow::{Result, ensure};
 use clap::Args;
 use raft_store::storage::wal::bench::{BenchParams, recovery, run};
@@ -70,6 +70,6 @@ pub(crate) fn bench(bench: &BenchArgs) -> Result<ExitCode> {
         }))
     });
     std::fs::remove_dir_all(&dir)?;
-    print_stdout(&format!("{}\n", measured?))?;
+    write_stdout(&format!("{}\n", measured?))?;
     Ok(ExitCode::SUCCESS)
 }

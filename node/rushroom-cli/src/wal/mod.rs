@@ -14,7 +14,7 @@
 
 mod bench;
 
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, write_stdout};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use raft_store::storage::wal::{
@@ -117,10 +117,10 @@ fn ls(args: &InspectArgs) -> InspectResult {
     };
     let report = filter_to_shard(report, args.group);
     if args.json {
-        print_stdout(&format!("{}\n", as_json(&report, verdict)))?;
+        write_stdout(&format!("{}\n", as_json(&report, verdict)))?;
     } else {
         let (segments, shards) = (segments(&report), shards(&report));
-        print_stdout(&format!("{}\n{segments}\n{shards}", summary_line(&report)))?;
+        write_stdout(&format!("{}\n{segments}\n{shards}", summary_line(&report)))?;
     }
     Ok(Ok(exit_code(verdict)))
 }
@@ -132,9 +132,9 @@ fn verify(args: &InspectArgs) -> InspectResult {
     };
     let report = filter_to_shard(report, args.group);
     if args.json {
-        print_stdout(&format!("{}\n", as_json(&report, verdict)))?;
+        write_stdout(&format!("{}\n", as_json(&report, verdict)))?;
     } else {
-        print_stdout(&format!(
+        write_stdout(&format!(
             "{}{}",
             summary_line(&report),
             verdict_text(&report, args.group, verdict)
@@ -144,19 +144,19 @@ fn verify(args: &InspectArgs) -> InspectResult {
 }
 
 fn dump(args: &InspectArgs) -> InspectResult {
-    let (mut text, mut failed) = (String::new(), Ok(ExitCode::SUCCESS));
+    let (mut text, mut failed) = (String::new(), Ok(()));
     if !args.json {
         text.push_str("SEGMENT  OFFSET     BATCH        SHARD  NTH      KIND      CONTENT\n");
     }
     let read = inspect::dump(&args.dir, args.group, &mut |line| {
         text.push_str(&if args.json { line_json(&line) } else { line_text(&line) });
         if text.len() > CHUNK {
-            failed = print_stdout(&std::mem::take(&mut text));
+            failed = write_stdout(&std::mem::take(&mut text));
         }
         failed.is_ok()
     });
     failed?;
-    print_stdout(&text)?;
+    write_stdout(&text)?;
     // Take the exit code from a full inspection, because a missing segment leaves no trace in the dump.
     Ok(read.and_then(|()| report(args)).map(|(_, verdict)| exit_code(verdict)))
 }

@@ -1,6 +1,10 @@
 //! Encrypts backup objects in the age format (age-encryption.org/v1) to an operator's X25519 public keys.
 //!
 //! Nodes hold only public keys, so they cannot read what they have stored. The `age` tool decrypts any object.
+#![expect(
+    deprecated,
+    reason = "`backup.recipients` takes the X25519 keys that `age-keygen` makes by default"
+)]
 
 use super::BackupError;
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile, x25519};

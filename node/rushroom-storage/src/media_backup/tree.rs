@@ -25,7 +25,7 @@ pub fn is_valid_key(key: &str) -> bool {
 
 /// Orders directories as their keys sort: `a-b/` comes before `a/`.
 fn compare(a: &str, b: &str) -> Ordering {
-    a.bytes().chain([b'/']).cmp(b.bytes().chain([b'/']))
+    a.bytes().chain(*b"/").cmp(b.bytes().chain(*b"/"))
 }
 
 pub(super) fn modified_ms(meta: &ObjectMeta) -> u64 {

@@ -58,7 +58,7 @@ impl TestPki {
     /// A client that skips the load-time validation, so that it can present an invalid certificate.
     fn forged(&self, ca: &str, subject: &Identity, validity: Duration) -> Tls {
         let (cert, key) = self.issue(ca, subject, validity, "forged");
-        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_root_certificates(roots(&self.path("ca/ca.crt")))
@@ -72,7 +72,7 @@ impl TestPki {
 
     /// A client without a certificate.
     fn anonymous(&self) -> Tls {
-        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_root_certificates(roots(&self.path("ca/ca.crt")))

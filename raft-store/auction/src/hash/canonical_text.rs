@@ -86,7 +86,7 @@ impl CanonicalText {
     pub(crate) fn hex(&mut self, hash: &Hash) {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut text = [0; 64];
-        for (pair, byte) in text.chunks_exact_mut(2).zip(hash) {
+        for (pair, byte) in text.as_chunks_mut::<2>().0.iter_mut().zip(hash) {
             pair[0] = DIGITS[usize::from(byte >> 4)];
             pair[1] = DIGITS[usize::from(byte & 15)];
         }

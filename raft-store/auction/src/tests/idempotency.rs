@@ -68,7 +68,7 @@ fn retry_gets_the_original_verdict() {
             again,
             Verdict {
                 duplicate: true,
-                ..first.clone()
+                ..first
             },
             "{name}"
         );

@@ -490,7 +490,7 @@ fn golden_logs_of_every_format_replay_to_the_same_state() {
                 continue;
             }
             let bytes = unhex(what);
-            let logged = EncodedPayload::decode(bytes.clone()).unwrap_or_else(|bad| panic!("{name}, line {n}: {bad}"));
+            let logged = EncodedPayload::decode(bytes).unwrap_or_else(|bad| panic!("{name}, line {n}: {bad}"));
             state.apply(logged.payload());
             state.applied += 1;
             entries += 1;

@@ -99,7 +99,7 @@ pub(super) async fn open_storage(
             let reason = error.to_string();
             return Err(GroupOpenError::Corrupt(
                 reason.clone(),
-                recovered.map(|recovered| recovered.mark_corrupt(&reason)),
+                recovered.map(|recovered| Box::new(recovered.mark_corrupt(&reason))),
             ));
         }
         Err(error) => return Err(error.to_string().into()),

@@ -328,7 +328,7 @@ impl ColdStore {
                 .min(ENTRIES_PER_READ);
             let chunk = &mut vec![0; limit * INDEX_ENTRY_LEN];
             let is_read = read_exact_at(&files.index, chunk, INDEX_ENTRY_LEN as u64 * (1 + number)).is_ok();
-            for bytes in chunk.chunks_exact(INDEX_ENTRY_LEN) {
+            for bytes in chunk.as_chunks::<INDEX_ENTRY_LEN>().0 {
                 // Reading a single entry tells which one is corrupt.
                 let entry = match IndexEntry::from_bytes(bytes).filter(|_| is_read) {
                     Some(entry) => entry,

@@ -193,7 +193,7 @@ pub(super) fn parse_tally(payload: &[u8]) -> Result<Vec<TallyRow>, PayloadError>
     if (rest.len() % TALLY_ROW_LEN, (rest.len() / TALLY_ROW_LEN) as u64) != (0, u64::from_le_bytes(*count)) {
         return Err(PayloadError::Malformed("tally"));
     }
-    let rows = rest.chunks_exact(TALLY_ROW_LEN).map(|row| {
+    let rows = rest.as_chunks::<TALLY_ROW_LEN>().0.iter().map(|row| {
         let word = |at: usize| {
             let bytes = row[at..].first_chunk::<8>();
             bytes.map_or(0, |bytes| u64::from_le_bytes(*bytes))

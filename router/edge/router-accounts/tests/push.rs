@@ -21,8 +21,8 @@ use std::time::Duration;
 use testkit::timing;
 use tokio::{net::TcpListener, sync::mpsc, time::timeout};
 use web_push_native::{
-    Auth, decrypt,
-    p256::{SecretKey, elliptic_curve::sec1::ToEncodedPoint},
+    decrypt,
+    p256::{SecretKey, elliptic_curve::sec1::ToSec1Point},
 };
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -62,7 +62,7 @@ impl Browser {
     fn subscription(&self, path: &str) -> AccountOp {
         let to = PushSubscription {
             endpoint: format!("{}{path}", self.origin),
-            key: BASE64.encode(self.key.public_key().to_encoded_point(false)),
+            key: BASE64.encode(self.key.public_key().to_sec1_point(false)),
             auth: BASE64.encode(AUTH),
             vapid_key: self.ours.clone(),
         };
@@ -80,7 +80,7 @@ impl Browser {
             .unwrap();
         assert_eq!(headers["content-encoding"], "aes128gcm");
         assert!(headers["authorization"].to_str().unwrap().starts_with("vapid t="));
-        let text = decrypt(body.to_vec(), &self.key, &Auth::from(AUTH)).unwrap();
+        let text = decrypt(body.to_vec(), &self.key, &AUTH).unwrap();
         serde_json::from_slice(&text).unwrap()
     }
 }

@@ -1,5 +1,5 @@
-//! A `jsonwebtoken` crypto provider backed by `ring`, for verifying our own tokens and OIDC ID tokens. Its built-in
-//! providers would each link another crypto library.
+//! A `jsonwebtoken` crypto provider backed by `ring`, for verifying our own tokens and OIDC ID tokens. It cannot
+//! sign, and accepts RSA keys with leading zeros.
 //!
 //! Supports RS256, ES256, EdDSA and HS256.
 

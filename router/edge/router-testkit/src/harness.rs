@@ -95,7 +95,7 @@ impl TestEdge {
         let addr = listener.local_addr().unwrap();
         let serving = edge.clone();
         tokio::spawn(async move { serving.serve(listener, axum::Router::new()).await });
-        let _ = rustls::crypto::ring::default_provider().install_default(); // without one, `reqwest` panics
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default(); // without one, `reqwest` panics
         let http = reqwest::Client::builder().tls_certs_only([]).no_proxy();
         let http = http.build().unwrap();
         TestEdge {

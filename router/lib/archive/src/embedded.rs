@@ -28,7 +28,7 @@ use crate::{ArchiveError, AuctionSummary, AuctionWrite, Checkpoint, Cursor, List
 use crate::{metrics::RowCounter, node_local::is_node_local, search::Search};
 use chat_logs::ChatLogs;
 use db_file::DbFile;
-use parking_lot::{MappedRwLockReadGuard, Mutex};
+use parking_lot::{MappedRecursiveRwLockReadGuard, Mutex};
 use recovery::{FileKind, RecoveryState};
 use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, Value, WriteTransaction};
 use std::{
@@ -210,7 +210,7 @@ fn scan_list<V: Value + 'static, T>(
 }
 
 impl Inner {
-    fn db(&self) -> Result<MappedRwLockReadGuard<'_, Database>, redb::Error> {
+    fn db(&self) -> Result<MappedRecursiveRwLockReadGuard<'_, Database>, redb::Error> {
         self.lists.db()
     }
 

@@ -212,9 +212,7 @@ impl Spool {
 
     fn release(&self, records: u64) {
         let subtract = |pending: u64| Some(pending.saturating_sub(records));
-        let _ = self
-            .pending
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
+        let _ = self.pending.try_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
     }
 
     /// Closes the current file and lists all files. The next record starts a new one.

@@ -53,7 +53,7 @@ fn to_text(bytes: &[u8]) -> Option<String> {
 
 /// Most characters of a table are ASCII, whose high byte is zero.
 fn utf16_byte_order(bytes: &[u8]) -> &'static Encoding {
-    let zeros_at = |index: usize| bytes.chunks_exact(2).filter(|unit| unit[index] == 0).count();
+    let zeros_at = |index: usize| bytes.as_chunks::<2>().0.iter().filter(|unit| unit[index] == 0).count();
     if zeros_at(0) > zeros_at(1) { UTF_16BE } else { UTF_16LE }
 }
 

@@ -12,7 +12,7 @@ const IN_FLIGHT_MAX: usize = 64;
 
 pub(crate) fn http_client(timeout: Duration) -> reqwest::Result<reqwest::Client> {
     // reqwest needs a provider even for plain HTTP. An error means that the process has one already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let builder = reqwest::Client::builder().tls_certs_only([]).no_proxy();
     builder
         .redirect(reqwest::redirect::Policy::none())

@@ -33,7 +33,7 @@ impl ProgramTables {
         if packet.pid == PAT_PID {
             let body = self.pat.push(packet, PAT_TABLE)?;
             // Program 0 is the network information table.
-            let program = body.chunks_exact(4).find(|program| program[..2] != [0, 0])?;
+            let program = body.as_chunks::<4>().0.iter().find(|program| program[..2] != [0, 0])?;
             self.pmt_pid = field(program, 2, 13);
         } else if Some(packet.pid) == self.pmt_pid {
             return track_entries(&self.pmt.push(packet, PMT_TABLE)?);

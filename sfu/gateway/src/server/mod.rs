@@ -88,7 +88,7 @@ async fn open_toolbox(tools: &ToolSettings) -> Result<Arc<Toolbox>, StartError> 
 
 fn cluster_client(url: &str) -> Result<Arc<Cluster>, StartError> {
     // An error means that a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let mut builder = reqwest::Client::builder()
         // A redirect would carry the key in the body to another host.
         .redirect(reqwest::redirect::Policy::none());

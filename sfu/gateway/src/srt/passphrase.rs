@@ -1,6 +1,6 @@
 //! Checks a caller's passphrase before its key is sent to the cluster. libsrt checks it again, and decrypts the media.
 
-use aes_kw::{KekAes128, KekAes192, KekAes256};
+use aes_kw::{KeyInit as _, KwAes128, KwAes192, KwAes256};
 use ring::pbkdf2;
 use std::num::NonZeroU32;
 
@@ -29,9 +29,9 @@ fn unwrap_keys(passphrase: &str, key_material: &[u8]) -> Option<Vec<u8>> {
         &mut kek,
     );
     let unwrapped = match key_bytes {
-        16 => KekAes128::try_from(&kek[..]).ok()?.unwrap(wrapped, &mut keys),
-        24 => KekAes192::try_from(&kek[..]).ok()?.unwrap(wrapped, &mut keys),
-        _ => KekAes256::try_from(&kek[..]).ok()?.unwrap(wrapped, &mut keys),
+        16 => KwAes128::new_from_slice(&kek).ok()?.unwrap_key(wrapped, &mut keys),
+        24 => KwAes192::new_from_slice(&kek).ok()?.unwrap_key(wrapped, &mut keys),
+        _ => KwAes256::new_from_slice(&kek).ok()?.unwrap_key(wrapped, &mut keys),
     };
     unwrapped.is_ok().then_some(keys)
 }

@@ -31,7 +31,7 @@ impl TestGateway {
     }
 
     async fn start_on(address: SocketAddr, passphrase: Option<&str>) -> Self {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let mock = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         let cluster = Cluster::new(&format!("http://{}", mock.local_addr().unwrap()), http);

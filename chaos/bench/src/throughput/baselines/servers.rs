@@ -48,7 +48,7 @@ impl Tools {
         for path in [&etcd, &load, &bullmq.join("node_modules/bullmq/package.json")] {
             if !path.is_file() {
                 missing.push(format!(
-                    "{} (`make bench-peers` builds it; needs Go 1.26, Node 18 and npm)",
+                    "{} (`make bench-peers` builds it; needs Go 1.27, Node.js 26 and npm)",
                     path.display()
                 ));
             }

@@ -3,7 +3,7 @@
 use super::summary::{backup_json, summary_line};
 use crate::admin::args::BackupCommand;
 use crate::admin::timestamps::format_time;
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, write_stdout};
 use anyhow::Result;
 use placement::ShardId;
 use rushroom_storage::backup::continuous::{ClusterSurvey, Window};
@@ -37,17 +37,17 @@ async fn list(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Result<
     if as_json {
         let rows: Vec<Value> = listed.iter().map(entry_json).collect();
         let clusters: Vec<Value> = clusters.iter().map(survey_json).collect();
-        print_stdout(&format!("{:#}\n", json!({"backups": rows, "continuous": clusters})))?;
+        write_stdout(&format!("{:#}\n", json!({"backups": rows, "continuous": clusters})))?;
     } else {
         for cluster in &clusters {
-            print_stdout(&format!(
+            write_stdout(&format!(
                 "{}{}",
                 heading(cluster),
                 window_lines(&cluster.windows, "restorable")
             ))?;
         }
         if !listed.is_empty() || clusters.is_empty() {
-            print_stdout(&table(&listed))?;
+            write_stdout(&table(&listed))?;
         }
     }
     warn_of_forks(&clusters);
@@ -185,7 +185,7 @@ async fn verify_continuous(store: &BackupStore, shard: Option<u32>, as_json: boo
                 let _ = writeln!(text, "  CORRUPT  {problem}");
             }
             text += &copy_lines(&verified.copies);
-            print_stdout(&(text + &window_lines(&verified.windows, "verified")))?;
+            write_stdout(&(text + &window_lines(&verified.windows, "verified")))?;
         }
         let mut row = json!(verified);
         row["cluster"] = json!(cluster.store.cluster.to_string());
@@ -224,7 +224,7 @@ async fn verify_manual(store: &BackupStore, name: &str, as_json: bool) -> Result
             ),
             Err(error) => format!("CORRUPT  {name}  {error}\n"),
         };
-        print_stdout(&(line + &copy_lines(&copies)))?;
+        write_stdout(&(line + &copy_lines(&copies)))?;
     }
     let failure = read.as_ref().err().map(ToString::to_string);
     Ok(ManualOutcome {
@@ -258,10 +258,10 @@ async fn verify(store: &BackupStore, shard: Option<u32>, as_json: bool) -> Resul
             "verified": rows, "unfinished": unfinished, "missing_shards": missing, "continuous": continuous.rows,
             "copies": runs,
         });
-        print_stdout(&format!("{report:#}\n"))?;
+        write_stdout(&format!("{report:#}\n"))?;
     } else if found + unfinished > 0 || continuous.rows.is_empty() {
-        print_stdout(&copy_lines(&runs))?;
-        print_stdout(&format!("{valid} of {found} backups valid, {unfinished} unfinished\n"))?;
+        write_stdout(&copy_lines(&runs))?;
+        write_stdout(&format!("{valid} of {found} backups valid, {unfinished} unfinished\n"))?;
     }
     if !missing.is_empty() {
         print_stderr(&format!(

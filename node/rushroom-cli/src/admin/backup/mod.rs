@@ -15,7 +15,7 @@ pub(crate) use inspect::inspect;
 
 use super::args::BackupArgs;
 use super::client::{NodeClient, RequestError};
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, write_stdout};
 use anyhow::{Context as _, Result, anyhow};
 use placement::{ClusterMap, ShardId};
 use proto::cluster::v1::{self as pb, update_captures_request::Action};
@@ -96,7 +96,7 @@ pub(crate) async fn create(client: &NodeClient, args: &BackupArgs, as_json: bool
         (report["consistent"], report["at_ms"]) = (json!(at_ms.is_some()), json!(at_ms));
     }
     if as_json {
-        print_stdout(&format!("{report:#}\n"))?;
+        write_stdout(&format!("{report:#}\n"))?;
     } else if args.dry_run {
         print_stderr("dry run: nothing was written");
     }
@@ -178,7 +178,7 @@ impl BackupRun<'_> {
             match result {
                 Ok((line, row)) => {
                     if !self.as_json {
-                        print_stdout(&format!("{line}\n"))?;
+                        write_stdout(&format!("{line}\n"))?;
                     }
                     done.push(row);
                 }

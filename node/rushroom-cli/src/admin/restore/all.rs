@@ -14,7 +14,7 @@ use super::{media, mode, regions};
 use crate::admin::args::{AdminArgs, RestoreArgs};
 use crate::admin::client::NodeClient;
 use crate::admin::timestamps::{ago, format_time};
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, write_stdout};
 use anyhow::{Result, anyhow, ensure};
 use placement::ShardId;
 use rushroom_admin::rejection;
@@ -153,13 +153,13 @@ impl Restore<'_> {
             (output["failed"], output["paused"]) = (json!(failed), json!(prepared.paused));
             (output["at_ms"], output["consistent"]) = (json!(prepared.at_ms), json!(prepared.at_ms.is_some()));
             output["reapplied"] = json!({"erased": prepared.reapplied.erased, "banned": prepared.reapplied.banned});
-            print_stdout(&format!("{output:#}\n"))?;
+            write_stdout(&format!("{output:#}\n"))?;
         } else if self.request.dry_run {
-            print_stdout("dry run: nothing was restored\n")?;
+            write_stdout("dry run: nothing was restored\n")?;
         } else {
             let total = prepared.shards.len();
             let moment = prepared.at_ms.map(|at_ms| format!(" to {}", format_time(at_ms)));
-            print_stdout(&format!(
+            write_stdout(&format!(
                 "restored {} of {total} shards{}; `plan show` follows the rebuild of their replicas\n",
                 total - failed.len(),
                 moment.unwrap_or_default()

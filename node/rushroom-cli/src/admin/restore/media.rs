@@ -6,7 +6,7 @@
 use crate::admin::args::{AdminArgs, RestoreArgs};
 use crate::admin::backup::node_stores::{NodeStores, Progress, RemoteStore};
 use crate::admin::client::NodeClient;
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, write_stdout};
 use anyhow::{Context as _, Result, ensure};
 use placement::NodeId;
 use rushroom_admin::rejection::RejectionCode;
@@ -32,7 +32,7 @@ pub(crate) async fn only_media(client: &NodeClient, request: &RestoreArgs, args:
         let counts = Collection::ALL.map(|collection| report[collection.directory()][field].as_u64());
         counts.into_iter().flatten().sum()
     };
-    print_stdout(&match (args.json, request.dry_run) {
+    write_stdout(&match (args.json, request.dry_run) {
         (true, _) => format!("{:#}\n", json!({"media": report})),
         (false, true) => "dry run: nothing was restored\n".to_owned(),
         (false, false) => format!("restored {} files\n", total("copied")),

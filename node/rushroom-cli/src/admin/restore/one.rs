@@ -6,7 +6,7 @@ use super::request::{request_header, send, target_node};
 use crate::admin::args::{AdminArgs, RestoreArgs};
 use crate::admin::client::NodeClient;
 use crate::admin::timestamps::ago;
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, write_stdout};
 use anyhow::{Result, bail};
 use placement::ShardId;
 use rushroom_admin::rejection::RejectionCode;
@@ -42,7 +42,7 @@ pub(crate) async fn one_shard(
                 "shard": shard.0, "node": node.0, "backup": backup.name, "taken_ms": backup.taken_ms, "index": index,
                 "auctions": auctions, "done": false, "given_up": backup.given_up_json(),
             });
-            print_stdout(&format!("{output:#}\n"))?;
+            write_stdout(&format!("{output:#}\n"))?;
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -65,6 +65,5 @@ pub(crate) async fn one_shard(
     mode::finish(client, &args.who).await?;
     let (code, mut follow_up) = follow_up(client, backup.taken_ms, false, args).await;
     follow_up["given_up"] = backup.given_up_json();
-    report(shard, node, &reply, follow_up, args)?;
-    Ok(code)
+    report(shard, node, &reply, follow_up, args).map(|_| code)
 }

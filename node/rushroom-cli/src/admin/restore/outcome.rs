@@ -5,7 +5,7 @@ use crate::admin::args::AdminArgs;
 use crate::admin::client::NodeClient;
 use crate::admin::output::print_rejection_json;
 use crate::admin::{check, payments};
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, print_stdout, write_stdout};
 use anyhow::{Result, bail};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
@@ -125,7 +125,7 @@ pub(super) fn report(
         }
         return print_stdout(&format!("{output:#}\n"));
     }
-    print_stdout(&lost_lines(&reply.lost.clone().unwrap_or_default()))?;
+    write_stdout(&lost_lines(&reply.lost.clone().unwrap_or_default()))?;
     print_stdout(&format!(
         "recreated shard {} on node {} as replica {replica}: {auctions} auctions, log index {index}, feed epoch {epoch}\n\
          its other replicas are rebuilt automatically; follow them with `plan show`\n",

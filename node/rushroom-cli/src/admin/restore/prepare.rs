@@ -176,5 +176,5 @@ async fn moment_of(store: &BackupStore, source: &Source) -> Result<Option<u64>> 
     };
     let is_one_run = backups.values().all(|(_, manifest)| manifest.taken_ms == at_ms);
     let is_consistent = run.is_some_and(|run| run.consistent && run.taken_ms == at_ms);
-    Ok(Some(at_ms).filter(|_| is_one_run && is_consistent))
+    Ok((is_one_run && is_consistent).then_some(at_ms))
 }

@@ -49,7 +49,7 @@ pub(super) struct Catalog {
 impl Catalog {
     pub(super) async fn read(store: &BackupStore, shards: &[ShardId], target: &ClusterMap) -> Result<Catalog> {
         let mut manual = Vec::new();
-        let only = Some(shards[0].0).filter(|_| shards.len() == 1 && target.shards > 1);
+        let only = (shards.len() == 1 && target.shards > 1).then(|| shards[0].0);
         for listed in store.list(only).await? {
             match listed.manifest {
                 Some(Ok(manifest)) => manual.push((listed.name, manifest)),

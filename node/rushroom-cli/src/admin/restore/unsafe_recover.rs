@@ -5,7 +5,7 @@ use super::request::{grpc_address, request_header, send};
 use crate::admin::args::{AdminArgs, RecoverArgs};
 use crate::admin::client::{NodeClient, RequestError};
 use crate::admin::output::table;
-use crate::{print_stderr, print_stdout};
+use crate::{print_stderr, write_stdout};
 use anyhow::{Result, bail};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
@@ -32,7 +32,7 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
     }
     let states = replica_states(client, &overview, shard).await;
     if !args.json {
-        print_stdout(&replicas_table(&overview, shard, &states))?;
+        write_stdout(&replicas_table(&overview, shard, &states))?;
     }
     let fenced_for = overview.map.rebalance.fenced.get(&shard).map(|fence| fence.node);
     let node = match request.on.map(NodeId).or(fenced_for) {
@@ -52,9 +52,9 @@ pub(crate) async fn recover(client: &NodeClient, request: &RecoverArgs, args: &A
                 "shard": shard.0, "node": node.0, "replicas": replicas_json(&overview, &states),
                 "lost": lost_auctions(&reply), "would_be": would_be, "done": false,
             });
-            print_stdout(&format!("{output:#}\n"))?;
+            write_stdout(&format!("{output:#}\n"))?;
         } else {
-            print_stdout(&lost_lines(&reply.lost.unwrap_or_default()))?;
+            write_stdout(&lost_lines(&reply.lost.unwrap_or_default()))?;
         }
         print_stderr(&format!(
             "nothing was changed; pass --force REASON to recreate shard {} from node {} and discard its other replicas",

@@ -89,7 +89,7 @@ fn a_lot_with_an_open_page_can_be_quoted_for_another_checkout() {
 fn a_seller_cannot_release_their_own_payout() {
     for action in [Action::ConfirmDelivery, Action::Settle] {
         let mut shop = Shop::shipped();
-        shop.ok(Seller, 0, action.clone());
+        shop.ok(Seller, 0, action);
         shop.ok(Seller, 0, Action::ConfirmDelivery);
         assert_eq!((shop.transfer(), shop.order.is_open()), (vec![], true));
         let mut accepted = shop.clone();

@@ -45,7 +45,7 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) fn new(url: Url, secrets: Secrets) -> std::result::Result<Api, String> {
         // This fails only if the process has a provider already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let builder = match url.scheme() {
             // Only a stand-in lacks TLS. Its requests must not show the secret to a proxy.
             "http" => reqwest::Client::builder().no_proxy().tls_certs_only([]),

@@ -60,7 +60,7 @@ impl Api {
     pub(crate) fn new(url: &str, secrets: Secrets) -> std::result::Result<Api, String> {
         let url = Url::parse(url).map_err(|error| format!("Stripe's URL is invalid: {error}"))?;
         // `reqwest` panics without a default provider. An error means that one is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let mut builder = reqwest::Client::builder()
             .redirect(Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)

@@ -20,7 +20,7 @@ pub struct HttpClient {
 impl HttpClient {
     pub fn new(timeout: Duration) -> reqwest::Result<HttpClient> {
         // `reqwest` panics without a default provider. Installing one twice is harmless.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         // Following a redirect would let the provider choose who receives the client secret.
         let builder = || {
             Client::builder()

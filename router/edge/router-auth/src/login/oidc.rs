@@ -253,9 +253,12 @@ impl Oidc {
         }
         let secret = self.secret.load_full();
         let claims = match header.alg {
-            Algorithm::HS256 if secret.0.is_empty() => return Err(SiteFault::IdToken("HS256 without a secret").into()),
             // The key is the client secret (OpenID Connect Core, section 10.1), never a published key.
-            Algorithm::HS256 => self.verify(token, &header, &DecodingKey::from_secret(secret.0.as_bytes()))?,
+            Algorithm::HS256 => {
+                let key = DecodingKey::from_secret(secret.0.as_bytes());
+                let key = key.map_err(|_| SiteFault::IdToken("HS256 without a secret"))?;
+                self.verify(token, &header, &key)?
+            }
             _ => match self.verify_with_keys(token, &header, &self.metadata(false).await?.keys) {
                 Ok(claims) => claims,
                 // The issuer may have replaced a key without changing its id.

@@ -407,7 +407,6 @@ impl ChatRegistry {
     /// Streams the moderation settings (if given), the history after `after`, and then new messages. The stream ends on
     /// a new epoch, when the room is closed, or when the subscriber lags too far. The subscriber then resumes from its
     /// last message.
-    #[must_use]
     pub fn follow(
         &self,
         auction: &AuctionId,

@@ -25,7 +25,7 @@ use web_push_native::{
     p256::{
         PublicKey, SecretKey,
         ecdsa::{Signature, SigningKey, signature::Signer},
-        elliptic_curve::sec1::ToEncodedPoint,
+        elliptic_curve::sec1::ToSec1Point,
     },
 };
 
@@ -159,15 +159,15 @@ fn key(secret: &Secret) -> Option<(String, SigningKey)> {
         SecretKey::from_slice(context.finish().as_ref()).ok()
     };
     let key = (0..=u8::MAX).find_map(number)?;
-    let public = BASE64.encode(key.public_key().to_encoded_point(false));
+    let public = BASE64.encode(key.public_key().to_sec1_point(false));
     Some((public, SigningKey::from(&key)))
 }
 
 /// Parses a subscription's public key and authentication secret.
 fn subscription_keys(to: &PushSubscription) -> Option<(PublicKey, Auth)> {
     let key = PublicKey::from_sec1_bytes(&BASE64.decode(&to.key).ok()?).ok()?;
-    let auth = BASE64.decode(&to.auth).ok().filter(|auth| auth.len() == 16)?;
-    Some((key, Auth::clone_from_slice(&auth)))
+    let auth = BASE64.decode(&to.auth).ok()?;
+    Some((key, auth.try_into().ok()?))
 }
 
 /// Builds the VAPID JWT for one service. Signatures are deterministic (RFC 6979), so all nodes send the same token

@@ -126,7 +126,7 @@ pub(super) struct InFlightGuard(Arc<AtomicUsize>);
 impl InFlightGuard {
     pub(super) fn begin(count: &Arc<AtomicUsize>, max: usize) -> Option<InFlightGuard> {
         let room = |n: usize| (n < max).then_some(n + 1);
-        count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, room).ok()?;
+        count.try_update(Ordering::Relaxed, Ordering::Relaxed, room).ok()?;
         Some(InFlightGuard(count.clone()))
     }
 }

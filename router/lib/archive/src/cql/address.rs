@@ -68,7 +68,7 @@ pub(super) fn tls(ca: &str) -> Result<Arc<ClientConfig>, ArchiveError> {
         for authority in pem_file::certificates(&std::fs::read(ca)?)? {
             roots.add(authority)?;
         }
-        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
         let builder = builder.with_safe_default_protocol_versions()?;
         Ok(builder.with_root_certificates(roots).with_no_client_auth())
     };

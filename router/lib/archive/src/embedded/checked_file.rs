@@ -7,10 +7,11 @@
 //! the file suspect, and redb's integrity check then decides.
 
 use parking_lot::Mutex;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend, backends::FileBackend};
 use std::{
     fs::{self, File},
     io::{self, BufReader, BufWriter, Read as _, Write as _},
+    ops::Bound::Unbounded,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     sync::{
@@ -63,10 +64,38 @@ pub(super) fn write_checksums(database: &Path) -> io::Result<()> {
     checksums.flush()
 }
 
+/// An exclusive lock on a database file. It is a byte-range lock, because redb's own opens ignore `flock`.
+#[derive(Debug)]
+pub(super) struct FileLock(FileBackend);
+
+impl FileLock {
+    /// Fails with `WouldBlock` if the file is open elsewhere.
+    pub(super) fn acquire(database: &Path) -> io::Result<FileLock> {
+        let file = FileBackend::new(File::options().read(true).write(true).open(database)?);
+        if file.try_lock_range(Unbounded, Unbounded).map_err(io::Error::other)? {
+            Ok(FileLock(file))
+        } else {
+            Err(io::ErrorKind::WouldBlock.into())
+        }
+    }
+
+    fn release(&self) -> Result<(), BackendError> {
+        self.0.close()
+    }
+}
+
+impl Drop for FileLock {
+    /// Closing the descriptor would not release the lock while a forked child still has a copy.
+    fn drop(&mut self) {
+        let _ = self.release();
+    }
+}
+
 #[derive(Debug)]
 struct Files {
     data: File,
     checksums: File,
+    lock: FileLock,
     /// Keeps a scrub from seeing a block without its new checksum. redb itself reads no page while it writes it.
     writing: Mutex<()>,
     is_suspect: Arc<AtomicBool>,
@@ -83,18 +112,18 @@ impl CheckedFile {
         let file = CheckedFile(Arc::new(Files {
             data: open(database)?,
             checksums: open(&checksums_path(database))?,
+            lock: FileLock::acquire(database)?,
             writing: Mutex::default(),
             is_suspect,
         }));
         file.read_blocks(0, &mut [0; BLOCK_BYTES])?;
-        file.0.data.try_lock()?;
         Ok(file)
     }
 
     /// Verifies up to `bytes` from `offset`, whether or not redb uses them. Returns false at the end of the file.
     pub(super) fn scrub(&self, offset: u64, bytes: usize) -> io::Result<bool> {
         let _no_write = self.0.writing.lock();
-        let left = self.len()?.saturating_sub(offset);
+        let left = self.0.data.metadata()?.len().saturating_sub(offset);
         self.read_blocks(offset, &mut vec![0; left.min(bytes as u64) as usize])?;
         Ok(left > bytes as u64)
     }
@@ -127,20 +156,20 @@ fn is_aligned(offset: u64, len: usize) -> bool {
 }
 
 impl StorageBackend for CheckedFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.data.metadata()?.len())
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         if is_aligned(offset, out.len()) {
-            return self.read_blocks(offset, out);
+            return Ok(self.read_blocks(offset, out)?);
         }
         let (blocks, start) = self.read_around(offset, out.len())?;
         out.copy_from_slice(&blocks[start..start + out.len()]);
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let _no_scrub = self.0.writing.lock();
         let checksums = if is_aligned(offset, data.len()) {
             encoded_checksums(data)
@@ -150,21 +179,20 @@ impl StorageBackend for CheckedFile {
             encoded_checksums(&blocks)
         };
         self.0.data.write_all_at(data, offset)?;
-        self.0.checksums.write_all_at(&checksums, checksum_offset(offset))
+        Ok(self.0.checksums.write_all_at(&checksums, checksum_offset(offset))?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let _no_scrub = self.0.writing.lock();
         self.0.data.set_len(len)?;
-        self.0.checksums.set_len(checksum_offset(len))
+        Ok(self.0.checksums.set_len(checksum_offset(len))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.0.data.sync_data()
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.0.data.sync_data()?)
     }
 
-    /// Closing the descriptor would not release the lock while a forked child still has a copy.
-    fn close(&self) -> io::Result<()> {
-        self.0.data.unlock()
+    fn close(&self) -> Result<(), BackendError> {
+        self.0.lock.release()
     }
 }

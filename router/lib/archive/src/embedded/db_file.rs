@@ -1,10 +1,10 @@
 //! One of the archive's redb files: opens it with checksums, closes it after a failure, verifies it and replaces it.
 
-use super::checked_file::{self, BLOCK_BYTES, CheckedFile};
-use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
+use super::checked_file::{self, BLOCK_BYTES, CheckedFile, FileLock};
+use parking_lot::{MappedRecursiveRwLockReadGuard, Mutex, RecursiveRwLock, RecursiveRwLockReadGuard, RwLock};
 use redb::{Database, Durability, WriteTransaction};
 use std::{
-    fs::{self, File, TryLockError},
+    fs::{self, File},
     io::{self, ErrorKind},
     os::unix::fs::FileExt as _,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -35,7 +35,10 @@ pub(super) struct DbFile {
     pub(super) path: PathBuf,
     cache_bytes: usize,
     /// The database, or the reason why it is not open.
-    state: RwLock<Result<OpenFile, String>>,
+    state: RecursiveRwLock<Result<OpenFile, String>>,
+    /// Shared by the operations in flight, and exclusive while `state` changes. `state` favours its readers, so a steady
+    /// load would otherwise keep a corrupt file from ever closing.
+    operations: RwLock<()>,
     /// Counts the times that the database was closed, which loses its unsynced writes.
     pub(super) close_count: Arc<watch::Sender<u64>>,
     must_reopen: AtomicBool,
@@ -85,7 +88,8 @@ impl DbFile {
         DbFile {
             path,
             cache_bytes,
-            state: RwLock::new(Err(BEING_CHECKED.into())),
+            state: RecursiveRwLock::new(Err(BEING_CHECKED.into())),
+            operations: RwLock::default(),
             close_count: Arc::default(),
             must_reopen: AtomicBool::new(true),
             is_suspect: Arc::default(),
@@ -94,19 +98,19 @@ impl DbFile {
         }
     }
 
-    /// The lock is recursive, because [`DbFile::run`] already holds it.
-    fn open_file(&self) -> Result<MappedRwLockReadGuard<'_, OpenFile>, redb::Error> {
-        RwLockReadGuard::try_map(self.state.read_recursive(), |state| state.as_ref().ok())
+    /// The lock is recursive, because an operation can hold several of these guards.
+    fn open_file(&self) -> Result<MappedRecursiveRwLockReadGuard<'_, OpenFile>, redb::Error> {
+        RecursiveRwLockReadGuard::try_map(self.state.read(), |state| state.as_ref().ok())
             .map_err(|state| io::Error::other(state.as_ref().err().map_or("", String::as_str)).into())
     }
 
-    pub(super) fn db(&self) -> Result<MappedRwLockReadGuard<'_, Database>, redb::Error> {
-        Ok(MappedRwLockReadGuard::map(self.open_file()?, |open| &open.db))
+    pub(super) fn db(&self) -> Result<MappedRecursiveRwLockReadGuard<'_, Database>, redb::Error> {
+        Ok(MappedRecursiveRwLockReadGuard::map(self.open_file()?, |open| &open.db))
     }
 
     /// Runs an operation, during which the file is neither closed nor replaced.
     pub(super) fn run<T>(&self, work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, redb::Error> {
-        let _unchanged = self.state.read();
+        let _unchanged = self.operations.read();
         catch_panic(work).inspect_err(|error| match error {
             redb::Error::Io(_) | redb::Error::PreviousIo => self.must_reopen.store(true, Ordering::Relaxed),
             error if is_damage(error) => {
@@ -135,7 +139,7 @@ impl DbFile {
     }
 
     pub(super) fn closed_reason(&self) -> Option<String> {
-        self.state.read_recursive().as_ref().err().cloned()
+        self.state.read().as_ref().err().cloned()
     }
 
     pub(super) fn is_suspect(&self) -> bool {
@@ -160,12 +164,7 @@ impl DbFile {
     }
 
     pub(super) fn is_locked_elsewhere(&self) -> bool {
-        let Ok(file) = File::open(&self.path) else {
-            return false;
-        };
-        let locked = file.try_lock();
-        let _ = file.unlock();
-        matches!(locked, Err(TryLockError::WouldBlock))
+        FileLock::acquire(&self.path).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 
     /// Closes the file if an attempt to reopen it is due. The caller must then call [`DbFile::end_attempt`].
@@ -174,12 +173,13 @@ impl DbFile {
         self.next_attempt
             .lock()
             .take_if(|at| self.must_reopen() && *at <= began)?;
+        let exclusive = self.operations.write();
         let mut state = self.state.write();
         self.must_reopen.store(true, Ordering::Relaxed);
         if state.is_ok() {
             let previous = std::mem::replace(&mut *state, Err(BEING_CHECKED.into()));
             self.close_count.send_modify(|count| *count += 1);
-            drop(state);
+            drop((state, exclusive));
             // Closing commits, so it can be slow, and can panic too.
             let _ = catch_unwind(AssertUnwindSafe(move || drop(previous)));
         }
@@ -224,6 +224,7 @@ impl DbFile {
                 self.is_suspect.store(true, Ordering::Relaxed);
             }
         })?;
+        let _exclusive = self.operations.write();
         let mut state = self.state.write();
         *state = Ok(opened);
         self.must_reopen.store(false, Ordering::Relaxed);

@@ -12,7 +12,7 @@ use crate::{ArchiveError, failed, search::WORD_LIST_PREFIX};
 use erased::spawn_blocking;
 use metric_table::DamageKind;
 use parking_lot::Mutex;
-use redb::{ReadableDatabase, ReadableTableMetadata};
+use redb::{ReadableDatabase, ReadableTable, ReadableTableMetadata};
 use std::{
     panic::catch_unwind,
     sync::atomic::{AtomicBool, Ordering},

@@ -5,7 +5,7 @@
 use super::{Inner, Key, LISTS, UNINDEXED, rows, scan_list, segments::Segments};
 use crate::search::{Search, SearchFilter};
 use crate::{Cursor, ListEntry};
-use redb::{ReadOnlyTable, ReadTransaction, ReadableDatabase};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable};
 use std::{
     collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},

@@ -401,3 +401,14 @@ async fn unreadable_messages_are_set_aside_until_they_are_wiped() {
     fs::remove_file(dir.path().join(&set_aside[0])).unwrap();
     assert_eq!(archive.warning(), None);
 }
+
+#[tokio::test]
+async fn an_open_archive_cannot_be_opened_or_repaired_by_another_process() {
+    let dir = Image::new().await.unpack();
+    let archive = Archive::embedded(dir.path()).unwrap();
+    assert_eq!(archive.checkpoint(1).await.unwrap(), CHECKPOINT);
+    let refusal = Archive::embedded(dir.path()).err().unwrap().to_string();
+    assert!(refusal.contains("another process has it open"), "{refusal}");
+    let repair = redb::Database::open(dir.path().join(LISTS));
+    assert!(matches!(repair, Err(redb::DatabaseError::DatabaseAlreadyOpen)));
+}

@@ -27,7 +27,7 @@ pub use tax::BookedTax;
 use crate::params::{Metadata, Params};
 use money::{disputes, refunds, transfers};
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{RngCore as _, SeedableRng as _};
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;

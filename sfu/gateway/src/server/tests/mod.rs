@@ -170,7 +170,7 @@ async fn a_panic_ends_only_its_stream_and_frees_its_place() {
 
 #[tokio::test]
 async fn a_stalled_tls_handshake_times_out() {
-    let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
@@ -197,7 +197,7 @@ impl ResolvesServerCert for SigningThread {
 #[tokio::test]
 async fn a_tls_handshake_does_not_run_on_the_thread_of_the_streams() {
     let (sender, mut threads) = mpsc::channel(1);
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let server = rustls::ServerConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .unwrap()
