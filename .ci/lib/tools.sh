@@ -98,8 +98,8 @@ deny_ready() {
 
 nextest_ready() {
   command -v cargo-nextest >/dev/null || [ -x "$OUT/tools/nextest/bin/cargo-nextest" ] ||
-    micromamba create -q -y -p "$OUT/tools/nextest" -c conda-forge cargo-nextest=0.9.100 ||
-    cargo install --quiet --locked --debug --root "$OUT/tools/nextest" cargo-nextest@0.9.100
+    micromamba create -q -y -p "$OUT/tools/nextest" -c conda-forge cargo-nextest=0.9.132 ||
+    cargo install --quiet --locked --debug --root "$OUT/tools/nextest" cargo-nextest@0.9.132
 }
 
 actionlint_ready() {
@@ -157,14 +157,10 @@ gateway_ready() {
 
 obs_ready() { need xvfb-run xvfb xauth && need obs obs-studio obs-plugins libgl1-mesa-dri; }
 
-# Sets `go` to Go 1.26 or later. Debian's is too old.
 go_ready() {
   local minor
   minor=$(go env GOVERSION 2>/dev/null | cut -d. -f2)
-  if [ "${minor:-0}" -ge 26 ]; then go=$(command -v go); return; fi
-  go=$OUT/tools/go/bin/go
-  [ -x "$go" ] || micromamba create -q -y -p "$OUT/tools/go" -c conda-forge 'go-nocgo=1.26' ||
-    { echo "cannot install Go from conda-forge: install Go 1.26 or micromamba"; return 1; }
+  [ "${minor:-0}" -ge 27 ] || { echo "install Go 1.27 or later (https://go.dev/dl)"; return 1; }
 }
 
 # Varnish, WebKitGTK with its decoders, and the Go HLS client unless GOHLSLIB names another build.
@@ -172,9 +168,8 @@ hls_clients_ready() {
   need /usr/sbin/varnishd varnish || return
   need xvfb-run xvfb xauth && need WebKitWebDriver webkit2gtk-driver gstreamer1.0-libav || return
   [ "$GOHLSLIB" = "$OUT/tools/bin/gohlslib" ] || return 0
-  local go
   go_ready || { echo "or set GOHLSLIB"; return 1; }
-  CGO_ENABLED=0 GOTOOLCHAIN=local "$go" build -C chaos/peers/gohlslib -buildvcs=false -o "$GOHLSLIB" .
+  CGO_ENABLED=0 GOTOOLCHAIN=local go build -C chaos/peers/gohlslib -buildvcs=false -o "$GOHLSLIB" .
 }
 
 # Debian's python3 lacks the venv module, which is a package and not a command.

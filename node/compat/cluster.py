@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from email.message import Message
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 TIMEOUT_S = 60
 SHARDS = 4
@@ -25,7 +25,6 @@ SECRET = "0123456789abcdef" * 4
 # Releases whose binaries report another version.
 REPORTED_VERSIONS = {"0.2.0": "0.1.0"}
 
-T = TypeVar("T")
 
 # With only this handler, urllib uses no proxy, follows no redirect and raises no error for a 4xx or 5xx status.
 _OPENER = urllib.request.OpenerDirector()
@@ -88,7 +87,7 @@ def remove_faketime_files(pid: int) -> None:
         Path("/dev/shm", name).unlink(missing_ok=True)
 
 
-def wait_for(what: str, probe: Callable[[], T | None], timeout_s: float = TIMEOUT_S) -> T:
+def wait_for[T](what: str, probe: Callable[[], T | None], timeout_s: float = TIMEOUT_S) -> T:
     """Polls until `probe` returns a true value, and returns it."""
     deadline = time.monotonic() + timeout_s
     while not (value := probe()):

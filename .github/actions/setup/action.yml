@@ -5,7 +5,14 @@ runs:
   steps:
     - uses: actions/setup-node@v4
       with:
-        node-version: 20
+        node-version: 26
+    - uses: actions/setup-python@v6
+      with:
+        python-version-file: .python-version
+    - uses: actions/setup-go@v6
+      with:
+        go-version: '1.27'
+        cache: false
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

@@ -1,6 +1,6 @@
 module rushroom.invalid/peers/gohlslib
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/bluenviron/gohlslib/v2 v2.4.3

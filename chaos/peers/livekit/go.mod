@@ -1,7 +1,7 @@
 // LiveKit's published server, unchanged, as a peer of `chaos bench media`.
 module rushroom.invalid/peers/livekit
 
-go 1.26
+go 1.27.0
 
 tool github.com/livekit/livekit-server/cmd/server
 

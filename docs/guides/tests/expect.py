@@ -36,7 +36,7 @@ def value_matches(expected: object, actual: object) -> bool:
         case dict(wanted), dict(found):
             return all(key in found and value_matches(value, found[key]) for key, value in wanted.items())
         case list(wanted), list(found):
-            return len(wanted) == len(found) and all(map(value_matches, wanted, found))
+            return len(wanted) == len(found) and all(map(value_matches, wanted, found, strict=True))
         case str(wanted), str(found):
             return re.fullmatch(wildcard_pattern(wanted), found, re.DOTALL) is not None
         case _:

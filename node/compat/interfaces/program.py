@@ -5,9 +5,7 @@ from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
-Item = TypeVar("Item")
 
 # Only ends a hung process; no check depends on speed.
 TIMEOUT_S = 120
@@ -44,7 +42,7 @@ def output(program: Path, *arguments: str) -> str:
     return outcome.stdout
 
 
-def check_each(check: Callable[[Item], Iterable[str]], items: Iterable[Item]) -> list[str]:
+def check_each[Item](check: Callable[[Item], Iterable[str]], items: Iterable[Item]) -> list[str]:
     """Runs checks that start processes in parallel, and returns their findings in order."""
     with ThreadPoolExecutor(max_workers=4) as pool:
         return [finding for findings in pool.map(lambda item: list(check(item)), items) for finding in findings]

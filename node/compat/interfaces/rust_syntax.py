@@ -37,7 +37,7 @@ def tagged(value: Json) -> tuple[str, Any]:
 class Crate:
     """The public items of a crate. `dependency` is the workspace crate whose items it re-exports, if any."""
 
-    def __init__(self, document: Json, dependency: "Crate | None" = None) -> None:
+    def __init__(self, document: Json, dependency: Crate | None = None) -> None:
         if document["format_version"] != FORMAT_VERSION:
             raise ValueError(f"rustdoc JSON has format {document['format_version']}, expected {FORMAT_VERSION}")
         self.document = document
@@ -58,7 +58,7 @@ class Crate:
         item: Json = self.document["index"][str(item_id)]
         return item
 
-    def _in_dependency(self, item_id: int) -> "tuple[Crate, int] | None":
+    def _in_dependency(self, item_id: int) -> tuple[Crate, int] | None:
         """Ids differ between documents, so an item is matched by the path of its definition."""
         if not self.dependency or str(item_id) in self.document["index"]:
             return None

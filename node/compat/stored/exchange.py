@@ -52,7 +52,7 @@ class Exchange:
     status: int = 200
     value: Any = None
 
-    def send(self, url: str, tokens: dict[str, str]) -> "Exchange":
+    def send(self, url: str, tokens: dict[str, str]) -> Exchange:
         """Returns this exchange with the response of the node at `url`."""
         headers = {"Authorization": f"Bearer {tokens[self.user]}"} if self.user else {}
         if self.idempotency_key:

@@ -159,6 +159,4 @@ def pack(directory: Path, pattern: str, archive: Path) -> None:
 
 def unpack(archive: Path, directory: Path) -> None:
     with tarfile.open(archive) as tar:
-        # Extraction filters exist from Python 3.11.4.
-        tar.extraction_filter = getattr(tarfile, "data_filter", None)
         tar.extractall(directory)

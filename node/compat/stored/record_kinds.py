@@ -50,7 +50,7 @@ class Declared:
         code = "".join(sources.rust_code(path) for path in sources.files(checkout, ".rs"))
         return cls(_names(code, "RecordKind", "KIND"), _names(code, "Job", "TYPE"))
 
-    def without(self, other: "Declared") -> "Declared":
+    def without(self, other: Declared) -> Declared:
         return Declared(self.record_kinds - other.record_kinds, self.job_types - other.job_types)
 
 

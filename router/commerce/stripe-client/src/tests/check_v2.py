@@ -6,10 +6,10 @@ The argument is a JSON list of [type name, body]. Prints a JSON list of the prob
 import json
 import sys
 from collections.abc import Iterator
-from typing import Any, Literal, NotRequired, get_args, get_origin
+from typing import Any, Literal, NotRequired, get_args, get_origin, get_type_hints
 
 from stripe.params.v2 import core
-from typing_extensions import get_type_hints, is_typeddict
+from typing_extensions import is_typeddict
 
 # The SDK describes a later major version, which has dropped this parameter. Our version requires it.
 DROPPED = {".use_case.account_onboarding.configurations"}
