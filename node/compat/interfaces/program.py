@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-
 # Only ends a hung process; no check depends on speed.
 TIMEOUT_S = 120
 
