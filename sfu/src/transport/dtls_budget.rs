@@ -5,12 +5,11 @@
 //! over a lossy link needs, and DTLS beyond it is discarded unread.
 //!
 //! `ice_lite` applies the budget to viewers. A publisher's peer connection reads its own socket, so `BudgetedRuntime`
-//! wraps that socket, and applies the `srtcp_guard` there too.
+//! wraps that socket.
 //!
 //! The wrapper also ends each burst of reads at a DTLS datagram. The `webrtc` crate installs the SRTP keys only between
 //! bursts, so it would discard the media that directly follows the handshake: the publisher's first keyframe.
 
-use super::srtcp_guard::SrtcpGuard;
 use crate::net::publisher_paths::PublisherPaths;
 use parking_lot::Mutex;
 use quinn_udp::{RecvMeta, Transmit};
@@ -85,23 +84,20 @@ pub(crate) struct BudgetedRuntime(pub(crate) Arc<PublisherPaths>);
 struct BudgetedSocket {
     inner: Arc<dyn AsyncUdpSocket>,
     budget: Mutex<DtlsBudget>,
-    srtcp: Mutex<SrtcpGuard>,
     /// The last read returned DTLS, so the next one yields.
     ends_burst: AtomicBool,
 }
 
 impl BudgetedSocket {
-    fn admits(&self, datagram: &mut [u8]) -> bool {
+    fn admits(&self, datagram: &[u8]) -> bool {
         match *datagram {
             [20..=63, ..] => {
                 let is_allowed = self.budget.lock().allows(datagram);
                 if is_allowed {
-                    self.srtcp.lock().observe_dtls(datagram);
                     self.ends_burst.store(true, Ordering::Relaxed);
                 }
                 is_allowed
             }
-            [128..=191, 192..=223, ..] => self.srtcp.lock().admits(datagram),
             _ => true,
         }
     }
@@ -113,7 +109,6 @@ impl AsyncUdpSocket for BudgetedSocket {
     }
 
     fn poll_send(&self, cx: &mut Context<'_>, transmit: &Transmit<'_>) -> Poll<io::Result<usize>> {
-        self.srtcp.lock().observe_dtls(transmit.contents);
         self.inner.poll_send(cx, transmit)
     }
 
@@ -169,7 +164,6 @@ impl Runtime for BudgetedRuntime {
         Ok(Arc::new(BudgetedSocket {
             inner: self.0.wrap(TokioRuntime.wrap_udp_socket(socket)?),
             budget: Mutex::default(),
-            srtcp: Mutex::default(),
             ends_burst: AtomicBool::new(false),
         }))
     }

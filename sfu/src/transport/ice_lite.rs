@@ -9,7 +9,6 @@
 //! NACKs from the caller. This transport uses only that library's `rtc::dtls` and `rtc::srtp`.
 
 use super::path_validation::PathValidator;
-use super::srtcp_guard::{AES_CM_TRAILER, is_encrypted};
 use super::srtp::{SrtcpGcm, SrtpSender, srtcp_replay_window};
 use super::stun;
 use super::{IceCredentials, OutgoingPacket, TransportState, ViewerTransport};
@@ -341,7 +340,6 @@ impl ViewerTransport for IceLiteTransport {
         compound.clear();
         let is_authentic = match &mut keys.receive {
             SrtcpReceiver::Gcm(gcm) => gcm.unprotect(bytes, compound),
-            SrtcpReceiver::AesCm(_) if !is_encrypted(bytes, AES_CM_TRAILER) => false,
             SrtcpReceiver::AesCm(context) => {
                 let plain = context.decrypt_rtcp(bytes);
                 plain.map(|plain| compound.extend_from_slice(&plain)).is_ok()

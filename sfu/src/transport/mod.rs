@@ -8,7 +8,6 @@ pub(crate) mod dtls_budget;
 pub(crate) mod ice_lite;
 mod index_history;
 mod path_validation;
-mod srtcp_guard;
 mod srtp;
 pub(crate) mod stun;
 

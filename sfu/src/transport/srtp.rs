@@ -190,8 +190,7 @@ impl SrtpSender {
     }
 }
 
-/// SRTCP replay detection. The library's `srtcp_replay_protection` starts its window at the first index it sees, even a
-/// forged one, and then rejects the viewer's real packets.
+/// SRTCP replay detection. The index never wraps.
 pub(crate) fn srtcp_replay_window() -> SlidingWindowDetector {
     SlidingWindowDetector::new(64, SRTCP_INDEX_MAX.into())
 }
@@ -415,6 +414,32 @@ mod tests {
             );
             let sender = SrtpSender::new(provider.crypto(), profile, keys, SSRCS);
             assert!(sender.is_none(), "{key} and {salt}");
+        }
+    }
+
+    /// A publisher's SRTCP reaches the `rtc` crate unscreened.
+    #[test]
+    fn forged_or_truncated_srtcp_does_not_block_real_reports_in_the_rtc_crate() {
+        const ENCRYPTED: u32 = 1 << 31;
+        const REPORT: [u8; 8] = [0x80, 201, 0, 1, 1, 2, 3, 4];
+        let provider = rtc::crypto::default_provider().unwrap();
+        for profile in PROFILES {
+            let (key, salt) = (vec![1; profile.key_len()], vec![2; profile.salt_len()]);
+            let context = || {
+                let window = rtc::srtp::option::srtcp_replay_protection(64);
+                Context::new(&key, &salt, profile, None, Some(window), provider.crypto()).unwrap()
+            };
+            for (earlier_reports, forged_index) in [(0, ENCRYPTED + 9_999), (0, 9_999), (100, 9_999)] {
+                let (mut sender, mut receiver) = (context(), context());
+                let mut report = || sender.encrypt_rtcp(&REPORT).unwrap();
+                let mut accepts = |packet: &[u8]| receiver.decrypt_rtcp(packet).is_ok();
+                assert!((0..earlier_reports).all(|_| accepts(&report())));
+                let mut forged = report();
+                let at = forged.len() - profile.rtcp_auth_tag_len() - 4;
+                forged[at..at + 4].copy_from_slice(&forged_index.to_be_bytes());
+                assert!((0..=forged.len()).all(|length| !accepts(&forged[..length])));
+                assert!(accepts(&report()), "{profile:?}, index {forged_index:x}");
+            }
         }
     }
 }
