@@ -175,7 +175,8 @@ def new(): open('new', 'w').close()
 def fork():
     if os.fork() == 0: os._exit(0)
 def spawn(): os.posix_spawn('/bin/true', ['true'], {})
-def memfd(): os.memfd_create('x')
+def memfd():
+    if libc.memfd_create(b'x', 0) < 0: raise OSError
 def shm(): os.close(os.open('/dev/shm/probe', os.O_CREAT)); os.remove('/dev/shm/probe')
 def sem():
     sem = libc.semget(0, 1, 0o600)
