@@ -99,6 +99,6 @@ class CacheTest(WorkspaceTest):
         self.assertEqual(compiled(self.run_in(second, ".ci/dev")), OURS)
 
     def test_another_compilers_cache_is_removed(self) -> None:
-        write(self.cache, {"crates-0123456789abcdef/debug/deps/libold.rlib": ""})
+        write(self.cache, {"crates-0123456789abcdef/debug/build/old/libold.rlib": ""})
         self.built("first")
         self.assertFalse((self.cache / "crates-0123456789abcdef").exists())
