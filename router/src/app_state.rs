@@ -570,15 +570,17 @@ impl AppState {
     }
 }
 
-/// Starts the job runner again whenever the cluster's run state changes, because that holds or releases queues.
+/// Starts the job runner again when the first map arrives or the run state changes, because that holds or releases queues.
 async fn run_jobs(
     commerce: Arc<Commerce>,
     admission: Controller,
     mut map: watch::Receiver<Arc<placement::ClusterMap>>,
 ) {
     loop {
-        let state = map.borrow().run_state.clone();
-        let changed = async { map.wait_for(|map| map.run_state != state).await.is_ok() };
+        let before = map.borrow().clone();
+        let differs =
+            |map: &Arc<placement::ClusterMap>| map.shards != before.shards || map.run_state != before.run_state;
+        let changed = async { map.wait_for(differs).await.is_ok() };
         tokio::select! {
             () = commerce.run_jobs(admission.clone()) => return,
             true = changed => {}

@@ -96,8 +96,7 @@ fn reject_other_methods(router: Router) -> Router {
     router.method_not_allowed_fallback(async || Problem::edge(EdgeCode::Method))
 }
 
-/// Returns 503 until the node has the cluster map. Without it every auction would map to shard 1, which would return a
-/// final `not_found` for a bid that may have been accepted, or create an auction in the wrong shard.
+/// Returns 503 until the node has the cluster map, which says where each auction is.
 async fn require_cluster_map(State(state): State<AppState>, request: Request, next: Next) -> Response {
     if state.services.routes.map().shards > 0 {
         return next.run(request).await;

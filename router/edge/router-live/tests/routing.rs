@@ -4,6 +4,7 @@ use auction::Reply;
 use router::Options;
 use router_testkit::harness::{TestEdge, options};
 use serde_json::json;
+use std::time::Duration;
 use testkit::timing;
 
 #[tokio::test]
@@ -54,7 +55,6 @@ async fn a_leader_that_has_missed_a_restore_gets_no_command() {
     assert_eq!(kit.fake.view("tea").unwrap().bids, 0);
 }
 
-/// Without a map every auction would map to shard 1, whose `not_found` would pass for a verdict.
 #[tokio::test]
 async fn auction_routes_are_unavailable_without_a_map() {
     let kit = TestEdge::new().await;
@@ -81,6 +81,21 @@ async fn auction_routes_are_unavailable_without_a_map() {
     kit.guest("bidder").await;
     kit.fake.mapless(false);
     assert_eq!(kit.bid("tea", &bidder, "k", 1_000).await.0, 200);
+}
+
+/// A node can lead shards before it has published its map. A job that looked for its records in shard 1 would find
+/// none, and be deleted as done.
+#[tokio::test]
+async fn a_due_job_is_kept_until_the_node_has_a_map() {
+    let kit = TestEdge::new().await;
+    let seller = kit.guest("seller").await;
+    kit.live(&seller, "tea").await;
+    kit.fake.mapless(true);
+    kit.fake.run_jobs();
+    let finished = tokio::time::timeout(Duration::from_millis(500), kit.fake.finish_jobs()).await;
+    assert!(finished.is_err(), "the jobs ran without a map");
+    kit.fake.mapless(false);
+    kit.fake.finish_jobs().await;
 }
 
 #[tokio::test]

@@ -140,6 +140,10 @@ impl Cluster for RoutedCluster {
         let mut due = self.records.due_jobs(now_ms, limit);
         // Read after the jobs, so that the map is at least as new as the replicas that they come from.
         let map = self.routes.map();
+        // Only the map tells where a job's records are, and which queues are held.
+        if map.shards == 0 {
+            return DueJobs::default();
+        }
         due.jobs
             .retain(|job| !is_held(&map.run_state, queue_and_type(&job.name).0));
         due

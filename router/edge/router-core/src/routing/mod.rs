@@ -49,6 +49,10 @@ const STALE_LEADER_GRACE: Duration = Duration::from_millis(250);
 /// How long an attempt waits before it first checks whether to give up, and between checks.
 pub const ATTEMPT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
+/// A starting node leads shards before it publishes its map. An empty map puts everything in shard 1, whose `not_found`
+/// would pass for the truth, and which would store what belongs elsewhere.
+const UNKNOWN_SHARD: ShardId = ShardId(u32::MAX);
+
 /// The first attempt of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Route {
@@ -125,8 +129,13 @@ impl ShardRouter {
         }
     }
 
+    /// Until the node has a map, returns a shard to which every request fails as unavailable.
     pub fn shard_of(&self, auction: &AuctionId) -> ShardId {
-        self.map.borrow().shard_of(auction.as_str())
+        let map = self.map.borrow();
+        if map.shards == 0 {
+            return UNKNOWN_SHARD;
+        }
+        map.shard_of(auction.as_str())
     }
 
     /// The shard's best known leader, or else its preferred leader.
@@ -166,6 +175,9 @@ impl ShardRouter {
 
     /// Chooses the node for a request's first attempt, which begins now.
     pub fn route(&self, shard: ShardId) -> Result<Route, RouteError> {
+        if shard == UNKNOWN_SHARD {
+            return Err(RouteError::Unavailable);
+        }
         let (epoch, reported) = (self.map.borrow().epoch, self.clocks.leader(shard));
         Ok(Route {
             shard,
