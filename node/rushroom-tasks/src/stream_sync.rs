@@ -120,6 +120,11 @@ impl StreamReporter {
         let mut hint = None;
         for attempt in 0_usize.. {
             let map = self.map.borrow().clone();
+            // An empty map names shard 1, whose refusal would be final.
+            if map.shards == 0 {
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            }
             let shard = placement::shard_of(command.auction.as_str(), map.shards);
             let replicas = map
                 .placement

@@ -49,6 +49,11 @@ impl ChatAdapter {
         placement::shard_of(auction.as_str(), self.map.borrow().shards)
     }
 
+    /// A starting node can host chats before it knows which shard each belongs to.
+    fn has_map(&self) -> bool {
+        self.map.borrow().shards > 0
+    }
+
     /// The chat epoch of a shard that this node leads.
     fn epoch(&self, shard: ShardId) -> Result<u64, PortError> {
         match self.leaders.get(shard) {
@@ -128,7 +133,9 @@ impl ChatAdapter {
 
     /// Closes the chats of shards that this node no longer leads.
     pub fn close_unled(&self) {
-        self.registry.retain(|auction| self.epoch(self.shard(auction)).is_ok());
+        if self.has_map() {
+            self.registry.retain(|auction| self.epoch(self.shard(auction)).is_ok());
+        }
     }
 
     /// Keeps the chats without subscribers within `max_bytes`, until it is aborted.
@@ -138,7 +145,9 @@ impl ChatAdapter {
         let is_finished = |auction: &AuctionId| self.local.moderation_settings(self.shard(auction), auction).is_none();
         loop {
             tokio::time::sleep(EVICTION_INTERVAL).await;
-            self.registry.evict_idle(max_bytes, is_finished);
+            if self.has_map() {
+                self.registry.evict_idle(max_bytes, is_finished);
+            }
         }
     }
 }

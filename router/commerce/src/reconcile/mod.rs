@@ -92,6 +92,9 @@ pub struct Report {
 #[erased::boxed]
 pub async fn step(cx: &Context, since_ms: u64, cursor: Cursor, report: &mut Report) -> Result<Option<Cursor>> {
     let cards = require_charges(cx)?;
+    if cx.ports.cluster.shard_count() == 0 {
+        return Err(Error::Unavailable("this node has no cluster map yet".into()));
+    }
     let next = match cursor.0 {
         Position::Charges(cursor) => {
             let page = cards.list_charges(since_ms, cursor.as_deref()).await?;
