@@ -269,7 +269,7 @@ test('the map stays readable with 128 shards and 20 nodes', { timeout: 120_000 }
   assert.equal(await page.locator('[data-action]').count(), 0, 'an auditor can change nothing');
   await page.waitForSelector('[data-hot-shard="41"]');
   const shed = await page.$$eval('[data-shedding]', (rows) => rows.map((row) => [...row.cells].map((cell) => cell.textContent).join('|')));
-  assert.deepEqual(shed, ['Node 2|18 ms|–|–|12|2,400|35|–', 'Node 3|11 ms|–|–|–|310|–|–']);
+  assert.deepEqual(shed, ['Node 2|18 ms|–|–|12|2,400|–|35|–', 'Node 3|11 ms|–|–|–|310|–|–|–']);
   await b.shot(page, 'cluster-large-dark-en-1280', { fullPage: true });
   await page.click('a[href$="stream=stream-10"]');
   await page.waitForSelector('[data-relay="3"] [data-relay="1"].cross-region [data-relay="22"] [data-relay="10"]');
