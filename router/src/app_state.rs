@@ -570,7 +570,7 @@ impl AppState {
     }
 }
 
-/// Starts the job runner again when the first map arrives or the run state changes, because that holds or releases queues.
+/// Restarts the job runner when the first map arrives or the run state changes, because that holds or releases queues.
 async fn run_jobs(
     commerce: Arc<Commerce>,
     admission: Controller,

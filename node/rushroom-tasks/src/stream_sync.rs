@@ -120,7 +120,7 @@ impl StreamReporter {
         let mut hint = None;
         for attempt in 0_usize.. {
             let map = self.map.borrow().clone();
-            // An empty map names shard 1, whose refusal would be final.
+            // An empty map hashes every auction to shard 1, which would reject the command for good.
             if map.shards == 0 {
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;

@@ -49,8 +49,8 @@ const STALE_LEADER_GRACE: Duration = Duration::from_millis(250);
 /// How long an attempt waits before it first checks whether to give up, and between checks.
 pub const ATTEMPT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A starting node leads shards before it publishes its map. An empty map puts everything in shard 1, whose `not_found`
-/// would pass for the truth, and which would store what belongs elsewhere.
+/// The shard of every id while the cluster map is empty, as on a starting node. The empty map hashes every id to
+/// shard 1, where a read would wrongly return `not_found` and a write would be misplaced.
 const UNKNOWN_SHARD: ShardId = ShardId(u32::MAX);
 
 /// The first attempt of a request.
