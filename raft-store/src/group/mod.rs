@@ -547,6 +547,17 @@ async fn publish_leadership(group: Arc<Group>, context: GroupContext) {
     let mut server = group.raft.server_metrics();
     let mut data = group.raft.data_metrics();
     let mut damage = group.replica.damage.subscribe();
+    let publish = |latest: Leadership| {
+        let changed = group.leadership.send_if_modified(|current| {
+            let changed = *current != latest;
+            *current = latest;
+            changed
+        });
+        if changed {
+            leadership_changes.send_modify(|count| *count += 1);
+            job_changes.send_modify(|count| *count += 1);
+        }
+    };
     loop {
         if damage.borrow_and_update().outcome.is_some() {
             damage_outcomes.send_modify(|count| *count += 1);
@@ -559,15 +570,7 @@ async fn publish_leadership(group: Arc<Group>, context: GroupContext) {
         if latest.elected && group.is_stalled() {
             (latest.elected, latest.leading, latest.leader) = (false, false, None);
         }
-        let changed = group.leadership.send_if_modified(|current| {
-            let changed = *current != latest;
-            *current = latest;
-            changed
-        });
-        if changed {
-            leadership_changes.send_modify(|count| *count += 1);
-            job_changes.send_modify(|count| *count += 1);
-        }
+        publish(latest);
         // The applied index changes constantly, so only a newly elected leader watches it.
         let waits = latest.elected && !latest.leading;
         let changed = tokio::select! {
@@ -584,11 +587,12 @@ async fn publish_leadership(group: Arc<Group>, context: GroupContext) {
             break;
         }
     }
-    group.leadership.send_modify(|latest| {
-        (latest.elected, latest.leading) = (false, false);
-        latest.leader = None;
+    publish(Leadership {
+        elected: false,
+        leading: false,
+        leader: None,
+        ..group.current_leadership()
     });
-    job_changes.send_modify(|count| *count += 1);
     if group.replica.damage.outcome().is_some() && group.shard != ShardId::META {
         // The host closes just this replica, as its peers have the data. A corrupt shard 0 is fatal for the node.
         damage_outcomes.send_modify(|count| *count += 1);
