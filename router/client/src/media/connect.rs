@@ -18,6 +18,12 @@ use webrtc::peer_connection::{
 
 /// Interval of the NACK generator.
 const NACK_INTERVAL: Duration = Duration::from_millis(20);
+/// The generator ignores the round trip, while the SFU waits 1, 2 and 4 round trips between the retransmissions of a
+/// packet. Requests must therefore last for 7 round trips: these 2 s allow for one of almost 300 ms.
+const NACKS_PER_PACKET: u16 = 100;
+/// How far behind the newest packet a missing one is still requested. Without RTX, a retransmission keeps its SRTP
+/// index, so the replay window must be as large.
+const REPAIR_WINDOW_PACKETS: u16 = 1024;
 /// How long a disconnected ICE connection may take to recover. Also bounds candidate gathering.
 pub(super) const ICE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often the received byte count is polled.
@@ -104,9 +110,9 @@ impl Connection {
         engine.register_codec(opus(), RtpCodecKind::Audio).map_err(failed)?;
         let sender_reports = SenderReports::default();
         let nack = NackGeneratorBuilder::new()
-            .with_size(1024)
+            .with_size(REPAIR_WINDOW_PACKETS)
             .with_interval(NACK_INTERVAL)
-            .with_max_nacks_per_packet(10);
+            .with_max_nacks_per_packet(NACKS_PER_PACKET);
         let registry = Registry::new()
             .with(Slot::NackGenerator, nack.build())
             .with(Slot::NackResponder, NackResponderBuilder::new().build())
@@ -119,6 +125,7 @@ impl Connection {
         let settings = SettingEngineBuilder::new()
             .with_multicast_dns_mode(rtc::ice::mdns::MulticastDnsMode::Disabled)
             .with_include_loopback_candidate(true)
+            .with_srtp_replay_protection_window(REPAIR_WINDOW_PACKETS.into())
             .with_ice_timeouts(
                 Some(Duration::from_secs(2)),
                 Some(ICE_TIMEOUT),
