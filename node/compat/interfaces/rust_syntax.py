@@ -5,7 +5,7 @@ from typing import Any
 from .snapshot import Json
 
 # The JSON format is unstable. This is the version of the toolchain in `rust-toolchain.toml`.
-FORMAT_VERSION = 57
+FORMAT_VERSION = 61
 
 PRELUDE = {
     *("Box", "Option", "Result", "String", "Vec"),
