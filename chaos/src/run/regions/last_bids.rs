@@ -6,7 +6,12 @@
 //!
 //! Every second duel is on lots with a limit for new bidders, so each of its bids first commits a reservation.
 
-use crate::run::{Recorder, testbed::Testbed, trade::api_options};
+use crate::run::{
+    Recorder,
+    marketplace::{OrderClient, OrderRequest},
+    testbed::Testbed,
+    trade::api_options,
+};
 use anyhow::{Context as _, Result};
 use client::{
     Api, BidError, Role, SeededRng, Socket, SocketOptions,
@@ -89,10 +94,11 @@ impl Duel {
         if self.has_limit {
             auction["bidder_level"] = "anyone".into();
         }
-        let url = format!("{}/api/v1/auctions", self.home.nodes()[0]);
-        let request = client::tls::http().no_proxy().build()?.post(url).bearer_auth(token);
-        let request = request.header("idempotency-key", &id).json(&auction);
-        request.send().await?.error_for_status()?;
+        let request = OrderRequest {
+            key: Some(id.clone()),
+            ..OrderRequest::post("auctions".into(), token, auction)
+        };
+        OrderClient::new(self.home.nodes())?.call(&request, 0).await?;
         Ok(id)
     }
 
