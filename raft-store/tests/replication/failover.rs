@@ -1,7 +1,7 @@
 //! Basic replication on real hosts: failover, restarts, catch-up by snapshot, read consistency and loss of the meta
 //! shard.
 
-use crate::common::{TestCluster, bid, change_request, command, open_auction};
+use crate::common::{TIMEOUT, TestCluster, bid, change_request, command, open_auction};
 use auction::Action;
 use placement::{MapChange, ShardId};
 use raft_store::{ChangeError, RaftOptions, ReadConsistency, ReadError};
@@ -195,4 +195,30 @@ async fn bidding_continues_without_the_meta_shard() {
     assert_eq!(*cluster.map(), *map);
     assert_eq!(bid(&cluster, shard, &auction, 8).await.outcome, Ok(()));
     cluster.wait_for_agreement(shard).await;
+}
+
+/// A task that works only while its node leads, such as the backup's patrol, must learn that the replica has stopped.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn watchers_are_notified_when_a_leading_replica_stops() {
+    let mut cluster = TestCluster::start_three(1).await;
+    let mut leader = None;
+    let has_leader = |cluster: &TestCluster| {
+        leader = cluster.leader_of(ShardId::META);
+        leader.is_some()
+    };
+    cluster.wait_until("the meta shard has a leader", has_leader).await;
+    let leader = leader.unwrap();
+    let host = cluster.running[&leader].host.clone();
+    let mut changes = host.leadership_changes();
+    let leads_meta = || {
+        let mut leaders = host.leaders().into_iter();
+        leaders.any(|(shard, _, leader)| shard == ShardId::META && leader == Some(host.node()))
+    };
+    let watcher = async {
+        while leads_meta() {
+            changes.changed().await.unwrap();
+        }
+    };
+    let (notified, ()) = tokio::join!(tokio::time::timeout(TIMEOUT, watcher), cluster.crash(leader));
+    assert!(notified.is_ok(), "the watcher was not notified");
 }
