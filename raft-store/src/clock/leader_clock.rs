@@ -163,6 +163,10 @@ pub struct LeaderClock {
     stalls: Vec<ClockStall>,
     /// Total stall time in this epoch, declared or not.
     stalled_total: u64,
+    /// The `top` of the last read.
+    top: ShardTime,
+    /// Stall time since `top` was applied, including any that earlier epochs counted.
+    stalled_since_top: u64,
     stall_ratio: StallRatio,
     #[cfg(test)]
     pub(crate) mutant: Option<ClockMutant>,
@@ -231,6 +235,8 @@ impl LeaderClock {
             stalled_at: base,
             stalls: Vec::new(),
             stalled_total: lost,
+            top: base,
+            stalled_since_top: lost,
             stall_ratio: StallRatio {
                 since: mono.saturating_add(options.grace_ms),
                 stalled_before: lost,
@@ -255,6 +261,10 @@ impl LeaderClock {
     fn advance(&mut self, mono: u64, top: ShardTime, stall_matters: bool, step_ms: u64) -> ShardTime {
         if mono < self.grace_until {
             return self.reading;
+        }
+        if top != self.top {
+            self.top = top;
+            self.stalled_since_top = 0;
         }
         let passed = mono.saturating_sub(self.last_read_at.max(self.running_since()));
         #[cfg(test)]
@@ -302,6 +312,7 @@ impl LeaderClock {
     fn record_stall(&mut self, lost: u64) {
         self.stalled_at = self.reading;
         self.stalled_total += lost;
+        self.stalled_since_top += lost;
         #[cfg(test)]
         if self.mutant == Some(ClockMutant::StallsNotSummed) && lost <= self.options.stall_threshold_ms {
             return;
@@ -386,8 +397,14 @@ impl LeaderClock {
         std::mem::take(&mut self.stalls)
     }
 
-    /// Subtracts `ms` of stall time that the previous epoch already counted. That epoch ended without advancing `top`,
-    /// so both measure from the same instant. Only the totals change, because the log has not recorded that stall yet.
+    /// The stall time since `top` was applied, which an epoch that starts at `top` measures again.
+    #[must_use]
+    pub fn stalled_since_ms(&self, top: ShardTime) -> u64 {
+        if top == self.top { self.stalled_since_top } else { 0 }
+    }
+
+    /// Subtracts `ms` of stall time that an earlier epoch already counted: its `stalled_since_ms` for this epoch's base.
+    /// Only the totals change, because the log has not recorded that stall yet.
     pub fn discount_stall(&mut self, ms: u64) {
         self.stalled_total = self.stalled_total.saturating_sub(ms);
         self.stall_ratio.stalled_before = self.stalled_total;

@@ -401,13 +401,7 @@ impl<'a> LeaderLoop<'a> {
             leader.end_epoch(&unproposed, &mut self.out);
             let stalled = leader.clock().stalled_total_ms();
             self.shared.past_stall_ms.fetch_add(stalled, Ordering::Relaxed);
-            let mut counted_stall = self.shared.counted_stall.lock();
-            *counted_stall = match *counted_stall {
-                _ if top != leader.clock().base() => (top, 0),
-                (stalled_at, counted) if stalled_at == top => (top, counted + stalled),
-                _ => (top, stalled),
-            };
-            drop(counted_stall);
+            *self.shared.counted_stall.lock() = (top, leader.clock().stalled_since_ms(top));
             let id = leader.id();
             tracing::info!(
                 shard = self.shared.shard.0,

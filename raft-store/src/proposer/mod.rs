@@ -141,8 +141,8 @@ struct ProposerShared {
     past_stall_ms: AtomicU64,
     /// The admission level, an `AdmissionLevel`.
     admission_level: AtomicU8,
-    /// The `top` at which recent epochs ended without advancing it, and their stall time. The next epoch at that `top`
-    /// measures from the same instant and subtracts this, or repeated elections would count one outage many times.
+    /// The `top` at which the last epoch ended, and the stall time counted since it was applied. The next epoch at that
+    /// `top` measures from the same instant and subtracts this, or each election would count the outage again.
     counted_stall: Mutex<(ShardTime, u64)>,
     stop: CancellationToken,
 }

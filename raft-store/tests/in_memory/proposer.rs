@@ -284,6 +284,31 @@ async fn clock_stall_is_counted_once_across_epochs() {
     );
 }
 
+/// A leader counts the outage that deposes it. If it is elected again, its new epoch measures the same outage.
+#[tokio::test(start_paused = true)]
+async fn clock_stall_is_counted_once_when_the_stalled_leader_is_elected_again() {
+    const OUTAGE: Duration = Duration::from_secs(10);
+    let (log, proposer) = live().await;
+    let lamp = id("lamp");
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    *log.fault.lock() = Some(Fault::Stall);
+    let deposed = async {
+        tokio::time::sleep(OUTAGE).await;
+        log.set_leadership(follows(2));
+    };
+    tokio::join!(proposer.submit(bid(&lamp, "ann", "b", 150)), deposed);
+    *log.fault.lock() = None;
+    *log.received_at.lock() = std::time::Instant::now().checked_sub(OUTAGE);
+    log.set_leadership(leads(3));
+    submit_until_verdict(&proposer, bid(&lamp, "ann", "b", 150)).await;
+    let stalled = proposer.stalled_total_ms();
+    let outage = OUTAGE.as_millis() as u64;
+    assert!(
+        (outage..outage + 2_000).contains(&stalled),
+        "{stalled} ms of one outage"
+    );
+}
+
 #[tokio::test(start_paused = true)]
 async fn losing_leadership_fails_all_pending_commands() {
     let (log, proposer) = live().await;
