@@ -53,7 +53,7 @@ async fn names(archive: &Archive, list: &str, after: Option<Cursor>, limit: usiz
 /// The backend's list of the auctions whose titles have a word.
 fn word_list(archive: &Archive, word: &str) -> String {
     if archive.is_shared() {
-        return format!("word/{word}");
+        return format!("word/{}", TextQuery::parse(word).lookups()[0]);
     }
     let search = Search {
         text: word.into(),
@@ -125,11 +125,7 @@ async fn check(archive: &Archive) {
     // Last, because an embedded archive's indexer deletes the events.
     archive.update_index().await.unwrap();
     assert_eq!(names(archive, &hundreds_list(archive), None, 2).await, ["a119", "a118"]);
-    assert_eq!(names(archive, &word_list(archive, "a040"), None, 99).await, ["a040"]);
-    // A shared archive lists candidates by prefix, which the caller narrows to whole numbers.
-    let by_prefix = names(archive, &word_list(archive, "a04"), None, 99).await;
-    assert_eq!(by_prefix.len(), if archive.is_shared() { 10 } else { 0 });
-    assert_eq!(names(archive, &word_list(archive, "none"), None, 9).await.len(), 0);
+    check_words(archive).await;
     assert_eq!(archive.checkpoint(3).await.unwrap(), Checkpoint::default());
     let checkpoint = Checkpoint {
         index_version: INDEX_VERSION,
@@ -145,6 +141,21 @@ async fn check(archive: &Archive) {
         assert_eq!(names(archive, "live", None, 9).await, ["a007", "long"]);
         assert_eq!(archive.summary("a001").await.unwrap().unwrap().phase, Phase::Closed);
     }
+}
+
+/// A number matches only whole. A shared archive lists the candidates of a prefix, which its caller narrows.
+async fn check_words(archive: &Archive) {
+    let by_number = names(archive, &word_list(archive, "a040"), None, 99).await;
+    let by_prefix = names(archive, &word_list(archive, "a04"), None, 99).await;
+    if archive.is_shared() {
+        let candidates: Vec<String> = (40..50).rev().map(|n| format!("a{n:03}")).collect();
+        assert_eq!(by_number, candidates);
+        assert_eq!(by_prefix, candidates);
+    } else {
+        assert_eq!(by_number, ["a040"]);
+        assert_eq!(by_prefix.len(), 0);
+    }
+    assert_eq!(names(archive, &word_list(archive, "none"), None, 9).await.len(), 0);
 }
 
 /// Reads events across row and partition boundaries.
