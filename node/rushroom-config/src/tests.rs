@@ -346,6 +346,12 @@ fn initial_members_are_validated() {
         &[],
         &["cluster.initial_members (file:3)"],
     );
+    // Rows that are joined by a comma would otherwise be one row with the fields of the last.
+    check(
+        &format!("{secret}initial_members = ['{a},{b}']"),
+        &[],
+        &["cluster.initial_members (file:3)"],
+    );
 }
 
 #[test]

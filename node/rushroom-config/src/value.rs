@@ -317,10 +317,15 @@ pub fn parse_member(line: &str) -> Result<Node, String> {
         http: String::new(),
         trunk: String::new(),
     };
+    let mut keys = Vec::new();
     for field in line.split_whitespace() {
         let (key, value) = field
             .split_once('=')
             .ok_or_else(|| format!("`{field}` in `{line}` is not key=value"))?;
+        if keys.contains(&key) {
+            return Err(format!("`{line}` has `{key}=` twice; separate members with `;`"));
+        }
+        keys.push(key);
         match key {
             "id" => node.id = NodeId(u64::parse(value)?),
             "weight" => node.weight = u32::parse(value)?,
