@@ -12,7 +12,7 @@
 //!   staff      the staff's changes of a seller's balance    pages      payment pages as the usual way to pay
 //!   tax        quotes, and a tax service's records          bank       payouts by bank file
 //!   restores   hands every sale over again after a restore  old_data   the hook that `migration` installs
-//!   migration  the data of older releases
+//!   migration  the data of older releases                   lost_jobs  schedules an order's missing jobs again
 //! ```
 //!
 //! Below them, the stored order and its money:
@@ -52,6 +52,7 @@ pub mod guests;
 pub mod handover;
 mod jobs;
 pub mod lists;
+pub mod lost_jobs;
 pub mod migration;
 pub mod offers;
 pub mod old_data;
@@ -96,6 +97,7 @@ pub fn register(registry: &mut Registry) {
     guests::register(registry);
     handover::register(registry);
     lists::register(registry);
+    lost_jobs::register(registry);
     migration::register(registry);
     offers::register(registry);
     operations::register(registry);

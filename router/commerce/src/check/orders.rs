@@ -1,4 +1,4 @@
-//! The invariants that start from a seller's order: its auctions, the staff's queue and the lists of unread threads.
+//! The invariants that start from a seller's order: its auctions and jobs, the staff's queue and the unread threads.
 
 use super::{
     auctions::closed_job,
@@ -18,18 +18,20 @@ use commerce_orders::{
     },
     close::{closing_hash, is_sold},
     handover::realign_sale,
+    lost_jobs,
     records::{LineRef, Sale},
 };
 use commerce_types::error::{Error, Result};
 use order_model::{LineState, Order};
 
-/// Each live line is the current offer of a sold auction, and its buyer's partition agrees with it.
+/// The order has its jobs. Each live line is the current offer of a sold auction, and its buyer's partition agrees.
 pub(super) async fn order<'a>(reader: &Reader<'a>, seller: &Id, name: &str) -> Result<Vec<Suspect<'a>>> {
     let Some(stored) = reader.records.get::<Order>(seller, name).await? else {
         return Ok(Vec::new());
     };
     let order = stored.value;
     let mut suspects = parts::of_order(reader, &order, stored.version).await?;
+    suspects.extend(jobs_of_order(reader, &order, stored.version).await?);
     for line in 0..order.lines.len() {
         let (sale, purchase) = tokio::try_join!(
             sale_of_line(reader, &order, line),
@@ -40,6 +42,24 @@ pub(super) async fn order<'a>(reader: &Reader<'a>, seller: &Id, name: &str) -> R
     let outcomes = buyers::outcomes_of_order(reader, &order).await?;
     suspects.extend(outcomes);
     Ok(suspects)
+}
+
+async fn jobs_of_order<'a>(reader: &Reader<'a>, order: &Order, version: u64) -> Result<Option<Suspect<'a>>> {
+    let missing = lost_jobs::find(&reader.records, order).await?;
+    let Some(line) = order.lines.first().filter(|_| !missing.is_empty()) else {
+        return Ok(None);
+    };
+    let object = buyers::order_object(&line.auction, line.offer);
+    let description = format!("It waits for jobs that are not scheduled: {}.", missing.join(", "));
+    let remedy = Remedy::repair(
+        "Schedule the jobs, which then make any charge, payout or refund that is due.",
+        lost_jobs::reschedule(reader.cx, order.seller.clone(), order.id),
+    );
+    let mut suspect = Suspect::new(Code::OrderJobMissing, object, description, remedy).at_version(version);
+    for job in missing {
+        suspect = suspect.unless_job(&order.seller, job);
+    }
+    Ok(Some(suspect))
 }
 
 async fn sale_of_line<'a>(reader: &Reader<'a>, order: &Order, at: usize) -> Result<Option<Suspect<'a>>> {

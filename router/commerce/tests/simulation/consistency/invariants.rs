@@ -26,6 +26,7 @@ use commerce::{
 };
 use marketplace::{
     account::{AccountOp, Relations},
+    outbox::{ACCOUNT_CHANGED, queue_and_type},
     record::{Change, RecordCommit, RecordWrite},
 };
 use serde_json::{Value, json};
@@ -285,7 +286,9 @@ fn accounts_are_repaired() {
     repairs(Code::InactiveSellerSelling, async |world, _| {
         let reason = Some("fraud".into());
         world.account(&id(SELLER), AccountOp::Ban { reason }).unwrap();
-        clear(world, "job", SELLER);
+        let jobs: Vec<_> = world.state().of_kind("job").cloned().collect();
+        let ban = jobs.iter().find(|job| queue_and_type(&job.name).1 == ACCOUNT_CHANGED);
+        write(world, "job", &id(SELLER), &ban.unwrap().name, Change::Delete);
     });
     repairs(Code::GuestClaimMismatch, async |world, _| {
         put(world, "claimed_guest", &id("m-ann"), CLAIM.0, json!({}));

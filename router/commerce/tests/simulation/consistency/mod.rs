@@ -3,6 +3,7 @@
 mod cuts;
 mod identities;
 mod invariants;
+mod lost_jobs;
 mod restores;
 mod sums;
 

@@ -45,7 +45,9 @@ fn with_config(config: Config, script: impl AsyncFnOnce(&World)) {
         world.save_wallet(&id(BUYER), "good");
         script(world).await;
         assert_settled(world).await;
-        assert!(!codes(&consistency::check(world).await).contains(&Code::LedgerMismatch));
+        let found = codes(&consistency::check(world).await);
+        let unexpected = [Code::LedgerMismatch, Code::OrderJobMissing];
+        assert!(found.is_disjoint(&unexpected.into()), "{found:?}");
     });
 }
 

@@ -100,10 +100,12 @@ fn run_alone(scenario: Scenario, mut config: Config) -> Arc<World> {
         wind_down(world).await;
         if world.config.mutant.is_none() {
             let found = codes(&check(world).await);
-            assert!(
-                found.is_disjoint(&[Code::ExposureMismatch, Code::UpcomingPayoutsMismatch].into()),
-                "{found:?}"
-            );
+            let unexpected = [
+                Code::ExposureMismatch,
+                Code::UpcomingPayoutsMismatch,
+                Code::OrderJobMissing,
+            ];
+            assert!(found.is_disjoint(&unexpected.into()), "{found:?}");
         }
     })
 }
