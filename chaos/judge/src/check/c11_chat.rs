@@ -3,7 +3,7 @@
 //! `cseq` numbers the messages of a `chat_epoch`. A joining viewer receives the latest messages and then every new one,
 //! so `cseq` is consecutive within a connection and epoch. A new leader starts a new epoch. Chat is not durable, so
 //! messages may be lost between epochs. A gap after a snapshot is also allowed: it means that the viewer had fallen
-//! behind.
+//! behind. So is the gap that an edge leaves when it drops a retried message which the new leader has numbered again.
 
 use super::CheckResult;
 use crate::{
@@ -14,10 +14,15 @@ use std::collections::{BTreeMap, HashMap};
 
 /// Position of a message: (auction, epoch, cseq).
 type Position<'h> = (&'h str, u64, u64);
+/// The first delivery of each message.
+type Messages<'h> = BTreeMap<Position<'h>, (&'h ViewerEvent, Location)>;
+/// When the sending of each (auction, id) began and ended.
+type Sends<'h> = HashMap<(&'h str, &'h str), (Nanos, Nanos, Location)>;
 
 pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
     let mut out = CheckResult::new("C11", "chat keeps its order");
-    let mut messages: BTreeMap<Position<'_>, (&ViewerEvent, Location)> = BTreeMap::new();
+    let mut messages = Messages::new();
+    let mut jumps = Vec::new();
     let mut newest: HashMap<(u64, u64, &str), (Position<'_>, bool, Location)> = HashMap::new();
     for (evt, location) in &index.events {
         if evt.ty == "snap" {
@@ -46,32 +51,57 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
             && before.1 == position.1
             && (position.2 <= before.2 || (position.2 > before.2 + 1 && !gap_allowed))
         {
-            out.fail(
-                format!(
-                    "{}: viewer {} received message {} after {}",
-                    evt.a, evt.p, position.2, before.2
-                ),
-                vec![at, *location],
-            );
+            jumps.push((evt.p, before, position, vec![at, *location]));
         }
     }
-    check_fifo(index, &messages, &mut out);
+    let sent = sends(index);
+    for (viewer, before, after, locations) in jumps {
+        if after <= before || !skips_only_repeats(&messages, &sent, before, after) {
+            let why = format!(
+                "{}: viewer {viewer} received message {} after {}",
+                after.0, after.2, before.2
+            );
+            out.fail(why, locations);
+        }
+    }
+    check_fifo(&sent, &messages, &mut out);
     out
 }
 
-/// Checks per sender and epoch that messages which were not sent concurrently appear in sending order.
-fn check_fifo(
-    index: &HistoryIndex<'_>,
-    messages: &BTreeMap<Position<'_>, (&ViewerEvent, Location)>,
-    out: &mut CheckResult,
-) {
-    let mut sent: HashMap<(&str, &str), (Nanos, Nanos, Location)> = HashMap::new();
+fn sends<'h>(index: &HistoryIndex<'h>) -> Sends<'h> {
+    let mut sent = Sends::new();
     for op in index.ops.iter().filter(|op| op.inv.f == "chat") {
         let Some(idem) = op.inv.idem.as_deref() else { continue };
         // A message with an unknown outcome is still in flight, so it is concurrent with every later one.
         let done = op.ok().or(op.fail()).map_or(Nanos::MAX, |ret| ret.t);
         sent.entry((&op.inv.a, idem)).or_insert((op.inv.t, done, op.inv_at));
     }
+    sent
+}
+
+/// Whether the messages between two positions of one epoch repeat messages of earlier epochs. One that no viewer has
+/// received must be explained by an earlier message that was still being sent when the epoch began.
+fn skips_only_repeats<'h>(
+    messages: &Messages<'h>,
+    sent: &Sends<'h>,
+    before: Position<'h>,
+    after: Position<'h>,
+) -> bool {
+    let (auction, epoch, _) = after;
+    let in_range = |from, to| messages.range(from..to).map(|(_, (evt, _))| *evt);
+    let earlier = || in_range((auction, 0, 0), (auction, epoch, 0));
+    let is_repeat = |evt: &&ViewerEvent| earlier().any(|old| (&old.idem, &old.bidder) == (&evt.idem, &evt.bidder));
+    let skipped: Vec<_> = in_range((auction, epoch, before.2 + 1), after).collect();
+    let unreceived = after.2 - before.2 - 1 - skipped.len() as u64;
+
+    let began = in_range((auction, epoch, 0), after).map(|evt| evt.t).min();
+    let sends = earlier().filter_map(|old| sent.get(&(auction, old.idem.as_deref()?)));
+    let in_flight = sends.filter(|(_, done, _)| Some(*done) > began).count();
+    skipped.iter().all(is_repeat) && unreceived <= in_flight as u64
+}
+
+/// Checks per sender and epoch that messages which were not sent concurrently appear in sending order.
+fn check_fifo(sent: &Sends<'_>, messages: &Messages<'_>, out: &mut CheckResult) {
     let mut newest: HashMap<(&str, u64, &str), (Nanos, Location)> = HashMap::new();
     for ((a, epoch, _), (evt, location)) in messages {
         let (Some(idem), Some(from)) = (evt.idem.as_deref(), evt.bidder.as_deref()) else {
@@ -144,6 +174,35 @@ mod tests {
             ),
         ] {
             assert_eq!(failed(seen), fails, "{what}");
+        }
+    }
+
+    /// Viewer 1 receives `m1` in epoch 1, and then skips message 2 of epoch 2, which viewer 2 may receive.
+    #[test]
+    fn only_the_repeat_of_an_earlier_epochs_message_may_be_skipped() {
+        let message = |t: u64, viewer: u64, epoch: u64, cseq: u64, id: &str| {
+            serde_json::json!({
+                "k": "evt", "t": t, "p": viewer, "a": "x", "ty": "chat", "bidder": "b",
+                "chat_epoch": epoch, "cseq": cseq, "idem": id,
+            })
+        };
+        for (skipped, confirmed_at, is_reported) in [
+            (Some("m1"), 3, false),
+            (Some("other"), 9, true),
+            (None, 9, false),
+            (None, 3, true),
+        ] {
+            let mut records = vec![
+                serde_json::json!({"k": "inv", "t": 1, "p": 3, "op": 1, "f": "chat", "a": "x", "idem": "m1"}),
+                serde_json::json!({"k": "ret", "t": confirmed_at, "p": 3, "op": 1, "st": "ok"}),
+                message(2, 1, 1, 7, "m1"),
+                message(4, 1, 2, 1, "m2"),
+                message(5, 1, 2, 3, "m3"),
+            ];
+            records.extend(skipped.map(|id| message(6, 2, 2, 2, id)));
+            let history = History::of(&serde_json::from_value::<Vec<_>>(records.into()).unwrap());
+            let findings = check(&HistoryIndex::of(&history)).findings;
+            assert_eq!(!findings.is_empty(), is_reported, "{skipped:?}, {confirmed_at}");
         }
     }
 
