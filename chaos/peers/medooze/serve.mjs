@@ -4,12 +4,16 @@
 // One endpoint, so one UDP port and one media thread, as Medooze is meant to be run for one stream. The answer's `setup:active`
 // and the order of calls are its own demonstration's.
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import medooze from 'medooze-media-server'
 import semantic from 'semantic-sdp'
+
+// The addon loads only in the Node.js that ../install built it for.
+const runtime = realpathSync(new URL('../medooze-node/bin/node', import.meta.url))
+if (process.execPath !== runtime) process.execve(runtime, [runtime, import.meta.filename])
+const { default: medooze } = await import('medooze-media-server')
 
 const CODECS = { video: { codecs: ['vp8'], rtx: true, rtcpfbs: [{ id: 'nack' }, { id: 'nack', params: ['pli'] }] }, audio: { codecs: ['opus'] } }
 
