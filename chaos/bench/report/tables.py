@@ -256,22 +256,25 @@ def peer_cpu(figures: Figures, peer: str) -> str:
     return peer_cell(f"{{ratio_{peer.lower()}}}", figures, SFU_PEERS[peer])
 
 
+def viewer_memory(figures: Figures) -> str:
+    """The growth of the resident set, which is 0 if the server freed more memory than its viewers took."""
+    return f"{number(kib)} KiB" if (kib := figures.get("kib_per_viewer")) else "no result"
+
+
 def sfu_table(results: Results) -> str:
     rows = []
     if result := results.get("media"):
         figures = result.figures
         peers = {peer: with_prefix(figures, f"{peer.lower()}_") for peer in SFU_PEERS}
-        memory = "{kib_per_viewer} KiB"
         first_frame = "{first_frame_ms_p50} ms"
         ours = [
             f"1 ({number(100 * figures['cpu_per_viewer_second'])}% of a core)",
-            fill(memory, figures),
+            viewer_memory(figures),
             judged(first_frame, figures, at_most=min(peer.get("first_frame_ms_p50", inf) for peer in peers.values())),
         ]
         rows.append(["Rushroom", *ours])
         for peer, theirs in peers.items():
-            cells = [peer_cell(template, theirs) for template in (memory, first_frame)]
-            rows.append([peer, peer_cpu(figures, peer), *cells])
+            rows.append([peer, peer_cpu(figures, peer), viewer_memory(theirs), peer_cell(first_frame, theirs)])
     header = [
         "CPU per viewer, relative to ours",
         "Memory per viewer",

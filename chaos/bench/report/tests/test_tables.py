@@ -64,6 +64,11 @@ class TablesTest(unittest.TestCase):
         self.assertIn("| str0m | 9 |", blocks["sfus"])
         self.assertIn("janus_failed", blocks["runs"])
 
+    def test_memory_that_did_not_grow_is_no_result(self) -> None:
+        for kib, cell in [(0.0, "no result"), (60, "60 KiB")]:
+            text = tables.sfu_table(published_with("media", kib_per_viewer=kib))
+            self.assertIn(f"of a core) | {cell} |", text)
+
     def test_a_pause_does_not_hide_a_longer_total_than_livekits(self) -> None:
         figures = {
             f"{prefix}single_2m_{key}_percent": value
