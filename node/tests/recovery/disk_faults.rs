@@ -12,6 +12,7 @@
 
 use crate::common::{Cluster, TIMEOUT, admin_json, auction, create_users, http, wait_for_readyz};
 use client::{Api, wire::NewAuction};
+use futures_util::future::join_all;
 use serde_json::Value;
 use std::{
     path::{Path, PathBuf},
@@ -218,17 +219,18 @@ async fn status_reports_an_outage_while_two_disks_hang() {
     cluster.assert_no_panic();
 }
 
-/// Fills the WAL by creating drafts with long descriptions.
+/// Fills the WAL by creating drafts with long descriptions. They are concurrent, because a busy machine cannot commit
+/// enough of them one by one before the test's timeout.
 async fn fill(seller: &Api, from: usize, n: usize) {
-    let text = "x".repeat(3_000);
-    for draft in from..from + n {
+    let creations = (from..from + n).map(async |draft| {
         let draft = NewAuction {
-            description: Some(text.clone()),
+            description: Some("x".repeat(3_000)),
             ..auction(&format!("draft-{draft}"), 60_000)
         };
         // Errors are expected once the disk is full.
         let _ = seller.create(&draft).await;
-    }
+    });
+    join_all(creations).await;
 }
 
 /// Asserts that a bid is refused with `disk_full` and a `Retry-After` header.
@@ -339,10 +341,9 @@ async fn a_node_restarts_on_a_full_disk() {
     std::fs::write(&full, "").unwrap();
     cluster.spawn(2);
     wait_for_readyz(&cluster.nodes[2], 503, "its reserve in use").await;
-    // Its replicas need both peers until they have leaders again.
-    let url = format!("{}/readyz", cluster.nodes[2].http);
-    let readiness = async || http::get(&url).await.unwrap().text().await.unwrap();
-    wait_for(readiness, |body| !body.contains("has no leader")).await;
+    // Its replicas need both peers until they have leaders again, and then the disk is its only problem.
+    let readiness = async || get(&cluster.nodes[2].http, "/readyz").await.2;
+    wait_for(readiness, |state| state["reasons"].as_array().unwrap().len() == 1).await;
     // The bid commits only if the node with the full disk acknowledges it.
     cluster.kill(&[1]);
     let bidder = api_as(&cluster, 0, &bidders[0]).pinned(0);
