@@ -52,7 +52,7 @@ const EDGES: u64 = 2;
 const BOOT_DEADLINE_MS: u64 = 10_000;
 /// Delay before the final scrub for bit rot.
 const SCRUB_DELAY_MS: u64 = 1_000;
-/// How long the workload continues after all faults have ended.
+/// How long the workload continues after all faults have ended, provided that a bid has been accepted by then.
 const HEALED_MS: u64 = 2_000;
 /// Deadline for all commands to complete and all auctions to close, allowing for extensions and pauses.
 const LIVENESS_DEADLINE_MS: u64 = 30_000;
@@ -265,6 +265,10 @@ impl Simulation {
         // The replica with bit rot may not have been open for the first scrub.
         crate::faults::nemesis::scrub(&self.cluster);
         self.run_for(HEALED_MS)?;
+        // At a distance, the faults can follow each other faster than the shards recover, so that no bid gets through.
+        self.run_until(LIVENESS_DEADLINE_MS, "S1: waiting for an accepted bid", |simulation| {
+            simulation.workload.accepted_bids.load(Ordering::Relaxed) > 0
+        })?;
         *self.workload.stage.lock() = WorkloadStage::Draining;
         self.run_until(
             LIVENESS_DEADLINE_MS,

@@ -68,6 +68,8 @@ pub(crate) struct Workload {
     pub(crate) knowledge: ClientKnowledge,
     /// Number of commands that have no verdict yet.
     pub(crate) pending: AtomicU64,
+    /// Number of bids whose clients have received an acceptance.
+    pub(crate) accepted_bids: AtomicU64,
     /// Number of nodes in the cluster. Their ids are `1..=nodes`.
     pub(crate) nodes: AtomicU64,
 }
@@ -83,6 +85,7 @@ impl Workload {
             known: Mutex::default(),
             knowledge: ClientKnowledge::default(),
             pending: AtomicU64::new(0),
+            accepted_bids: AtomicU64::new(0),
             nodes: AtomicU64::new(nodes),
         })
     }
@@ -276,7 +279,9 @@ impl SimClient {
                 ..Invocation::default()
             };
             let command = self.command(&auction, id, Action::Bid { amount });
-            self.submit_until_verdict(inv, command).await;
+            if self.submit_until_verdict(inv, command).await.outcome.is_ok() {
+                self.workload.accepted_bids.fetch_add(1, Ordering::Relaxed);
+            }
         }
     }
 
