@@ -42,7 +42,8 @@ fn required_jobs(order: &Order, now_ms: u64) -> Result<Vec<RecordWrite>> {
     if !order.pending_authorizations().is_empty() {
         writes.push(scheduling_write(&CollectPayments { order: order.id }, now_ms)?);
     }
-    if !order.ready_transfers().is_empty() {
+    // This job also funds a refund that has waited for the seller's money until its deadline.
+    if !order.ready_transfers().is_empty() || order.next_advance_ms().is_some() {
         writes.push(scheduling_write(&MakeTransfers { order: order.id }, now_ms)?);
     }
     Ok(writes)

@@ -14,13 +14,16 @@ use commerce::{
 
 const BUYER: &str = "m-ann";
 
-fn with_open_lot(script: impl AsyncFnOnce(&World, &Id)) {
-    let config = Config {
+fn config() -> Config {
+    Config {
         has_provider: true,
         has_cards: true,
         new_seller_delay_ms: HOUR_MS,
         ..Config::scripted(5)
-    };
+    }
+}
+
+fn with_open_lot(config: Config, script: impl AsyncFnOnce(&World, &Id)) {
     simulate(config, async |world| {
         register_users(world).await;
         world.onboard(SELLER);
@@ -48,7 +51,7 @@ async fn drop_jobs_and_repair(world: &World, lot: &Id, job_type: &str) {
 
 #[test]
 fn an_unpaid_order_expires() {
-    with_open_lot(async |world, lot| {
+    with_open_lot(config(), async |world, lot| {
         buy(world, lot, BUYER).await;
         drop_jobs_and_repair(world, lot, "order.expire").await;
         assert_eq!(line(world, lot).state(), LineState::Canceled);
@@ -57,7 +60,7 @@ fn an_unpaid_order_expires() {
 
 #[test]
 fn a_pending_charge_is_collected_once() {
-    with_open_lot(async |world, lot| {
+    with_open_lot(config(), async |world, lot| {
         world.save_wallet(&id(BUYER), "good");
         world.state().processor.is_down = true;
         buy(world, lot, BUYER).await;
@@ -69,7 +72,7 @@ fn a_pending_charge_is_collected_once() {
 
 #[test]
 fn a_due_payout_is_released() {
-    with_open_lot(async |world, lot| {
+    with_open_lot(config(), async |world, lot| {
         world.save_wallet(&id(BUYER), "good");
         buy(world, lot, BUYER).await;
         act(world, SELLER, lot, ship(1, None)).await;
@@ -82,12 +85,33 @@ fn a_due_payout_is_released() {
 
 #[test]
 fn a_requested_refund_is_made() {
-    with_open_lot(async |world, lot| {
+    with_open_lot(config(), async |world, lot| {
         world.save_wallet(&id(BUYER), "good");
         buy(world, lot, BUYER).await;
         world.state().processor.is_down = true;
         act(world, SELLER, lot, Action::Refund).await;
         sleep_ms(SETTLE_MS).await;
+        drop_jobs_and_repair(world, lot, "order.transfer").await;
+        assert_eq!(line(world, lot).state(), LineState::Refunded);
+    });
+}
+
+#[test]
+fn a_refund_that_waits_for_the_sellers_money_is_made_after_its_deadline() {
+    let config = Config {
+        has_policy: true,
+        ..config()
+    };
+    with_open_lot(config, async |world, lot| {
+        world.save_wallet(&id(BUYER), "good");
+        buy(world, lot, BUYER).await;
+        act(world, SELLER, lot, ship(1, None)).await;
+        act(world, BUYER, lot, Action::ConfirmDelivery).await;
+        sleep_ms(2 * HOUR_MS).await;
+        world.with_processor(|processor| processor.withdraw(&id(SELLER)));
+        act(world, SELLER, lot, Action::RefundInFull).await;
+        sleep_ms(SETTLE_MS).await;
+        assert_eq!(line(world, lot).state(), LineState::RefundDue);
         drop_jobs_and_repair(world, lot, "order.transfer").await;
         assert_eq!(line(world, lot).state(), LineState::Refunded);
     });
