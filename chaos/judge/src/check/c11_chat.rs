@@ -10,7 +10,7 @@ use crate::{
     history::{Location, Nanos, ViewerEvent},
     index::HistoryIndex,
 };
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Position of a message: (auction, epoch, cseq).
 type Position<'h> = (&'h str, u64, u64);
@@ -55,8 +55,9 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         }
     }
     let sent = sends(index);
+    let mut excused = BTreeSet::new();
     for (viewer, before, after, locations) in jumps {
-        if after <= before || !skips_only_repeats(&messages, &sent, before, after) {
+        if after <= before || !skips_only_repeats(&messages, &sent, &mut excused, before, after) {
             let why = format!(
                 "{}: viewer {viewer} received message {} after {}",
                 after.0, after.2, before.2
@@ -80,10 +81,12 @@ fn sends<'h>(index: &HistoryIndex<'h>) -> Sends<'h> {
 }
 
 /// Whether the messages between two positions of one epoch repeat messages of earlier epochs. One that no viewer has
-/// received must be explained by an earlier message that was still being sent when the epoch began.
+/// received must be explained by an earlier message that was still being sent when the epoch began. Each such message
+/// explains one position of an epoch, so `excused` collects the positions of all gaps.
 fn skips_only_repeats<'h>(
     messages: &Messages<'h>,
     sent: &Sends<'h>,
+    excused: &mut BTreeSet<Position<'h>>,
     before: Position<'h>,
     after: Position<'h>,
 ) -> bool {
@@ -91,13 +94,19 @@ fn skips_only_repeats<'h>(
     let in_range = |from, to| messages.range(from..to).map(|(_, (evt, _))| *evt);
     let earlier = || in_range((auction, 0, 0), (auction, epoch, 0));
     let is_repeat = |evt: &&ViewerEvent| earlier().any(|old| (&old.idem, &old.bidder) == (&evt.idem, &evt.bidder));
+    let whole_epoch = || in_range((auction, epoch, 0), (auction, epoch, u64::MAX));
     let skipped: Vec<_> = in_range((auction, epoch, before.2 + 1), after).collect();
-    let unreceived = after.2 - before.2 - 1 - skipped.len() as u64;
 
     let began = in_range((auction, epoch, 0), after).map(|evt| evt.t).min();
-    let sends = earlier().filter_map(|old| sent.get(&(auction, old.idem.as_deref()?)));
+    let unrepeated = earlier().filter(|old| whole_epoch().all(|evt| evt.idem != old.idem));
+    let sends = unrepeated.filter_map(|old| sent.get(&(auction, old.idem.as_deref()?)));
     let in_flight = sends.filter(|(_, done, _)| Some(*done) > began).count();
-    skipped.iter().all(is_repeat) && unreceived <= in_flight as u64
+
+    let gap = (before.2 + 1..after.2).map(|cseq| (auction, epoch, cseq));
+    let unreceived = gap.filter(|position| !messages.contains_key(position));
+    excused.extend(unreceived.take(in_flight + 1));
+    let excused_in_epoch = excused.range((auction, epoch, 0)..(auction, epoch, u64::MAX)).count();
+    skipped.iter().all(is_repeat) && excused_in_epoch <= in_flight
 }
 
 /// Checks per sender and epoch that messages which were not sent concurrently appear in sending order.
@@ -203,6 +212,44 @@ mod tests {
             let history = History::of(&serde_json::from_value::<Vec<_>>(records.into()).unwrap());
             let findings = check(&HistoryIndex::of(&history)).findings;
             assert_eq!(!findings.is_empty(), is_reported, "{skipped:?}, {confirmed_at}");
+        }
+    }
+
+    #[test]
+    fn a_message_in_flight_explains_only_one_gap_of_an_epoch() {
+        let message = |t: u64, viewer: u64, epoch: u64, cseq: u64, id: &str| {
+            serde_json::json!({
+                "k": "evt", "t": t, "p": viewer, "a": "x", "ty": "chat", "bidder": "b",
+                "chat_epoch": epoch, "cseq": cseq, "idem": id,
+            })
+        };
+        for (what, later, is_reported) in [
+            (
+                "the same gap",
+                [message(6, 2, 2, 1, "m2"), message(7, 2, 2, 3, "m3")],
+                false,
+            ),
+            (
+                "a second gap",
+                [message(6, 1, 2, 4, "m4"), message(7, 1, 2, 6, "m5")],
+                true,
+            ),
+            (
+                "its repeat",
+                [message(6, 2, 2, 3, "m3"), message(7, 2, 2, 4, "m1")],
+                true,
+            ),
+        ] {
+            let mut records = vec![
+                serde_json::json!({"k": "inv", "t": 1, "p": 3, "op": 1, "f": "chat", "a": "x", "idem": "m1"}),
+                message(2, 1, 1, 7, "m1"),
+                message(4, 1, 2, 1, "m2"),
+                message(5, 1, 2, 3, "m3"),
+            ];
+            records.extend(later);
+            let history = History::of(&serde_json::from_value::<Vec<_>>(records.into()).unwrap());
+            let findings = check(&HistoryIndex::of(&history)).findings;
+            assert_eq!(!findings.is_empty(), is_reported, "{what}");
         }
     }
 
