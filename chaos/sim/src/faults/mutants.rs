@@ -9,6 +9,9 @@ use std::{
     thread,
 };
 
+/// Long enough for an auction to finish and leave memory, and then for a snapshot and a power loss to follow.
+const LONG_RUN_SECONDS: u64 = 45;
+
 /// A mutant: its name, description and switch, and the number of seeds within which it must be detected. If
 /// `max_seeds` is 0, detection is too rare for a bound: the mutant runs on the requested number of seeds, and `all` skips it.
 ///
@@ -31,6 +34,8 @@ struct MutantCase {
 enum MutantSetting {
     /// The default random workload and faults.
     Random,
+    /// The same for at least [`LONG_RUN_SECONDS`].
+    Long,
     /// Small proposal windows, so that command queues build a backlog.
     Narrow,
     /// Power loss while all shards are quiesced.
@@ -48,7 +53,7 @@ enum MutantSetting {
 impl MutantSetting {
     fn scenario(self) -> Option<Scenario> {
         match self {
-            MutantSetting::Random | MutantSetting::Narrow => None,
+            MutantSetting::Random | MutantSetting::Long | MutantSetting::Narrow => None,
             MutantSetting::IdlePowerLoss => Some(Scenario::IdlePowerLoss),
             MutantSetting::HotAuction => Some(Scenario::HotAuction),
             MutantSetting::Distance => Some(Scenario::Distance),
@@ -305,7 +310,7 @@ const MUTANTS: &[MutantCase] = &[
         // Peers supply the lost records, so only a seed without bit rot can notice (S12).
         max_seeds: 20,
         harmless: false,
-        setting: MutantSetting::Random,
+        setting: MutantSetting::Long,
     },
     MutantCase {
         name: "cold-left-behind",
@@ -418,6 +423,10 @@ pub(crate) fn run_one(name: &str, options: &SimOptions, out: &mut String) -> any
     let options = &SimOptions {
         narrow: options.narrow || mutant.setting == MutantSetting::Narrow,
         scenario: options.scenario.or(mutant.setting.scenario()),
+        seconds: match mutant.setting {
+            MutantSetting::Long => options.seconds.max(LONG_RUN_SECONDS),
+            _ => options.seconds,
+        },
         ..options.clone()
     };
     let within = if mutant.max_seeds == 0 {
