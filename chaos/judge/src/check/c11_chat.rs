@@ -186,15 +186,16 @@ mod tests {
         }
     }
 
+    fn message(t: u64, viewer: u64, epoch: u64, cseq: u64, id: &str) -> serde_json::Value {
+        serde_json::json!({
+            "k": "evt", "t": t, "p": viewer, "a": "x", "ty": "chat", "bidder": "b",
+            "chat_epoch": epoch, "cseq": cseq, "idem": id,
+        })
+    }
+
     /// Viewer 1 receives `m1` in epoch 1, and then skips message 2 of epoch 2, which viewer 2 may receive.
     #[test]
     fn only_the_repeat_of_an_earlier_epochs_message_may_be_skipped() {
-        let message = |t: u64, viewer: u64, epoch: u64, cseq: u64, id: &str| {
-            serde_json::json!({
-                "k": "evt", "t": t, "p": viewer, "a": "x", "ty": "chat", "bidder": "b",
-                "chat_epoch": epoch, "cseq": cseq, "idem": id,
-            })
-        };
         for (skipped, confirmed_at, is_reported) in [
             (Some("m1"), 3, false),
             (Some("other"), 9, true),
@@ -217,12 +218,6 @@ mod tests {
 
     #[test]
     fn a_message_in_flight_explains_only_one_gap_of_an_epoch() {
-        let message = |t: u64, viewer: u64, epoch: u64, cseq: u64, id: &str| {
-            serde_json::json!({
-                "k": "evt", "t": t, "p": viewer, "a": "x", "ty": "chat", "bidder": "b",
-                "chat_epoch": epoch, "cseq": cseq, "idem": id,
-            })
-        };
         for (what, later, is_reported) in [
             (
                 "the same gap",
