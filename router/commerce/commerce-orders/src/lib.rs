@@ -12,7 +12,7 @@
 //!   staff      the staff's changes of a seller's balance    pages      payment pages as the usual way to pay
 //!   tax        quotes, and a tax service's records          bank       payouts by bank file
 //!   restores   hands every sale over again after a restore  old_data   the hook that `migration` installs
-//!   migration  the data of older releases                   lost_jobs  schedules an order's missing jobs again
+//!   migration  the data of older releases                   lost_jobs  the missing jobs of orders and balances
 //! ```
 //!
 //! Below them, the stored order and its money:

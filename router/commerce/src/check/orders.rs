@@ -55,7 +55,7 @@ async fn jobs_of_order<'a>(reader: &Reader<'a>, order: &Order, version: u64) -> 
         "Schedule the jobs, which then make any charge, payout or refund that is due.",
         lost_jobs::reschedule(reader.cx, order.seller.clone(), order.id),
     );
-    let mut suspect = Suspect::new(Code::OrderJobMissing, object, description, remedy).at_version(version);
+    let mut suspect = Suspect::new(Code::JobMissing, object, description, remedy).at_version(version);
     for job in missing {
         suspect = suspect.unless_job(&order.seller, job);
     }

@@ -1,4 +1,5 @@
-//! A seller's ledger balances and reputation equal the sums over their orders and ratings.
+//! A seller's ledger balances and reputation equal the sums over their orders and ratings, and their balance has
+//! its payout job.
 //!
 //! A large seller takes several steps. Whatever changes a sum also rewrites its total, so the pages describe one moment
 //! if the totals have the same versions before the first page and after the last.
@@ -15,6 +16,8 @@ use commerce_core::{
 use commerce_orders::{
     aftersale::ratings::{OrderRating, Reputation},
     balances::SellerBook,
+    lost_jobs,
+    provider::release_payouts,
 };
 use commerce_types::error::{Error, Result};
 use marketplace::record::ScanKey;
@@ -140,15 +143,13 @@ impl Tally {
             Ok(None) => Ok(Progress::Partial(self)),
             Ok(Some(stored)) if self.version != Some(stored.version) => Ok(Progress::Changed),
             Ok(Some(stored)) => {
-                let mut suspects = compare_bank_files(cx, &self.seller).await?;
+                let seller = &self.seller;
+                let mut suspects = or_unreadable(seller, compare_bank_files(cx, seller).await)?;
+                suspects.extend(or_unreadable(seller, payout_jobs(cx, seller).await)?);
                 suspects.extend(self.compare(cx, stored));
                 Ok(Progress::Complete(suspects))
             }
-            Err(error @ (Error::Corrupt(_) | Error::NewerFormat(_))) => {
-                let suspect = Suspect::unreadable(format!("user {}", self.seller), &error);
-                Ok(Progress::Complete(vec![suspect]))
-            }
-            Err(error) => Err(error),
+            Err(error) => or_unreadable(&self.seller, Err(error)).map(Progress::Complete),
         }
     }
 
@@ -205,6 +206,33 @@ impl Tally {
     }
 }
 
+/// Reports a record that cannot be decoded as a violation, so that the check goes on.
+fn or_unreadable<'a>(seller: &Id, result: Result<Vec<Suspect<'a>>>) -> Result<Vec<Suspect<'a>>> {
+    match result {
+        Err(error @ (Error::Corrupt(_) | Error::NewerFormat(_))) => {
+            Ok(vec![Suspect::unreadable(format!("user {seller}"), &error)])
+        }
+        result => result,
+    }
+}
+
+async fn payout_jobs<'a>(cx: &'a Context, seller: &Id) -> Result<Vec<Suspect<'a>>> {
+    let missing = lost_jobs::find_payouts(cx, seller).await?;
+    if missing.is_empty() {
+        return Ok(Vec::new());
+    }
+    let object = format!("user {seller}");
+    let description = format!(
+        "Their balance waits for jobs that are not scheduled: {}.",
+        missing.join(", ")
+    );
+    let seller = seller.clone();
+    let remedy = Remedy::repair("Resume the seller's payouts.", async move {
+        release_payouts(cx, &seller).await
+    });
+    Ok(vec![Suspect::new(Code::JobMissing, object, description, remedy)])
+}
+
 /// A ledger that has followed the transfer log to its end agrees with the bank files.
 async fn compare_bank_files<'a>(cx: &'a Context, seller: &Id) -> Result<Vec<Suspect<'a>>> {
     let mut suspects = Vec::new();
@@ -212,12 +240,7 @@ async fn compare_bank_files<'a>(cx: &'a Context, seller: &Id) -> Result<Vec<Susp
         return Ok(suspects);
     }
     let object = format!("user {seller}");
-    let disagreements = match commerce_orders::bank::disagreements(cx, seller).await {
-        Err(error @ (Error::Corrupt(_) | Error::NewerFormat(_))) => {
-            return Ok(vec![Suspect::unreadable(object, &error)]);
-        }
-        result => result?,
-    };
+    let disagreements = commerce_orders::bank::disagreements(cx, seller).await?;
     for found in disagreements.iter().filter(|found| !found.is_behind) {
         let description = format!(
             "The bank files have sent them {} minor units of {}, but their ledger records {}.",

@@ -33,7 +33,7 @@ codes! {
     /// A live order line is not its auction's current offer.
     DuplicateOrder => "duplicate_order",
     /// An order waits for a deadline, a charge or a transfer whose job is not scheduled.
-    OrderJobMissing => "order_job_missing",
+    JobMissing => "job_missing",
     /// An order line is missing from its buyer's purchases.
     PurchaseMissing => "purchase_missing",
     /// A buyer's purchases list a line that is not theirs.

@@ -46,7 +46,7 @@ fn with_config(config: Config, script: impl AsyncFnOnce(&World)) {
         script(world).await;
         assert_settled(world).await;
         let found = codes(&consistency::check(world).await);
-        let unexpected = [Code::LedgerMismatch, Code::OrderJobMissing];
+        let unexpected = [Code::LedgerMismatch, Code::JobMissing];
         assert!(found.is_disjoint(&unexpected.into()), "{found:?}");
     });
 }

@@ -100,11 +100,7 @@ fn run_alone(scenario: Scenario, mut config: Config) -> Arc<World> {
         wind_down(world).await;
         if world.config.mutant.is_none() {
             let found = codes(&check(world).await);
-            let unexpected = [
-                Code::ExposureMismatch,
-                Code::UpcomingPayoutsMismatch,
-                Code::OrderJobMissing,
-            ];
+            let unexpected = [Code::ExposureMismatch, Code::UpcomingPayoutsMismatch, Code::JobMissing];
             assert!(found.is_disjoint(&unexpected.into()), "{found:?}");
         }
     })
