@@ -32,6 +32,8 @@ const EARLY_REFUSALS: [&str; 2] = [BUSY, "awaiting_restore"];
 const BUSY_PAUSE_MS: [u64; 2] = [200, 1_000];
 /// The same before trying the next node, as in the client library. Without it, an outage would fill the history.
 const FAILOVER_PAUSE_MS: [u64; 2] = [20, 150];
+/// After this long without an echo or a rejection, a chat message's outcome is unknown.
+const CHAT_ECHO_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The tasks of all clients.
 pub(crate) struct Workload(JoinSet<()>);
@@ -288,31 +290,11 @@ impl Client {
             };
             let pending = self.recorder.invoke(self.p, inv);
             socket.chat(&a, &idem, &format!("line {idem}")).await;
-            let echoed = tokio::time::timeout(Duration::from_secs(4), async {
-                while let Some(notice) = notices.recv().await {
-                    match notice {
-                        SocketEvent::Chat { line, .. } if line.id == idem => return true,
-                        SocketEvent::Problem { id: Some(id), .. } if id == idem => return false,
-                        _ => {}
-                    }
-                }
-                false
+            let outcome = tokio::time::timeout(CHAT_ECHO_TIMEOUT, chat_outcome(&mut notices, &idem)).await;
+            let ret = outcome.ok().flatten().unwrap_or_else(|| Completion {
+                st: "unk".into(),
+                ..Completion::default()
             });
-            let ret = match echoed.await {
-                Ok(true) => Completion {
-                    st: "ok".into(),
-                    ..Completion::default()
-                },
-                Ok(false) => Completion {
-                    st: "fail".into(),
-                    code: Some("rate".into()),
-                    ..Completion::default()
-                },
-                Err(_) => Completion {
-                    st: "unk".into(),
-                    ..Completion::default()
-                },
-            };
             if ret.st == "unk" {
                 self.p = self.recorder.new_process();
             }
@@ -320,6 +302,24 @@ impl Client {
             // Pause for a realistic typing time.
             tokio::time::sleep(Duration::from_millis(self.rng.between(400, 900))).await;
         }
+    }
+}
+
+/// Waits for a chat message's echo or rejection. After a problem that leaves the outcome open, the socket retries.
+async fn chat_outcome(notices: &mut client::SocketEvents, idem: &str) -> Option<Completion> {
+    loop {
+        let (st, code) = match notices.recv().await? {
+            SocketEvent::Chat { line, .. } if line.id == idem => ("ok", None),
+            SocketEvent::Problem {
+                id: Some(id), problem, ..
+            } if id == idem && !problem.is_open() => ("fail", Some(problem.code)),
+            _ => continue,
+        };
+        return Some(Completion {
+            st: st.into(),
+            code,
+            ..Completion::default()
+        });
     }
 }
 

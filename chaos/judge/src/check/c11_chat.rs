@@ -99,7 +99,8 @@ fn skips_only_repeats<'h>(
 
     let began = in_range((auction, epoch, 0), after).map(|evt| evt.t).min();
     let unrepeated = earlier().filter(|old| whole_epoch().all(|evt| evt.idem != old.idem));
-    let sends = unrepeated.filter_map(|old| sent.get(&(auction, old.idem.as_deref()?)));
+    let unrepeated: BTreeSet<_> = unrepeated.filter_map(|old| old.idem.as_deref()).collect();
+    let sends = unrepeated.into_iter().filter_map(|id| sent.get(&(auction, id)));
     let in_flight = sends.filter(|(_, done, _)| Some(*done) > began).count();
 
     let gap = (before.2 + 1..after.2).map(|cseq| (auction, epoch, cseq));
@@ -246,6 +247,20 @@ mod tests {
             let findings = check(&HistoryIndex::of(&history)).findings;
             assert_eq!(!findings.is_empty(), is_reported, "{what}");
         }
+    }
+
+    #[test]
+    fn a_message_that_was_received_in_two_epochs_still_explains_only_one_gap() {
+        let records = serde_json::json!([
+            {"k": "inv", "t": 1, "p": 3, "op": 1, "f": "chat", "a": "x", "idem": "m1"},
+            message(2, 1, 1, 7, "m1"),
+            message(3, 2, 2, 1, "m1"),
+            message(4, 1, 3, 1, "m2"),
+            message(5, 1, 3, 3, "m3"),
+            message(6, 1, 3, 5, "m4"),
+        ]);
+        let history = History::of(&serde_json::from_value::<Vec<_>>(records).unwrap());
+        assert_eq!(check(&HistoryIndex::of(&history)).findings.len(), 1);
     }
 
     #[test]
