@@ -86,7 +86,7 @@ pub(crate) enum AdminCommand {
     /// Check that auctions, orders, shows and accounts agree across shards. Exits with 5 if a violation remains.
     Check {
         /// Repair what needs no decision about money. A lost job is scheduled again, and then makes the charge, payout
-        /// or refund that its order was waiting for. Each repair is recorded in the audit log.
+        /// or refund that was due. Each repair is recorded in the audit log.
         #[arg(long)]
         repair: bool,
     },
