@@ -25,7 +25,7 @@ use std::{
 };
 
 const SHARDS: u32 = 2;
-const ONE: ShardId = ShardId(1);
+pub(super) const ONE: ShardId = ShardId(1);
 const TWO: ShardId = ShardId(2);
 
 fn options(dir: &Path) -> Options {
@@ -55,16 +55,16 @@ fn options(dir: &Path) -> Options {
     }
 }
 
-async fn open(dir: &Path) -> Host {
+pub(super) async fn open(dir: &Path) -> Host {
     Host::open(options(dir)).await.unwrap()
 }
 
 /// Stops the host and releases its data directory.
-async fn close(host: Host) {
+pub(super) async fn close(host: Host) {
     host.halt().await;
 }
 
-async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
+pub(super) async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     while !condition() {
         assert!(tokio::time::Instant::now() < deadline, "timed out waiting until {what}");
@@ -72,7 +72,7 @@ async fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-fn status(host: &Host, shard: ShardId) -> Option<GroupStatus> {
+pub(super) fn status(host: &Host, shard: ShardId) -> Option<GroupStatus> {
     host.status().into_iter().find(|group| group.shard == shard)
 }
 

@@ -15,6 +15,8 @@ mod evidence;
 mod given_up;
 mod rollback;
 mod rpc;
+#[cfg(test)]
+mod tests;
 
 pub(super) use rollback::keep_wal_marks;
 pub(super) use rpc::PositionServer;
@@ -100,6 +102,17 @@ impl HostInner {
             group.set_participation(Participation::Confirmed);
             return;
         }
+        let mut inquiries = self.confirmations.inquiries.lock();
+        // A replica that reopens after a repair keeps the responses so far, and with them an operator's override.
+        if let Some(inquiry) = inquiries
+            .get_mut(&group.shard)
+            .filter(|inquiry| inquiry.group.id == group.id)
+        {
+            inquiry.group = group.clone();
+            inquiry.opened_at = Instant::now();
+            self.confirmations.wake.notify_one();
+            return;
+        }
         let voters = initial_members.keys().copied().collect();
         let inquiry = Inquiry {
             group: group.clone(),
@@ -111,7 +124,7 @@ impl HostInner {
             is_overridden: false,
             are_missing_given_up: false,
         };
-        self.confirmations.inquiries.lock().insert(group.shard, inquiry);
+        inquiries.insert(group.shard, inquiry);
         self.confirmations.wake.notify_one();
     }
 
@@ -193,7 +206,7 @@ pub(super) async fn run(host: Weak<HostInner>, confirmations: Arc<Confirmations>
         record_returns(&inner).await;
         let shards: Vec<ShardId> = confirmations.inquiries.lock().keys().copied().collect();
         join_all(shards.iter().map(|shard| advance(&inner, *shard))).await;
-        let newest = remove_finished(&confirmations);
+        let newest = remove_finished(&inner);
         if newest.is_none() {
             confirmations.rollback.note_caught_up();
         }
@@ -232,14 +245,21 @@ pub(super) async fn run(host: Weak<HostInner>, confirmations: Arc<Confirmations>
 }
 
 /// Forgets the replicas that are confirmed or closed. Returns when the newest of the others was opened.
-fn remove_finished(confirmations: &Confirmations) -> Option<Instant> {
-    let mut inquiries = confirmations.inquiries.lock();
+fn remove_finished(inner: &HostInner) -> Option<Instant> {
+    let mut inquiries = inner.confirmations.inquiries.lock();
     inquiries.retain(|_, Inquiry { group, .. }| {
         let is_confirmed = group.is_confirmed();
         if is_confirmed {
             group.set_participation(Participation::Confirmed);
         }
-        !is_confirmed && !group.stopping.is_cancelled()
+        // A stopped replica that is still listed is being reopened.
+        let is_listed = || {
+            inner
+                .open_replica(group.shard)
+                .is_some_and(|local| local.group.id == group.id)
+        };
+        let is_closed = group.stopping.is_cancelled() && !is_listed();
+        !is_confirmed && !is_closed
     });
     inquiries.values().map(|inquiry| inquiry.opened_at).max()
 }
