@@ -68,6 +68,14 @@ impl Group {
             .send_if_modified(|current| *current != Participation::Diverged && std::mem::replace(current, next) != next)
     }
 
+    /// Takes over the participation from before a reopening, unless the confirmation task has already advanced it.
+    pub(crate) fn inherit_participation(&self, previous: Participation) {
+        self.participation.send_if_modified(|current| {
+            let applies = *current == Participation::Unconfirmed || previous == Participation::Diverged;
+            applies && std::mem::replace(current, previous) != previous
+        });
+    }
+
     /// Whether this replica may campaign and lead.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.participation() == Participation::Confirmed

@@ -16,7 +16,7 @@ pub(super) use start::open_replica;
 use super::{HostInner, LocalReplica, repair::remedy};
 use crate::{
     error::GroupOpError,
-    group::{GroupOpenError, participation::Participation},
+    group::GroupOpenError,
     rebalance::rpc::{MoveHandler, NodeReport, StoreMapError},
     state::{cluster_version, replicated_log::ReplicatedLog},
     storage::{
@@ -218,12 +218,8 @@ async fn reopen_replica(inner: &Arc<HostInner>, local: &LocalReplica) -> Result<
     let map = inner.map.borrow().clone();
     open_assigned(inner, &map, group.shard, ReplicaId(group.id)).await?;
     // This process has forgotten nothing, so the replica need not wait for voters that may be down.
-    let participation = group.participation();
-    if let Some(reopened) = inner
-        .open_replica(group.shard)
-        .filter(|_| participation != Participation::Unconfirmed)
-    {
-        reopened.group.set_participation(participation);
+    if let Some(reopened) = inner.open_replica(group.shard) {
+        reopened.group.inherit_participation(group.participation());
     }
     Ok(())
 }

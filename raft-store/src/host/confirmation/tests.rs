@@ -78,3 +78,26 @@ async fn an_override_survives_the_reopening_of_a_repaired_replica() {
     wait_until("the override takes effect", has_raised_term).await;
     close(host).await;
 }
+
+#[tokio::test]
+async fn a_reopened_replica_inherits_a_wait_only_while_it_is_unconfirmed() {
+    let dir = tempfile::tempdir().unwrap();
+    let host = open(dir.path()).await;
+    wait_until("the host is ready", || host.ready()).await;
+    let group = host.group(ONE).unwrap();
+    let last = group.log.last_log_id().unwrap();
+    let catching_up = Participation::CatchingUp(LogId {
+        index: last.index + 100,
+        ..last
+    });
+    for (current, expected) in [
+        (Participation::Unconfirmed, catching_up),
+        (Participation::Confirmed, Participation::Confirmed),
+    ] {
+        group.set_participation(current);
+        group.inherit_participation(catching_up);
+        assert_eq!(group.participation(), expected);
+    }
+    drop(group);
+    close(host).await;
+}

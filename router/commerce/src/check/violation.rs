@@ -32,7 +32,7 @@ codes! {
     OrderWithoutAuction => "order_without_auction",
     /// A live order line is not its auction's current offer.
     DuplicateOrder => "duplicate_order",
-    /// An order waits for a deadline, a charge or a transfer whose job is not scheduled.
+    /// An order or a seller's balance waits for a job that is not scheduled.
     JobMissing => "job_missing",
     /// An order line is missing from its buyer's purchases.
     PurchaseMissing => "purchase_missing",
