@@ -8,7 +8,7 @@ TARGET = $(shell $(CARGO) metadata --no-deps --format-version 1 | sed 's/.*"targ
 # ARGS if the current target was named on the command line, and nothing if it runs as a prerequisite.
 goal_args = $(if $(filter $@,$(MAKECMDGOALS)),$(ARGS))
 
-.PHONY: help demo demo-full quick dev test test-deep test-full test-release web demo-build build dist fix lint advisories api alerts bench bench-report bench-compare bench-peers bench-audience bench-media bench-links bench-hls bench-gateway bench-sides bench-archive chaos roll sim fuzz FORCE
+.PHONY: help demo demo-full quick dev test test-deep test-full test-release web demo-build build dist fix lint advisories api alerts bench bench-report bench-compare bench-peers bench-audience bench-media bench-links bench-hls bench-gateway bench-sides chaos roll sim fuzz FORCE
 
 help: ## list the targets (ARGS: a word to filter by)
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' $(MAKEFILE_LIST) | grep -iF -- "$(goal_args)"
@@ -75,16 +75,16 @@ fix: ## format the Rust, TypeScript, JavaScript and Python code
 	$(CARGO) fmt --all $(ARGS)
 	.ci/lint-scripts --format
 
-bench: build ## run a benchmark: ARGS="core", "bids --clients 64 --seconds 10", "failover --kills 20"; ARGS="--help" lists them
+bench: build ## run a benchmark: ARGS="bids --clients 64 --seconds 10", "failover --kills 20"; ARGS="--help" lists them
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos bench $(ARGS)
 
 # The script runs `make build` itself, after it has checked that the tree has no uncommitted changes.
 bench-report: ## measure the figures of the README and docs/benchmarks.md; allow 90 minutes after the builds; needs root (ARGS: "--short", "--help")
 	PYTHONPATH=chaos/bench python3 -B -m report --target-dir $(TARGET) $(ARGS)
 
-bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.5.0 (built once per machine): ARGS="--costs sale --rounds 6"
-	.ci/release 0.5.0 out/rushroom-0.5.0
-	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench compare --baseline out/rushroom-0.5.0 $(ARGS)
+bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.6.0 (built once per machine): ARGS="--costs sale --rounds 6"
+	.ci/release 0.6.0 out/rushroom-0.6.0
+	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench compare --baseline out/rushroom-0.6.0 $(ARGS)
 
 bench-peers: build ## compare bid throughput with etcd and BullMQ (builds them into out/peers): ARGS="--rounds 3 --seconds 8"
 	chaos/peers/install out/peers log
@@ -96,9 +96,6 @@ bench-audience: build ## benchmark 100,000 viewers on edge-only nodes, and compa
 
 bench-sides: build ## measure bid latency while Redis, Cassandra, S3 or the identity provider hangs or is down: ARGS="--rounds 3"
 	APART=1 CASSANDRA_DURABLE=0 RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/full out/services $(TARGET)/release/chaos bench dependency-outage --services out/services $(ARGS)
-
-bench-archive: build ## benchmark the Cassandra archive, including an outage: ARGS="--auctions 100000 --away 60" (embedded archive: make bench ARGS=archive)
-	CASSANDRA_JIT=c2 CASSANDRA_HEAP=2G RUSHROOM_BIN=$(TARGET)/release/rushroom WITH=cassandra .ci/full out/services $(TARGET)/release/chaos bench archive --services out/services $(ARGS)
 
 # $(call default,FLAG,VALUE): the flag with that value, unless ARGS sets it.
 default = $(if $(findstring $(1),$(ARGS)),,$(1) $(2))
@@ -121,11 +118,9 @@ bench-hls: build ## compare HLS latency in Chromium with MediaMTX (installs it i
 	[ router/web/node_modules/.package-lock.json -nt router/web/package-lock.json ] || npm --prefix router/web ci --no-audit --no-fund
 	RUSHROOM_BIN=$(TARGET)/release/rushroom ADDRESS=192.0.2.1 .ci/netns node router/web/tests/hls-delay.bench.mjs --peers out/peers $(ARGS)
 
-bench-gateway: build ## measure the gateway's CPU per stream beside that of release 0.4.0, in about 2 minutes: ARGS="--streams 6 --rounds 5"
-	bash -c '. .ci/lib/tools.sh && gateway_ready && whip_ffmpeg_ready'
-	mkdir -p out/gateway-0.4.0 && git archive 5b3bc5c:node/deploy/gateway | tar -x -C out/gateway-0.4.0
-	WHIP_FFMPEG=$${WHIP_FFMPEG:-$${OUT:-out}/tools/ffmpeg/bin/ffmpeg} RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns \
-	  node router/web/tests/gateway-cpu.bench.mjs --baseline out/gateway-0.4.0/rushroom-gateway $(ARGS)
+bench-gateway: build ## measure the gateway's CPU per stream, in about 2 minutes: ARGS="--streams 6 --rounds 5"
+	bash -c '. .ci/lib/tools.sh && gateway_ready'
+	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns node router/web/tests/gateway-cpu.bench.mjs $(ARGS)
 
 chaos: build ## inject random faults for 20 minutes, then during 10,000 card sales; or do one run: ARGS="--seed 2", ARGS="chaos/plans/smoke.toml"
 	RUSHROOM_BIN=$(TARGET)/release/rushroom $(TARGET)/release/chaos run $(ARGS)

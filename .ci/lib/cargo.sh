@@ -6,10 +6,10 @@ TARGET=$(cargo metadata --no-deps --format-version 1 | sed 's/.*"target_director
 
 # The suites' dev build. Each of their cargo commands selects these packages and features, so a crate is compiled once.
 # shellcheck disable=SC2034
-WORKSPACE=(--locked --workspace --features 'sfu/bench,sfu/ffmpeg,sim/world')
+WORKSPACE=(--locked --workspace --features 'sfu/ffmpeg,sim/world')
 # Unlike `--all-targets`, these do not compile a library as a test if it has `test = false`.
 # shellcheck disable=SC2034
-ALL_TARGETS=(--bins --examples --tests --bench '*')
+ALL_TARGETS=(--bins --examples --tests)
 # Add this to `-p CRATE` to resolve the features of WORKSPACE. The package has no tests, so cargo builds none of it.
 # shellcheck disable=SC2034
 SUITE_FEATURES=(--locked -p test-features)

@@ -75,10 +75,10 @@ class WorkspaceTest(unittest.TestCase):
         packages = {
             "chaos": "",
             "node": f'[[bin]]\nname = "rushroom"\npath = "src/main.rs"\n[dependencies]\n{orders}',
-            "sfu": "[features]\nbench = []\nffmpeg = []",
+            "sfu": "[features]\nffmpeg = []",
             "sim": f'[features]\nworld = ["base/wide"]\n[dependencies]\nbase = {{ {self.source} }}',
             "test-features": "[lib]\ntest = false\ndoctest = false\n[dev-dependencies]\n"
-            f'{orders}\nsfu = {{ path = "../sfu", features = ["bench", "ffmpeg"] }}\n'
+            f'{orders}\nsfu = {{ path = "../sfu", features = ["ffmpeg"] }}\n'
             'sim = { path = "../sim", features = ["world"] }',
         }
         for package, rest in packages.items():

@@ -44,7 +44,7 @@ mod relay;
 mod signaling;
 mod stream;
 mod subscriber;
-#[cfg(any(test, feature = "bench"))]
+#[cfg(test)]
 mod testing;
 mod transport;
 mod worker;
@@ -61,5 +61,3 @@ pub use relay::grpc::{RelayControl, TonicControl};
 pub use relay::probe::probe_trunk;
 pub use stream::capture_time::CaptureInfo;
 pub use subscriber::layer_allocator::LayerPreference;
-#[cfg(feature = "bench")]
-pub use testing::bench;

@@ -1,5 +1,4 @@
-//! Benchmarks of bidding during leader failure, planned maintenance and dependency outages.
+//! Benchmarks of bidding during leader failure and dependency outages.
 
 pub(super) mod dependency_outage;
 pub(super) mod failover;
-pub(super) mod maintenance;

@@ -76,7 +76,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("test-features", &[]),
     ("harness", &["client", "judge", "local-cluster"]),
     ("forwarder", &[]),
-    ("bench", &["archive", "auction", "client", "fake-login", "harness", "local-cluster", "placement", "proto"]),
+    ("bench", &["client", "fake-login", "harness", "local-cluster", "placement", "proto"]),
     ("chaos", &[
         "auction", "bench", "client", "harness", "emulator", "erased", "fake-login", "fake-portone", "fake-stripe",
         "judge", "local-cluster",

@@ -1,8 +1,6 @@
 // Measures the CPU time of the gateway and its child processes per stream. Run it with `make bench-gateway`.
 //
-// The stream is a test pattern in H.264 at 720p, 30 fps and 2.5 Mbit/s, with a tone in AAC. For copied streams, the
-// gateway of release 0.4.0 runs at the same time with the same ffmpeg, and the target is half of its CPU time. The low
-// layer is off in that comparison, because that release has none.
+// The stream is a test pattern in H.264 at 720p, 30 fps and 2.5 Mbit/s, with a tone in AAC.
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -14,33 +12,32 @@ import { withCleanup } from './links/processes.mjs';
 
 const { values } = parseArgs({
   options: {
-    baseline: { type: 'string' },
     streams: { type: 'string', default: '3' },
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '6' },
   },
 });
-assert.ok(values.baseline, '--baseline must name the gateway command to compare with');
 for (const name of ['streams', 'rounds', 'seconds'])
   assert.match(values[name], /^[1-9]\d*$/, `--${name} must be a positive integer`);
 
+const PORT = 2_000;
 const WARM_UP_MS = 3_000;
 const FORMAT = { size: '1280x720', fps: 30, seconds: 4, kbps: 2_500 };
 const plainClip = encodeClip('bench', { ...FORMAT, x264: '-preset veryfast -bf 0 -g 60' });
 const bFrameClip = encodeClip('bench-b-frames', { ...FORMAT, x264: '-preset veryfast -g 60' });
 
-/** Starts a gateway on `port`, and waits until its streams are live. */
-async function startLoad(node, defer, port, load) {
-  const { command, protocol = 'rtmp', clip = plainClip, streams = 1, hasLowLayer = false } = load;
+/** Starts a gateway, and waits until its streams are live. */
+async function startLoad(node, defer, load) {
+  const { protocol = 'rtmp', clip = plainClip, streams = 1, hasLowLayer = false } = load;
   const settings = {
     RUSHROOM_URL: node.base(node.nodes()[0]),
-    MTX_RTMPADDRESS: `127.0.0.1:${port}`,
-    MTX_SRTADDRESS: `127.0.0.1:${port}`,
+    MTX_RTMPADDRESS: `127.0.0.1:${PORT}`,
+    MTX_SRTADDRESS: `127.0.0.1:${PORT}`,
     GATEWAY_METRICS_ADDRESS: undefined,
     GATEWAY_TRANSCODE_CORES: '1',
     GATEWAY_LOW_LAYER: String(hasLowLayer),
   };
-  const gateway = await startGateway(settings, command);
+  const gateway = await startGateway(settings);
   defer(() => gateway.stop());
   const encoders = new AbortController();
   defer(() => encoders.abort());
@@ -48,7 +45,7 @@ async function startLoad(node, defer, port, load) {
     Array.from({ length: streams }, () => startEncoderAuction(node, crypto.randomUUID())),
   );
   for (const auction of auctions)
-    sendClip(encoders.signal, clip, auction.released[protocol].replace(/:\d+/, `:${port}`));
+    sendClip(encoders.signal, clip, auction.released[protocol].replace(/:\d+/, `:${PORT}`));
   await Promise.all(auctions.map((auction) => untilLive(node, auction)));
   return { gateway, auctions, hasLowLayer, isTranscoded: clip === bFrameClip };
 }
@@ -89,13 +86,11 @@ async function sample(node, running) {
   return percents;
 }
 
-/** Runs one gateway for each load at the same time, so that the machine's noise affects them alike. */
-const measure = (node, ...loads) =>
+const measure = (node, load) =>
   withCleanup(async (defer) => {
-    const started = [];
-    for (const load of loads) started.push(await startLoad(node, defer, 2_000 + started.length, load));
+    const running = await startLoad(node, defer, load);
     await sleep(WARM_UP_MS);
-    return Promise.all(started.map((running) => sample(node, running)));
+    return sample(node, running);
   });
 
 function median(samples) {
@@ -114,19 +109,16 @@ await withCleanup(async (defer) => {
   console.log(`720p, 30 fps, 2.5 Mbit/s and AAC; median and range of ${values.rounds} rounds of ${values.seconds} s`);
   const copied = {};
   for (const protocol of ['rtmp', 'srt']) {
-    const load = { protocol, streams: Number(values.streams) };
-    const [baseline, current] = await measure(node, { ...load, command: values.baseline }, load);
+    const current = await measure(node, { protocol, streams: Number(values.streams) });
     report(`copied by ${protocol}, low layer off`, current);
-    report('  baseline', baseline);
-    console.log(`  ratio: ${summary(current.map((percent, round) => percent / baseline[round]))}`);
     copied[protocol] = median(current);
   }
-  const [layered] = await measure(node, { hasLowLayer: true });
+  const layered = await measure(node, { hasLowLayer: true });
   report('copied by rtmp, with a low layer', layered);
   report(
     '  the low layer alone',
     layered.map((percent) => percent - copied.rtmp),
   );
-  const [transcoded] = await measure(node, { clip: bFrameClip });
+  const transcoded = await measure(node, { clip: bFrameClip });
   report('transcoded by rtmp, low layer off', transcoded);
 });

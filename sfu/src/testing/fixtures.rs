@@ -1,4 +1,4 @@
-//! Fixtures for tests and benchmarks: a hub without sockets, and viewers that are already connected.
+//! Fixtures for tests: a hub without sockets, and viewers that are already connected.
 
 #![allow(clippy::unwrap_used)]
 
@@ -38,7 +38,6 @@ impl RelaySink for Counts {
 }
 
 /// A short VP8 packet.
-#[cfg(test)]
 pub(crate) fn packet(sequence: u16, keyframe: bool) -> Bytes {
     packet_of(sequence, keyframe, false, 14)
 }
@@ -68,7 +67,6 @@ pub(crate) fn packet_of(sequence: u16, keyframe: bool, last: bool, length: usize
 }
 
 /// 20 ms of Opus, whose 80-byte frame is filled with the low byte of `sequence`.
-#[cfg(test)]
 pub(crate) fn audio_packet(sequence: u64) -> Bytes {
     let mut raw = vec![0x80, 111];
     raw.extend_from_slice(&(sequence as u16).to_be_bytes());
@@ -79,7 +77,6 @@ pub(crate) fn audio_packet(sequence: u64) -> Bytes {
 }
 
 /// Adds an Opus track to the stream.
-#[cfg(test)]
 pub(crate) fn audio_track(live: &LiveStream) -> Arc<Track> {
     let track = Arc::new(Track::new(1, Codec::Opus, String::new(), 64, 0));
     live.add(track.clone());
@@ -87,7 +84,6 @@ pub(crate) fn audio_track(live: &LiveStream) -> Arc<Track> {
 }
 
 /// The far end of a `viewer`'s SRTP session, for one direction.
-#[cfg(test)]
 pub(crate) fn srtp_peer() -> rtc::srtp::context::Context {
     let provider = rtc::crypto::default_provider().unwrap();
     let profile = rtc::srtp::protection_profile::ProtectionProfile::AeadAes128Gcm;
@@ -142,7 +138,6 @@ pub(crate) fn offer() -> String {
 }
 
 /// Like `offer`, with RED as payload type 63 and the playout delay as extension 5.
-#[cfg(test)]
 pub(crate) fn offer_with_loss_protection() -> String {
     let red = "111 63 0\r\na=rtpmap:63 red/48000/2\r\na=fmtp:63 111/111\r\n";
     let with_red = offer().replace("111 0\r\n", red);

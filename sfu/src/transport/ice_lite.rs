@@ -200,9 +200,8 @@ impl IceLiteTransport {
         })
     }
 
-    /// A connected transport with fixed keys, for tests and benchmarks.
-    #[cfg(any(test, feature = "bench"))]
-    #[allow(clippy::unwrap_used)]
+    /// A connected transport with fixed keys, for tests.
+    #[cfg(test)]
     pub(crate) fn connected(identity: Arc<DtlsIdentity>, remote: SocketAddr, ssrcs: Ssrcs) -> IceLiteTransport {
         let mut config = SrtpConfig {
             profile: ProtectionProfile::AeadAes128Gcm,

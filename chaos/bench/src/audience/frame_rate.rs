@@ -1,9 +1,8 @@
 //! The WebSocket frames of any kind that a viewer in state mode receives, in a busy and then in an idle live room.
 
 use super::{AUCTION, AudienceCluster, ONE_HOUR, fleet::Fleet, round2, viewers::Protocol};
-use crate::api::chat::{SEND_INTERVAL, connect_sender};
-use anyhow::Result;
-use client::Socket;
+use anyhow::{Context as _, Result};
+use client::{Api, Role, Socket, SocketEvent, SocketOptions};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::{
@@ -14,6 +13,8 @@ use tokio::{
 const VIEWERS: usize = 1_000;
 const BIDS_PER_S: u32 = 200;
 const MESSAGES_PER_S: f64 = 500.0;
+/// Just under the limit of ten messages per user in ten seconds.
+const SEND_INTERVAL: Duration = Duration::from_millis(1_100);
 const BUSY_SECONDS: u32 = 15;
 /// Long enough for the last chat messages and counts to arrive.
 const SETTLE: Duration = Duration::from_secs(5);
@@ -55,6 +56,23 @@ pub(super) async fn run() -> Result<Value> {
         "idle_frames_per_s": idle_rate(idle.frames as f64 / VIEWERS as f64),
         "idle_frames_per_s_max": idle_rate(idle.frames_max as f64),
     }))
+}
+
+async fn connect_sender(api: &Api, n: usize) -> Result<Socket> {
+    let token = Some(api.guest(&format!("s{n}"), Role::Bidder).await?.token);
+    let (socket, mut notices) = Socket::open(SocketOptions {
+        nodes: api.nodes().to_vec(),
+        first: n,
+        token,
+        seed: n as u64,
+        ..SocketOptions::default()
+    });
+    while !matches!(
+        notices.recv().await.context("a sender failed to connect")?,
+        SocketEvent::Opened { .. }
+    ) {}
+    tokio::spawn(async move { while notices.recv().await.is_some() {} });
+    Ok(socket)
 }
 
 /// Sends messages just under the per-user rate limit, from `first` on.

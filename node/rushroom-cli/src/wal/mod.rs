@@ -12,8 +12,6 @@
 //!
 //! Bidders' data is never printed. There is no repair command: a corrupt replica is rebuilt from the other replicas.
 
-mod bench;
-
 use crate::{print_stderr, write_stdout};
 use anyhow::Result;
 use clap::{Args, Subcommand};
@@ -42,9 +40,6 @@ pub(crate) enum WalCommand {
     Dump(InspectArgs),
     /// Check that no durable record is missing. Exit codes: 0 intact, 1 damaged, 2 unreadable, 3 torn last batch.
     Verify(InspectArgs),
-    /// Benchmark the WAL in isolation, and print one line of JSON.
-    #[command(hide = true)]
-    Bench(bench::BenchArgs),
 }
 
 #[derive(Args)]
@@ -62,7 +57,6 @@ pub(crate) struct InspectArgs {
 /// Runs the subcommand.
 pub(crate) fn run(command: &WalCommand) -> Result<ExitCode> {
     let done = match command {
-        WalCommand::Bench(command) => return bench::bench(command),
         WalCommand::Ls(args) => ls(args),
         WalCommand::Dump(args) => dump(args),
         WalCommand::Verify(args) => verify(args),

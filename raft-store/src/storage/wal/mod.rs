@@ -35,7 +35,6 @@
 //! The WAL is read only at startup, because `log_store` keeps live entries in memory. Payloads are not compressed, and
 //! are opaque here except for an entry's index.
 
-pub mod bench;
 mod disk_status;
 mod error;
 #[doc(hidden)]

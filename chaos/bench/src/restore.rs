@@ -8,17 +8,18 @@
 //! erasures. The shards serve long before the command ends: most of the rest is the scan of all sales that precedes the
 //! check. The sales saturate the nodes, so lower `--clients` on a slow machine.
 
-use super::{round2, wait_until_backed_up};
 use crate::{
     resource_usage::{output_and_peak_mib, peak_rss_mib},
     setup::{SETUP_CONCURRENCY, start_cluster_with_variables},
 };
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use client::{Api, ApiOptions, Role, wire::NewAuction};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
-use harness::{backup_store::BackupStore, process::supervised_command};
+use harness::{backup_store::BackupStore, clock, cluster::Cluster, process::supervised_command};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant, UNIX_EPOCH};
+
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Options of `chaos bench restore`.
 #[derive(Clone, Debug, clap::Args)]
@@ -165,4 +166,20 @@ async fn measure(
         ("cli_peak_mib", cli_mib),
         ("node_peak_mib", node_mib),
     ])
+}
+
+/// Waits until the backup under `prefix` can restore the present moment, and returns that moment in Unix milliseconds.
+async fn wait_until_backed_up(store: &BackupStore, cluster: &Cluster, prefix: &str) -> Result<u64> {
+    let (now_ms, deadline) = (clock::wall_ms(), Instant::now() + CATCH_UP_TIMEOUT);
+    loop {
+        match store.restorable_until_ms(cluster.binary(), prefix).await {
+            Ok((until_ms, _)) if until_ms >= now_ms => return Ok(now_ms),
+            _ if Instant::now() < deadline => tokio::time::sleep(Duration::from_millis(250)).await,
+            result => bail!("the backup stays {} ms behind", now_ms - result?.0),
+        }
+    }
+}
+
+fn round2(value: f64) -> f64 {
+    (value * 100.0).round() / 100.0
 }
