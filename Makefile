@@ -1,4 +1,4 @@
-# The main targets are `make demo`, `make quick` and `make test`. `make help` lists all of them.
+# The main targets are `make demo`, `make quick`, `make test` and `make test-release`. `make help` lists all of them.
 # ARGS is passed to the target's command.
 ARGS ?=
 CARGO ?= cargo
@@ -27,16 +27,19 @@ dev: ## build target/debug/rushroom incrementally, web app included
 	.ci/dev $(ARGS)
 
 test: ## run the default suite: layout, web, lint, unit, interfaces, sim, e2e, smoke (ARGS: the stages to run)
-	.ci/mirror .ci/stages $(ARGS)
+	.ci/stages $(ARGS)
 
-test-deep: ## run the deep suite: tooling, integration, compat, guides, gateway, chaos, pages; needs root (ARGS: stages)
-	.ci/mirror .ci/stages --deep $(ARGS)
+test-release: ## run the long suite: real services, faults, latency limits, upgrades and packages; needs root (ARGS: stages)
+	.ci/stages --long $(ARGS)
 
-test-full: ## run both suites with latency limits and Cassandra, plus build, api, video, deploy (ARGS: stages)
-	.ci/stages --full $(ARGS)
+DEEP_STAGES = tooling integration compat guides gateway sim chaos pages
+FULL_STAGES = layout web lint tooling unit compat guides e2e gateway build sim api pages smoke chaos video deploy
 
-test-release: ## run the full suite, plus long-plans, roll (upgrades from each release), alerts, containers, vm and install (ARGS: stages)
-	.ci/stages --release $(ARGS)
+test-deep: ## run the long suite's stages for storage, replication, integrations and the web app (ARGS: other stages)
+	.ci/stages --long $(or $(ARGS),$(DEEP_STAGES))
+
+test-full: ## run the long suite up to the deploy stage, as the nightly run does (ARGS: other stages)
+	.ci/stages --long $(or $(ARGS),$(FULL_STAGES))
 
 web: router/web/dist/favicon.svg ## build the web app into router/web/dist; cargo embeds its own build (ARGS go to Vite: "--sourcemap")
 
@@ -57,7 +60,7 @@ demo-build: ## build only rushroom, in the profile that compiles fastest and wit
 build: ## build rushroom and chaos in release mode
 	$(CARGO) build --release --locked -p node -p chaos $(goal_args)
 
-# This is the binary that the full suite tests and the benchmarks measure: .ci/features checks that building `chaos` with
+# This is the binary that the long suite tests and the benchmarks measure: .ci/features checks that building `chaos` with
 # it changes no feature.
 dist: ## build only rushroom in release mode, and package a stripped tarball and a Debian package in out/dist
 	$(CARGO) build --release --locked -p node
@@ -66,7 +69,7 @@ dist: ## build only rushroom in release mode, and package a stripped tarball and
 	node/deploy/package $(TARGET)/release/rushroom out/dist
 
 lint: ## run the format checks and linters
-	.ci/mirror .ci/stages lint $(ARGS)
+	.ci/stages lint $(ARGS)
 
 advisories: ## check the dependencies against the RustSec and npm advisories; needs the internet
 	.ci/stages advisories $(ARGS)

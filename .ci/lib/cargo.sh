@@ -14,7 +14,7 @@ ALL_TARGETS=(--bins --examples --tests)
 # shellcheck disable=SC2034
 SUITE_FEATURES=(--locked -p test-features)
 
-# The Rust tests that start Cassandra, which only the full suite runs.
+# The Rust tests that start Cassandra, which only the long suite runs.
 # shellcheck disable=SC2034
 JVM_TESTS=(
   cassandra_keeps_an_archive_also_with_one_of_three_nodes_dead

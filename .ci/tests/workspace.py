@@ -9,7 +9,7 @@ import unittest
 from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-SCRIPTS = ["crates", "dev", "features", "mirror", "netns", "quick"]
+SCRIPTS = ["crates", "dev", "features", "netns", "quick"]
 COPIED = [".gitignore", "rust-toolchain.toml", *(f".ci/{name}" for name in SCRIPTS)]
 
 # The third-party crates. They come from a local git repository, so no test needs the network.

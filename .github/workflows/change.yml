@@ -21,16 +21,13 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
-      # A hosted runner is used once, so it would never reuse a mirror.
       - run: .ci/run
-        env:
-          RUSHROOM_MIRROR: ''
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: logs
           path: |
             out/*.log
-            out/junit*
+            out/junit
             out/times
             router/web/artifacts

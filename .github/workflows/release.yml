@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-          # The rolling upgrades build each release from its commit.
+          # The rolling upgrade builds the last release from its commit.
           fetch-depth: 0
       - uses: ./.github/actions/setup
       - run: make advisories

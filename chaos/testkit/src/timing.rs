@@ -1,7 +1,7 @@
 //! Wall-clock limits in tests.
 //!
 //! `make test` runs unoptimised tests in parallel, so elapsed time there says nothing about the code under test.
-//! `make test-full` sets `TEST_TIMING=1`, which enforces the limits. Outcome assertions run in both suites.
+//! `make test-release` sets `TEST_TIMING=1`, which enforces the limits. Outcome assertions run in both suites.
 
 use std::time::Duration;
 

@@ -54,7 +54,7 @@ class Guide(unittest.TestCase):
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--full", action="store_true", help="include the guides of the full suite")
+    parser.add_argument("--full", action="store_true", help="include the guides of the long suite")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"run only these: {', '.join(GUIDES)}")
     arguments = parser.parse_args()
     if unknown := [name for name in arguments.names if name not in GUIDES]:

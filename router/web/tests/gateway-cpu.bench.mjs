@@ -45,7 +45,7 @@ async function startLoad(node, defer, load) {
     Array.from({ length: streams }, () => startEncoderAuction(node, crypto.randomUUID())),
   );
   for (const auction of auctions)
-    sendClip(encoders.signal, clip, auction.released[protocol].replace(/:\d+/, `:${PORT}`));
+    sendClip(encoders.signal, clip, auction[protocol].replace(/:\d+/, `:${PORT}`));
   await Promise.all(auctions.map((auction) => untilLive(node, auction)));
   return { gateway, auctions, hasLowLayer, isTranscoded: clip === bFrameClip };
 }

@@ -1,4 +1,4 @@
-// The gateway's tests in the deep suite. They need no browser, and only Debian's ffmpeg.
+// The gateway's tests of the `gateway` stage. They need no browser, and only Debian's ffmpeg.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { existsSync, readlinkSync } from 'node:fs';
