@@ -421,7 +421,6 @@ mod tests {
             ("raft.election_min_ms = 150", 0),
             ("raft.election_max_ms = 300", 1),
             ("clock.max_lead_ms = 200", 2),
-            ("clock.hold_ms = 200", 2),
             ("clock.grace_ms = 150", 3),
             ("clock.tick_ms = 100", 4),
             ("proposer.pipeline_depth = 1", 5),

@@ -1,8 +1,8 @@
 //! The table of all settings. `Config`, its parser, `config doc` and `config default` are generated from it, so they
-//! cannot diverge. A row may leave out the alias and the flags:
+//! cannot diverge. A row may leave out the flags:
 //!
 //! ```text
-//! field: Type = "key" or "deprecated alias" [Flag], default, unit, description;
+//! field: Type = "key" [Flag], default, unit, description;
 //! ```
 //!
 //! A default is any value that prints as the key's text. If a library has the default too, the row reads it from there.
@@ -40,18 +40,16 @@ fn media() -> sfu::Options {
 
 static FILE_KEYS: LazyLock<Vec<String>> = LazyLock::new(|| KEYS.iter().filter_map(Key::file_key).collect());
 
-/// Every accepted name, including aliases, paired with the current name of its setting.
-pub(super) fn accepted_names() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let settings = KEYS.iter().flat_map(|key| {
-        let names = key.aliases.iter().copied().chain([key.name]);
-        names.map(|name| (name, key.name))
-    });
-    settings.chain(FILE_KEYS.iter().map(|name| (name.as_str(), name.as_str())))
+/// The name of every setting, and of the `_file` form of each sensitive one.
+pub(super) fn accepted_names() -> impl Iterator<Item = &'static str> {
+    KEYS.iter()
+        .map(|key| key.name)
+        .chain(FILE_KEYS.iter().map(String::as_str))
 }
 
 macro_rules! keys {
     ($(
-        $field:ident: $type:ty = $name:literal $(or $alias:literal)* $([$flag:ident])*,
+        $field:ident: $type:ty = $name:literal $([$flag:ident])*,
         $default:expr, $unit:literal, $doc:literal;
     )*) => {
         /// The parsed settings of one node.
@@ -59,8 +57,6 @@ macro_rules! keys {
         pub struct Config {
             $(#[doc = $doc] pub $field: $type,)*
             pub(super) origins: Origins,
-            /// One warning for each use of an alias.
-            pub(super) deprecations: Vec<ConfigError>,
             /// The files that sensitive settings were read from.
             pub secret_files: Vec<PathBuf>,
         }
@@ -68,7 +64,6 @@ macro_rules! keys {
         /// All settings, in the order of the reference.
         pub const KEYS: &[Key] = &[$(Key {
             name: $name,
-            aliases: &[$($alias),*],
             type_name: <$type as Value>::TYPE_NAME,
             toml_type: <$type as Value>::TOML_TYPE,
             default: || ToString::to_string(&$default),
@@ -83,8 +78,8 @@ macro_rules! keys {
                 let mut resolver = Resolver::new(sources, errors);
                 let mut keys = KEYS.iter();
                 $(let $field = resolver.resolve::<$type>(keys.next()?);)*
-                let Resolver { origins, deprecations, secret_files, .. } = resolver;
-                Some(Config { $($field: $field?,)* origins, deprecations, secret_files })
+                let Resolver { origins, secret_files, .. } = resolver;
+                Some(Config { $($field: $field?,)* origins, secret_files })
             }
 
             /// The keys that differ in `other`, in the order of the reference. Pinning an adaptive key is a difference.
@@ -124,9 +119,9 @@ keys! {
     tls_ca: String = "tls.ca", "", "", "File with the CA certificates that authenticate nodes, from `rushroom node init-ca`. Empty: no TLS between nodes.";
     tls_cert: String = "tls.cert", "", "", "This node's certificate file, from `rushroom node cert`. It is reloaded when it changes.";
     tls_key: String = "tls.key", "", "", "Private key file for tls.cert.";
-    tls_reload_interval_ms: u64 = "tls.reload_interval_ms" or "tls.look_ms", "2000", "ms", "How often to check the TLS files, the config file and the secret files for new certificates and secrets. SIGHUP reloads them at once.";
+    tls_reload_interval_ms: u64 = "tls.reload_interval_ms", "2000", "ms", "How often to check the TLS files, the config file and the secret files for new certificates and secrets. SIGHUP reloads them at once.";
     media_ip: IpAddr = "media.ip", media().ip, "", "Address that the media ports bind to. It is advertised to browsers unless media.announce is set.";
-    media_secondary_ip: Option<IpAddr> = "media.secondary_ip" or "media.ip_also", "", "", "Second media address, in the other IP family, for dual stack. Both are advertised. Empty: none.";
+    media_secondary_ip: Option<IpAddr> = "media.secondary_ip", "", "", "Second media address, in the other IP family, for dual stack. Both are advertised. Empty: none.";
     media_announce: AnnouncedHosts = "media.announce", "", "", "Addresses advertised to browsers when the node is behind NAT, separated by commas. Relays use the first. Hostnames are resolved at startup. With media.secondary_ip, each replaces the address in the same family. Empty: media.ip.";
     media_udp_port: u16 = "media.udp_port", media().udp_port, "", "UDP port for viewers. 0 picks a free port.";
     media_tcp: bool = "media.tcp", "true", "", "Accepts viewers and sellers over ICE-TCP, for networks that block UDP.";
@@ -135,7 +130,7 @@ keys! {
     media_trunk_port: u16 = "media.trunk_port", media().trunk_port, "", "UDP port for relaying streams between nodes. 0 picks a free port.";
     media_audio_wait_ms: u64 = "media.audio_wait_ms", media().audio_wait.as_millis(), "ms", "How long audio may wait for the next video frame, to share its system call, at most 100. Applies to a send thread with 32 viewers or more. 0: audio is sent as it arrives.";
     media_trunk_silence_ms: u64 = "media.trunk_silence_ms" [Adaptive], media().trunk_silence.as_millis(), "ms", "Silence after which a relay fails over to its standby parent. Unless set, it grows with the round trip to the parent.";
-    media_send_threads: u32 = "media.send_threads" or "media.lanes", "0", "threads", "Threads that send media to viewers, at most 64. A stream's viewers are spread over them. 0: half the cores, or all of them on an SFU-only node.";
+    media_send_threads: u32 = "media.send_threads", "0", "threads", "Threads that send media to viewers, at most 64. A stream's viewers are spread over them. 0: half the cores, or all of them on an SFU-only node.";
     media_hls_base_url: String = "media.hls_base_url", "", "", "Base URL of a CDN that serves /hls/, with the edges as its origin, such as https://video.example.com. Empty: the edges serve HLS viewers themselves.";
     media_hls_part_ms: u64 = "media.hls_part_ms", media().hls.part_target.as_millis(), "ms", "Target duration of a Low-Latency HLS part, from 200 to 2000. Viewers are about three parts behind, and each makes two requests per part.";
     media_hls_max_streams: u32 = "media.hls_max_streams", media().hls.max_streams, "streams", "Maximum streams that this SFU packages as HLS at once. Only a stream with HLS viewers is packaged.";
@@ -175,7 +170,7 @@ keys! {
     turn_secret: String = "turn.secret" [Sensitive], "", "", "Secret shared with the TURN servers (coturn: static-auth-secret), from which temporary credentials are derived.";
     turn_ttl_s: u64 = "turn.ttl_s", "3600", "s", "Lifetime of TURN credentials. Existing allocations outlive it.";
     cluster_shards: u32 = "cluster.shards", host().shards, "", "Number of auction shards. Fixed at bootstrap. Tested up to 256.";
-    cluster_initial_members: InitialMembers = "cluster.initial_members" or "cluster.founders", "", "", "Nodes that bootstrap the cluster. The list must be identical on all of them. Empty: this node alone.";
+    cluster_initial_members: InitialMembers = "cluster.initial_members", "", "", "Nodes that bootstrap the cluster. The list must be identical on all of them. Empty: this node alone.";
     cluster_join: String = "cluster.join", "", "", "Comma-separated gRPC HOST:PORT addresses of shard nodes of the cluster to join. One must respond. Empty: this node is an initial member.";
     cluster_stop_waiting_after_ms: u64 = "cluster.stop_waiting_after_ms", 0, "ms", "Time after which restarted replicas stop waiting for a minority of voters that is down, as with `admin node stop-waiting`. That loses acknowledged writes if this node's disk was rolled back. 0 means never.";
     cluster_dead_after_ms: u64 = "cluster.dead_after_ms", host().moves.dead_after_ms, "ms", "Time without heartbeats after which a node is declared dead and its replicas are replaced.";
@@ -218,7 +213,7 @@ keys! {
     items_free_bytes: u64 = "items.free_bytes", "4294967296", "bytes", "Minimum free space on a local item media disk. Uploads that would go below it are rejected.";
     items_quota_bytes: u64 = "items.quota_bytes", edge().orders.upload_quota_bytes, "bytes", "Maximum total size of the images and videos that one seller may upload in 30 days. 0: no quota.";
     items_url: String = "items.url", "", "", "Base URL of a CDN that serves item images and videos, with the nodes as its origin. Requires items.store. Empty: the nodes serve them.";
-    items_signed_url_hours: u32 = "items.signed_url_hours" or "items.sign_h", edge().signed_url_hours, "h", "Minimum lifetime of item media URLs. They expire after at most twice as long. 0: they never expire.";
+    items_signed_url_hours: u32 = "items.signed_url_hours", edge().signed_url_hours, "h", "Minimum lifetime of item media URLs. They expire after at most twice as long. 0: they never expire.";
     items_store: String = "items.store", "", "", "Storage for item images and videos, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `items` in each node's node.dir.";
     site_terms_url: String = "site.terms_url", "", "", "URL of your terms of service, linked in the footer unless the site hosts them. Empty: no link.";
     site_privacy_url: String = "site.privacy_url", "", "", "URL of your privacy policy, linked in the footer unless the site hosts one. Empty: no link.";
@@ -227,9 +222,9 @@ keys! {
     raft_heartbeat_ms: u64 = "raft.heartbeat_ms", host().raft.heartbeat.as_millis(), "ms", "Interval of node heartbeats, and minimum interval of a shard's Raft heartbeats.";
     raft_election_min_ms: u64 = "raft.election_min_ms" [Adaptive], host().raft.election_min.as_millis(), "ms", "Election stagger: followers campaign one after another, half of this apart. Unless set, it grows with the round trip between replicas.";
     raft_election_max_ms: u64 = "raft.election_max_ms" [Adaptive], host().raft.election_max.as_millis(), "ms", "Election timeout, and duration of leader leases. Unless set, it grows with the round trip between replicas.";
-    raft_quiesce_after_ms: u64 = "raft.quiesce_after_ms" or "raft.rest_after_ms", host().raft.quiesce_after.as_millis(), "ms", "Idle time after which a shard quiesces and stops sending heartbeats. 0 disables quiescence.";
+    raft_quiesce_after_ms: u64 = "raft.quiesce_after_ms", host().raft.quiesce_after.as_millis(), "ms", "Idle time after which a shard quiesces and stops sending heartbeats. 0 disables quiescence.";
     raft_snapshot_bytes_per_s: u64 = "raft.snapshot_bytes_per_s", host().raft.snapshot_bytes_per_s, "bytes/s", "Rate limit for all snapshots that this node sends. 0 disables the limit.";
-    raft_snapshot_chunk_bytes: u64 = "raft.snapshot_chunk_bytes" or "raft.snapshot_piece_bytes", host().raft.snapshot_chunk_bytes, "bytes", "Chunk size of snapshot transfers, from 4096 to 1048576. Other traffic waits for at most one chunk.";
+    raft_snapshot_chunk_bytes: u64 = "raft.snapshot_chunk_bytes", host().raft.snapshot_chunk_bytes, "bytes", "Chunk size of snapshot transfers, from 4096 to 1048576. Other traffic waits for at most one chunk.";
     raft_snapshot_after_bytes: u64 = "raft.snapshot_after_bytes", host().raft.snapshot_bytes, "bytes", "Log growth after which a shard takes a snapshot.";
     raft_snapshot_after_s: u64 = "raft.snapshot_after_s", host().raft.snapshot_age.as_secs(), "s", "Time after which a shard takes a snapshot, if its log has grown at all.";
     raft_cold_after_ms: u64 = "raft.cold_after_ms", host().raft.cold_after.as_millis(), "ms", "Delay before a finalized auction moves from memory and snapshots to cold storage on disk. 0 keeps it in memory.";
@@ -240,17 +235,17 @@ keys! {
     log_cold_scan_hours: u64 = "log.cold_scan_hours", host().raft.cold_scan_interval.as_secs() / 3_600, "hours", "Pause between two checks of this node's snapshots, records, accounts and finished auctions for corruption. 0 disables them.";
     log_erase_within_hours: u64 = "log.erase_within_hours", host().raft.erase_within.as_secs() / 3_600, "hours", "Longest time that erased personal data stays in this node's WAL and snapshots, at most 8760. 0: no limit.";
     log_stall_ms: u64 = "log.stall_ms", host().disk_stall.after.as_millis(), "ms", "Duration of a WAL write after which the disk counts as stalled and the node transfers its leaderships.";
-    clock_max_lead_ms: u64 = "clock.max_lead_ms" or "clock.hold_ms" [Adaptive], host().clock.max_lead_ms, "ms", "Maximum lead of a leader's clock over committed time. Bounds the bidding time that an outage uses up. Unless set, it grows with the round trip to a quorum, and while all deadlines are over an hour away.";
+    clock_max_lead_ms: u64 = "clock.max_lead_ms" [Adaptive], host().clock.max_lead_ms, "ms", "Maximum lead of a leader's clock over committed time. Bounds the bidding time that an outage uses up. Unless set, it grows with the round trip to a quorum, and while all deadlines are over an hour away.";
     clock_step_ms: u64 = "clock.step_ms", host().clock.max_step_ms, "ms", "Maximum advance of the clock per read. Bounds the bidding time that a process freeze uses up.";
     clock_grace_ms: u64 = "clock.grace_ms" [Adaptive], host().clock.grace_ms, "ms", "How long a new leader's clock stays stopped, so that edges can retry their commands. Unless set, it grows with the round trips to the other replicas and to the edges.";
-    clock_tick_ms: u64 = "clock.tick_ms" or "clock.beat_ms" [Adaptive], host().clock.tick_ms, "ms", "Maximum interval between log entries while a timer is pending. Tick entries fill the gaps. Unless set, it grows while all deadlines are over an hour away.";
-    proposer_max_in_flight: u64 = "proposer.max_in_flight" or "lanes.window" [Adaptive], host().queue.max_in_flight, "commands", "Maximum commands of a shard that are proposed but not yet applied. Further commands are queued. Unless set, it grows with the round trip to a quorum.";
-    proposer_max_batch: u64 = "proposer.max_batch" or "lanes.entry_max", host().queue.max_batch, "commands", "Maximum commands per log entry.";
-    proposer_pipeline_depth: u64 = "proposer.pipeline_depth" or "lanes.pipeline" [Adaptive], host().queue.pipeline_depth, "entries", "Entries in flight at which a shard proposes only full batches. Unless set, it grows with the round trip to a quorum.";
+    clock_tick_ms: u64 = "clock.tick_ms" [Adaptive], host().clock.tick_ms, "ms", "Maximum interval between log entries while a timer is pending. Tick entries fill the gaps. Unless set, it grows while all deadlines are over an hour away.";
+    proposer_max_in_flight: u64 = "proposer.max_in_flight" [Adaptive], host().queue.max_in_flight, "commands", "Maximum commands of a shard that are proposed but not yet applied. Further commands are queued. Unless set, it grows with the round trip to a quorum.";
+    proposer_max_batch: u64 = "proposer.max_batch", host().queue.max_batch, "commands", "Maximum commands per log entry.";
+    proposer_pipeline_depth: u64 = "proposer.pipeline_depth" [Adaptive], host().queue.pipeline_depth, "entries", "Entries in flight at which a shard proposes only full batches. Unless set, it grows with the round trip to a quorum.";
     proposer_max_linger_ms: u64 = "proposer.max_linger_ms", host().max_linger.as_millis(), "ms", "Longest time that a command waits on a busy node, so that more commands share a log entry and an fsync. At most 50. 0 disables the wait.";
     proposer_saturated_linger_ms: u64 = "proposer.saturated_linger_ms", host().saturated_linger.as_millis(), "ms", "Longest time that an auction's command waits on a saturated node, where the wait grows beyond `proposer.max_linger_ms` with the commit latency. At most 50. 0 disables the longer wait.";
-    proposer_queue_ms: u64 = "proposer.queue_ms" or "lanes.lane_ms", host().queue.queue_ms, "ms", "Capacity of a shard's command queues, as the time needed to drain them.";
-    chat_banned_words: String = "chat.banned_words" or "chat.words", "", "", "Comma-separated words banned in every chat, and in display names and handles. Sellers and their moderators can add more for their own chats.";
+    proposer_queue_ms: u64 = "proposer.queue_ms", host().queue.queue_ms, "ms", "Capacity of a shard's command queues, as the time needed to drain them.";
+    chat_banned_words: String = "chat.banned_words", "", "", "Comma-separated words banned in every chat, and in display names and handles. Sellers and their moderators can add more for their own chats.";
     chat_cache_bytes: u64 = "chat.cache_bytes", "16777216", "bytes", "Memory for recent chat messages of finished auctions.";
     payments_provider: PaymentsProvider = "payments.provider", "direct", "", "How buyers pay: `direct` (straight to the seller, without escrow), `stripe` (by card, with payouts after delivery), `portone` (in won, with payouts by bank file) or `fake` (simulated escrow for demos and tests; no money moves). It must be identical on all nodes.";
     payments_stripe_url: String = "payments.stripe_url", stripe_client::API_URL, "", "Base URL of Stripe's API. Another URL, such as a simulator's, works only with a test key.";
@@ -319,12 +314,11 @@ keys! {
     limits_frames_per_s: u32 = "limits.frames_per_s", edge().frames_per_s, "frames/s", "Frame rate limit per WebSocket, with bursts of four times as many. Exceeding it closes the socket with code 4429.";
     limits_reads_per_s: u32 = "limits.reads_per_s", edge().reads_per_s, "reads/s", "Rate limit per IP address for searches, exports and lists of finished auctions without an account, with bursts of four times as many. Many users may share an address.";
     limits_address_sockets: u32 = "limits.address_sockets", edge().address_sockets_max, "sockets", "Maximum WebSockets per IP address on this node. Many users may share an address.";
-    limits_scheduler_lag_ms: u64 = "limits.scheduler_lag_ms" or "limits.line_ms", 2, "ms", "Has no effect. A node paces the reads of busy WebSockets by itself.";
     demo_enabled: bool = "demo.enabled", edge().demo, "", "Opens the operator console to everyone, and lets it kill nodes. Requires a loopback http.listen.";
     demo_control_dir: String = "demo.control_dir", "", "", "Set by `rushroom demo`: the directory through which the console asks it to add or restart a node.";
     telemetry_log: String = "telemetry.log", "info,openraft=error,rtc=error,rtc_ice=error,rtc_dtls=error,webrtc=error", "", "Log filter in `tracing` EnvFilter syntax. The default silences libraries that log every retry.";
     telemetry_format: LogFormat = "telemetry.format", "text", "", "Format of the log lines written to stderr.";
-    telemetry_deprecated_metrics: bool = "telemetry.deprecated_metrics", "true", "", "Exports metrics under their deprecated names too. Turn it off once no alert or dashboard uses them; /metrics then passes `promtool check metrics`.";
+    telemetry_deprecated_metrics: bool = "telemetry.deprecated_metrics", "false", "", "Must be false, because no metric has a deprecated name.";
     telemetry_otlp: String = "telemetry.otlp", "", "", "OTLP/gRPC endpoint for traces, such as http://127.0.0.1:4317. Empty: traces are not exported.";
     telemetry_sample_ppm: u32 = "telemetry.sample_ppm", "10000", "ppm", "Sampling rate of traces that start on this node. A caller's sampling decision takes precedence.";
 }

@@ -30,6 +30,7 @@ pub use keys::{Config, KEYS};
 pub use preflight::preflight;
 pub use render::{default_file, reference_page, settings_file};
 pub use resolve::Source;
+pub use service_links::is_service_link;
 pub use source::{Environment, Flags, TomlFile};
 pub use update::Update;
 pub use validate::{parse_operators, split_list};

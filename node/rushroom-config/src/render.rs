@@ -14,11 +14,8 @@ pub fn settings_file(settings: &BTreeMap<String, String>) -> String {
     let quote = |text: &str| toml::Value::from(text).to_string();
     let mut sections: Vec<(&str, String)> = Vec::new();
     for key in KEYS {
-        let names = key.aliases.iter().copied().chain([key.name]).map(String::from);
-        for (name, text) in names
-            .chain(key.file_key())
-            .filter_map(|name| settings.get_key_value(&name))
-        {
+        let names = std::iter::once(key.name.to_owned()).chain(key.file_key());
+        for (name, text) in names.filter_map(|name| settings.get_key_value(&name)) {
             let value = match key.toml_type {
                 TomlType::Integer => text
                     .parse::<u64>()

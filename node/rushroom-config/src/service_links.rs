@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 /// Whether the variable `name` in `environment` describes a linked service.
-pub(super) fn is_service_link(name: &str, environment: &BTreeMap<String, String>) -> bool {
+pub fn is_service_link(name: &str, environment: &BTreeMap<String, String>) -> bool {
     let value = |name: &str| environment.get(name).map_or("", String::as_str);
     let is_docker_alias = |alias: &str| is_link_path(value(&format!("{alias}_NAME")), alias);
     let words: Vec<&str> = name.split('_').collect();

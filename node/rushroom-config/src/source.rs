@@ -13,16 +13,20 @@ use super::value::TomlType;
 use std::collections::BTreeMap;
 use toml::de::{DeTable, DeValue};
 
-/// The current name of the setting that `name` is a likely typo of. `spell` converts a key to the syntax of `name`.
+/// The setting that `name` is a likely typo of. `spell` converts a key to the syntax of `name`.
 fn suggestion(name: &str, spell: fn(&str) -> String) -> Option<String> {
-    let candidates = accepted_names().map(|(accepted, current)| (edit_distance(&spell(accepted), name), current));
+    let candidates = accepted_names().map(|key| (edit_distance(&spell(key), name), key));
     let (distance, key) = candidates.min()?;
     (distance <= MAX_TYPO_DISTANCE).then(|| spell(key))
 }
 
 fn unknown_setting(name: &str, origin: &str, suggestion: Option<String>) -> ConfigError {
     let hint = suggestion.map(|key| format!("; did you mean {key}?"));
-    ConfigError::new(name, origin, format!("unknown setting{}", hint.unwrap_or_default()))
+    let message = format!(
+        "unknown setting (CHANGELOG.md lists the removed ones){}",
+        hint.unwrap_or_default()
+    );
+    ConfigError::new(name, origin, message)
 }
 
 fn unknown_key(key: &str, origin: &str) -> ConfigError {
@@ -30,12 +34,12 @@ fn unknown_key(key: &str, origin: &str) -> ConfigError {
 }
 
 fn is_key(name: &str) -> bool {
-    accepted_names().any(|(accepted, _)| accepted == name)
+    accepted_names().any(|key| key == name)
 }
 
 /// The section of every accepted name.
 fn sections() -> impl Iterator<Item = &'static str> {
-    accepted_names().filter_map(|(name, _)| name.rsplit_once('.').map(|(section, _)| section))
+    accepted_names().filter_map(|name| name.rsplit_once('.').map(|(section, _)| section))
 }
 
 /// Maximum edit distance at which a name counts as a typo of a known key.
@@ -168,6 +172,9 @@ pub struct Environment(BTreeMap<String, String>);
 /// Read by `rushroom admin`. They look like keys of the `admin` section, and may share an environment with a node.
 const ADMIN_CLI_VARIABLES: [&str; 3] = ["RUSHROOM_ADMIN_CA", "RUSHROOM_ADMIN_CERT", "RUSHROOM_ADMIN_KEY"];
 
+/// Sections that have no keys any more. Their variables would otherwise pass for those of another tool.
+const REMOVED_SECTIONS: [&str; 1] = ["lanes"];
+
 impl Environment {
     /// The environment of this process.
     pub fn from_process() -> Environment {
@@ -196,11 +203,12 @@ impl Source for Environment {
     /// Other tools share the prefix (`RUSHROOM_BIN`, `RUSHROOM_NETNS`). An unknown variable is therefore an error only
     /// if it names a configuration section or looks like a typo of a key.
     fn errors(&self) -> Vec<ConfigError> {
-        let is_known = |name: &str| accepted_names().any(|(key, _)| variable(key) == name);
+        let is_known = |name: &str| accepted_names().any(|key| variable(key) == name);
         let mut errors = Vec::new();
         for name in self.0.keys().filter(|name| !is_known(name)) {
             let similar = suggestion(name, variable);
-            if similar.is_some() || sections().any(|section| name.starts_with(&(variable(section) + "_"))) {
+            let is_in = |section| name.starts_with(&(variable(section) + "_"));
+            if similar.is_some() || sections().chain(REMOVED_SECTIONS).any(is_in) {
                 errors.push(unknown_setting(name, "environment", similar));
             }
         }
@@ -238,8 +246,7 @@ impl Flags {
 
 /// The key at the start of an argument that lacks `=`. The rest is never printed, because it may be a secret.
 fn leading_key(pair: &str) -> &str {
-    let keys = accepted_names().map(|(name, _)| name);
-    let matching = keys.filter(|key| pair.trim_start().starts_with(key));
+    let matching = accepted_names().filter(|key| pair.trim_start().starts_with(key));
     matching.max_by_key(|key| key.len()).unwrap_or("a setting")
 }
 

@@ -267,6 +267,9 @@ fn a_misspelled_variable_is_an_error() {
         ("RUSHROOM_NOED_ID", &["RUSHROOM_NOED_ID (environment)"]),
         ("RUSHROOM_NODE_NUMBER", &["RUSHROOM_NODE_NUMBER (environment)"]),
         // Variables of other tools are ignored.
+        ("RUSHROOM_ADMIN", &[]),
+        ("RUSHROOM_ADMIN_CA", &[]),
+        ("RUSHROOM_API_TOKEN", &[]),
         ("RUSHROOM_BIN", &[]),
         ("RUSHROOM_URL", &[]),
         ("RUSHROOM_NETNS", &[]),
@@ -287,7 +290,13 @@ fn a_misspelled_variable_is_an_error() {
 
 #[test]
 fn kubernetes_service_variables_and_docker_links_are_ignored() {
-    for service in ["rushroom", "rushroom-redis", "rushroom-node", "rushroom-media-udp"] {
+    for service in [
+        "rushroom",
+        "rushroom-redis",
+        "rushroom-node",
+        "rushroom-lanes",
+        "rushroom-media-udp",
+    ] {
         let path = format!("/web/{service}");
         let links = [
             ("SERVICE_HOST", "10.0.0.1"),

@@ -17,8 +17,9 @@ impl Config {
     pub fn warnings(&self) -> Vec<ConfigError> {
         let checks = [security, initial_members, addresses, integrations, scale];
         let found = checks.iter().flat_map(|check| check(self));
-        let found = found.map(|(key, message)| ConfigError::new(key, self.origin(key), message));
-        found.chain(self.deprecations.iter().cloned()).collect()
+        found
+            .map(|(key, message)| ConfigError::new(key, self.origin(key), message))
+            .collect()
     }
 
     /// Whether clients on other machines can reach this node, directly or through a proxy.

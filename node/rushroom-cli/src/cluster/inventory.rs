@@ -38,7 +38,6 @@ const GENERATED_KEYS: [&str; 23] = [
     "media.announce",
     "media.trunk_port",
     "cluster.initial_members",
-    "cluster.founders",
     "cluster.join",
     "cluster.secret",
     "cluster.secret_file",

@@ -68,10 +68,6 @@ fn row(key: &Key) -> String {
     } else {
         format!(" ({})", key.unit)
     };
-    let aliases = match key.aliases {
-        [] => String::new(),
-        aliases => format!(" Deprecated alias: `{}`.", aliases.join("`, `")),
-    };
     let file = key.file_key().map_or_else(String::new, |name| {
         format!(
             " To read it from a file, set `{name}` (`{}`).",
@@ -79,7 +75,7 @@ fn row(key: &Key) -> String {
         )
     });
     format!(
-        "| `{}` | `{}` | {}{unit} | `{}` | {}{file}{aliases} |\n",
+        "| `{}` | `{}` | {}{unit} | `{}` | {}{file} |\n",
         key.name,
         resolve::variable(key.name),
         key.type_name,

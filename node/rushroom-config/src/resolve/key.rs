@@ -16,8 +16,6 @@ pub(crate) enum Flag {
 pub struct Key {
     /// Dotted name.
     pub name: &'static str,
-    /// Names from earlier releases. They still work, with a warning.
-    pub(crate) aliases: &'static [&'static str],
     /// The type's name in the reference.
     pub(crate) type_name: &'static str,
     pub(crate) toml_type: TomlType,

@@ -1,7 +1,4 @@
-//! Resolves one key across the layered sources, under its current name or a deprecated alias.
-//!
-//! The last source that sets the key wins, whichever name it uses. One source may use both names only if it gives them
-//! the same value.
+//! Resolves one key across the layered sources. The last source that sets the key wins.
 //!
 //! A sensitive key such as `cluster.secret` can also be set by `cluster.secret_file`, which names a file with the value.
 
@@ -32,12 +29,11 @@ enum Chosen {
     File(Setting),
 }
 
-/// Looks up keys, and collects their origins, errors and deprecation warnings.
+/// Looks up keys, and collects their origins and errors.
 pub(super) struct Resolver<'a> {
     sources: &'a [&'a dyn Source],
     errors: &'a mut Vec<ConfigError>,
     pub(super) origins: Origins,
-    pub(super) deprecations: Vec<ConfigError>,
     pub(super) secret_files: Vec<PathBuf>,
 }
 
@@ -47,7 +43,6 @@ impl<'a> Resolver<'a> {
             sources,
             errors,
             origins: Origins::new(),
-            deprecations: Vec::new(),
             secret_files: Vec::new(),
         }
     }
@@ -57,7 +52,7 @@ impl<'a> Resolver<'a> {
         let (name, file_key) = (key.name, key.file_key());
         let mut last = None;
         for source in self.sources {
-            let direct = self.lookup::<T>(*source, name, key.aliases);
+            let direct = source.get(name);
             let file = file_key.as_deref().and_then(|file_key| source.get(file_key));
             last = self.choose(name, direct, file).or(last);
         }
@@ -108,60 +103,31 @@ impl<'a> Resolver<'a> {
         self.secret_files.push(path);
         T::parse(value)
     }
-
-    fn lookup<T: Value>(&mut self, source: &dyn Source, name: &str, aliases: &[&str]) -> Option<Setting> {
-        let mut found = source.get(name);
-        for alias in aliases {
-            let Some(mut aliased) = source.get(alias) else {
-                continue;
-            };
-            let advice = format!("is deprecated; use {name} ({})", variable(name));
-            self.deprecations.push(ConfigError::new(alias, &aliased.origin, advice));
-            match &found {
-                None => {
-                    aliased.origin = format!("{} as {alias}", aliased.origin);
-                    found = Some(aliased);
-                }
-                Some(current) if current.read::<T>() != aliased.read::<T>() => {
-                    let origin = &aliased.origin;
-                    let message = format!("differs from its deprecated alias {alias} ({origin}); remove the alias");
-                    self.errors.push(ConfigError::new(name, &current.origin, message));
-                }
-                Some(_) => {}
-            }
-        }
-        found
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::variable;
-    use crate::{Config, ConfigError, Environment, Flags, KEYS, TomlFile, read};
+    use crate::{Config, ConfigError, Environment, Flags, TomlFile, read};
 
-    const MEMBER_A: &str = "['id=1 zone=a region=local grpc=127.0.0.1:1 http=http://127.0.0.1:2']";
-    const MEMBER_B: &str = "['id=1 zone=b region=local grpc=127.0.0.1:1 http=http://127.0.0.1:2']";
-
-    /// An alias, its key, two valid values in TOML syntax that are not the default, and the parsed field as text.
-    type Case = (&'static str, &'static str, [&'static str; 2], fn(&Config) -> String);
-
-    #[rustfmt::skip]
-    const CASES: &[Case] = &[
-        ("tls.look_ms", "tls.reload_interval_ms", ["100", "200"], |c| c.tls_reload_interval_ms.to_string()),
-        ("media.ip_also", "media.secondary_ip", ["'::1'", "'::2'"], |c| format!("{:?}", c.media_secondary_ip)),
-        ("media.lanes", "media.send_threads", ["1", "2"], |c| c.media_send_threads.to_string()),
-        ("cluster.founders", "cluster.initial_members", [MEMBER_A, MEMBER_B], |c| format!("{:?}", c.cluster_initial_members)),
-        ("items.sign_h", "items.signed_url_hours", ["1", "2"], |c| c.items_signed_url_hours.to_string()),
-        ("raft.rest_after_ms", "raft.quiesce_after_ms", ["1", "2"], |c| c.raft_quiesce_after_ms.to_string()),
-        ("raft.snapshot_piece_bytes", "raft.snapshot_chunk_bytes", ["4096", "8192"], |c| c.raft_snapshot_chunk_bytes.to_string()),
-        ("clock.hold_ms", "clock.max_lead_ms", ["300", "400"], |c| c.clock_max_lead_ms.to_string()),
-        ("clock.beat_ms", "clock.tick_ms", ["60", "70"], |c| c.clock_tick_ms.to_string()),
-        ("lanes.window", "proposer.max_in_flight", ["1", "2"], |c| c.proposer_max_in_flight.to_string()),
-        ("lanes.entry_max", "proposer.max_batch", ["1", "2"], |c| c.proposer_max_batch.to_string()),
-        ("lanes.pipeline", "proposer.pipeline_depth", ["2", "3"], |c| c.proposer_pipeline_depth.to_string()),
-        ("lanes.lane_ms", "proposer.queue_ms", ["1", "2"], |c| c.proposer_queue_ms.to_string()),
-        ("chat.words", "chat.banned_words", ["'a'", "'b'"], |c| c.chat_banned_words.clone()),
-        ("limits.line_ms", "limits.scheduler_lag_ms", ["3", "4"], |c| c.limits_scheduler_lag_ms.to_string()),
+    /// Each removed key, with a value that it accepted.
+    const REMOVED: [(&str, &str); 16] = [
+        ("chat.words", "'a'"),
+        ("clock.beat_ms", "60"),
+        ("clock.hold_ms", "300"),
+        ("cluster.founders", "[]"),
+        ("items.sign_h", "1"),
+        ("lanes.entry_max", "1"),
+        ("lanes.lane_ms", "1"),
+        ("lanes.pipeline", "2"),
+        ("lanes.window", "1"),
+        ("limits.line_ms", "2"),
+        ("limits.scheduler_lag_ms", "2"),
+        ("media.ip_also", "'::1'"),
+        ("media.lanes", "1"),
+        ("raft.rest_after_ms", "1"),
+        ("raft.snapshot_piece_bytes", "4096"),
+        ("tls.look_ms", "100"),
     ];
 
     /// The sources, from the lowest precedence to the highest.
@@ -212,70 +178,32 @@ mod tests {
     }
 
     #[test]
-    fn every_alias_has_a_case() {
-        let aliases = KEYS
-            .iter()
-            .flat_map(|key| key.aliases.iter().map(|alias| (*alias, key.name)));
-        let cases = CASES.iter().map(|(alias, name, ..)| (*alias, *name));
-        assert_eq!(aliases.collect::<Vec<_>>(), cases.collect::<Vec<_>>());
+    fn a_later_source_wins() {
+        for (lower, higher) in [(FILE, ENVIRONMENT), (ENVIRONMENT, FLAGS)] {
+            let config = load(&[(lower, "proposer.max_batch", "1"), (higher, "proposer.max_batch", "2")]);
+            assert_eq!(config.unwrap().proposer_max_batch, 2);
+        }
     }
 
     #[test]
-    fn an_alias_sets_its_key_and_warns_with_the_new_name() {
-        for &(alias, name, [value, _], field) in CASES {
+    fn a_removed_setting_is_refused_in_every_source_with_a_pointer_to_the_changelog() {
+        for (key, value) in REMOVED.into_iter().chain([("telemetry.deprecated_metrics", "true")]) {
             for source in [FILE, ENVIRONMENT, FLAGS] {
-                let current = load(&[(source, name, value)]).unwrap();
-                let aliased = load(&[(source, alias, value)]).unwrap();
-                assert_eq!(field(&aliased), field(&current), "{alias}");
-                assert_ne!(field(&aliased), field(&load(&[]).unwrap()), "{alias}");
-                assert!(aliased.is_set(name) && current.warnings().is_empty(), "{name}");
-                let warnings = aliased.warnings();
+                let errors = load(&[(source, key, value)]).err().unwrap_or_default();
+                let names_key = |error: &ConfigError| error.key == key || error.key == variable(key);
                 assert!(
-                    matches!(&warnings[..], [warning] if warning.key == alias && warning.message.contains(name)),
-                    "{warnings:?}"
+                    matches!(&errors[..], [error] if names_key(error) && error.message.contains("CHANGELOG.md")),
+                    "{key} in source {source}: {errors:?}"
                 );
             }
         }
     }
 
     #[test]
-    fn a_later_source_wins_under_either_name() {
-        for &(alias, name, [first, second], field) in CASES {
-            let expected = field(&load(&[(FILE, name, second)]).unwrap());
-            for (lower, higher) in [(FILE, ENVIRONMENT), (ENVIRONMENT, FLAGS)] {
-                for (overridden, winner) in [(alias, name), (name, alias), (alias, alias)] {
-                    let config = load(&[(lower, overridden, first), (higher, winner, second)]).unwrap();
-                    assert_eq!(field(&config), expected, "{winner} over {overridden}");
-                }
-            }
+    fn deprecated_metrics_can_be_turned_off() {
+        for source in [FILE, ENVIRONMENT, FLAGS] {
+            let config = load(&[(source, "telemetry.deprecated_metrics", "false")]).unwrap();
+            assert_eq!(config.warnings(), []);
         }
-    }
-
-    #[test]
-    fn both_names_in_one_source_must_agree() {
-        for &(alias, name, [first, second], _) in CASES {
-            for source in [FILE, ENVIRONMENT, FLAGS] {
-                let agreeing = load(&[(source, name, first), (source, alias, first)]).unwrap();
-                assert_eq!(agreeing.warnings().len(), 1, "{alias}");
-                let errors = load(&[(source, name, first), (source, alias, second)]).err().unwrap();
-                assert!(
-                    matches!(&errors[..], [error] if error.key == name && error.message.contains(alias)),
-                    "{errors:?}"
-                );
-            }
-        }
-    }
-
-    #[test]
-    fn errors_about_an_alias_name_the_current_key() {
-        let error = |source, key| load(&[(source, key, "'x'")]).err().unwrap()[0].to_string();
-        assert_eq!(
-            error(FLAGS, "lanes.window"),
-            "proposer.max_in_flight (--set as lanes.window): `x` is not a non-negative integer"
-        );
-        assert!(error(FILE, "lanes.windo").ends_with("did you mean proposer.max_in_flight?"));
-        assert!(error(ENVIRONMENT, "lanes.windo").ends_with("did you mean RUSHROOM_PROPOSER_MAX_IN_FLIGHT?"));
-        assert!(error(ENVIRONMENT, "lanes.absent").ends_with("unknown setting"));
-        assert!(read(&[&TomlFile::parse("file", "[lanes]")]).is_ok());
     }
 }

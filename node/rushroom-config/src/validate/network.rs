@@ -4,6 +4,11 @@ use super::Rule;
 
 pub(super) const RULES: &[Rule] = &[
     Rule {
+        keys: &["telemetry.deprecated_metrics"],
+        is_valid: |c| !c.telemetry_deprecated_metrics,
+        message: "must be false, because the deprecated metric names were removed; CHANGELOG.md lists their replacements",
+    },
+    Rule {
         keys: &["telemetry.sample_ppm"],
         is_valid: |c| c.telemetry_sample_ppm <= 1_000_000,
         message: "must be at most 1000000",
