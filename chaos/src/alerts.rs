@@ -42,7 +42,7 @@ const SHARDS: u32 = 8;
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Options {
     /// Prometheus rules file.
-    #[arg(long, default_value = "docs/ops/alerts.yml")]
+    #[arg(long, default_value = "node/deploy/monitoring/alerts.yml")]
     rules: PathBuf,
     /// Output directory for report.json and the data and logs of the nodes and Prometheus.
     #[arg(long)]

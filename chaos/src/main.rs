@@ -52,7 +52,6 @@ enum Command {
     /// Run a benchmark and print its results as one line of JSON.
     Bench(bench::Options),
     /// Test the checkers: each injected bug must be caught by the expected checker.
-    #[command(alias = "prove")]
     Mutation {
         /// Seed of the simulated runs.
         #[arg(long, default_value_t = 3)]

@@ -74,7 +74,7 @@ struct SimOptions {
     #[arg(long)]
     within: Option<u64>,
     /// Inject this bug into every node, and fail unless a seed detects it. `all` tries each mutant in turn.
-    #[arg(long, alias = "plant")]
+    #[arg(long)]
     mutant: Option<String>,
     /// Use small proposal windows, so that command queues build a backlog as they do under heavy load.
     #[arg(long)]
@@ -89,7 +89,7 @@ struct SimOptions {
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u64).range(..=10))]
     loss: Option<u64>,
     /// Run a scripted scenario instead of the random workload and faults.
-    #[arg(long, alias = "scene")]
+    #[arg(long)]
     scenario: Option<Scenario>,
     /// Run each seed twice, and fail if the traces differ.
     #[arg(long)]
@@ -127,10 +127,8 @@ fn parse_round_trips(text: &str) -> Result<[u64; REGIONS], String> {
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 enum Scenario {
     /// A machine silently loses power while all shards are quiesced.
-    #[value(alias = "dark")]
     IdlePowerLoss,
     /// One hot auction saturates a healthy shard that also holds other auctions.
-    #[value(alias = "storm")]
     HotAuction,
     /// A fixed load, whose allocations, wake-ups, messages and WAL writes must stay within their budgets.
     BidCost,

@@ -20,22 +20,12 @@ const MEDIA_JOB_TIMEOUT: Duration = Duration::from_secs(120);
 /// More concurrent non-WebSocket connections than an edge accepts.
 const CONNECTIONS: usize = 4_400;
 
-/// The scenarios in running order, each with its name and its name in release 0.1.0. `--only` accepts both.
+/// The scenarios in running order.
 #[rustfmt::skip]
-const SCENARIOS: &[(&str, &str)] = &[
-    ("node-crash", "death"), ("quorum-loss", "majority"), ("partition", "cut"), ("no-targets", "blind"),
-    ("diverged", "diverged"), ("leader-churn", "leaders"), ("replica-lag", "lag"), ("wal-corruption", "damage"),
-    ("cold-corruption", "cold"), ("clock-stall", "frozen"), ("slow-fsync", "slow"), ("late-close", "late"),
-    ("stalled-fsync", "stalled"), ("full-disk", "disk"), ("connection-limit", "crowd"), ("failed-media-job", "work"),
-    ("expiring-certificate", "papers"), ("stuck-move", "stuck"), ("backup", "backup"), ("overload", "overload"),
-    ("rolling-upgrade", "roll"),
-];
-
-/// Further names that `--only` accepts. The unit tests in `alerts.test.yml` cover their alerts.
-#[rustfmt::skip]
-const UNIT_TESTED: &[&str] = &[
-    "clamped-timestamps", "forged", "payments", "stale-media-backup", "on-hold", "large-shard", "failing-email",
-    "failing-sign-in", "rolled-back-disk", "gateway", "dropped-webhooks",
+const SCENARIOS: &[&str] = &[
+    "node-crash", "quorum-loss", "partition", "no-targets", "diverged", "leader-churn", "replica-lag", "wal-corruption",
+    "cold-corruption", "clock-stall", "slow-fsync", "late-close", "stalled-fsync", "full-disk", "connection-limit",
+    "failed-media-job", "expiring-certificate", "stuck-move", "backup", "overload", "rolling-upgrade",
 ];
 
 /// Runs the selected scenarios and returns their failures.
@@ -46,23 +36,16 @@ pub(super) async fn run_all(
     only: &[String],
 ) -> Result<Vec<String>> {
     for name in only {
-        if UNIT_TESTED.contains(&name.as_str()) {
-            tracing::warn!(
-                scenario = name,
-                "injects no fault; run `promtool test rules` on alerts.test.yml"
-            );
-            continue;
-        }
         ensure!(
-            SCENARIOS.iter().any(|(new, old)| name == new || name == old),
+            SCENARIOS.contains(&name.as_str()),
             "unknown scenario {name}; choose from: {}",
-            SCENARIOS.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
+            SCENARIOS.join(", ")
         );
     }
     let mut failures = Vec::new();
-    for (name, _) in SCENARIOS
+    for name in SCENARIOS
         .iter()
-        .filter(|(new, old)| only.is_empty() || only.iter().any(|name| name == new || name == old))
+        .filter(|name| only.is_empty() || only.iter().any(|selected| selected == *name))
     {
         tracing::info!(scenario = name, "starting");
         let result = match *name {

@@ -31,7 +31,7 @@ pub(super) async fn wal_corruption(test: &mut AlertTest) -> Result<()> {
     test.expect_firing("a flipped byte in the log, moves paused", &alerts)
         .await?;
     test.start_timer();
-    ensure_success(&admin(test, "go")?)?;
+    ensure_success(&admin(test, "rebalance resume")?)?;
     test.cluster.ready(3, NODE_TIMEOUT).await?;
     test.expect_resolved(&["RushroomReplicaShut", "RushroomMovesPaused", "RushroomForced"])
         .await?;

@@ -56,7 +56,6 @@ pub(crate) struct Plan {
     #[serde(default)]
     settings: BTreeMap<String, toml::Value>,
     pub(crate) rule: Rule,
-    #[serde(alias = "people")]
     pub(crate) workload: WorkloadSpec,
     /// Without it the run has no video.
     pub(crate) video: Option<Video>,

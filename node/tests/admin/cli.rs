@@ -154,7 +154,7 @@ const REFUSED: &[(&str, i32, &str)] = &[
     ("shard exclude 0 1", 1, "refused [unknown_shard]"),
     ("shard pin 1 9", 1, "refused [unknown_node]"),
     ("shard pin 1 1 --hours 8761", 2, "8761 is not in 1..=8760"),
-    ("shard lift 1 1", 1, "refused [nothing_to_cancel]"),
+    ("shard clear-override 1 1", 1, "refused [nothing_to_cancel]"),
     ("plan cancel --shard 99", 1, "refused [nothing_to_cancel]"),
     ("node weight 1 10001", 1, "refused [too_heavy]"),
     ("node weight 1 -1", 2, "unexpected argument '-1'"),
@@ -219,7 +219,7 @@ async fn placement_overrides_are_stored_listed_and_cleared() {
         let (_, out, _) = admin(&cluster, 0, &format!("shard explain {shard}"));
         assert!(out.contains(message) && out.contains("olga"), "{args}: {out}");
     }
-    for args in ["shard lift 1 2", "shard clear-override 2 3"] {
+    for args in ["shard clear-override 1 2", "shard clear-override 2 3"] {
         let (code, _, err) = admin(&cluster, 0, args);
         assert_eq!(code, 0, "{args}: {err}");
     }

@@ -110,7 +110,7 @@ async fn photos_recordings_and_chat_logs_outlive_the_initial_members() {
     for id in 1..=3 {
         admin(&cluster, &format!("node drain {id}"));
     }
-    admin(&cluster, "go");
+    admin(&cluster, "rebalance resume");
     admin(&cluster, "rebalance --wait --timeout 120");
 
     crash_during_handover(&mut cluster).await;

@@ -9,9 +9,8 @@ pub(crate) const AUDITED_ACTIONS: usize = 8;
 
 /// Changes the cluster map twice, and creates API tokens, whose entries the node writes itself.
 pub(crate) fn take_audited_actions(node: &Node, who: &str) {
-    for command in ["pause", "go"] {
-        admin_json(node, &[command, "--who", who]);
-    }
+    admin_json(node, &["pause", "--who", who]);
+    admin_json(node, &["rebalance", "resume", "--who", who]);
     for n in 2..AUDITED_ACTIONS {
         let name = format!("{who}-{n}");
         admin_json(node, &["token", "create", &name, "--scope", "audit:read", "--who", who]);

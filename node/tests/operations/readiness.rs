@@ -59,7 +59,7 @@ async fn cluster_with_a_drained_node(environment: &[(&str, &str)]) -> Cluster {
     admin_json(&cluster.nodes[0], &["pause"]);
     cluster.join(4, "d").await;
     admin_json(&cluster.nodes[0], &["node", "drain", "4"]);
-    admin_json(&cluster.nodes[0], &["go"]);
+    admin_json(&cluster.nodes[0], &["rebalance", "resume"]);
     cluster
 }
 

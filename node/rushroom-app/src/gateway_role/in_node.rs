@@ -91,7 +91,6 @@ pub fn tool_settings(config: &Config) -> ToolSettings {
     };
     ToolSettings {
         ffmpeg: config.gateway_ffmpeg.clone(),
-        ffprobe: None,
         transcode_cores: budget(config.gateway_transcode_cores),
         transcode_streams: budget(config.gateway_transcode_streams),
         low_layer: config.gateway_low_layer,

@@ -103,8 +103,7 @@ async fn dispatch(args: &AdminArgs) -> Result<ExitCode> {
         AdminCommand::Cluster(ClusterCommand::Mode(command)) => restore::set_mode(&session.client, command, args).await,
         AdminCommand::Rebalance { command: None, flags } => session.change(MapChange::Rebalance, flags).await,
         AdminCommand::Pause(flags) => session.change(MapChange::PauseRebalance, flags).await,
-        AdminCommand::Go(flags)
-        | AdminCommand::Rebalance {
+        AdminCommand::Rebalance {
             command: Some(RebalanceCommand::Resume(flags)),
             ..
         } => session.change(MapChange::ResumeRebalance, flags).await,

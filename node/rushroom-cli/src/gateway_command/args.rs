@@ -7,6 +7,8 @@ use gateway::{
     DEFAULT_MAX_STREAMS, DEFAULT_SRT_LATENCY, RtmpsSettings, Settings, SrtSettings, StartError, ToolSettings,
 };
 use rushroom_app::gateway_role::rtmps_settings;
+use rushroom_config::is_service_link;
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
@@ -52,9 +54,6 @@ pub(crate) struct GatewayArgs {
     /// The ffmpeg program. Defaults to the one on the PATH.
     #[arg(long, env = "WHIP_FFMPEG", value_name = "PROGRAM")]
     ffmpeg: Option<OsString>,
-    /// Not needed. If it is set, the program must exist.
-    #[arg(long, env = "FFPROBE", value_name = "PROGRAM", hide = true)]
-    ffprobe: Option<OsString>,
     /// Cores that all transcoders share. Defaults to half of them; 0 turns transcoding off.
     #[arg(long, env = "GATEWAY_TRANSCODE_CORES", value_name = "N")]
     transcode_cores: Option<String>,
@@ -140,11 +139,10 @@ impl GatewayArgs {
     }
 
     fn tools(&self) -> Result<ToolSettings, StartError> {
-        let program = |given: Option<&OsStr>| given.filter(|path| !path.is_empty()).map(PathBuf::from);
+        let ffmpeg = self.ffmpeg.as_deref().filter(|path| !path.is_empty());
         let count = |name: &str, text: Option<&str>| text.map(|text| parse_count(name, text)).transpose();
         Ok(ToolSettings {
-            ffmpeg: program(self.ffmpeg.as_deref()).unwrap_or_else(|| "ffmpeg".into()),
-            ffprobe: program(self.ffprobe.as_deref()),
+            ffmpeg: ffmpeg.map_or_else(|| "ffmpeg".into(), PathBuf::from),
             transcode_cores: count("GATEWAY_TRANSCODE_CORES", self.transcode_cores.as_deref())?,
             transcode_streams: count("GATEWAY_TRANSCODE_STREAMS", self.transcode_streams.as_deref())?,
             low_layer: parse_switch(&self.low_layer)
@@ -153,15 +151,30 @@ impl GatewayArgs {
     }
 }
 
-/// Whether this is a setting of MediaMTX that the gateway lacks.
-pub(super) fn is_unknown_variable(name: &str) -> bool {
-    if !name.starts_with("MTX_") || name == SRT_PASSPHRASE {
-        return false;
-    }
+/// Refuses the variables that look like settings of the gateway and would have no effect.
+pub(super) fn refuse_unknown_variables(vars: impl Iterator<Item = (OsString, OsString)>) -> Result<(), StartError> {
+    let text = |text: OsString| text.to_string_lossy().into_owned();
+    let environment: BTreeMap<String, String> = vars.map(|(name, value)| (text(name), text(value))).collect();
     let command = GatewayArgs::augment_args(clap::Command::new("gateway"));
-    command
-        .get_arguments()
-        .all(|flag| flag.get_env() != Some(OsStr::new(name)))
+    let is_known = |name: &str| {
+        name == SRT_PASSPHRASE
+            || command
+                .get_arguments()
+                .any(|flag| flag.get_env() == Some(OsStr::new(name)))
+    };
+    let unknown: Vec<&str> = environment
+        .keys()
+        .map(String::as_str)
+        .filter(|name| name.starts_with("MTX_") || *name == "FFPROBE")
+        .filter(|name| !is_known(name) && !is_service_link(name, &environment))
+        .collect();
+    require(
+        unknown.is_empty(),
+        &format!(
+            "{}: unknown setting (CHANGELOG.md lists the removed ones)",
+            unknown.join(", ")
+        ),
+    )
 }
 
 fn invalid(message: &str) -> StartError {
@@ -267,8 +280,20 @@ mod tests {
             };
             assert!(message.contains(variable) && !message.contains("hidden"), "{message}");
         }
-        let names = ["MTX_LOGLEVEL", "MTX_SRT", SRT_PASSPHRASE, "PATH"];
-        assert_eq!(names.map(is_unknown_variable), [true, false, false, false]);
+    }
+
+    #[test]
+    fn a_removed_variable_is_refused_with_a_pointer_to_the_changelog() {
+        let check = |name: &str| refuse_unknown_variables([(name.into(), "1".into())].into_iter());
+        for name in ["FFPROBE", "MTX_LOGLEVEL"] {
+            let Err(StartError::Invalid(message)) = check(name) else {
+                panic!("{name} was accepted");
+            };
+            assert!(message.contains(name) && message.contains("CHANGELOG.md"), "{message}");
+        }
+        for name in ["MTX_SRT", SRT_PASSPHRASE, "PATH", "MTX_SERVICE_HOST"] {
+            assert!(check(name).is_ok(), "{name}");
+        }
     }
 
     #[test]

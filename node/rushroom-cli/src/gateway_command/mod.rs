@@ -4,7 +4,7 @@ mod args;
 
 pub(crate) use args::GatewayArgs;
 
-use super::{doctor, exit_with_parent, print_stderr};
+use super::{doctor, exit_with_parent};
 use anyhow::{Context as _, Result};
 use gateway::StartError;
 use rushroom_config::LogFormat;
@@ -17,11 +17,6 @@ const EX_CONFIG: u8 = 78;
 
 pub(super) fn run(args: &GatewayArgs) -> Result<ExitCode> {
     args.die_with.map_or(Ok(()), exit_with_parent)?;
-    for (name, _) in std::env::vars_os() {
-        if args::is_unknown_variable(&name.to_string_lossy()) {
-            print_stderr(&format!("ignoring the unknown setting {}", name.display()));
-        }
-    }
     // The queue keeps a stalled reader of stderr from stalling the streams.
     let log = LogQueue::start(std::io::stderr(), LogFormat::Text).context("starting the log writer")?;
     log.clone().capture_panics();
@@ -38,6 +33,7 @@ pub(super) fn run(args: &GatewayArgs) -> Result<ExitCode> {
 async fn serve(args: &GatewayArgs, log: Arc<LogQueue>) -> Result<ExitCode> {
     let logging = telemetry::init_queued_logging(&args.log, log);
     logging.map_err(|error| StartError::Invalid(format!("GATEWAY_LOG: {error:#}")))?;
+    args::refuse_unknown_variables(std::env::vars_os())?;
     let settings = args.settings(std::env::var_os(args::SRT_PASSPHRASE).unwrap_or_default())?;
     let metrics_address = args.metrics_address()?;
     if args.check {

@@ -1,17 +1,15 @@
-//! Finds the programs and the cores that the settings name on this machine.
+//! Finds the program and the cores that the settings name on this machine.
 
 use super::StartError;
 use crate::tracks::ToolOptions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// The programs that decode and encode, and their budget.
+/// The program that decodes and encodes, and its budget.
 #[derive(Clone, Debug)]
 pub struct ToolSettings {
     /// A path, or a name on the `PATH`.
     pub ffmpeg: PathBuf,
-    /// Never run, but a program that is named here must exist, beside ffmpeg or on the `PATH`.
-    pub ffprobe: Option<PathBuf>,
     /// The cores that all transcoders share. The default is half of them, and 0 turns transcoding off.
     pub transcode_cores: Option<usize>,
     /// The streams that are transcoded at once. The default is one for each of those cores.
@@ -24,12 +22,7 @@ impl ToolSettings {
     pub(crate) fn resolve(&self) -> Result<ToolOptions, StartError> {
         let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
         let directories: Vec<PathBuf> = std::env::split_paths(&path).collect();
-        let ffmpeg = find_program(&self.ffmpeg, &directories, "WHIP_FFMPEG (in a node, gateway.ffmpeg)")?;
-        if let Some(ffprobe) = &self.ffprobe {
-            let beside = ffmpeg.parent().map(Path::to_path_buf);
-            let directories: Vec<PathBuf> = beside.into_iter().chain(directories).collect();
-            find_program(ffprobe, &directories, "FFPROBE")?;
-        }
+        let ffmpeg = find_program(&self.ffmpeg, &directories)?;
         // Unlike the affinity mask, this respects a container's CPU quota.
         let usable_cores = std::thread::available_parallelism().map_or(1, usize::from);
         let cores = self.transcode_cores.unwrap_or((usable_cores / 2).max(1));
@@ -44,7 +37,7 @@ impl ToolSettings {
 }
 
 /// Looks a program up as a shell does, and returns its absolute path.
-fn find_program(name: &Path, directories: &[PathBuf], setting: &str) -> Result<PathBuf, StartError> {
+fn find_program(name: &Path, directories: &[PathBuf]) -> Result<PathBuf, StartError> {
     let candidates = if name.components().count() > 1 {
         vec![name.to_path_buf()]
     } else {
@@ -54,7 +47,7 @@ fn find_program(name: &Path, directories: &[PathBuf], setting: &str) -> Result<P
     let found = candidates.iter().find(|path| path.metadata().is_ok_and(is_executable));
     let missing = || {
         StartError::Invalid(format!(
-            "{} was not found: install ffmpeg, or set {setting}",
+            "{} was not found: install ffmpeg, or set WHIP_FFMPEG (in a node, gateway.ffmpeg)",
             name.display()
         ))
     };
@@ -114,7 +107,7 @@ mod tests {
     #[test]
     fn only_an_executable_file_is_a_program() {
         let directories = [env!("CARGO_MANIFEST_DIR"), "/bin"].map(PathBuf::from);
-        let find = |name: &str| find_program(Path::new(name), &directories, "X").ok();
+        let find = |name: &str| find_program(Path::new(name), &directories).ok();
         for name in ["sh", "/bin/sh"] {
             assert_eq!(find(name), Some(PathBuf::from("/bin/sh")));
         }

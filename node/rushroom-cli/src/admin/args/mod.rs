@@ -74,9 +74,6 @@ pub(crate) enum AdminCommand {
     },
     /// Pause all replica moves until `rebalance resume`.
     Pause(ChangeArgs),
-    /// An alias of `rebalance resume`.
-    #[command(hide = true)]
-    Go(ChangeArgs),
     /// Create, list and revoke tokens for the HTTP admin API and the console.
     #[command(subcommand)]
     Token(TokenCommand),
@@ -236,7 +233,6 @@ pub(crate) enum ShardCommand {
     /// Keep a shard's replicas off a node.
     Exclude(OverrideArgs),
     /// Remove a shard's placement override for a node.
-    #[command(alias = "lift")]
     ClearOverride {
         /// The shard id.
         id: u32,
@@ -357,7 +353,12 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "TIME", conflicts_with = "name", value_parser = parse_time)]
     pub(crate) at: Option<u64>,
     /// The history of the continuous backup to restore, from `backup list`. Required only if that is ambiguous.
-    #[arg(long, visible_alias = "history", value_name = "ID", conflicts_with = "name")]
+    #[arg(
+        long = "history",
+        visible_alias = "cluster",
+        value_name = "ID",
+        conflicts_with = "name"
+    )]
     pub(crate) cluster: Option<rushroom_storage::backup::ClusterId>,
     /// A file with the age secret key of encrypted backups.
     #[arg(long, value_name = "FILE")]
@@ -442,16 +443,13 @@ mod tests {
     }
 
     #[test]
-    fn rebalance_resume_and_go_take_the_same_flags() {
-        for name in ["rebalance resume", "go"] {
-            match parse(&format!("admin {name} --wait --timeout 7 --json")).unwrap() {
-                AdminCommand::Go(flags)
-                | AdminCommand::Rebalance {
-                    command: Some(RebalanceCommand::Resume(flags)),
-                    ..
-                } => assert!(flags.wait && flags.timeout == 7, "{name}: {flags:?}"),
-                other => panic!("{name}: {other:?}"),
-            }
+    fn rebalance_resume_takes_the_flags_of_a_change() {
+        match parse("admin rebalance resume --wait --timeout 7 --json").unwrap() {
+            AdminCommand::Rebalance {
+                command: Some(RebalanceCommand::Resume(flags)),
+                ..
+            } => assert!(flags.wait && flags.timeout == 7, "{flags:?}"),
+            other => panic!("{other:?}"),
         }
     }
 
@@ -464,14 +462,12 @@ mod tests {
     }
 
     #[test]
-    fn lift_is_an_alias_of_clear_override() {
-        for name in ["clear-override", "lift"] {
-            let command = parse(&format!("admin shard {name} 3 2")).unwrap();
-            let is_expected = matches!(
-                command,
-                AdminCommand::Shard(ShardCommand::ClearOverride { id: 3, node: 2, .. })
-            );
-            assert!(is_expected, "{name}: {command:?}");
-        }
+    fn clear_override_takes_a_shard_and_a_node() {
+        let command = parse("admin shard clear-override 3 2").unwrap();
+        let is_expected = matches!(
+            command,
+            AdminCommand::Shard(ShardCommand::ClearOverride { id: 3, node: 2, .. })
+        );
+        assert!(is_expected, "{command:?}");
     }
 }

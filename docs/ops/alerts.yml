@@ -1,1 +1,0 @@
-../../node/deploy/monitoring/alerts.yml
